@@ -13,7 +13,7 @@ use crate::engine::{Io, OperationId};
 use crate::measure::traffic::Traffic;
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::controller::Resources;
-use crate::storage::{Contents, StorageError};
+use crate::storage::{Contents, SegmentSummary, StorageError};
 use crate::store;
 use crate::types::{BrokerEpoch, LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 
@@ -212,6 +212,26 @@ pub trait Log {
     /// # Errors
     /// See the trait.
     fn restart(&mut self, io: &mut dyn Io, at: Offset) -> Result<(), StorageError>;
+
+    /// Its segments, oldest first; the last is the active one.
+    fn segments(&self) -> Vec<SegmentSummary> {
+        Vec::new()
+    }
+
+    /// Raises the log start offset to `to`, at most to the durable offset. Segments wholly below it
+    /// are deleted in the background.
+    ///
+    /// # Errors
+    /// See the trait.
+    fn advance_log_start(&mut self, _io: &mut dyn Io, _to: Offset) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    /// Begins a new segment, unless the active one is empty.
+    fn roll(&mut self) {}
+
+    /// Sets the topic's `segment.bytes`; `None` restores the broker's.
+    fn set_segment_bytes(&mut self, _bytes: Option<u64>) {}
 
     /// Deletes the log; nothing is in flight.
     ///

@@ -17,5 +17,6 @@ pub mod group;
 pub mod histogram;
 pub mod isr;
 pub mod stage;
+pub(crate) mod storage;
 pub mod threads;
 pub mod traffic;

@@ -9,6 +9,7 @@ mod bucket_url;
 mod durability;
 mod error_code;
 mod ids;
+mod log_layout;
 mod producer;
 mod recovery;
 mod replication;
@@ -26,6 +27,7 @@ pub use ids::{
     BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionId, ProducerEpoch,
     ProducerId, TopicId, TopicPartition,
 };
+pub use log_layout::{LogLayout, Preparation};
 pub use producer::{KnownProducer, LastBatches, SequencedBatch};
 pub use recovery::{Compat, UncleanRecovery};
 pub use replication::{

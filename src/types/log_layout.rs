@@ -1,0 +1,73 @@
+//! How a shard lays its logs out on disk.
+
+use super::{DurabilityMode, FilePreparation};
+
+/// Where an append is made durable.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum LogLayout {
+    /// In the partition's own segment file, as in Kafka: one sync per partition written.
+    #[default]
+    Segments,
+    /// In the shard's journal: one sync for all partitions. Segment files are written later.
+    Journal,
+}
+
+impl LogLayout {
+    /// Every layout, by name.
+    pub const ALL: [(&str, LogLayout); 2] =
+        [("segments", LogLayout::Segments), ("journal", LogLayout::Journal)];
+
+    /// As written in configuration and reports.
+    pub fn name(self) -> &'static str {
+        LogLayout::ALL[self as usize].0
+    }
+
+    /// The layout that `mode` runs with. The page-cache modes do not use a journal.
+    pub fn under(self, mode: DurabilityMode) -> LogLayout {
+        if mode.is_synced() || mode.is_direct() { self } else { LogLayout::Segments }
+    }
+}
+
+/// How a segment's space is allocated before appends reach it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Preparation {
+    /// The whole segment is written with zeros first, so every byte is written twice.
+    ZeroFill,
+    /// fallocate(2) runs ahead of the appends.
+    Fallocate,
+    /// Appends extend the file, as in Kafka by default.
+    Growing,
+}
+
+impl Preparation {
+    /// Every preparation, by name.
+    pub const ALL: [(&str, Preparation); 3] = [
+        ("zero-fill", Preparation::ZeroFill),
+        ("fallocate", Preparation::Fallocate),
+        ("growing", Preparation::Growing),
+    ];
+
+    /// As written in configuration and reports.
+    pub fn name(self) -> &'static str {
+        Preparation::ALL[self as usize].0
+    }
+
+    /// What a broker uses under `mode` unless it is configured otherwise.
+    pub fn default_for(mode: DurabilityMode) -> Preparation {
+        match mode.is_synced() || mode.is_direct() {
+            true => Preparation::Fallocate,
+            false => Preparation::Growing,
+        }
+    }
+}
+
+impl From<FilePreparation> for Preparation {
+    fn from(preparation: FilePreparation) -> Preparation {
+        match preparation {
+            FilePreparation::Reserved => Preparation::Fallocate,
+            FilePreparation::ZeroFilled => Preparation::ZeroFill,
+        }
+    }
+}
