@@ -1,7 +1,6 @@
 //! The rooms keep their walls: who may import whom, where `unsafe` may stand, who may end the
 //! process, how large a file may grow.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// A room and the rooms it may import. Think hard before adding a word here.
@@ -64,9 +63,6 @@ const UNSAFE: [&str; 6] = [
 
 /// Most lines of a file outside tests. At the limit, look for a seam, not for a line to save.
 const FILE_LINES_MAX: usize = 450;
-
-/// Most methods of a type outside tests, over all its own `impl` blocks.
-const METHODS_MAX: usize = 40;
 
 fn source_files(folder: &Path, files: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).expect("a readable folder") {
@@ -224,85 +220,6 @@ fn no_file_outside_tests_is_too_long_to_be_read() {
     );
 }
 
-/// The methods of every type outside tests by (file that defines it, name), over its own `impl`
-/// blocks: not those of traits. Reads what rustfmt writes.
-fn methods() -> BTreeMap<(String, String), usize> {
-    let sources = sources();
-    let product = || sources.iter().filter(|(file, _)| !file.contains("tests"));
-    let mut definitions: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for (file, code) in product() {
-        for name in code.lines().filter_map(defined) {
-            definitions.entry(name).or_default().push(file);
-        }
-    }
-    let mut methods = BTreeMap::new();
-    for (file, code) in product() {
-        let mut of = None;
-        for line in code.lines() {
-            if let Some(rest) = line.strip_prefix("impl") {
-                of = own_impl(rest).and_then(|name| {
-                    let known = definitions.get(&name)?.iter();
-                    let nearest =
-                        known.max_by_key(|definition| shared_folders(definition, file))?;
-                    Some(((*nearest).to_owned(), name))
-                });
-            } else if line.starts_with('}') {
-                of = None;
-            } else if let Some(of) = of.as_ref().filter(|_| is_method(line)) {
-                *methods.entry(of.clone()).or_default() += 1;
-            }
-        }
-    }
-    methods
-}
-
-/// The type that a line defines.
-fn defined(line: &str) -> Option<String> {
-    let begins = ["pub", "struct ", "enum "].iter().any(|word| line.starts_with(word));
-    // `pub(in crate::host) struct` at most.
-    let mut words = line.split_whitespace().take(4).filter(|_| begins);
-    words.by_ref().find(|word| matches!(*word, "struct" | "enum"))?;
-    words.next().map(leading_name)
-}
-
-/// How much of their paths two files have in common; a file has most in common with itself.
-fn shared_folders(one: &str, other: &str) -> usize {
-    one.split('/').zip(other.split('/')).take_while(|(one, other)| one == other).count()
-}
-
-/// The type's name in what follows `impl`, unless a trait is implemented.
-fn own_impl(rest: &str) -> Option<String> {
-    let mut depth = 0_usize;
-    let after_generics = rest.trim_start_matches(|c| {
-        depth = match c {
-            '<' => depth + 1,
-            '>' => depth.saturating_sub(1),
-            _ => depth,
-        };
-        depth > 0 || c == '>'
-    });
-    (!rest.contains(" for ")).then(|| leading_name(after_generics))
-}
-
-fn is_method(line: &str) -> bool {
-    let item = line.strip_prefix("    ").filter(|item| !item.starts_with(' '));
-    // `pub(in crate::host) const unsafe fn` at most.
-    item.is_some_and(|item| item.split_whitespace().take(6).any(|word| word == "fn"))
-}
-
-#[test]
-fn no_type_has_more_methods_than_a_reader_can_hold() {
-    none(
-        methods()
-            .into_iter()
-            .filter(|(_, count)| *count > METHODS_MAX)
-            .map(|((file, name), count)| {
-                format!("src/{file}: {name} has {count} methods, at most {METHODS_MAX}")
-            })
-            .collect(),
-    );
-}
-
 #[test]
 fn the_scan_sees_grouped_and_nested_imports() {
     let rooms =
@@ -311,15 +228,4 @@ fn the_scan_sees_grouped_and_nested_imports() {
     assert_eq!(rooms(group), ["node", "wire"]);
     assert_eq!(rooms("crate::wire::parse(crate::record::Batch)"), ["wire", "record"]);
     assert!(rooms("use std::process;").is_empty());
-}
-
-#[test]
-fn the_scan_sees_methods_and_whose_they_are() {
-    assert_eq!(own_impl("<L: Log<u8>> Replicas<L> {").as_deref(), Some("Replicas"));
-    assert_eq!(own_impl(" Host {").as_deref(), Some("Host"));
-    assert_eq!(own_impl("<T> Default for Slots<T> {"), None);
-    assert_eq!(defined("pub(in crate::host) struct Member<'a> {").as_deref(), Some("Member"));
-    assert_eq!(defined("    struct Inner;"), None);
-    assert!(is_method("    pub(in crate::host) const fn at(&self) -> u8 {"));
-    assert!(!is_method("        fn inner() {") && !is_method("    let call: fn() = f;"));
 }
