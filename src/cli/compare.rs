@@ -83,9 +83,10 @@ pub fn allowed(
     new: &RunResult,
     allow: &[Kind],
 ) -> Result<Vec<Obstacle>, Failure> {
-    let (allowed, refused): (Vec<Obstacle>, Vec<Obstacle>) = comparable::obstacles(base, new)
+    let (mut allowed, refused): (Vec<Obstacle>, Vec<Obstacle>) = comparable::obstacles(base, new)
         .into_iter()
         .partition(|obstacle| allow.contains(&obstacle.kind));
+    allowed.extend(crate::compare::method::changes(base, new));
     let Some(first) = refused.first() else { return Ok(allowed) };
     let mut kinds: Vec<&str> = refused.iter().map(|obstacle| obstacle.kind.name()).collect();
     kinds.dedup();

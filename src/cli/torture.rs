@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use crossbeam::channel::unbounded;
 
-use crate::config::defaults;
 use crate::config::workload::Workload;
+use crate::config::{defaults, units};
 use crate::faults::loop_disk;
 use crate::faults::torture::Round;
 use crate::results::schema::{Check, RunResult, Status};
@@ -16,6 +16,7 @@ use crate::scenario::progress::Progress;
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::{self, Settings};
 use crate::scenario::subject::{Premises, Subject};
+use crate::types::LogLayout;
 
 use super::exit::{Exit, Failure};
 use super::signals;
@@ -50,6 +51,43 @@ pub struct TortureArguments {
     /// Holds the brokers' data during a round
     #[arg(long, value_name = "DIR", default_value = ".")]
     data: PathBuf,
+    /// Where appends are made durable; the journal is small, so that it wraps in every round
+    #[arg(long, value_name = "LAYOUT", value_parser = LogLayout::ALL.map(|(name, _)| name))]
+    log_layout: Option<String>,
+    /// retention.bytes of the topic, such as 1MiB; segments are then 1 MiB, so that some expire
+    #[arg(long, value_name = "SIZE", value_parser = retention_bytes)]
+    retention_bytes: Option<u64>,
+}
+
+fn retention_bytes(text: &str) -> Result<u64, String> {
+    units::size_in(1 << 20..=1 << 40)(&units::Scalar::Text(text.to_owned()))
+}
+
+impl TortureArguments {
+    /// The workload file of `round` with the storage options.
+    fn workload(&self, round: &Round) -> String {
+        let mut keys = Vec::new();
+        if let Some(layout) = &self.log_layout {
+            keys.extend([("log_layout", layout.clone()), ("journal_bytes", "4MiB".to_owned())]);
+        }
+        if let Some(bytes) = self.retention_bytes {
+            keys.extend([
+                ("retention_bytes", units::show_size(bytes)),
+                ("segment_bytes", "1MiB".to_owned()),
+                ("message_bytes_max", "64KiB".to_owned()),
+            ]);
+        }
+        let mut text = String::new();
+        for line in round.workload().lines() {
+            if !keys.iter().any(|(key, _)| line.starts_with(*key)) {
+                text.extend([line, "\n"]);
+            }
+            if line == "[cluster]" {
+                text.extend(keys.iter().map(|(key, value)| format!("{key} = \"{value}\"\n")));
+            }
+        }
+        text
+    }
 }
 
 /// `ackmark torture`
@@ -72,7 +110,7 @@ pub fn run(arguments: &TortureArguments) -> Result<Exit, Failure> {
             partitions: arguments.partitions,
             shards: arguments.shards as usize,
         };
-        let text = round.workload();
+        let text = arguments.workload(&round);
         super::print(&format!(
             "# round {number} of `ackmark torture --seed {}`\n{text}\n",
             arguments.seed

@@ -18,6 +18,7 @@ pub mod blocks;
 pub mod comparable;
 pub mod gate;
 pub mod interval;
+pub(crate) mod method;
 pub mod replication;
 pub mod report;
 pub mod row;

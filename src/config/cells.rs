@@ -8,7 +8,7 @@ pub use crate::experiment::replication::matrix::{Cell, ClusterVariant};
 
 use crate::types::{DurabilityMode, EngineKind, SystemKind};
 
-use super::workload::{GroupExperiment, Pacing, Workload};
+use super::workload::{GroupExperiment, Workload};
 
 /// Cells that run one after the other on one cluster.
 #[derive(Clone, Debug, PartialEq)]
@@ -67,40 +67,7 @@ impl Workload {
         (0..self.load.repeats).map(round).collect()
     }
 
-    /// Bytes the data directory must have room for: the block that writes most, all replicas, with
-    /// the segment in use and the one prepared ahead. A closed or max load counts as
-    /// [`UNPACED_BYTES_PER_S`]; a cell whose saturation is not known yet as no load: there must be
-    /// room before each probe, and for the cell once its rate is known.
-    pub fn planned_bytes(&self) -> u64 {
-        let planned = |block: &Block| {
-            block
-                .cells
-                .iter()
-                .map(|cell| self.planned_cell_bytes(cell))
-                .fold(0, u64::saturating_add)
-        };
-        self.blocks().iter().map(planned).max().unwrap_or(0)
-    }
-
-    /// The share of `cell` in [`Workload::planned_bytes`].
-    pub fn planned_cell_bytes(&self, cell: &Cell) -> u64 {
-        const RECORD_OVERHEAD_BYTES: u64 = 80;
-        let replicas = self.cluster.replication_factor as u64;
-        let per_second = match cell.pacing.rate_per_s() {
-            Some(rate_per_s) => {
-                let record_bytes = cell.record_bytes as u64 + RECORD_OVERHEAD_BYTES;
-                rate_per_s.saturating_mul(record_bytes).saturating_mul(replicas)
-            }
-            None if matches!(cell.pacing, Pacing::Share { .. }) => 0,
-            None => UNPACED_BYTES_PER_S,
-        };
-        let time_ns = (self.load.warmup + self.load.duration).as_nanos();
-        let written = u128::from(per_second) * time_ns / 1_000_000_000;
-        let segments = 2 * self.cluster.segment_bytes * replicas * u64::from(cell.partitions);
-        u64::try_from(written).unwrap_or(u64::MAX).saturating_add(segments)
-    }
-
-    fn blocks(&self) -> Vec<Block> {
+    pub(super) fn blocks(&self) -> Vec<Block> {
         let cells = self.cells();
         let of_one_cluster = |a: &Cell, b: &Cell| match a.system {
             SystemKind::Kafka => b.system == SystemKind::Kafka,
@@ -197,27 +164,5 @@ mod tests {
             })
             .collect();
         assert_eq!(order, [vec![0, 1, 2, 3], vec![3, 2, 1, 0]]);
-    }
-
-    #[test]
-    fn space_is_planned_for_all_replicas_and_prepared_segments() {
-        let workload = workload();
-        let written = 1_000 * (1_024 + 80) * 3 * 55 / 10;
-        let segments = 2 * (64 << 20) * 3;
-        assert_eq!(workload.planned_bytes(), 2 * (written + segments));
-    }
-
-    #[test]
-    fn a_share_is_planned_once_its_rate_is_known() {
-        let text = "name = \"t\"\n[matrix]\nrate = [\"50%\"]\n";
-        let workload = Workload::from_text(Path::new("t.toml"), text).expect("a good workload");
-        let segments = 2 * (64 << 20) * 3;
-        let cell = workload.cells()[0];
-        let planned = workload.planned_cell_bytes(&cell);
-        assert_eq!(planned, segments);
-        let Pacing::Share { percent, arrival, .. } = cell.pacing else { panic!("{cell:?}") };
-        let pacing = Pacing::Share { percent, saturation_per_s: Some(2_000), arrival };
-        let planned = workload.planned_cell_bytes(&Cell { pacing, ..cell });
-        assert_eq!(planned, 1_000 * (1_024 + 80) * 3 * 55 / 10 + segments);
     }
 }

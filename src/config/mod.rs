@@ -12,6 +12,7 @@ pub mod member_file;
 pub mod node;
 pub mod node_file;
 mod read;
+mod space;
 pub mod storage;
 mod typed;
 pub mod workload;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 pub use crate::experiment::replication::election::ElectionConfig;
 
+use super::storage::StorageConfig;
 use crate::experiment::defaults;
 use crate::experiment::keys::{key, keys};
 use crate::experiment::rebalance::group::OffsetsTopic;
@@ -168,6 +169,8 @@ keys! {
         fault_control: bool = false;
         /// How ISR proposals are sent.
         alter_partition: AlterPartitionPolicy = AlterPartitionPolicy::default();
+        /// Log layout, segment preparation and journal.
+        storage: StorageConfig = StorageConfig::default();
     }
 }
 

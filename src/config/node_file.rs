@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use super::node::{BrokerConfig, ControllerConfig, GroupConfig, LogConfig, OffsetsTopicConfig};
 use super::read::{ConfigError, Field, Source, text_of};
+use super::storage::StorageConfig;
 use super::typed::{Known, Lines, Raw, Reader};
 use super::units::{self, Scalar};
 use super::{defaults, election};
@@ -64,7 +65,8 @@ struct LogTable;
 
 impl Known for LogTable {
     fn keys() -> Vec<String> {
-        [&LOG_HEAD, LogConfig::KEYS].concat().into_iter().map(str::to_owned).collect()
+        let keys = [&LOG_HEAD, LogConfig::KEYS, &StorageConfig::KEYS].concat();
+        keys.into_iter().map(str::to_owned).collect()
     }
 }
 
@@ -131,6 +133,8 @@ impl BrokerConfig {
             let url = BucketUrl::is_meant(&text).then(|| BucketUrl::read(&text)).transpose()?;
             Ok(Some(url.map_or_else(|| StorePlace::Folder(folder.join(text)), StorePlace::S3)))
         })?;
+        let log_table = raw.within("log.");
+        let log_reader = Reader { source: &source, prefix: "log.", raw: &log_table };
         Ok(BrokerConfig {
             node_id: node_id(&source, &typed("node_id"))?,
             cluster_id: source.needed("cluster_id", &typed("cluster_id"), units::text)?,
@@ -142,7 +146,8 @@ impl BrokerConfig {
             metrics_listen: metrics_listen(&source, &typed("metrics_listen"))?,
             events_file: beside(&source, file, "events_file", &typed("events_file"))?,
             buckets,
-            log: log(&Reader { source: &source, prefix: "log.", raw: &raw.within("log.") })?,
+            log: log(&log_reader)?,
+            storage: StorageConfig::read(&log_reader, folder)?,
             group: GroupConfig::read(&Reader {
                 source: &source,
                 prefix: "group.",
@@ -193,6 +198,9 @@ impl BrokerConfig {
         });
         file.text("remote_wal.buckets", buckets.transpose()?);
         file.log(&self.log);
+        file.all("log.", self.storage.written());
+        let journal_directory = self.storage.journal_directory.as_deref();
+        file.text("log.journal_directory", journal_directory.map(path).transpose()?);
         file.all("group.", self.group.written());
         let offsets_topic = &self.offsets_topic;
         file.text("offsets_topic.durability", offsets_topic.durability.map(DurabilityMode::name));

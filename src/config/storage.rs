@@ -1,7 +1,11 @@
 //! Settings that apply to all logs of a broker.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use crate::experiment::keys::Read;
+use crate::experiment::replication::cluster::Cluster;
+use crate::experiment::units::Scalar;
+use crate::experiment::values::Values;
 use crate::types::{DurabilityMode, LogLayout, Preparation};
 
 /// Layout, segment preparation and journal of a broker.
@@ -24,12 +28,46 @@ impl Default for StorageConfig {
             layout: LogLayout::default(),
             preparation: None,
             journal_directory: None,
-            journal_bytes: 256 << 20,
+            journal_bytes: Cluster::journal_bytes().default,
         }
     }
 }
 
 impl StorageConfig {
+    /// Its keys in a broker's `[log]` table.
+    pub(super) const KEYS: [&str; 4] =
+        ["layout", "segment_preparation", "journal_directory", "journal_bytes"];
+
+    /// What a workload sets. The journal directory is the parent of all brokers' directories.
+    pub(crate) fn of(cluster: &Cluster, layout: LogLayout) -> StorageConfig {
+        StorageConfig {
+            layout,
+            preparation: cluster.segment_preparation,
+            journal_directory: cluster.journal_directory.clone(),
+            journal_bytes: cluster.journal_bytes,
+        }
+    }
+
+    /// Reads the `[log]` table of a file in `folder`.
+    pub(super) fn read<R: Read>(reader: &R, folder: &Path) -> Result<StorageConfig, R::Error> {
+        let directory = reader.one("journal_directory", &Cluster::journal_directory())?;
+        Ok(StorageConfig {
+            layout: reader.one("layout", &Cluster::log_layout())?,
+            preparation: reader.one("segment_preparation", &Cluster::segment_preparation())?,
+            journal_directory: directory.map(|directory| folder.join(directory)),
+            journal_bytes: reader.one("journal_bytes", &Cluster::journal_bytes())?,
+        })
+    }
+
+    /// Every key but the directory, as a file has it.
+    pub(super) fn written(&self) -> Vec<(&'static str, Scalar)> {
+        vec![
+            ("layout", Cluster::log_layout().values.write(&self.layout)),
+            ("segment_preparation", Cluster::segment_preparation().values.write(&self.preparation)),
+            ("journal_bytes", Cluster::journal_bytes().values.write(&self.journal_bytes)),
+        ]
+    }
+
     /// How segments are prepared under `mode`. Behind a journal they always grow: no append waits
     /// for them.
     pub fn segment_preparation(&self, mode: DurabilityMode) -> Preparation {

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use crate::types::{DurabilityMode, FilePreparation};
+use crate::types::{DurabilityMode, Preparation};
 
 use super::filesystem::StorageClass;
 use super::pattern::{Pattern, PatternFile};
@@ -126,7 +126,7 @@ fn sync_some(folder: &Path) -> std::io::Result<()> {
     let file = PatternFile::create(Pattern {
         path: trial.clone(),
         mode: DurabilityMode::Fsync,
-        preparation: FilePreparation::ZeroFilled,
+        preparation: Preparation::ZeroFill,
         write_bytes: TRIAL_WRITE_BYTES,
         file_bytes: TRIAL_SYNCS * TRIAL_WRITE_BYTES as u64,
     });

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::measure::clock;
-use crate::types::{DurabilityMode, FilePreparation};
+use crate::types::{DurabilityMode, Preparation};
 
 use super::system_calls;
 
@@ -63,7 +63,7 @@ impl AlignedBytes {
 pub(super) struct Pattern {
     pub path: PathBuf,
     pub mode: DurabilityMode,
-    pub preparation: FilePreparation,
+    pub preparation: Preparation,
     /// Length of one write; a multiple of the block for direct modes.
     pub write_bytes: usize,
     /// Writes begin again at the front here; a multiple of `write_bytes`.
@@ -77,6 +77,9 @@ pub(super) struct PatternFile {
     pattern: Pattern,
     data: AlignedBytes,
     position: u64,
+    /// How far each write advances, and what its start is rounded down to.
+    step_bytes: u64,
+    block_bytes: u64,
 }
 
 /// Times of one write.
@@ -117,13 +120,20 @@ impl PatternFile {
             system_calls::drop_page_cache(&file)?;
         }
         let data = AlignedBytes::random(pattern.write_bytes, 0x9e37_79b9_7f4a_7c15);
-        Ok(PatternFile { file, pattern, data, position: 0 })
+        let step_bytes = pattern.write_bytes as u64;
+        Ok(PatternFile { file, pattern, data, position: 0, step_bytes, block_bytes: 1 })
+    }
+
+    /// Advances by `batch_bytes` and rewrites a partly filled block, as a log does: the first write
+    /// to a block costs more unless the file is zero-filled.
+    pub(super) fn appending(self, batch_bytes: usize, block_bytes: usize) -> PatternFile {
+        PatternFile { step_bytes: batch_bytes as u64, block_bytes: block_bytes as u64, ..self }
     }
 
     /// Writes the next piece and waits until its mode's promise holds.
     pub(super) fn write_next(&mut self) -> io::Result<WriteTime> {
-        let position = self.position;
-        self.position = (position + self.pattern.write_bytes as u64) % self.pattern.file_bytes;
+        let position = self.position - self.position % self.block_bytes;
+        self.position = (self.position + self.step_bytes) % self.pattern.file_bytes;
         let data = self.data.as_slice();
         let started = clock::now();
         match self.pattern.mode {
@@ -164,8 +174,9 @@ pub(super) fn zero_filled(path: &Path, length: u64) -> io::Result<()> {
 
 fn prepare(pattern: &Pattern) -> io::Result<()> {
     match pattern.preparation {
-        FilePreparation::ZeroFilled => zero_filled(&pattern.path, pattern.file_bytes),
-        FilePreparation::Reserved => {
+        Preparation::ZeroFill => zero_filled(&pattern.path, pattern.file_bytes),
+        Preparation::Growing => put_on_device(&created(&pattern.path)?, &pattern.path),
+        Preparation::Fallocate => {
             let file = created(&pattern.path)?;
             // Reserving saves time later and nothing else, so a file system without it will do.
             let _ = system_calls::reserve(&file, pattern.file_bytes);

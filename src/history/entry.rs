@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::compare::blocks::{BlockError, Blocks, Endpoint, complete_repeats, per_repeat};
 use crate::compare::comparable;
-use crate::compare::interval;
+use crate::compare::{interval, method};
 use crate::measure::histogram::supported_percentiles;
 use crate::results::schema::{Cell, RunResult, Samples, Status};
 
@@ -16,6 +16,14 @@ pub const HISTORY_VERSION: u32 = 1;
 
 /// Of the draws behind the intervals; the same result always gives the same line.
 const SEED: u64 = 1;
+
+/// Settings that were added after the first histories were written, with their defaults.
+const LATER_DEFAULTS: [(&str, &str); 4] = [
+    ("cluster.segment_preparation", "by-mode"),
+    ("cluster.journal_directory", ""),
+    ("cluster.journal_bytes", "268435456"),
+    ("cluster.retention_bytes", "-1"),
+];
 
 /// One run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -53,6 +61,10 @@ pub struct EntryCell {
     pub settings: String,
     /// In the order of the result.
     pub figures: Vec<Figure>,
+    /// Log layout and segment preparation; absent if they are those of the releases that did not
+    /// record them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub method: Option<String>,
 }
 
 /// One figure of a cell.
@@ -134,7 +146,12 @@ fn entry_cell(result: &RunResult, cell: &Cell) -> Result<EntryCell, BlockError> 
         (!picks.is_empty()).then(|| sum / picks.len() as f64)
     };
     figures.extend(figure("rate".to_owned(), "records/s", true, rates.len(), &mean));
-    Ok(EntryCell { name: cell.name.clone(), settings: settings(result, cell), figures })
+    Ok(EntryCell {
+        name: cell.name.clone(),
+        settings: settings(result, cell),
+        figures,
+        method: method::of(cell),
+    })
 }
 
 fn figure(
@@ -160,6 +177,8 @@ fn rounded(value: f64) -> f64 {
 
 fn settings(result: &RunResult, cell: &Cell) -> String {
     let mut settings = comparable::settings(result);
+    // Keys that older entries lack must not begin a new series unless they are set.
+    settings.retain(|key, value| !LATER_DEFAULTS.contains(&(key.as_str(), value.as_str())));
     let factors = serde_json::to_value(&cell.factors).unwrap_or(Value::Null);
     settings.insert("factors".to_owned(), factors.to_string());
     // Entries from before the samples were records have no such key, and are another series.

@@ -120,12 +120,17 @@ fn chart(series: &Series) -> String {
             text::value(series, value)
         );
     }
-    for step in &series.steps {
-        let x = scale.x(step.at) - scale.step / 2.0;
+    let steps = series.steps.iter().map(|step| (step.at, "step", text::described(series, step)));
+    let methods = series
+        .method_changes
+        .iter()
+        .map(|change| (change.at, "axis", text::method_change(series, change)));
+    for (at, class, words) in steps.chain(methods) {
+        let x = scale.x(at) - scale.step / 2.0;
         let _ = writeln!(
             svg,
-            "<line class=\"step\" x1=\"{x:.1}\" x2=\"{x:.1}\" y1=\"0\" y2=\"{HEIGHT}\"><title>{}</title></line>",
-            escaped(&text::described(series, step))
+            "<line class=\"{class}\" x1=\"{x:.1}\" x2=\"{x:.1}\" y1=\"0\" y2=\"{HEIGHT}\"><title>{}</title></line>",
+            escaped(&words)
         );
     }
     svg.push_str(&levels(series, &scale));
@@ -138,11 +143,17 @@ fn chart(series: &Series) -> String {
 
 /// The medians between the changes.
 fn levels(series: &Series, scale: &Scale) -> String {
-    let Some(last) = series.steps.last() else { return String::new() };
+    let methods = series.method_changes.iter().map(|change| change.at);
+    let mut ends: Vec<usize> = series.steps.iter().map(|step| step.at).chain(methods).collect();
+    if ends.is_empty() {
+        return String::new();
+    }
+    ends.sort_unstable();
+    let values: Vec<f64> = series.points.iter().map(|point| point.value).collect();
     let mut from = 0;
     let mut svg = String::new();
-    let parts = series.steps.iter().map(|step| (step.at, step.before));
-    for (until, level) in parts.chain([(series.points.len(), last.after)]) {
+    for until in ends.into_iter().chain([values.len()]) {
+        let level = super::changes::median(&values[from..until]);
         let y = scale.y(level);
         let _ = writeln!(
             svg,

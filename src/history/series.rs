@@ -2,6 +2,8 @@
 
 use serde::Serialize;
 
+use crate::compare::method;
+
 use super::changes::{self, Change, RUNS_MIN};
 use super::entry::{Entry, Figure};
 
@@ -66,6 +68,21 @@ pub struct Series {
     pub points: Vec<Point>,
     /// In order.
     pub steps: Vec<Step>,
+    /// In order. Steps are looked for between them, not across them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub method_changes: Vec<MethodChange>,
+}
+
+/// A change of log layout or segment preparation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct MethodChange {
+    /// Index of the first run with the new method.
+    pub at: usize,
+    /// The old method.
+    pub before: String,
+    /// The new one.
+    pub after: String,
 }
 
 impl Series {
@@ -86,17 +103,29 @@ impl Series {
             probability: change.probability,
             is_worse: (change.ratio() > 1.0) != self.bigger_is_better,
         };
-        self.steps = changes::find(&values, same_within, seed).into_iter().map(step).collect();
+        let mut steps = Vec::new();
+        let mut from = 0;
+        for until in self.method_changes.iter().map(|change| change.at).chain([values.len()]) {
+            let found = changes::find(&values[from..until], same_within, seed);
+            steps.extend(
+                found.into_iter().map(|change| step(Change { at: from + change.at, ..change })),
+            );
+            from = until;
+        }
+        self.steps = steps;
     }
 }
 
 /// The followed series of `entries`, in the order in which they first appear, with their changes.
 pub fn of(entries: &[Entry], same_within: f64, seed: u64) -> Vec<Series> {
     let mut all: Vec<Series> = Vec::new();
+    // The latest of each series.
+    let mut methods: Vec<&str> = Vec::new();
     for entry in entries {
         for cell in &entry.cells {
+            let method = cell.method.as_deref().unwrap_or(method::original(&cell.name));
             for figure in cell.figures.iter().filter(|figure| is_followed(figure)) {
-                let is_it = |series: &&mut Series| {
+                let is_it = |series: &Series| {
                     series.machine == entry.machine
                         && series.cell == cell.name
                         && series.settings == cell.settings
@@ -109,9 +138,10 @@ pub fn of(entries: &[Entry], same_within: f64, seed: u64) -> Vec<Series> {
                     value: figure.value,
                     interval: figure.interval,
                 };
-                match all.iter_mut().find(is_it) {
-                    Some(series) => series.points.push(point),
-                    None => all.push(Series {
+                let index = all.iter().position(is_it).unwrap_or(all.len());
+                if index == all.len() {
+                    methods.push(method);
+                    all.push(Series {
                         machine: entry.machine.clone(),
                         machine_name: entry.machine_name.clone(),
                         cell: cell.name.clone(),
@@ -119,10 +149,21 @@ pub fn of(entries: &[Entry], same_within: f64, seed: u64) -> Vec<Series> {
                         figure: figure.name.clone(),
                         unit: figure.unit.clone(),
                         bigger_is_better: figure.bigger_is_better,
-                        points: vec![point],
+                        points: Vec::new(),
                         steps: Vec::new(),
-                    }),
+                        method_changes: Vec::new(),
+                    });
                 }
+                let (series, before) =
+                    (&mut all[index], std::mem::replace(&mut methods[index], method));
+                if before != method {
+                    series.method_changes.push(MethodChange {
+                        at: series.points.len(),
+                        before: before.to_owned(),
+                        after: method.to_owned(),
+                    });
+                }
+                series.points.push(point);
             }
         }
     }

@@ -27,6 +27,7 @@ fn entry(index: usize, p50_us: f64) -> Entry {
         cells: vec![EntryCell {
             name: "acks=all \"fsync\"".to_owned(),
             settings: "0000000000000002".to_owned(),
+            method: None,
             figures: vec![
                 figure("acknowledged p50", p50),
                 figure("acknowledged p99", 4.0 * p50),
@@ -41,4 +42,22 @@ fn entry(index: usize, p50_us: f64) -> Entry {
             ],
         }],
     }
+}
+
+#[test]
+fn a_change_of_method_is_no_regression_and_a_later_regression_is_found() {
+    let run = |index: usize| {
+        let mut run = entry(index, [100.0, 200.0, 300.0][index / 10] + (index % 3) as f64);
+        run.cells[0].method = (index >= 10).then(|| "segments, fallocate".to_owned());
+        run
+    };
+    let series = super::series::of(&(0..30).map(run).collect::<Vec<_>>(), 0.03, 1);
+    assert_eq!(series[0].points.len(), 30);
+    assert_eq!(series[0].steps.iter().map(|step| step.at).collect::<Vec<_>>(), [20]);
+    assert_eq!(series[0].method_changes.iter().map(|change| change.at).collect::<Vec<_>>(), [10]);
+    let text = super::text::render("nightly", &series);
+    assert!(
+        text.contains("change of method (segments, zero-fill -> segments, fallocate)"),
+        "{text}"
+    );
 }

@@ -3,7 +3,7 @@
 use crate::report::numbers;
 
 use super::changes::RUNS_MIN;
-use super::series::{Series, Step};
+use super::series::{MethodChange, Series, Step};
 
 /// Characters of a commit that are shown.
 const COMMIT_WIDTH: usize = 12;
@@ -18,6 +18,13 @@ pub fn render(workload: &str, series: &[Series]) -> String {
             text.push_str(&format!("  {}\n", described(series, step)));
         }
     }
+    let of_method = series.iter().flat_map(|series| {
+        series
+            .method_changes
+            .iter()
+            .map(|change| format!("{}: {}\n", series.cell, method_change(series, change)))
+    });
+    text.extend(of_method.collect::<std::collections::BTreeSet<_>>());
     let steady = series.iter().filter(|series| series.is_long_enough() && series.steps.is_empty());
     let short = series.iter().filter(|series| !series.is_long_enough()).count();
     text.push_str(&format!("{} series without a change of level\n", steady.count()));
@@ -40,6 +47,12 @@ pub fn described(series: &Series, step: &Step) -> String {
         commit(&step.last_before),
         commit(&step.first_after)
     )
+}
+
+/// `change of method (segments, zero-fill -> segments, fallocate) at 9c2b…`
+pub(super) fn method_change(series: &Series, change: &MethodChange) -> String {
+    let first = commit(&series.points[change.at].commit);
+    format!("change of method ({} -> {}) at {first}", change.before, change.after)
 }
 
 /// A figure of `series` with its unit.

@@ -78,6 +78,11 @@ pub trait Place {
     /// Where the broker's shards count the bytes they exchange.
     fn traffic(&self) -> &Traffic;
 
+    /// The process's storage counters and its events from `since` on, as JSON.
+    fn storage_report(&self, _since: MonotonicTime) -> Option<Vec<u8>> {
+        None
+    }
+
     /// Asks the object store; [`Message::Store`] brings the answer.
     fn ask_store(&mut self, request: store::Request);
 

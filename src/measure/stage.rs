@@ -5,10 +5,12 @@
 //! instants were learned.
 
 pub mod composition;
+mod stalled;
 
 use crate::measure::dues::Dues;
 use crate::measure::histogram::LatencyHistogram;
 use crate::measure::stage::composition::Composition;
+use crate::measure::stage::stalled::Transfers;
 use crate::types::{Acks, BrokerStamps, ClockId, MonotonicTime};
 
 macro_rules! stages {
@@ -20,7 +22,7 @@ macro_rules! stages {
         }
 
         impl Stage {
-            /// All stages, in path order.
+            /// All stages: those of a [`Gaps::path`] in its order, then those split off them.
             pub const ALL: [Stage; Stage::COUNT] = [$(Stage::$variant,)*];
             /// How many there are.
             pub const COUNT: usize = [$($name,)*].len();
@@ -76,9 +78,21 @@ stages! {
     Response = "response", "the request's other partitions were waited for, and the leader answered";
     /// answered → acked.
     Return = "return", "the answer crossed back and was read by the driver";
+    /// The part of the transfers to brokers during which the receiving event loop was stalled.
+    EventLoopStall = "event_loop_stall",
+        "a request or response waited unread while a broker's event loop was stalled";
+    /// intended → batch closed, where the load lingers; the schedule lag then begins at its end.
+    Linger = "linger", "the record waited for its batch to fill (linger.ms)";
 }
 
 impl Stage {
+    /// All stages as reports list them.
+    pub(crate) fn in_path_order() -> [Stage; Stage::COUNT] {
+        let mut stages = Stage::ALL;
+        stages.sort_by_key(|stage| *stage != Stage::Linger);
+        stages
+    }
+
     /// How many clocks of other hosts its instants may have been read on, where nodes have their own.
     pub fn clocks_set(self) -> usize {
         match self {
@@ -231,6 +245,7 @@ pub struct StageHistograms {
     pub anomaly_count: u64,
     /// Batches without instants to compare: not reported, or on another host's clock.
     pub untraced_count: u64,
+    transfers: Transfers,
 }
 
 impl StageHistograms {
@@ -242,12 +257,35 @@ impl StageHistograms {
             composition: Composition::new(),
             anomaly_count: 0,
             untraced_count: 0,
+            transfers: Transfers::new(),
         }
     }
 
     /// Counts the records of one batch that were due at `dues` and sent at `sent`: each has a
     /// [`Stage::ScheduleLag`] of its own, and shares the other stages of `gaps`.
     pub fn record(&mut self, gaps: Result<Gaps, NoGaps>, dues: &Dues, sent: MonotonicTime) {
+        self.record_batch(gaps, dues, None, sent);
+    }
+
+    /// As [`StageHistograms::record`] for a batch that was open until `closed`: the wait until then
+    /// is [`Stage::Linger`].
+    pub(crate) fn record_lingered(
+        &mut self,
+        gaps: Result<Gaps, NoGaps>,
+        dues: &Dues,
+        closed: MonotonicTime,
+        sent: MonotonicTime,
+    ) {
+        self.record_batch(gaps, dues, Some(closed), sent);
+    }
+
+    fn record_batch(
+        &mut self,
+        gaps: Result<Gaps, NoGaps>,
+        dues: &Dues,
+        closed: Option<MonotonicTime>,
+        sent: MonotonicTime,
+    ) {
         match gaps {
             Ok(gaps) => {
                 let records = u64::from(dues.records());
@@ -257,10 +295,27 @@ impl StageHistograms {
                     self.stages[stage as usize].record_event_ns(shared);
                 }
                 let lags = dues.iter().map(|(due, n)| (sent.since(due).as_nanos() as u64, n));
-                self.stages[Stage::ScheduleLag as usize].record_event_ns(lags.clone());
+                let late_ns = closed.map_or(u64::MAX, |closed| sent.0.saturating_sub(closed.0));
+                let late = lags.clone().map(|(lag_ns, n)| (lag_ns.min(late_ns), n));
+                self.stages[Stage::ScheduleLag as usize].record_event_ns(late);
                 let shared_ns = gaps.after_lag_ns();
                 self.sum.record_event_ns(lags.clone().map(|(lag_ns, n)| (lag_ns + shared_ns, n)));
-                self.composition.record(&gaps, lags);
+                self.composition.record(&gaps, lags.clone());
+                if closed.is_some() {
+                    let lingers =
+                        lags.clone().map(|(lag_ns, n)| (lag_ns.saturating_sub(late_ns), n));
+                    self.stages[Stage::Linger as usize].record_event_ns(lingers);
+                    for (lag_ns, n) in lags {
+                        let linger_ns = lag_ns.saturating_sub(late_ns) * n;
+                        self.composition.reassign(
+                            lag_ns + shared_ns,
+                            Stage::ScheduleLag,
+                            Stage::Linger,
+                            linger_ns,
+                        );
+                    }
+                }
+                self.transfers.record(&gaps, dues, sent);
             }
             Err(NoGaps::OutOfOrder(_)) => self.anomaly_count += 1,
             Err(NoGaps::NoAnswer | NoGaps::OtherClock | NoGaps::Missing(_)) => {
@@ -276,7 +331,7 @@ impl StageHistograms {
 
     /// The stages that have samples, in path order.
     pub fn iter(&self) -> impl Iterator<Item = (Stage, &LatencyHistogram)> {
-        Stage::ALL
+        Stage::in_path_order()
             .into_iter()
             .map(|stage| (stage, self.get(stage)))
             .filter(|(_, histogram)| !histogram.is_empty())

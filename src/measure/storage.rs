@@ -1,49 +1,97 @@
-//! What the logs of a process have done to the disk.
+//! What the logs of a process have done to the disk, and how often its event loops stalled.
 
-use std::collections::VecDeque;
+pub(crate) mod stalls;
+
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{LazyLock, Mutex, PoisonError};
 
+use serde::{Deserialize, Serialize};
+
+use self::stalls::StalledRead;
 use super::clock;
-use crate::types::MonotonicTime;
+use crate::types::{LogLayout, MonotonicTime, Preparation};
 
 /// Older marks are dropped; their counters remain.
-const MARKS_MAX: usize = 4096;
+const MARKS_MAX: usize = 1 << 14;
+/// The same for reads after stalls.
+const STALLED_READS_MAX: usize = 1 << 16;
 
-/// A count that only grows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Counter {
-    /// Syncs and synced writes of commit groups.
-    Syncs,
-    /// Records in commit groups.
-    Records,
-    /// Bytes of batches written to segments.
-    PayloadBytes,
-    /// Zeros that fill direct writes to segments up to the block.
-    PaddingBytes,
-    /// Bytes written to journals, headers and padding included.
-    JournalBytes,
-    /// Zeros written to prepare segments.
-    ZeroFillBytes,
-    /// Segments rolled.
-    Rolls,
-    /// Journal checkpoints completed.
-    Checkpoints,
-    /// Segments deleted by retention.
-    Deletions,
-    /// Rolls at which the next segment's file was not ready.
-    SegmentWaits,
-    /// Times a full journal held appends back.
-    JournalWaits,
+macro_rules! counters {
+    ($(#[doc = $help:literal] $variant:ident = $name:literal,)*) => {
+        /// A count that only grows.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum Counter {
+            $(#[doc = $help] $variant,)*
+        }
+
+        impl Counter {
+            pub(crate) const ALL: &[Counter] = &[$(Counter::$variant,)*];
+
+            /// Its name in results and metrics.
+            pub(crate) fn name(self) -> &'static str {
+                [$($name,)*][self as usize]
+            }
+
+            /// What it counts, without a full stop.
+            pub(crate) fn help(self) -> &'static str {
+                [$($help,)*][self as usize].trim_matches([' ', '.'])
+            }
+        }
+    };
 }
 
-const COUNTERS: usize = Counter::JournalWaits as usize + 1;
+counters! {
+    /// Syncs and synced writes of commit groups.
+    Syncs = "syncs",
+    /// Records in commit groups.
+    Records = "records",
+    /// Bytes of batches written to segments.
+    PayloadBytes = "payload_bytes",
+    /// Bytes that align direct writes to segments with the block.
+    PaddingBytes = "padding_bytes",
+    /// Bytes written to journals, headers and padding included.
+    JournalBytes = "journal_bytes",
+    /// Zeros written to prepare segments.
+    ZeroFillBytes = "zero_fill_bytes",
+    /// Segments rolled.
+    Rolls = "rolls",
+    /// Journal checkpoints completed.
+    Checkpoints = "checkpoints",
+    /// Segments deleted by retention.
+    Deletions = "deletions",
+    /// Rolls at which the next segment's file was not ready.
+    SegmentWaits = "segment_waits",
+    /// Times a full journal held appends back.
+    JournalWaits = "journal_waits",
+    /// Event-loop iterations that took 1 ms or longer.
+    Stalls = "event_loop_stalls",
+    /// Time in event-loop iterations of 1 ms or longer.
+    StallNs = "event_loop_stall_ns",
+}
+
+/// A broker's counters as it reports them. Times are on its own clock.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StorageReport {
+    /// Differs after a restart, which resets the counters.
+    pub(crate) process: u32,
+    pub(crate) at_ns: u64,
+    pub(crate) layout: String,
+    pub(crate) preparation: String,
+    /// By [`Counter::name`], since the process started.
+    pub(crate) counts: BTreeMap<String, u64>,
+    pub(crate) marks: Vec<(u64, String)>,
+    pub(crate) stalled_reads: Vec<StalledRead>,
+    /// Whether marks or stalled reads of the requested period were dropped.
+    pub(crate) is_truncated: bool,
+}
 
 /// Counters, and when the rare events among them happened.
 #[derive(Debug, Default)]
 pub(crate) struct StorageCounters {
-    counts: [AtomicU64; COUNTERS],
+    counts: [AtomicU64; Counter::ALL.len()],
     marks: Mutex<VecDeque<(MonotonicTime, Counter)>>,
+    stalled_reads: Mutex<VecDeque<StalledRead>>,
 }
 
 impl StorageCounters {
@@ -60,10 +108,49 @@ impl StorageCounters {
     /// Counts a roll, checkpoint or deletion, and notes its time.
     pub(crate) fn mark(&self, counter: Counter) {
         self.add(counter, 1);
-        let mut marks = self.marks.lock().unwrap_or_else(PoisonError::into_inner);
-        if marks.len() == MARKS_MAX {
-            marks.pop_front();
-        }
-        marks.push_back((clock::now(), counter));
+        push_bounded(&self.marks, (clock::now(), counter), MARKS_MAX);
     }
+
+    pub(crate) fn get(&self, counter: Counter) -> u64 {
+        self.counts[counter as usize].load(Ordering::Relaxed)
+    }
+
+    fn add_stalled_read(&self, read: StalledRead) {
+        push_bounded(&self.stalled_reads, read, STALLED_READS_MAX);
+    }
+
+    /// All counters, and the events from `since` on.
+    pub(crate) fn report(
+        &self,
+        since: MonotonicTime,
+        layout: LogLayout,
+        preparation: Preparation,
+    ) -> StorageReport {
+        let marks = selected(&self.marks, |(at, _)| *at >= since);
+        let stalled_reads = selected(&self.stalled_reads, |read| read.read_ns >= since.0);
+        let count = |counter: &Counter| (counter.name().to_owned(), self.get(*counter));
+        StorageReport {
+            process: std::process::id(),
+            at_ns: clock::now().0,
+            layout: layout.name().to_owned(),
+            preparation: preparation.name().to_owned(),
+            counts: Counter::ALL.iter().map(count).collect(),
+            is_truncated: marks.len() == MARKS_MAX || stalled_reads.len() == STALLED_READS_MAX,
+            marks: marks.iter().map(|(at, counter)| (at.0, counter.name().to_owned())).collect(),
+            stalled_reads,
+        }
+    }
+}
+
+fn push_bounded<T>(queue: &Mutex<VecDeque<T>>, item: T, limit: usize) {
+    let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
+    if queue.len() == limit {
+        queue.pop_front();
+    }
+    queue.push_back(item);
+}
+
+fn selected<T: Copy>(queue: &Mutex<VecDeque<T>>, is_wanted: impl Fn(&T) -> bool) -> Vec<T> {
+    let queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
+    queue.iter().copied().filter(is_wanted).collect()
 }

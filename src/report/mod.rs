@@ -12,6 +12,7 @@ pub mod origin;
 pub mod rebalance;
 pub mod scale;
 pub mod stages;
+mod storage;
 pub mod table;
 pub mod terminal;
 pub mod traffic;

@@ -35,7 +35,8 @@ impl Kind {
 }
 
 /// Stage name in results, label short enough for one line, kind.
-const STAGES: [(&str, &str, Kind); 14] = [
+const STAGES: [(&str, &str, Kind); 16] = [
+    ("linger", "linger", Kind::Driver),
     ("schedule_lag", "schedule lag", Kind::Driver),
     ("send", "send", Kind::Network),
     ("validate", "validate", Kind::Broker),
@@ -50,6 +51,7 @@ const STAGES: [(&str, &str, Kind); 14] = [
     ("high_watermark_wait", "HW wait", Kind::Waiting),
     ("response", "response", Kind::Broker),
     ("return", "return", Kind::Network),
+    ("event_loop_stall", "loop stall", Kind::Broker),
 ];
 
 /// The label; a stage of a later release keeps its name.

@@ -43,6 +43,7 @@ pub fn render(result: &RunResult) -> String {
         traffic::store(result),
         traffic::costs(result),
         notes::stages(result),
+        super::storage::text(result),
         notes::links(result),
         notes::floors(result),
         notes::guarantees(result),

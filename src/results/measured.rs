@@ -148,6 +148,7 @@ pub fn cell(
         failover: failover(repeats),
         group: group::cell(repeats.iter().filter_map(|repeat| repeat.group.as_ref())),
         traffic: traffic(repeats),
+        storage: None,
         links,
         repeats: repeats.iter().map(repeat).collect(),
         warnings: Vec::new(),
@@ -224,7 +225,7 @@ fn stages(repeats: &[Measured], acks: Acks, links: &[Link]) -> Vec<schema::Stage
     let all = |stage: Stage| merged(repeats, |repeat| repeat.stages.get(stage));
     let followers = !all(Stage::FetchWait).is_empty();
     let beside_the_path = |stage| stage == Stage::LeaderSync && acks == Acks::All && followers;
-    Stage::ALL
+    Stage::in_path_order()
         .into_iter()
         .map(|stage| (stage, all(stage)))
         .filter(|(_, histogram)| !histogram.is_empty())

@@ -22,6 +22,7 @@ pub mod omb;
 pub mod packed;
 pub mod percentiles;
 pub mod schema;
+pub mod storage;
 pub mod sweeps;
 pub mod time;
 pub mod traffic;

@@ -19,6 +19,7 @@ pub use repeat::{Check, Event, Failover, FailoverInterval, Interval, Node, Repea
 
 use super::clocks::Link;
 use super::isr::Isr;
+use super::storage::Storage;
 use super::sweeps::Sweep;
 use super::traffic::Flow;
 
@@ -206,6 +207,10 @@ pub struct Cell {
     /// What a reader must know before believing this cell.
     #[serde(default)]
     pub warnings: Vec<String>,
+    /// What the brokers' logs did; absent where they do not report it. Releases without this key
+    /// used `segments`, with `fallocate` in the page-cache modes and `zero-fill` in the others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage: Option<Storage>,
 }
 
 impl Cell {

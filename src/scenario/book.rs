@@ -9,6 +9,7 @@ use crate::measure::clock::BothClocks;
 use crate::measure::clocks::Sighting;
 use crate::measure::isr::IsrEvent;
 use crate::results::measured::{self, Measured};
+use crate::results::storage::Storage;
 use crate::results::sweeps::{Saturation, mode, sweeps};
 use crate::results::{described, schema, time};
 use crate::types::BrokerId;
@@ -37,6 +38,8 @@ pub(super) struct Origin<'a> {
 pub(super) struct Book {
     /// Per cell, in matrix order.
     pub(super) repeats: Vec<Vec<Measured>>,
+    /// Per cell, of the repeats in which brokers reported it.
+    pub(super) storage: Vec<Vec<Storage>>,
     /// Per mode whose rates are shares: what was found.
     saturations: Vec<(Cell, Saturation)>,
     /// Per cell: why a repeat is missing.
@@ -55,6 +58,7 @@ impl Book {
         let cells = workload.cells().len();
         Book {
             repeats: (0..cells).map(|_| Vec::new()).collect(),
+            storage: vec![Vec::new(); cells],
             saturations: Vec::new(),
             failures: vec![None; cells],
             power_loss_doubt: None,
@@ -114,6 +118,7 @@ impl Book {
         let cell = |planned: &Cell| {
             let repeats = &self.repeats[planned.index];
             let mut cell = measured::cell(workload, planned, repeats, floors.of(workload, planned));
+            cell.storage = Storage::merged(&self.storage[planned.index], &cell.counts);
             if !workload.faults.is_empty() {
                 cell.warnings.extend(audit::beyond_guarantee(workload, planned));
             }

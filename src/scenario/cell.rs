@@ -19,6 +19,7 @@ use crate::results::group::Watched;
 use crate::results::measured::Measured;
 use crate::results::schema;
 use crate::results::traffic::Flow;
+use crate::system::kafka::RETENTION_KEY;
 use crate::types::{Acks, MonotonicTime, UncleanRecovery};
 
 /// How long after the measured part answers are waited for.
@@ -142,6 +143,7 @@ pub(super) fn topic_configs(workload: &Workload, cell: &Cell) -> Vec<(String, St
     ]
     .into_iter()
     .chain(of_store)
+    .chain(workload.cluster.retention_bytes.map(|bytes| (RETENTION_KEY, bytes.to_string())))
     .map(|(key, value)| (key.to_owned(), value))
     .collect()
 }

@@ -40,5 +40,6 @@ pub mod replica_log;
 mod roles;
 pub mod run;
 mod saturation;
+mod space;
 pub mod subject;
 mod traffic;

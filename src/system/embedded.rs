@@ -185,7 +185,9 @@ impl Cluster {
 
     /// Whether its topics can be told `key`.
     pub fn knows(&self, key: &str) -> bool {
-        self.system == SystemKind::Ackmark || kafka::TOPIC_KEYS.contains(&key)
+        self.system == SystemKind::Ackmark
+            || kafka::TOPIC_KEYS.contains(&key)
+            || key == kafka::RETENTION_KEY
     }
 
     /// All controllers, listening, in order of their ids. The first one names the voters and stands

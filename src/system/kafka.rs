@@ -36,6 +36,8 @@ const TOOL_OPTIONS: [&str; 3] = ["-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+Us
 const STOPPED_STATUS: i32 = 128 + libc::SIGTERM;
 /// Settings of topics that every Kafka has.
 pub const TOPIC_KEYS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
+/// The size above which a partition's oldest segments are deleted.
+pub(crate) const RETENTION_KEY: &str = "retention.bytes";
 /// After how many records of a topic its log is flushed, before they are acknowledged.
 pub const FLUSH_KEY: &str = "flush.messages";
 /// Has a node say where it listens once it serves, as this program's nodes do; all else it says is
@@ -169,6 +171,8 @@ impl Nodes<'_> {
         let replication_factor = settings.replication_factor.to_string();
         let ms = |time: std::time::Duration| time.as_millis().to_string();
         let text = str::to_owned;
+        let deletion_delay =
+            |default: &str| settings.retention_bytes.map_or(default, |_| "1000").to_owned();
         vec![
             ("controller.quorum.bootstrap.servers", self.controller.to_string()),
             ("controller.listener.names", text("CONTROLLER")),
@@ -177,6 +181,10 @@ impl Nodes<'_> {
             ("broker.heartbeat.interval.ms", ms(settings.heartbeat_interval)),
             ("broker.session.timeout.ms", ms(settings.session_timeout)),
             ("log.segment.bytes", settings.segment_bytes.to_string()),
+            // By default segments outlive retention.bytes by up to six minutes.
+            ("log.retention.check.interval.ms", deletion_delay("300000")),
+            ("log.initial.task.delay.ms", deletion_delay("30000")),
+            ("log.segment.delete.delay.ms", deletion_delay("60000")),
             ("message.max.bytes", settings.message_bytes_max.to_string()),
             ("replica.lag.time.max.ms", ms(settings.replica_lag_time_max)),
             ("replica.fetch.wait.max.ms", ms(settings.replica_fetch_wait_max)),

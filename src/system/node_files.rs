@@ -8,12 +8,10 @@ use crate::config::defaults;
 use crate::config::node::{
     BrokerConfig, ControllerConfig, GroupConfig, LogConfig, OffsetsTopicConfig,
 };
+use crate::config::storage::StorageConfig;
 use crate::types::{BrokerId, StorePlace};
 
 use super::embedded::Plan;
-
-/// Clusters of one run never talk to each other: each listens on ports of its own.
-pub(super) const CLUSTER_ID: &str = "ackmark-embedded";
 
 /// Controllers listen on a loopback address that no connection on this host starts from, so that
 /// none can take a controller's port while it is down.
@@ -27,11 +25,16 @@ pub(super) fn events_file(id: BrokerId) -> String {
     format!("broker-{id}.events.jsonl")
 }
 
+/// Differs between clusters, so that a node never joins another run's on a reused port.
+fn cluster_id(plan: &Plan<'_>) -> String {
+    format!("ackmark-{:08x}", crc32c::crc32c(plan.folder.as_os_str().as_encoded_bytes()))
+}
+
 /// What all controllers share; the first one's, alone, as it stands.
 pub(super) fn controller_config(plan: &Plan<'_>) -> ControllerConfig {
     ControllerConfig {
         node_id: BrokerId(defaults::CONTROLLER_NODE_ID),
-        cluster_id: CLUSTER_ID.to_owned(),
+        cluster_id: cluster_id(plan),
         listen: SocketAddr::from((CONTROLLER_ADDRESS, 0)),
         data_dir: PathBuf::from("controller"),
         session_timeout: plan.settings.session_timeout,
@@ -54,7 +57,7 @@ pub(super) fn broker_config(plan: &Plan<'_>, id: BrokerId, doors: &Doors) -> Bro
     let settings = plan.settings;
     BrokerConfig {
         node_id: id,
-        cluster_id: CLUSTER_ID.to_owned(),
+        cluster_id: cluster_id(plan),
         listen: doors.listen,
         advertised: doors.advertised,
         data_dir: PathBuf::from(format!("broker-{id}")),
@@ -101,8 +104,21 @@ pub(super) fn broker_config(plan: &Plan<'_>, id: BrokerId, doors: &Doors) -> Bro
         store_profile: plan.variant.store_profile,
         fault_control: plan.fault_control,
         alter_partition: settings.alter_partition(),
+        storage: StorageConfig {
+            journal_directory: journal_directory(plan, id),
+            ..StorageConfig::of(settings, plan.variant.log_layout)
+        },
         ..BrokerConfig::plain()
     }
+}
+
+/// `RUN/CLUSTER/broker-ID` below the workload's journal directory, as below the data directory.
+fn journal_directory(plan: &Plan<'_>, id: BrokerId) -> Option<PathBuf> {
+    let parent = plan.settings.journal_directory.as_ref()?;
+    let mut path = std::path::absolute(parent).unwrap_or_else(|_| parent.clone());
+    path.extend(plan.folder.parent().and_then(|run| run.file_name()));
+    path.extend(plan.folder.file_name());
+    Some(path.join(format!("broker-{id}")))
 }
 
 #[cfg(test)]

@@ -34,7 +34,11 @@ fn toml_files(folder: &str) -> Vec<PathBuf> {
 
 #[test]
 fn good_workloads_load() {
-    let pages = ["fixtures/workloads/experiments", "fixtures/workloads/vs-kafka"];
+    let pages = [
+        "fixtures/workloads/experiments",
+        "fixtures/workloads/storage",
+        "fixtures/workloads/vs-kafka",
+    ];
     for file in
         toml_files("fixtures/workloads").into_iter().chain(pages.into_iter().flat_map(toml_files))
     {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::types::Flush;
+use crate::types::{Flush, LogLayout, Preparation};
 
 fn broker() -> BrokerConfig {
     let text = r#"
@@ -19,6 +19,10 @@ fn broker() -> BrokerConfig {
         durability = "page-cache-flush"
         flush_messages = 7
         flush_interval = "1m30s"
+        layout = "journal"
+        segment_preparation = "zero-fill"
+        journal_directory = "journal-1"
+        journal_bytes = "4MiB"
         [group]
         size_max = 7
         [offsets_topic]
@@ -38,6 +42,13 @@ fn a_broker_file_reads_back_as_it_was_written() {
     assert_eq!(broker.engine, crate::types::EngineKind::Uring);
     let policy = AlterPartitionPolicy { single_flight: true, batched: false };
     assert_eq!(broker.alter_partition, policy);
+    let storage = StorageConfig {
+        layout: LogLayout::Journal,
+        preparation: Some(Preparation::ZeroFill),
+        journal_directory: Some("/run/journal-1".into()),
+        journal_bytes: 4 << 20,
+    };
+    assert_eq!(broker.storage, storage);
 
     assert_eq!((broker.group.size_max, broker.offsets_topic.partitions), (7, 8));
     assert_eq!(broker.offsets_log().durability, DurabilityMode::Fsync);

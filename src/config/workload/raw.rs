@@ -102,6 +102,7 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     if let (Some(problem), Some(list)) = (kafka::problem(&workload), raw.matrix.get("system")) {
         return Err(source.refused("matrix.system", list.span(), "[…]", problem));
     }
+    check_journal_directory(&source, &raw.cluster, &workload)?;
     Ok(workload)
 }
 
@@ -155,6 +156,23 @@ fn check_routes(
         }
     }
     Ok(())
+}
+
+fn check_journal_directory(
+    source: &Source<'_>,
+    raw: &Raw<Cluster>,
+    workload: &Workload,
+) -> Result<(), ConfigError> {
+    let is_set = workload.cluster.journal_directory.is_some();
+    let Some(written) = raw.get("journal_directory").filter(|_| is_set) else { return Ok(()) };
+    let problem = if !workload.matrix.log_layouts.contains(&crate::types::LogLayout::Journal) {
+        "has no effect without log_layout = \"journal\""
+    } else if workload.faults.iter().any(super::Fault::is_page_cache_loss) {
+        "must be empty with a page-cache-loss fault, which affects the data directory only"
+    } else {
+        return Ok(());
+    };
+    Err(source.refused("cluster.journal_directory", written.span(), written.get_ref(), problem))
 }
 
 /// What depends on hearing of other brokers' objects has none under `remote-wal`.

@@ -14,7 +14,7 @@
 //! followers at once. Every append is written by all brokers, on their one device, at about the
 //! same time, whatever the producer waits for: hence D(brokers) for acks=1 too. In the last cell
 //! the leader's D and the followers' overlap, since followers are served from memory at append time.
-//! D is measured with blocking calls on a zero-filled file: for this class of machine that is never
+//! D is measured with blocking calls on a file prepared like the cell's: that is never
 //! slower than an asynchronous route (spec/io.md section 2). A tight loop would give a smaller D
 //! than a paced run can reach, because a busy CPU and device need no waking.
 
@@ -30,7 +30,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::types::{Acks, DurabilityMode};
+use crate::types::{Acks, DurabilityMode, Preparation};
 
 use super::samples::Samples;
 use super::scratch::{Scratch, ScratchError};
@@ -129,6 +129,17 @@ impl Floors {
         modes: &[DurabilityMode],
         stop: &AtomicBool,
     ) -> Result<Floors, FloorError> {
+        Floors::measure_prepared(directory, settings, modes, |mode| mode.preparation().into(), stop)
+    }
+
+    /// As [`Floors::measure`], on files with the given `preparation` for each mode.
+    pub(crate) fn measure_prepared(
+        directory: &Path,
+        settings: FloorSettings,
+        modes: &[DurabilityMode],
+        preparation: impl Fn(DurabilityMode) -> Preparation,
+        stop: &AtomicBool,
+    ) -> Result<Floors, FloorError> {
         if settings.rate_per_second == 0 {
             return Err(FloorError::RateZero);
         }
@@ -148,12 +159,16 @@ impl Floors {
         let followers_round_trip =
             parts::round_trip(&settings, followers).map_err(failed("round trip to followers"))?;
         go_on()?;
-        let page_cache_write =
-            parts::page_cache_write(&settings, scratch.path()).map_err(failed("page-cache"))?;
+        let page_cache_write = parts::page_cache_write(
+            &settings,
+            scratch.path(),
+            preparation(DurabilityMode::PageCache),
+        )
+        .map_err(failed("page-cache"))?;
         let mut durable = Vec::new();
         for mode in modes.iter().copied().filter(|mode| has_durable_part(*mode)) {
             go_on()?;
-            let floor = parts::durable(&settings, scratch.path(), mode);
+            let floor = parts::durable(&settings, scratch.path(), mode, preparation(mode));
             durable.push(floor.map_err(failed(mode.name()))?);
         }
         let timer_overshoot = parts::timer_overshoot(&settings);

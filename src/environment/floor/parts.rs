@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::measure::{clock, threads};
-use crate::types::{DurabilityMode, FilePreparation};
+use crate::types::{DurabilityMode, Preparation};
 
 use super::super::pace::Pace;
 use super::super::pattern::{Pattern, PatternFile};
@@ -68,12 +68,16 @@ pub(super) fn round_trip(settings: &FloorSettings, peers: usize) -> io::Result<S
 }
 
 /// W: the file grows, as a segment does in page-cache mode.
-pub(super) fn page_cache_write(settings: &FloorSettings, folder: &Path) -> io::Result<Samples> {
+pub(super) fn page_cache_write(
+    settings: &FloorSettings,
+    folder: &Path,
+    preparation: Preparation,
+) -> io::Result<Samples> {
     let write_bytes = settings.record_bytes.max(1);
     let mut file = PatternFile::create(Pattern {
         path: folder.join("page-cache"),
         mode: DurabilityMode::PageCache,
-        preparation: FilePreparation::Reserved,
+        preparation,
         write_bytes,
         file_bytes: write_bytes as u64 * (act_count(settings) + WARM_UP_COUNT),
     })?;
@@ -85,6 +89,7 @@ pub(super) fn durable(
     settings: &FloorSettings,
     folder: &Path,
     mode: DurabilityMode,
+    preparation: Preparation,
 ) -> io::Result<DurableFloor> {
     let block_bytes = if mode.is_direct() {
         direct_io(folder)
@@ -98,14 +103,15 @@ pub(super) fn durable(
         PatternFile::create(Pattern {
             path: folder.join(format!("{}-{index}", mode.name())),
             mode,
-            preparation: FilePreparation::ZeroFilled,
+            preparation,
             write_bytes,
             file_bytes: write_bytes as u64 * (act_count(settings) + WARM_UP_COUNT),
         })
+        .map(|file| file.appending(settings.record_bytes.max(1), block_bytes))
     };
-    let mut files: Vec<PatternFile> =
-        (0..settings.broker_count.max(1)).map(create).collect::<io::Result<_>>()?;
-    let alone = paced(settings, || Ok(files[0].write_next()?.total()))?;
+    let mut file = create(0)?;
+    let alone = paced(settings, || Ok(file.write_next()?.total()))?;
+    let files = (1..=settings.broker_count.max(1)).map(create).collect::<io::Result<_>>()?;
     let together = write_together(settings, files)?;
     Ok(DurableFloor { mode, write_bytes, alone, together })
 }

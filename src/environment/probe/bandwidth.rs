@@ -5,7 +5,7 @@ use std::io;
 use serde_json::{Value, json};
 
 use crate::measure::clock;
-use crate::types::{DurabilityMode, FilePreparation, MonotonicTime};
+use crate::types::{DurabilityMode, MonotonicTime, Preparation};
 
 use super::super::pattern::{Pattern, PatternFile};
 use super::super::text;
@@ -42,7 +42,7 @@ fn buffered(site: &Site<'_>) -> io::Result<(f64, f64)> {
     let path = site.path.with_file_name("growing");
     let mut file = PatternFile::create(Pattern {
         path: path.clone(),
-        preparation: FilePreparation::Reserved,
+        preparation: Preparation::Fallocate,
         file_bytes: WRITTEN_BYTES,
         ..site.pattern(DurabilityMode::PageCache, WRITE_BYTES)
     })?;

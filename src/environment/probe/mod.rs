@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::types::{DurabilityMode, FilePreparation};
+use crate::types::{DurabilityMode, Preparation};
 
 use super::filesystem::{NotEnoughSpace, require_free_space};
 use super::fio::{self, FioError};
@@ -195,7 +195,7 @@ impl Site<'_> {
         Pattern {
             path: self.path.clone(),
             mode,
-            preparation: FilePreparation::ZeroFilled,
+            preparation: Preparation::ZeroFill,
             write_bytes,
             file_bytes: FILE_BYTES,
         }

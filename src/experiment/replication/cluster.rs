@@ -1,12 +1,14 @@
 //! The `[cluster]` table. A key whose value nodes take over as it is lends its default and bounds
 //! to the node's key of the same name.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::buckets::BucketUrls;
 use super::election::ElectionConfig;
+use super::storage::{Directory, PREPARATIONS, SizeLimit};
 use super::zones::{ZoneNames, Zones};
 use crate::experiment::defaults;
 use crate::experiment::keys::{key, keys};
@@ -17,7 +19,7 @@ use crate::experiment::values::{
 };
 use crate::types::{
     AlterPartitionPolicy, BucketUrl, CommitRoute, DurabilityMode, EngineKind, FetchPipeline, Idle,
-    Replication, Republish, ServeFollowers, StoreProfile, UncleanRecovery,
+    LogLayout, Preparation, Replication, Republish, ServeFollowers, StoreProfile, UncleanRecovery,
 };
 
 keys! {
@@ -55,7 +57,7 @@ keys! {
         // With more parties than cores, pinning raises latency (spec/io.md section 3).
         pin: bool = key(false, Flag);
         /// Size of a log segment; at least message_bytes_max.
-        // Kafka's 1 GiB would have to be zero-filled before a short cell could use it.
+        // With Kafka's 1 GiB a short cell would never roll.
         segment_bytes: u64 = key(64 << 20, bytes(1 << 20..=1 << 30));
         /// Recent batches kept in memory per partition.
         // Seconds of a modest rate, bounded under overload.
@@ -130,6 +132,20 @@ keys! {
         buckets: Option<BucketUrl> = key(None, BucketUrls);
         /// Partitions beside those of the cells' topics: created and replicated, never written to.
         idle_partitions: u32 = key(0, count(0..=100_000));
+        /// Where an append is made durable: in the partition's own segment, as in Kafka, or in one
+        /// journal per shard, with one sync for all partitions. The page-cache modes use no journal.
+        log_layout: LogLayout = key(LogLayout::Segments, choice(&LogLayout::ALL));
+        /// How a segment's space is allocated before appends reach it; zero-fill writes every byte
+        /// twice. Segments behind a journal always grow.
+        segment_preparation: Option<Preparation> = key(None, choice(&PREPARATIONS));
+        /// An existing directory, for example on another device, in which each broker gets a
+        /// directory for its journals until the run ends. Relative to the working directory.
+        journal_directory: Option<PathBuf> = key(None, Directory);
+        /// Size of each shard's journal.
+        journal_bytes: u64 = key(256 << 20, bytes(4 << 20..=1 << 36));
+        /// retention.bytes of the cells' topics, per partition. With -1 nothing is deleted, unless
+        /// the run would not fit the disk: then it chooses a limit and reports it.
+        retention_bytes: Option<u64> = key(None, SizeLimit);
     }
     besides {
         /// How leaders are elected and recovered; the `[election]` table.

@@ -88,6 +88,10 @@ pub struct Factors {
     /// empty without one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub group: BTreeMap<String, String>,
+    /// The layout that was configured, `segments` or `journal`; absent for `segments`. The cell's
+    /// `storage` has the layout that was used.
+    #[serde(default = "unvaried::log_layout", skip_serializing_if = "unvaried::is_log_layout")]
+    pub log_layout: String,
 }
 
 /// What held in results written before the factor could be varied.
@@ -135,6 +139,14 @@ mod unvaried {
     pub(super) fn idle() -> String {
         "sleep".to_owned()
     }
+
+    pub(super) fn log_layout() -> String {
+        "segments".to_owned()
+    }
+
+    pub(super) fn is_log_layout(layout: &str) -> bool {
+        layout == log_layout()
+    }
 }
 
 impl Factors {
@@ -168,12 +180,13 @@ impl Factors {
             idempotent: cell.idempotent,
             commit_route: route.under(cell.durability).name().to_owned(),
             group: cell.group.as_ref().map(varied::factors).unwrap_or_default(),
+            log_layout: cell.cluster.log_layout.name().to_owned(),
         }
     }
 }
 
 /// In the order in which a cell's name has them.
-pub const FACTORS: [Factor<Factors>; 24] = [
+pub const FACTORS: [Factor<Factors>; 25] = [
     Factor {
         key: "acks",
         level: Level::Load,
@@ -237,6 +250,20 @@ pub const FACTORS: [Factor<Factors>; 24] = [
         in_name: Said::Dotted("idle.partitions"),
         in_words: Said::Words(|factors| format!("{} idle partitions", factors.idle_partitions)),
     },
+    Factor {
+        key: "log_layout",
+        level: Level::Cluster,
+        heading: Some("layout"),
+        value: |factors| match ignores_journal(factors) {
+            true => unvaried::log_layout(),
+            false => factors.log_layout.clone(),
+        },
+        in_name: Said::Words(|factors| match ignores_journal(factors) {
+            true => "log.layout=segments (journal unused)".to_owned(),
+            false => format!("log.layout={}", factors.log_layout),
+        }),
+        in_words: Said::Words(|factors| format!("{} configured", factors.log_layout)),
+    },
     setting("hwm_gate", Level::Topic, "hwm.gate", "hwm.gate", |factors| factors.hwm_gate.clone()),
     setting("isr_wait", Level::Topic, "isr.wait", "isr.wait", |factors| factors.isr_wait.clone()),
     setting("isr_expand", Level::Topic, "isr.expand", "isr.expand", |factors| {
@@ -291,6 +318,12 @@ pub const FACTORS: [Factor<Factors>; 24] = [
     },
 ];
 
+/// Whether a journal is configured where none is used.
+fn ignores_journal(factors: &Factors) -> bool {
+    let has_none = factors.durability.starts_with("page-cache") || factors.system == "kafka";
+    has_none && !unvaried::is_log_layout(&factors.log_layout)
+}
+
 fn known(count: Option<usize>) -> String {
     count.map_or_else(|| "unknown".to_owned(), |count| count.to_string())
 }
@@ -328,6 +361,7 @@ mod tests {
             "shards",
             "idle",
             "idle_partitions",
+            "log_layout",
         ];
         let load = ["partitions", "connections", "idempotent", "record_bytes", "mode", "rate"];
         assert_eq!(keys, [&["system", "engine"][..], &rules, &nodes, &load].concat());

@@ -12,7 +12,7 @@ use crate::experiment::units::{self, Scalar};
 use crate::experiment::values::{Values, bytes, choice, count, listed, one_of};
 use crate::types::{
     Acks, DurabilityMode, EngineKind, FetchPipeline, Flush, HwmGate, Idle, IsrExpand, IsrWait,
-    Replication, Republish, ServeFollowers, StoreProfile, SystemKind,
+    LogLayout, Replication, Republish, ServeFollowers, StoreProfile, SystemKind,
 };
 
 /// A value begins with 32 bytes by which a reader can tell that it is whole and where it belongs.
@@ -197,6 +197,8 @@ matrix! {
         idle in idles: Idle = Cluster::idle();
         /// As cluster.idle_partitions, varied.
         idle_partitions in idle_partitions: u32 = Cluster::idle_partitions();
+        /// As cluster.log_layout, varied.
+        log_layout in log_layouts: LogLayout = Cluster::log_layout();
     }
     cell {
         /// Whether the high watermark waits for min ISR as KIP-966 asks, and for which ISR.

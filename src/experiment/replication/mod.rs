@@ -7,6 +7,7 @@ pub mod election;
 pub mod factors;
 pub mod load;
 pub mod matrix;
+mod storage;
 pub mod zones;
 
 use super::keys::{Row, Table};

@@ -74,6 +74,13 @@ impl Composition {
         }
     }
 
+    /// Moves `total_ns`, already recorded for records of `latency_ns`, to another stage.
+    pub(super) fn reassign(&mut self, latency_ns: u64, from: Stage, to: Stage, total_ns: u64) {
+        let stage_ns = &mut self.buckets[index_of(latency_ns)].stage_ns;
+        stage_ns[from as usize] -= total_ns;
+        stage_ns[to as usize] += total_ns;
+    }
+
     /// Records counted.
     pub fn count(&self) -> u64 {
         self.buckets.iter().map(|bucket| bucket.count).sum()
@@ -109,7 +116,7 @@ impl Composition {
             from_ns: least_of(first),
             to_ns: least_of(last + 1),
             count: sum.count,
-            mean_ns: Stage::ALL
+            mean_ns: Stage::in_path_order()
                 .into_iter()
                 .map(|stage| (stage, mean(stage)))
                 .filter(|(_, mean_ns)| *mean_ns > 0.0)

@@ -165,3 +165,46 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn only_a_stall_of_the_reading_loop_is_split_off_a_transfer() {
+    const MS: u64 = 1_000_000;
+    let trace = trace(std::array::from_fn(|index| (index as u64 + 1) * 10 * MS));
+    let mut histograms = StageHistograms::new();
+    histograms.record(gaps(&trace, Acks::All), &Dues::together(trace.intended, 2), trace.sent);
+    let stall = |read_ns: u64, from_ms: u64| crate::measure::storage::stalls::StalledRead {
+        read_ns,
+        from_ns: read_ns - from_ms * MS,
+        until_ns: read_ns - MS,
+    };
+    histograms.split_off_stalls(vec![
+        stall(trace.broker.follower_received.0, 4),
+        // It began before the request was sent.
+        stall(trace.broker.received.0, 15),
+        // Another loop's.
+        stall(trace.broker.follower_acknowledged.0 + 1, 5),
+    ]);
+    let band = histograms.composition.band(0.0, 1.0).unwrap();
+    for (stage, ms) in [
+        (Stage::Send, 1),
+        (Stage::FetchTransfer, 7),
+        (Stage::AcknowledgeTransfer, 10),
+        (Stage::EventLoopStall, 12),
+    ] {
+        let histogram = histograms.get(stage);
+        assert_eq!((histogram.count(), histogram.max_ns()), (2, Some(ms * MS)), "{stage:?}");
+        assert!(band.mean_ns.contains(&(stage, (ms * MS) as f64)), "{band:?}");
+    }
+}
+
+#[test]
+fn linger_is_split_off_the_schedule_lag() {
+    let trace = trace(std::array::from_fn(|index| (index as u64 + 1) * 100));
+    let dues = Dues::of(&[100, 190].map(MonotonicTime)).unwrap();
+    let mut histograms = StageHistograms::new();
+    histograms.record_lingered(gaps(&trace, Acks::All), &dues, MonotonicTime(170), trace.sent);
+    let band = histograms.composition.band(0.0, 1.0).unwrap();
+    assert_eq!(band.mean_ns[..2], [(Stage::Linger, 35.0), (Stage::ScheduleLag, 20.0)]);
+    let longest = [Stage::Linger, Stage::ScheduleLag].map(|stage| histograms.get(stage).max_ns());
+    assert_eq!(longest, [Some(70), Some(30)]);
+}

@@ -15,8 +15,10 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::{Registry, Unit};
 
 use super::BrokerError;
+use crate::config::node::BrokerConfig;
 use crate::host::Tally;
 use crate::measure::exporter;
+use crate::measure::storage::{self, StorageCounters};
 use crate::measure::traffic::Traffic;
 use crate::types::{MonotonicTime, Purpose};
 
@@ -164,7 +166,33 @@ fn render(shards: &[Arc<Gauges>], exchanged: &Exchanged) -> Result<String, fmt::
         Unit::Bytes,
         exchanged.family(),
     );
+    register_storage(&mut registry);
     let mut text = String::new();
     encode(&mut text, &registry)?;
     Ok(text)
+}
+
+fn register_storage(registry: &mut Registry) {
+    for &counter in storage::Counter::ALL {
+        let (name, help) = (counter.name(), counter.help());
+        let part = if name.starts_with("event_loop") { "" } else { "log_" };
+        let name = format!("ackmark_broker_{part}{name}");
+        let value = StorageCounters::global().get(counter);
+        if let Some(name) = name.strip_suffix("_ns") {
+            let seconds = ConstCounter::new(value as f64 / 1e9);
+            registry.register_with_unit(name, help, Unit::Seconds, seconds);
+        } else if let Some(name) = name.strip_suffix("_bytes") {
+            registry.register_with_unit(name, help, Unit::Bytes, ConstCounter::new(value));
+        } else {
+            registry.register(name, help, ConstCounter::new(value));
+        }
+    }
+}
+
+/// The storage counters for a DescribeCluster response.
+pub(super) fn storage_report(config: &BrokerConfig, since: MonotonicTime) -> Option<Vec<u8>> {
+    let mode = config.log.durability;
+    let (layout, preparation) =
+        (config.storage.layout.under(mode), config.storage.segment_preparation(mode));
+    serde_json::to_vec(&StorageCounters::global().report(since, layout, preparation)).ok()
 }

@@ -239,6 +239,10 @@ impl Place for Process {
         &self.traffic
     }
 
+    fn storage_report(&self, since: crate::types::MonotonicTime) -> Option<Vec<u8>> {
+        super::gauges::storage_report(&self.config, since)
+    }
+
     fn ask_store(&mut self, request: store::Request) {
         if let Some((service, reply)) = &self.store {
             service.ask(request, reply.clone());

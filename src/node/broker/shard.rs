@@ -9,6 +9,8 @@ use super::process::Process;
 use super::slow_disk::{Completion, SlowDisk};
 use crate::engine::{App, Event, Io};
 use crate::host::{Host, HostError, Message};
+use crate::measure::storage::StorageCounters;
+use crate::measure::storage::stalls::StallDetector;
 use crate::types::MonotonicTime;
 
 /// See the module.
@@ -20,11 +22,22 @@ pub(super) struct Shard {
     pub(super) publisher: Option<Publisher>,
     /// If the disk can be made slow.
     pub(super) slow_disk: Option<SlowDisk>,
+    stalls: StallDetector<'static>,
+    /// Whether any write has completed asynchronously.
+    writes_asynchronously: bool,
 }
 
 impl Shard {
     pub(super) fn new(host: Host<Process>, mailbox: Mailbox, inbox: Receiver<Message>) -> Shard {
-        Shard { host, mailbox, inbox, publisher: None, slow_disk: None }
+        Shard {
+            host,
+            mailbox,
+            inbox,
+            publisher: None,
+            slow_disk: None,
+            stalls: StallDetector::new(StorageCounters::global()),
+            writes_asynchronously: false,
+        }
     }
 
     /// How the shard ended.
@@ -52,9 +65,14 @@ impl App for Shard {
     }
 
     fn on_event(&mut self, io: &mut dyn Io, event: Event) {
+        self.stalls.working(|| io.now());
+        if let Event::Frame { received, .. } = &event {
+            self.stalls.read(*received);
+        }
         match event {
             Event::Woken => self.take_messages(io),
             Event::Written { operation, result, completed } => {
+                self.writes_asynchronously = true;
                 let completion = Completion { operation, result, completed };
                 let on_time = match &mut self.slow_disk {
                     None => Some(completion),
@@ -74,12 +92,18 @@ impl App for Shard {
     }
 
     fn on_batch_end(&mut self, io: &mut dyn Io) {
+        self.stalls.working(|| io.now());
         self.host.on_batch_end(io);
         if let Some(publisher) = &mut self.publisher
             && publisher.due() <= io.now()
         {
             publisher.publish(io.now(), self.host.tally());
         }
+        if self.writes_asynchronously {
+            // Submitting a write can block. In the engine's waiting call that would look like sleep.
+            io.submit_now();
+        }
+        self.stalls.iteration_ended(io.now());
     }
 
     fn deadline(&self) -> Option<MonotonicTime> {

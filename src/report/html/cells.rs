@@ -252,6 +252,7 @@ fn facts(cell: &Cell) -> Vec<(String, String)> {
     ] {
         facts.extend(text.map(|text| (label.to_owned(), text)));
     }
+    facts.extend(crate::report::storage::facts(cell));
     facts
 }
 

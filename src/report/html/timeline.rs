@@ -1,5 +1,7 @@
 //! Latency over time, repeat after repeat, with what happened meanwhile.
 
+use std::collections::BTreeSet;
+
 use crate::results::schema::{Cell, Event, Interval, Repeat};
 
 use super::chart::{
@@ -14,6 +16,10 @@ const POINTS_MAX: usize = 120;
 const POINTS_OF_ALL_MAX: usize = 4_000;
 const POINTS_MIN: usize = 24;
 
+/// Kinds of storage marks, their colours, and the height of their row of dots as a share of the plot.
+const STORAGE_ROWS: [(&str, &str, f64); 3] =
+    [("rolls", "c2", 0.02), ("checkpoints", "c3", 0.05), ("deletions", "max", 0.08)];
+
 /// The chart and its events in words.
 pub struct TimelineView {
     /// p50, p99 and the slowest record, by the second.
@@ -22,6 +28,8 @@ pub struct TimelineView {
     pub events: Vec<EventView>,
     /// What a point stands for, and the worst of them.
     pub caption: String,
+    /// Class and name of each kind of storage mark that is drawn.
+    pub storage_legend: Vec<(&'static str, &'static str)>,
 }
 
 /// One event.
@@ -87,7 +95,7 @@ pub fn view(cell: &Cell, cells: usize) -> Option<TimelineView> {
         level: 0,
     }));
     stagger(&mut marks);
-    let chart = Chart {
+    let mut chart = Chart {
         description: format!("Latency of {} by the second", cell.name),
         y_title: "acknowledged (log)".to_owned(),
         x_title: match cell.repeats.len() {
@@ -103,12 +111,39 @@ pub fn view(cell: &Cell, cells: usize) -> Option<TimelineView> {
         ],
         marks,
     };
+    let mut storage_legend = Vec::new();
+    for (kind, class, height) in STORAGE_ROWS {
+        let times = storage_marks(cell, kind, &starts, seconds_per_point);
+        if !times.is_empty() {
+            let path = dots(times.iter().map(|at_s| (x.share(*at_s).min(1.0), height)));
+            chart.lines.push(Line {
+                class: format!("{class} dot storage"),
+                path,
+                values: String::new(),
+            });
+            storage_legend.push((class, kind));
+        }
+    }
     let caption = caption(cell, seconds_per_point);
     Some(TimelineView {
         chart,
         events: events.into_iter().map(|(view, _, _)| view).collect(),
         caption,
+        storage_legend,
     })
+}
+
+/// The points on the common axis that have storage marks of `kind`.
+fn storage_marks(cell: &Cell, kind: &str, starts: &[f64], seconds_per_point: usize) -> Vec<f64> {
+    let marks =
+        cell.storage.iter().flat_map(|storage| &storage.marks).filter(|mark| mark.kind == kind);
+    let points: BTreeSet<(usize, u64)> =
+        marks.map(|mark| (mark.repeat, mark.second / seconds_per_point as u64)).collect();
+    let place = |(repeat, point): (usize, u64)| {
+        let index = cell.repeats.iter().position(|known| known.repeat == repeat)?;
+        Some(starts[index] + (point as f64 + 0.5) * seconds_per_point as f64)
+    };
+    points.into_iter().filter_map(place).collect()
 }
 
 /// Where each repeat begins on the common axis, and last where the last one ends.

@@ -48,6 +48,7 @@ pub use consumer_group_heartbeat::{session_timeout, with_session_timeout};
 pub use describe_cluster::{
     ask_clock, ask_traffic, asks_traffic, tell_clock, tell_traffic, told_clock, told_traffic,
 };
+pub(crate) use describe_cluster::{storage_report, storage_request, with_storage_report};
 pub use describe_quorum::QUORUM_VOTER_CLIENT_ID;
 pub use elect_leaders::{
     ElectLeadersOutcome, ElectLeadersRequest, ElectLeadersResponse, ElectLeadersTopic,

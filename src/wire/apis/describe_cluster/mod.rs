@@ -1,9 +1,11 @@
 //! DescribeCluster (60): the brokers and the cluster id.
 
 mod clock;
+mod storage;
 mod traffic;
 
 pub use clock::{ask_clock, tell_clock, told_clock};
+pub(crate) use storage::{storage_report, storage_request, with_storage_report};
 pub use traffic::{ask_traffic, asks_traffic, tell_traffic, told_traffic};
 
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};

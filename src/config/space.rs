@@ -1,0 +1,167 @@
+//! The disk space that a workload needs, and a retention limit for one that needs too much.
+
+use super::cells::{Block, Cell, UNPACED_BYTES_PER_S};
+use super::storage::StorageConfig;
+use super::workload::{Pacing, Workload};
+use crate::types::{LogLayout, Preparation, SystemKind};
+
+/// Batch header and framing, if every record is a batch.
+const RECORD_OVERHEAD_BYTES: u64 = 80;
+/// A replica's directory and small files.
+const REPLICA_BYTES: u64 = 16 << 10;
+/// The least that fallocate reserves for a log.
+const RESERVED_BYTES_MIN: u64 = 1 << 20;
+/// How long a segment may outlive the retention limit.
+const DELETION_DELAY_S: u64 = 2;
+
+impl Workload {
+    /// Bytes the data directory must have room for: the block that needs most, with all replicas,
+    /// space allocated ahead of them, and journals. A closed or max load counts as
+    /// [`UNPACED_BYTES_PER_S`]; a cell whose saturation is not known yet as no load: there must be
+    /// room before each probe, and for the cell once its rate is known.
+    pub fn planned_bytes(&self) -> u64 {
+        self.blocks().iter().map(|block| self.block_bytes(block)).max().unwrap_or(0)
+    }
+
+    /// The share of `cell` in [`Workload::planned_bytes`].
+    pub fn planned_cell_bytes(&self, cell: &Cell) -> u64 {
+        let replicas = self.cluster.replication_factor as u64;
+        let logs = replicas * u64::from(cell.partitions);
+        let per_second = match cell.pacing.rate_per_s() {
+            Some(rate_per_s) => {
+                let record_bytes = cell.record_bytes as u64 + RECORD_OVERHEAD_BYTES;
+                rate_per_s.saturating_mul(record_bytes).saturating_mul(replicas)
+            }
+            None if matches!(cell.pacing, Pacing::Share { .. }) => 0,
+            None => UNPACED_BYTES_PER_S,
+        };
+        let time_ns = (self.load.warmup + self.load.duration).as_nanos();
+        let written = u128::from(per_second).saturating_mul(time_ns) / 1_000_000_000;
+        let written = u64::try_from(written).unwrap_or(u64::MAX);
+        let segments = self.cluster.segment_bytes * logs;
+        let retained = self.cluster.retention_bytes.map_or(u64::MAX, |limit| {
+            sum([
+                limit.saturating_mul(logs),
+                2 * segments,
+                per_second.saturating_mul(DELETION_DELAY_S),
+            ])
+        });
+        let ahead = match self.storage_method(cell).1 {
+            Preparation::ZeroFill => 2 * segments,
+            Preparation::Fallocate => written.min(segments).max(RESERVED_BYTES_MIN * logs),
+            Preparation::Growing => REPLICA_BYTES * logs,
+        };
+        written.min(retained).saturating_add(ahead)
+    }
+
+    /// The layout and preparation that `cell` runs with.
+    pub(crate) fn storage_method(&self, cell: &Cell) -> (LogLayout, Preparation) {
+        if cell.system == SystemKind::Kafka {
+            return (LogLayout::Segments, Preparation::Growing);
+        }
+        let storage = StorageConfig::of(&self.cluster, cell.cluster.log_layout);
+        (storage.layout.under(cell.durability), storage.segment_preparation(cell.durability))
+    }
+
+    /// Journals of all clusters of the run.
+    pub(crate) fn planned_journal_bytes(&self) -> u64 {
+        self.whole_run(|block| self.journal_bytes(block))
+    }
+
+    /// The largest retention limit, in whole segments, with which all clusters of the run together
+    /// stay within `budget_bytes`; one segment if there is none.
+    pub(crate) fn retention_within(&self, budget_bytes: u64) -> u64 {
+        let segment_bytes = self.cluster.segment_bytes;
+        let mut trial = self.clone();
+        let limits: Vec<u64> =
+            (1..=budget_bytes / segment_bytes).map(|n| n * segment_bytes).collect();
+        let fitting = limits.partition_point(|limit| {
+            trial.cluster.retention_bytes = Some(*limit);
+            trial.whole_run(|block| trial.block_bytes(block)) <= budget_bytes
+        });
+        fitting.max(1) as u64 * segment_bytes
+    }
+
+    fn whole_run(&self, bytes: impl Fn(&Block) -> u64) -> u64 {
+        sum(self.blocks().iter().map(bytes)).saturating_mul(self.load.repeats as u64)
+    }
+
+    fn block_bytes(&self, block: &Block) -> u64 {
+        let journals = self.cluster.journal_directory.is_none().then(|| self.journal_bytes(block));
+        sum(block.cells.iter().map(|cell| self.planned_cell_bytes(cell)).chain(journals))
+    }
+
+    fn journal_bytes(&self, block: &Block) -> u64 {
+        let has_journal = |cell: &Cell| self.storage_method(cell).0 == LogLayout::Journal;
+        let shards = (self.cluster.brokers * block.cluster.shards) as u64;
+        if block.cells.iter().any(has_journal) { shards * self.cluster.journal_bytes } else { 0 }
+    }
+}
+
+fn sum(bytes: impl IntoIterator<Item = u64>) -> u64 {
+    bytes.into_iter().fold(0, u64::saturating_add)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    /// Of a default cell.
+    const WRITTEN: u64 = 1_000 * (1_024 + 80) * 3 * 55 / 10;
+    const ZERO_FILLED: u64 = 2 * (64 << 20) * 3;
+
+    fn workload(cluster: &str, matrix: &str) -> Workload {
+        let text = format!("name = 't'\n[cluster]\n{cluster}\n[matrix]\n{matrix}");
+        Workload::from_text(Path::new("t.toml"), &text).expect("a good workload")
+    }
+
+    #[test]
+    fn only_zero_fill_takes_whole_segments_ahead() {
+        for (name, ahead) in
+            [("zero-fill", ZERO_FILLED), ("fallocate", WRITTEN), ("growing", 3 * REPLICA_BYTES)]
+        {
+            let cluster = format!("segment_preparation = '{name}'");
+            let two_cells =
+                workload(&cluster, "acks = [1, 'all']\ndurability = ['fsync', 'direct']");
+            assert_eq!(two_cells.planned_bytes(), 2 * (WRITTEN + ahead), "{name}");
+        }
+        assert!(workload("", "partitions = [1000]").planned_bytes() < 100_000_000);
+    }
+
+    #[test]
+    fn journals_count_where_they_are_used() {
+        let planned = |cluster: &str, mode: &str| {
+            let matrix = format!("log_layout = ['journal']\nshards = [2]\ndurability = ['{mode}']");
+            let workload = workload(cluster, &matrix);
+            (workload.planned_bytes() >> 28, workload.planned_journal_bytes() > 0)
+        };
+        assert_eq!(planned("", "fsync"), (6, true));
+        assert_eq!(planned("journal_directory = 'j'", "fsync"), (0, true));
+        assert_eq!(planned("", "page-cache"), (0, false));
+    }
+
+    #[test]
+    fn a_share_is_planned_once_its_rate_is_known() {
+        let workload = workload("segment_preparation = 'zero-fill'", "rate = ['50%']");
+        let cell = workload.cells()[0];
+        assert_eq!(workload.planned_cell_bytes(&cell), ZERO_FILLED);
+        let Pacing::Share { percent, arrival, .. } = cell.pacing else { panic!("{cell:?}") };
+        let pacing = Pacing::Share { percent, saturation_per_s: Some(2_000), arrival };
+        assert_eq!(workload.planned_cell_bytes(&Cell { pacing, ..cell }), WRITTEN + ZERO_FILLED);
+    }
+
+    #[test]
+    fn the_chosen_retention_is_the_largest_that_fits() {
+        let matrix = "rate = ['50k/s']\npartitions = [3]\n[load]\nduration = '30m'\nrepeats = 2";
+        let mut long = workload("", matrix);
+        assert!(long.planned_bytes() > 290_000_000_000);
+        assert_eq!(long.retention_within(1_000), 64 << 20);
+        let limit = long.retention_within(6_000_000_000);
+        long.cluster.retention_bytes = Some(limit);
+        assert!(2 * long.planned_bytes() <= 6_000_000_000);
+        long.cluster.retention_bytes = Some(limit + (64 << 20));
+        assert!(2 * long.planned_bytes() > 6_000_000_000);
+    }
+}

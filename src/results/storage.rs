@@ -1,0 +1,116 @@
+//! What the brokers' logs did during a cell.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::schema::Counts;
+pub(crate) use crate::measure::storage::Counter;
+
+/// Storage of one cell as its brokers reported it. Counts are sums over brokers and repeats, and
+/// include topic creation and warm-up.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Storage {
+    /// The layout in use: `segments` or `journal`.
+    pub log_layout: String,
+    /// `zero-fill`, `fallocate` or `growing`.
+    pub segment_preparation: String,
+    /// `syncs`, `records`, `payload_bytes`, `padding_bytes`, `journal_bytes`, `zero_fill_bytes`,
+    /// `rolls`, `checkpoints`, `deletions`, `segment_waits`, `journal_waits`, `event_loop_stalls`
+    /// and `event_loop_stall_ns`. Empty if a broker restarted or was gone at the end.
+    pub counts: BTreeMap<String, u64>,
+    /// Absent without syncs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub records_per_sync: Option<f64>,
+    /// Written to the data and journal devices by any process, as the kernel counts after
+    /// write-back. Absent where the devices are not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub device_bytes: Option<u64>,
+    /// Device bytes beyond those in `counts`: file system metadata, rewritten pages, other processes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other_bytes: Option<u64>,
+    /// Device bytes over the bytes of all replicas' batches.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub device_bytes_per_replicated_byte: Option<f64>,
+    /// Transfers shorter than this may contain stall time that is not in the stage
+    /// `event_loop_stall`.
+    pub stall_resolution_ns: u64,
+    /// Rolls, checkpoints and deletions in the measured part.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub marks: Vec<StorageMark>,
+}
+
+/// Events of one kind in one second, on all brokers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct StorageMark {
+    /// From 0.
+    pub repeat: usize,
+    /// Seconds since the measured part began.
+    pub second: u64,
+    /// `rolls`, `checkpoints` or `deletions`.
+    pub kind: String,
+    /// How many.
+    pub count: u64,
+}
+
+impl Storage {
+    pub(crate) fn count(&self, counter: Counter) -> Option<u64> {
+        self.counts.get(counter.name()).copied()
+    }
+
+    /// The sum of a cell's `repeats`, with the ratios; `sent` gives the encoded size of a record.
+    pub(crate) fn merged(repeats: &[Storage], sent: &Counts) -> Option<Storage> {
+        let (first, rest) = repeats.split_first()?;
+        let mut all = first.clone();
+        for repeat in rest {
+            all.counts.retain(|name, sum| {
+                let Some(count) = repeat.counts.get(name) else { return false };
+                *sum = sum.saturating_add(*count);
+                true
+            });
+            all.device_bytes = all.device_bytes.zip(repeat.device_bytes).map(|(a, b)| a + b);
+            all.stall_resolution_ns = all.stall_resolution_ns.max(repeat.stall_resolution_ns);
+            all.marks.extend_from_slice(&repeat.marks);
+        }
+        let Some(records) = all.count(Counter::Records) else { return Some(all) };
+        let ratio = |a: u64, b: f64| (b > 0.0).then(|| (a as f64 / b * 1e3).round() / 1e3);
+        all.records_per_sync =
+            all.count(Counter::Syncs).and_then(|syncs| ratio(records, syncs as f64));
+        if let Some(device) = all.device_bytes {
+            let bytes = all.counts.iter().filter(|(name, _)| name.ends_with("_bytes"));
+            all.other_bytes =
+                Some(bytes.fold(device, |left, (_, bytes)| left.saturating_sub(*bytes)));
+            // Not the payload counter: behind a journal, segments are written late.
+            let record_bytes = sent.sent_batch_bytes as f64 / sent.sent_records.max(1) as f64;
+            all.device_bytes_per_replicated_byte = ratio(device, records as f64 * record_bytes);
+        }
+        Some(all)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeats_add_up_unless_one_has_no_counts() {
+        let counts =
+            [("records", 30), ("syncs", 4), ("payload_bytes", 2_000), ("journal_bytes", 3_500)];
+        let one = Storage {
+            counts: counts.map(|(name, count)| (name.to_owned(), count)).into(),
+            device_bytes: Some(6_000),
+            ..Storage::default()
+        };
+        let sent = Counts { sent_records: 5, sent_batch_bytes: 500, ..Counts::default() };
+        let all = Storage::merged(&[one.clone(), one.clone()], &sent).expect("repeats");
+        assert_eq!((all.count(Counter::Syncs), all.other_bytes), (Some(8), Some(1_000)));
+        assert_eq!(
+            (all.records_per_sync, all.device_bytes_per_replicated_byte),
+            (Some(7.5), Some(2.0))
+        );
+        assert_eq!(Storage::merged(&[one, Storage::default()], &sent), Some(Storage::default()));
+    }
+}

@@ -1,0 +1,62 @@
+//! Disk space of a run: a retention limit if it would not fit, and the directory of its journals.
+
+use crate::config::units::show_size;
+use crate::environment::{direct_io, require_free_space};
+
+use super::progress::Progress;
+use super::run::{RunError, Settings};
+use super::subject::{RunFolder, Subject, UnfitError};
+
+/// What a run that chooses its own retention limit aims to stay within. It does not depend on the
+/// free space unless that is scarce, so that runs choose the same limit and can be compared.
+const BUDGET_BYTES: u64 = 6_000_000_000;
+
+/// `settings`, with a retention limit if the workload has none and fits the disk only with one.
+pub(super) fn with_retention(settings: &Settings, progress: &Progress) -> Settings {
+    let mut fitted = settings.clone();
+    let workload = &mut fitted.workload;
+    if let Subject::Embedded(premises) = &settings.subject
+        && premises.hosts.is_none()
+        && workload.cluster.retention_bytes.is_none()
+        // Objects in local folders are not bounded by a topic's retention.
+        && !workload.matrix.replications.iter().any(|replication| replication.has_store())
+        && let Err(short) = require_free_space(&premises.data_dir, workload.planned_bytes())
+    {
+        let limit = workload.retention_within(BUDGET_BYTES.min(short.free_bytes / 2));
+        workload.cluster.retention_bytes = Some(limit);
+        if require_free_space(&premises.data_dir, workload.planned_bytes()).is_err() {
+            return settings.clone();
+        }
+        let note = format!(
+            "keeping every record needs {:.1} GB and {:.1} GB are free: running with \
+             cluster.retention_bytes = \"{}\", so old segments are deleted during the measurement",
+            short.needed_bytes as f64 / 1e9,
+            short.free_bytes as f64 / 1e9,
+            show_size(limit)
+        );
+        progress.note(&note);
+        workload.notes.push(note);
+    }
+    fitted
+}
+
+/// The run's folder in `cluster.journal_directory`, if it needs one besides its data folder.
+pub(super) fn journal_folder(settings: &Settings) -> Result<Option<RunFolder>, RunError> {
+    let workload = &settings.workload;
+    let Some(directory) = &workload.cluster.journal_directory else { return Ok(None) };
+    let folder = match RunFolder::create(directory, &settings.run_id) {
+        Ok(folder) => Some(folder),
+        // It is the data directory.
+        Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => None,
+        Err(error) => {
+            let reason = format!("cluster.journal_directory must be a writable directory: {error}");
+            let source = std::io::Error::new(error.kind(), reason);
+            return Err(RunError::DataDirectory { directory: directory.clone(), source });
+        }
+    };
+    if let Some(mode) = workload.matrix.durabilities.iter().find(|mode| mode.is_direct()) {
+        direct_io(directory).map_err(|source| UnfitError::Direct { mode: mode.name(), source })?;
+    }
+    require_free_space(directory, workload.planned_journal_bytes()).map_err(UnfitError::from)?;
+    Ok(folder)
+}
