@@ -1,5 +1,6 @@
 //! What the brokers of a cluster have exchanged with each other and with everybody else.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -40,4 +41,20 @@ pub fn traffic(
             exchanges: told.exchanges,
         })
     })
+}
+
+/// A broker's running settings and health, by key.
+pub(crate) type BrokerStatus = BTreeMap<String, String>;
+
+/// The status of every broker; empty if one of them gives none.
+pub(crate) fn statuses(
+    access: &Access,
+    bootstrap: SocketAddr,
+    timeout: Duration,
+) -> BTreeMap<BrokerId, BrokerStatus> {
+    let statuses = ask_each(access, bootstrap, timeout, |client, broker| {
+        let status = wire::status::read(&describe(client, wire::status::request())?)?;
+        Some((BrokerId(broker.broker_id.0), status))
+    });
+    statuses.into_iter().flatten().collect()
 }

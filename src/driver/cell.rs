@@ -14,6 +14,7 @@ use bytes::BytesMut;
 use crate::driver::batcher::Batcher;
 use crate::driver::consumer;
 use crate::driver::error::DriverError;
+use crate::driver::fetched::Fetched;
 use crate::driver::fetcher::Fetchers;
 use crate::driver::load::LoadMode;
 use crate::driver::metadata::{MetadataClient, View};
@@ -26,6 +27,7 @@ use crate::driver::spec::CellSpec;
 use crate::driver::tracker::Tracker;
 use crate::engine::{App, CloseReason, ConnectionId, Event, Io};
 use crate::measure::clock;
+use crate::measure::evidence::LoadEvidence;
 use crate::types::{Acks, MonotonicTime, PartitionId};
 
 /// From the last connection's coming up to the load's begin: lets what connecting started settle.
@@ -55,6 +57,7 @@ pub struct CellRun<'a> {
     producers: Producers,
     fetchers: Option<Fetchers>,
     trackers: Vec<Tracker>,
+    fetched: Fetched,
     recorder: Recorder,
     batcher: Option<Batcher>,
     times: Option<Times>,
@@ -87,6 +90,7 @@ impl<'a> CellRun<'a> {
             consume: spec.consume,
         };
         let mut recorder = Recorder::new(facts, spec.clocks.clone());
+        recorder.lingering = (!spec.linger.is_zero()).then(|| spec.batching());
         if spec.keep_history {
             recorder.keep_history(spec.partitions);
         }
@@ -103,12 +107,24 @@ impl<'a> CellRun<'a> {
             producers: Producers::new(spec),
             fetchers: spec.consume.then(|| Fetchers::new(&spec.topic, spec.request_timeout)),
             trackers: (0..tracked).map(|_| Tracker::new()).collect(),
+            fetched: Fetched::new(spec),
             recorder,
             batcher: None,
             times: None,
             unready: None,
             end: None,
         })
+    }
+
+    /// What it observed of its own load.
+    pub(super) fn evidence(&self) -> LoadEvidence {
+        let Some(End::Measured { at, .. }) = self.end else { return LoadEvidence::default() };
+        let mut consumer = self.fetched.evidence(at);
+        consumer.has_own_records = self.recorder.has_seen;
+        if let Some(fetchers) = &self.fetchers {
+            fetchers.add_to(&mut consumer);
+        }
+        LoadEvidence { producer: self.producers.evidence(), consumer }
     }
 
     /// What came of it.
@@ -119,7 +135,13 @@ impl<'a> CellRun<'a> {
         };
         match self.end {
             Some(End::Measured { at, interrupted }) => {
-                Ok(self.recorder.finish(at, asked_records_per_s, interrupted))
+                let mut outcome = self.recorder.finish(at, asked_records_per_s, interrupted);
+                // Without acknowledgements only the high watermark shows what arrived.
+                let delivered = self.fetched.evidence(at).committed_per_s;
+                if let Some(rate) = delivered.filter(|_| self.spec.acks == Acks::None) {
+                    outcome.achieved_records_per_s = outcome.achieved_records_per_s.min(rate);
+                }
+                Ok(outcome)
             }
             Some(End::Failed(error)) => Err(error),
             None => Err(DriverError::Stopped),
@@ -178,6 +200,7 @@ impl<'a> CellRun<'a> {
         } else if let Some(fetchers) = &mut self.fetchers {
             let broker = fetchers.broker_of(connection);
             for partition in fetchers.on_frame(io, connection, frame, received) {
+                self.fetched.record(&partition, received);
                 if let Some(tracker) = self.trackers.get_mut(partition.partition.0 as usize) {
                     let seed = self.spec.seed;
                     let recorder = &mut self.recorder;
@@ -268,6 +291,7 @@ impl<'a> CellRun<'a> {
         self.batcher = Some(Batcher::new(payload, self.spec.batch_bytes, at));
         self.producers.begin(at);
         self.recorder.begin(measured_from);
+        self.fetched.begin(measured_from..load_until);
         // Told at once: whoever acts along with the load takes its zero from there.
         self.tick_at = at;
         self.phase = Phase::WarmUp;

@@ -12,7 +12,9 @@ use kafka_protocol::protocol::StrBytes;
 use crate::client::link::Link;
 use crate::driver::messages::{self, FETCH};
 use crate::driver::metadata::View;
+use crate::driver::outcome::Failure;
 use crate::engine::{ConnectionId, Io};
+use crate::measure::evidence::{ConsumerEvidence, Throttle};
 use crate::protocol::fetch_session::Asking;
 use crate::types::{
     BrokerId, ErrorCode, MonotonicTime, Offset, PartitionId, TopicId, TopicPartition,
@@ -55,6 +57,8 @@ pub struct Fetchers {
     fetchers: Vec<Fetcher>,
     is_stale: bool,
     error_count: u64,
+    last_failure: Option<Failure>,
+    throttle: Throttle,
     /// Partitions whose log ends before the offset that was asked for.
     cut_short: Vec<PartitionId>,
 }
@@ -70,6 +74,8 @@ impl Fetchers {
             fetchers: Vec::new(),
             is_stale: false,
             error_count: 0,
+            last_failure: None,
+            throttle: Throttle::default(),
             cut_short: Vec::new(),
         }
     }
@@ -132,6 +138,14 @@ impl Fetchers {
         self.error_count
     }
 
+    /// Adds what went wrong with the fetches.
+    pub(super) fn add_to(&self, evidence: &mut ConsumerEvidence) {
+        evidence.throttle = self.throttle;
+        evidence
+            .problems
+            .extend(self.last_failure.map(|last| format!("fetches failed with {last}")));
+    }
+
     /// The engine says that a connection is up.
     pub fn on_connected(&mut self, connection: ConnectionId) {
         if let Some(index) = self.position(connection) {
@@ -144,6 +158,7 @@ impl Fetchers {
         if let Some(index) = self.position(connection) {
             let fetcher = &mut self.fetchers[index];
             fetcher.link.on_closed(now);
+            self.last_failure = Some(Failure::Disconnected);
             (fetcher.asked, fetcher.begins_anew) = (None, true);
             self.is_stale = true;
         }
@@ -160,6 +175,7 @@ impl Fetchers {
         for fetcher in &mut self.fetchers {
             if fetcher.asked.is_some_and(|asked| asked.at.plus(self.answer_timeout) <= now) {
                 fetcher.link.give_up(io, now);
+                self.last_failure = Some(Failure::TimedOut);
                 (fetcher.asked, fetcher.begins_anew) = (None, true);
                 self.is_stale = true;
             }
@@ -206,12 +222,13 @@ impl Fetchers {
         let Some(index) = self.position(connection) else { return Vec::new() };
         let fetcher = &mut self.fetchers[index];
         let asked = fetcher.asked.take();
-        let answer = messages::read_fetch(self.version, frame).ok();
+        let answer = messages::read_fetch(self.version, frame, &mut self.throttle).ok();
         let answer =
             answer.filter(|(id, _)| asked.is_some_and(|asked| asked.correlation_id == *id));
         let Some((_, response)) = answer else {
             self.error_count += 1;
             fetcher.link.give_up(io, received);
+            self.last_failure = Some(Failure::Malformed);
             fetcher.begins_anew = true;
             return Vec::new();
         };
@@ -233,6 +250,7 @@ impl Fetchers {
         let errors = partitions.iter().map(|partition| partition.error);
         for error in errors.chain([response.error]).filter(|error| *error != ErrorCode::None) {
             self.error_count += 1;
+            self.last_failure = Some(Failure::Broker(error));
             self.is_stale |= messages::says_leader_moved(error);
             self.fetchers[index].ask_at = received.plus(RETRY_PAUSE);
         }

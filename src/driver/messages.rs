@@ -7,11 +7,13 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::StrBytes;
 
+use crate::measure::evidence::Throttle;
 use crate::protocol::fetch_session::Ask;
 use crate::types::{Acks, ErrorCode, Offset, PartitionId};
 use crate::wire::{
     self, ApiKey, FetchPartition, FetchRequest, FetchResponse, FetchTopic, ProducePartition,
-    ProducePartitionResponse, ProduceRequest, ProduceTopic, Response, TopicRef, VersionRange,
+    ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopic, Response, TopicRef,
+    VersionRange,
 };
 
 use super::CLIENT_ID;
@@ -68,10 +70,11 @@ pub fn produce<'a>(
 pub fn read_produce(
     version: i16,
     frame: BytesMut,
+    throttle: &mut Throttle,
 ) -> Result<(i32, Vec<ProducePartitionResponse>), Malformed> {
-    let (correlation_id, response) =
-        wire::parse_response(ApiKey::Produce, version, frame.freeze()).map_err(|_| Malformed)?;
-    let Response::Produce(response) = response else { return Err(Malformed) };
+    let (correlation_id, response, throttle_time_ms) =
+        ProduceResponse::parse(version, &frame.freeze()).ok_or(Malformed)?;
+    throttle.record(throttle_time_ms);
     let topic = response.topics.into_iter().next().ok_or(Malformed)?;
     Ok((correlation_id, topic.partitions))
 }
@@ -103,8 +106,14 @@ pub fn fetch(
 }
 
 /// Reads the answer to a [`fetch`] request of this `version`, with its correlation id.
-pub fn read_fetch(version: i16, frame: BytesMut) -> Result<(i32, FetchResponse), Malformed> {
-    match wire::parse_response(ApiKey::Fetch, version, frame.freeze()) {
+pub fn read_fetch(
+    version: i16,
+    frame: BytesMut,
+    throttle: &mut Throttle,
+) -> Result<(i32, FetchResponse), Malformed> {
+    let frame = frame.freeze();
+    throttle.record(FetchResponse::throttle_time_ms(version, &frame).ok_or(Malformed)?);
+    match wire::parse_response(ApiKey::Fetch, version, frame) {
         Ok((correlation_id, Response::Fetch(response))) => Ok((correlation_id, response)),
         Ok(_) | Err(_) => Err(Malformed),
     }

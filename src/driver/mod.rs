@@ -13,6 +13,7 @@ mod batcher;
 mod cell;
 mod consumer;
 pub mod error;
+mod fetched;
 mod fetcher;
 pub mod group;
 pub mod inspect;

@@ -121,7 +121,7 @@ pub struct Interval {
 pub struct CellOutcome {
     /// Records per second asked for; `None` where the load mode names no rate.
     pub asked_records_per_s: Option<f64>,
-    /// Records acknowledged (`acks=0`: sent) per second within the measured part's wall time.
+    /// Records acknowledged (`acks=0`: delivered) per second within the measured part's wall time.
     pub achieved_records_per_s: f64,
     /// Produce → ack: the acknowledgement was read by the driver. Empty under `acks=0`.
     pub acknowledged_latency: EndPoint,
@@ -133,7 +133,7 @@ pub struct CellOutcome {
     /// Produce → consumed: the driver had read the fetch answer with the batch. Empty without a
     /// consumer.
     pub consumed_latency: EndPoint,
-    /// Intended → sent, of first attempts.
+    /// Intended → sent, of first attempts, without the time that the batch lingered.
     pub schedule_lag: LatencyHistogram,
     /// What the acknowledgement latency was made of.
     pub stages: StageHistograms,

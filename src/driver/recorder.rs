@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use crate::checker::history::History;
 use crate::driver::leaders::LeaderWatch;
+use crate::driver::load::Batching;
 use crate::driver::outcome::{CellOutcome, Counts, EndPoint, Failure, FailureCount, Interval};
 use crate::measure::around::{Span, Spans};
 use crate::measure::clocks::Clocks;
@@ -74,6 +75,10 @@ pub struct Recorder {
     leaders: Option<LeaderWatch>,
     /// Those of brokers on other hosts.
     clocks: Clocks,
+    /// Whether the consumer recognised a batch as one of this cell.
+    pub(super) has_seen: bool,
+    /// Set if batches linger.
+    pub(super) lingering: Option<Batching>,
 }
 
 impl Recorder {
@@ -113,6 +118,8 @@ impl Recorder {
             records_in_time: 0,
             leaders: None,
             clocks,
+            has_seen: false,
+            lingering: None,
         }
     }
 
@@ -180,7 +187,19 @@ impl Recorder {
         counts.records_sent += u64::from(dues.records());
         counts.batches_sent += 1;
         counts.batch_bytes_sent += batch_bytes as u64;
-        self.outcome.schedule_lag.record_batch(dues.iter(), batch.sent);
+        let closed = self.closed(batch).unwrap_or(MonotonicTime::ZERO);
+        let ready = dues.iter().map(|(due, records)| (due.max(closed), records));
+        self.outcome.schedule_lag.record_batch(ready, batch.sent);
+    }
+
+    /// When `batch` stopped lingering, because it was full or its time was up; `None` without linger.
+    fn closed(&self, batch: &BatchFacts) -> Option<MonotonicTime> {
+        let Batching { records_max, linger } = self.lingering?;
+        let expired = batch.dues.oldest().plus(linger).min(batch.first_sent);
+        if u64::from(batch.dues.records()) < records_max {
+            return Some(expired);
+        }
+        batch.dues.iter().last().map(|(filled, _)| filled.min(expired))
     }
 
     /// A batch's acknowledgement was read at `at`. `broker` is what the answer told of its way.
@@ -253,6 +272,7 @@ impl Recorder {
         records: u32,
         offset: Offset,
     ) {
+        self.has_seen = true;
         if let Some(history) = &mut self.outcome.history {
             history.seen(partition, first_sequence, records, offset);
         }

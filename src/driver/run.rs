@@ -12,6 +12,7 @@ use crate::driver::progress::Progress;
 use crate::driver::spec::CellSpec;
 use crate::engine::{Limits, Manner, uring};
 use crate::measure::clock;
+use crate::measure::evidence::LoadEvidence;
 
 /// Twice what a fetch asks for: an answer may exceed that by one batch.
 const FRAME_BYTES_MAX: usize = 64 << 20;
@@ -28,6 +29,16 @@ pub fn run_cell(
     stop: &AtomicBool,
     progress: &mut dyn FnMut(Progress<'_>),
 ) -> Result<CellOutcome, DriverError> {
+    observe_cell(bootstrap, spec, stop, progress).map(|(outcome, _)| outcome)
+}
+
+/// As [`run_cell`], with what the driver observed of its own load.
+pub(crate) fn observe_cell(
+    bootstrap: SocketAddr,
+    spec: &CellSpec,
+    stop: &AtomicBool,
+    progress: &mut dyn FnMut(Progress<'_>),
+) -> Result<(CellOutcome, LoadEvidence), DriverError> {
     let cell = CellRun::new(bootstrap, spec, stop, progress)?;
     // Where the kernel refuses, timers fire some 50 us late, which the schedule lag shows.
     let _ = clock::use_finest_timers();
@@ -38,7 +49,8 @@ pub fn run_cell(
                 .into_app()
         }
     };
-    cell.into_result()
+    let evidence = cell.evidence();
+    Ok((cell.into_result()?, evidence))
 }
 
 fn limits(spec: &CellSpec) -> Limits {

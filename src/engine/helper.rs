@@ -43,6 +43,7 @@ impl Helper {
         let (completed, done) = unbounded();
         let name = format!("{} helper", thread::current().name().unwrap_or("shard"));
         let thread = threads::start(&name, move || {
+            super::affinity::leave_shard_cpu();
             for (write, fd) in received {
                 let result = perform(&write, fd);
                 let Write { operation, file, .. } = write;

@@ -4,7 +4,7 @@
 //! Kafka message beyond the four-byte length in front of a frame; an [`App`] knows no engine. The
 //! same broker, driver and log writer therefore run under every engine in this room.
 
-mod affinity;
+pub(crate) mod affinity;
 mod direct_write;
 mod error;
 pub mod framing;

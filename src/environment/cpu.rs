@@ -1,5 +1,7 @@
 //! The processors: what they are, which of them this process may use, and what hides below them.
 
+pub(crate) mod topology;
+
 use serde_json::{Value, json};
 
 use super::text::{self, field, list_count};

@@ -125,6 +125,7 @@ impl Requests {
             }
             Request::DescribeCluster(ask) => {
                 let described = at.shard.describe_cluster(ask.include_fenced_brokers);
+                let described = at.with_status(&ask, described);
                 let described = wire::tell_clock(described, &ask, (at.shard.clock, received));
                 Response::DescribeCluster(match wire::asks_traffic(&ask) {
                     true => wire::tell_traffic(described, &at.told_traffic()),

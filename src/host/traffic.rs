@@ -3,13 +3,15 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
 use super::place::Place;
 use super::shard::{Shard, Surroundings};
+use crate::config::units::show_duration;
 use crate::engine::ConnectionId;
 use crate::measure::traffic::{Traffic, WithZone};
-use crate::types::{BrokerId, Purpose, ToldTraffic};
-use crate::wire::{ApiKey, Request};
+use crate::types::{BrokerId, Purpose, ToldTraffic, TopicId};
+use crate::wire::{ApiKey, Request, status};
 
 /// In front of every frame.
 const LENGTH_BYTES: usize = 4;
@@ -73,6 +75,43 @@ impl<P: Place> Surroundings<'_, P> {
     /// What all shards have counted.
     pub(super) fn told_traffic(&self) -> ToldTraffic {
         ToldTraffic { broker_epoch: self.shard.epoch, exchanges: self.place.traffic().exchanges() }
+    }
+
+    /// `response` with the broker's status, if `request` asks for it: the settings it runs with, by
+    /// their keys in a workload, and the health of its object store.
+    pub(super) fn with_status(
+        &self,
+        request: &DescribeClusterRequest,
+        response: DescribeClusterResponse,
+    ) -> DescribeClusterResponse {
+        if !status::is_requested(request) {
+            return response;
+        }
+        let config = &self.shard.config;
+        let mut entries = vec![
+            ("engine", config.engine.name().to_owned()),
+            ("durability", config.log.durability.name().to_owned()),
+            ("commit_route", config.log.commit_route.name().to_owned()),
+            ("commit_pipeline_depth", config.log.commit_pipeline_depth.to_string()),
+            ("fetch_pipeline", config.replica_fetch_pipeline.name().to_owned()),
+            ("serve_followers", config.replica_serve_followers.name().to_owned()),
+            ("replication", config.replication.name().to_owned()),
+            ("upload_interval", show_duration(config.upload_interval)),
+            ("store_profile", config.store_profile.name().to_owned()),
+            ("shards", config.shards.to_string()),
+            ("idle", config.idle.name().to_owned()),
+        ];
+        entries.extend(self.place.traffic().store.status());
+        status::attach(response, &entries)
+    }
+
+    /// A follower is sent `records` by its leader: a fallback where it should read objects.
+    pub(super) fn count_fallback(&self, topic: TopicId, records: &[Bytes]) {
+        if self.shard.config.replication.has_store()
+            && self.shard.metadata.topic(topic).is_some_and(|topic| !topic.name.starts_with("__"))
+        {
+            self.place.traffic().store.fell_back(records.iter().map(Bytes::len).sum());
+        }
     }
 
     /// Sends a frame to the controller.

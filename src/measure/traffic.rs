@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use super::store_health::StoreHealth;
 use crate::types::{Exchange, Purpose, Volume};
 
 /// What was exchanged with the processes of one zone.
@@ -45,18 +46,21 @@ impl WithZone {
 
 /// What a broker has exchanged since it started; all its shards count here.
 #[derive(Debug, Default)]
-pub struct Traffic(Mutex<BTreeMap<Option<String>, Arc<WithZone>>>);
+pub struct Traffic {
+    zones: Mutex<BTreeMap<Option<String>, Arc<WithZone>>>,
+    pub(crate) store: StoreHealth,
+}
 
 impl Traffic {
     /// The count for a zone; `None` for those who name none, as clients and controllers.
     pub fn with(&self, zone: Option<&str>) -> Arc<WithZone> {
-        let mut zones = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
         zones.entry(zone.map(str::to_owned)).or_default().clone()
     }
 
     /// All that was exchanged, by zone and purpose.
     pub fn exchanges(&self) -> Vec<Exchange> {
-        let zones = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
         let mut exchanges = Vec::new();
         for (zone, counted) in &*zones {
             for (purpose, counters) in Purpose::ALL.into_iter().zip(&counted.0) {

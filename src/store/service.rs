@@ -1,5 +1,5 @@
-//! The thread that talks to the buckets for all shards of a broker. It retries, and counts every
-//! request; a shard asks and goes on.
+//! The thread that talks to the buckets for all shards of a broker. It retries, and counts stored
+//! objects, reads and failures; a shard asks and goes on.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -150,6 +150,7 @@ impl Store {
         let ended = timeout(PUT_PATIENCE, attempts).await;
         ended.unwrap_or_else(|_| {
             let why = format!("{key}: not stored within {PUT_PATIENCE:?}: {last}");
+            self.traffic.store.failed(format!("PUT: not stored within {PUT_PATIENCE:?}: {last}"));
             Err(StoreError::Failed(why))
         })
     }
@@ -161,11 +162,15 @@ impl Store {
         object: &[Bytes],
     ) -> Result<(), StoreError> {
         let bytes = object.iter().map(Bytes::len).sum();
-        self.traffic.with(zone).sent(Purpose::Put, bytes);
         if let Some(latency) = self.latency_of(zone) {
             sleep(latency.put()).await;
         }
-        self.bucket(zone).await?.put_new(key, object).await
+        let result = async { self.bucket(zone).await?.put_new(key, object).await }.await;
+        match &result {
+            Ok(()) => self.traffic.with(zone).sent(Purpose::Put, bytes),
+            Err(error) => self.traffic.store.failed(format!("PUT: {error}")),
+        }
+        result
     }
 
     async fn get_once(

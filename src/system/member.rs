@@ -6,6 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::environment::ProcessUse;
+use crate::environment::cpu::topology::Confinement;
 use crate::measure::clock;
 use crate::types::{BrokerId, MonotonicTime};
 
@@ -24,6 +25,8 @@ pub struct Member {
     /// Its node id.
     pub id: BrokerId,
     launch: Launch,
+    /// The CPUs it is confined to, also after a restart; empty for no limit.
+    cpus: Vec<usize>,
     state: State,
     /// Where it listens, or did when it last ran.
     address: Option<SocketAddr>,
@@ -39,11 +42,27 @@ enum State {
     Down,
 }
 
+/// A process inherits the affinity of the thread that starts it.
+fn spawn(launch: &Launch, cpus: &[usize]) -> Result<Child, ChildError> {
+    let _confined = Confinement::to(cpus)
+        .map_err(|source| ChildError::Start { name: launch.name.clone(), source })?;
+    Child::start(launch.clone())
+}
+
 impl Member {
     /// Starts the process; it is not waited for: see [`Member::listen`].
     pub fn start(id: BrokerId, launch: Launch) -> Result<Member, ChildError> {
-        let child = Child::start(launch.clone())?;
-        Ok(Member { id, launch, state: State::Running(child), address: None })
+        Member::start_on(id, launch, &[])
+    }
+
+    /// As [`Member::start`], confined to `cpus` unless that is empty.
+    pub(super) fn start_on(
+        id: BrokerId,
+        launch: Launch,
+        cpus: &[usize],
+    ) -> Result<Member, ChildError> {
+        let child = spawn(&launch, cpus)?;
+        Ok(Member { id, launch, cpus: cpus.to_vec(), state: State::Running(child), address: None })
     }
 
     /// Waits until it says where it listens, if it runs and has not said so yet.
@@ -228,7 +247,7 @@ impl Member {
         let at = clock::now();
         if let State::Down = self.state {
             self.address = None;
-            self.state = State::Running(Child::start(self.launch.clone())?);
+            self.state = State::Running(spawn(&self.launch, &self.cpus)?);
         }
         Ok(at)
     }

@@ -1,5 +1,7 @@
 //! Kafka error codes, the subset this product answers or understands.
 
+use kafka_protocol::error::ResponseError;
+
 macro_rules! error_codes {
     ($($(#[$doc:meta])* $variant:ident = $code:literal, $name:literal;)*) => {
         /// A Kafka protocol error code. The numbers are Kafka's (spec/kafka-wire.md).
@@ -188,8 +190,36 @@ error_codes! {
 impl std::fmt::Display for ErrorCode {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            ErrorCode::Other(code) => write!(f, "error {code}"),
+            ErrorCode::Other(code) => match ResponseError::try_from_code(*code) {
+                None | Some(ResponseError::Unknown(_)) => write!(f, "error {code}"),
+                Some(error) => f.write_str(&upper_snake_case(&format!("{error:?}"))),
+            },
             known => f.write_str(known.name()),
         }
+    }
+}
+
+fn upper_snake_case(camel_case: &str) -> String {
+    let mut name = String::new();
+    for letter in camel_case.chars() {
+        if letter.is_ascii_uppercase() && !name.is_empty() {
+            name.push('_');
+        }
+        name.push(letter.to_ascii_uppercase());
+    }
+    name
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_error_of_kafka_is_shown_by_name() {
+        let shown = |code| ErrorCode::from_code(code).to_string();
+        assert_eq!(shown(29), "TOPIC_AUTHORIZATION_FAILED");
+        assert_eq!(shown(89), "THROTTLING_QUOTA_EXCEEDED");
+        assert_eq!((-1..=127).find(|&code| shown(code).starts_with("error")), None);
+        assert_eq!(shown(9_999), "error 9999");
     }
 }

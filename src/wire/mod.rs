@@ -30,6 +30,7 @@ mod metadata_record;
 mod object_event;
 mod reader;
 mod stamps;
+pub(crate) mod status;
 mod writer;
 
 pub use api::{Listener, VersionRange};

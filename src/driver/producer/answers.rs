@@ -32,6 +32,7 @@ impl Producers {
         let Some(index) = own else { return false };
         let now = round.io.now();
         self.producers[index].link.on_closed(now);
+        self.activate(index);
         self.fail_all(round, index, Failure::Disconnected, now);
         true
     }
@@ -44,9 +45,8 @@ impl Producers {
         frame: BytesMut,
         received: MonotonicTime,
     ) {
-        let own = self.producers.iter().position(|producer| producer.link.owns(connection));
-        let Some(index) = own else { return };
-        let answer = messages::read_produce(self.rules.version, frame);
+        let Some(index) = self.position(connection) else { return };
+        let answer = messages::read_produce(self.rules.version, frame, &mut self.evidence.throttle);
         let producer = &mut self.producers[index];
         // Answers come in the order of the requests, so this is the first one.
         let asked = answer.as_ref().ok().and_then(|(correlation_id, _)| {
@@ -54,6 +54,7 @@ impl Producers {
         });
         let (Ok((_, answers)), Some(asked)) = (answer, asked) else {
             producer.link.give_up(round.io, received);
+            self.activate(index);
             self.fail_all(round, index, Failure::Malformed, received);
             return;
         };
@@ -96,6 +97,7 @@ impl Producers {
             sequence.ended(Some(ErrorCode::None));
             self.line_up(index_of(facts.partition));
         }
+        self.on_batch_ended(index_of(facts.partition));
         let received = self.held_back(round, facts, received);
         round.recorder.acknowledged(facts, base_offset, answer.stamps, received);
         if let Some(tracker) = round.trackers.get_mut(index_of(facts.partition)) {
@@ -141,7 +143,8 @@ impl Producers {
     /// Closes connections whose oldest request is out for too long. What is behind it on the same
     /// connection goes down with it.
     pub(super) fn give_up_unanswered(&mut self, round: &mut Round<'_>, now: MonotonicTime) {
-        for index in 0..self.producers.len() {
+        for place in 0..self.active.len() {
+            let index = self.active[place];
             let mut is_given_up = false;
             while let Some(batches) = self.pop_overdue(index, now) {
                 is_given_up = true;
@@ -214,6 +217,7 @@ impl Producers {
                 round.recorder.failed(&facts, failure, at, true);
             }
         }
+        self.on_batch_ended(index);
         self.line_up(index);
     }
 }

@@ -1,6 +1,6 @@
 //! The producer: which connections there are, and when there is something to send; in `requests`, what
 //! leaves; in `answers`, what comes back; in `sequence`, what an idempotent one keeps; in `turns`, which
-//! partition is next.
+//! partition is next; in `connections`, which connection it sends on.
 //!
 //! Owns the in-flight windows, the requests out and the batches to send again. One request carries
 //! a batch of each partition that has one, as those of Kafka's own producer do. Leaves to others when a
@@ -10,6 +10,7 @@
 //! that have nothing to send.
 
 mod answers;
+mod connections;
 mod requests;
 mod sequence;
 mod turns;
@@ -24,12 +25,12 @@ use crate::client::link::Link;
 use crate::driver::batcher::Batcher;
 use crate::driver::load::{LoadMode, PartitionLoad};
 use crate::driver::messages::PRODUCE;
-use crate::driver::metadata::View;
 use crate::driver::recorder::{BatchFacts, Recorder};
 use crate::driver::schedule::Share;
 use crate::driver::spec::{CellSpec, Retry};
 use crate::driver::tracker::Tracker;
 use crate::engine::{ConnectionId, Io};
+use crate::measure::evidence::ProducerEvidence;
 use crate::types::{Acks, BrokerId, MonotonicTime, PartitionId};
 use crate::wire;
 
@@ -65,6 +66,11 @@ struct Partition {
     /// Which connection it is sent over, and its place among that one's turns.
     producer: Option<usize>,
     turn: Option<Turn>,
+    /// Its other connections, least recently used first.
+    spare: VecDeque<usize>,
+    /// Unanswered batches.
+    in_flight: usize,
+    in_flight_max: usize,
 }
 
 #[derive(Debug)]
@@ -86,13 +92,18 @@ struct Request {
 #[derive(Debug)]
 struct Producer {
     broker: BrokerId,
-    slot: usize,
     link: Link,
+    /// Its key in `by_connection`.
+    established: Option<ConnectionId>,
     in_flight: VecDeque<Request>,
     has_partitions: bool,
     turns: Turns,
     /// Under `acks=0`: the socket had no room when last looked at.
     is_socket_full: bool,
+    /// Whether it is in `active`.
+    is_active: bool,
+    /// Whether it carried a request in the measured part.
+    was_used: bool,
 }
 
 #[derive(Debug)]
@@ -103,6 +114,10 @@ struct Rules {
     acks: Acks,
     retry: Retry,
     connections: usize,
+    /// Whether the batches of a partition must be appended in the order they were sent.
+    keeps_order: bool,
+    /// Unanswered batches of a partition with several connections: bounds memory under overload.
+    spread_batches_max: usize,
     request_timeout: Duration,
     timeout_ms: i32,
     /// Unanswered requests per connection.
@@ -121,11 +136,15 @@ pub struct Producers {
     rules: Rules,
     began: MonotonicTime,
     partitions: Vec<Partition>,
+    /// Those of one leader are adjacent.
     producers: Vec<Producer>,
+    by_connection: BTreeMap<ConnectionId, usize>,
+    /// The connections that are polled, next first: idle ones cost the event loop nothing.
+    active: VecDeque<usize>,
     /// Batches.
     in_flight: usize,
     is_stale: bool,
-    turn: usize,
+    evidence: ProducerEvidence,
     pumped_at: MonotonicTime,
 }
 
@@ -135,6 +154,7 @@ impl Producers {
         let load_length = spec.warmup + spec.duration;
         let end_ns = u64::try_from(load_length.as_nanos()).unwrap_or(u64::MAX);
         let batching = spec.batching();
+        let batch_bytes = spec.batch_bytes.max(spec.record_bytes);
         let load = |partition| {
             let share = Share { partition, of: spec.partitions };
             PartitionLoad::new(spec.load, batching, share, spec.seed, end_ns)
@@ -147,6 +167,9 @@ impl Producers {
             sequence: None,
             producer: None,
             turn: None,
+            spare: VecDeque::new(),
+            in_flight: 0,
+            in_flight_max: usize::MAX,
         };
         let window_total = match spec.load {
             LoadMode::ClosedLoop { in_flight } => Some(in_flight),
@@ -159,63 +182,27 @@ impl Producers {
                 acks: spec.acks,
                 retry: spec.retry,
                 connections: spec.connections,
+                keeps_order: spec.idempotent || spec.keep_history,
+                spread_batches_max: spec
+                    .in_flight_max
+                    .max(requests::UNANSWERED_BYTES_MAX / batch_bytes),
                 request_timeout: spec.request_timeout,
                 timeout_ms: wire::millis(spec.request_timeout),
                 window: window_total.unwrap_or(spec.in_flight_max),
                 window_total: window_total.unwrap_or(usize::MAX),
-                unsent_bytes_max: spec.in_flight_max.saturating_mul(spec.batch_bytes),
+                unsent_bytes_max: (spec.in_flight_max.saturating_mul(spec.batch_bytes))
+                    .div_ceil(spec.connections.div_ceil(spec.partitions as usize)),
                 injected_slowdown: spec.injected_slowdown,
             },
             began: MonotonicTime::ZERO,
             partitions: (0..spec.partitions).map(partition).collect(),
             producers: Vec::new(),
+            by_connection: BTreeMap::new(),
+            active: VecDeque::new(),
             in_flight: 0,
             is_stale: false,
-            turn: 0,
+            evidence: ProducerEvidence::default(),
             pumped_at: MonotonicTime::ZERO,
-        }
-    }
-
-    /// Deals the partitions out to connections to their leaders, opening what is missing.
-    pub fn apply(&mut self, io: &mut dyn Io, view: &View) {
-        self.rules.version = view.versions.produce;
-        for producer in &mut self.producers {
-            producer.has_partitions = false;
-            producer.turns.clear();
-        }
-        if let Some(id) = view.producer_id {
-            for partition in &mut self.partitions {
-                partition.sequence.get_or_insert_with(|| Sequence::new(id));
-            }
-        }
-        let mut dealt: BTreeMap<BrokerId, usize> = BTreeMap::new();
-        for (partition, leader) in view.leaders.iter().enumerate() {
-            let Partition { producer, turn, awaits_view, .. } = &mut self.partitions[partition];
-            (*producer, *turn) = (None, None);
-            let Some(leader) = *leader else { continue };
-            let Some(address) = view.address_of(leader) else { continue };
-            *awaits_view = false;
-            let rank = dealt.entry(leader).or_default();
-            let slot = *rank % self.rules.connections;
-            *rank += 1;
-            let mut known = self.producers.iter();
-            let known = known.position(|known| known.broker == leader && known.slot == slot);
-            let index = known.unwrap_or_else(|| {
-                self.producers.push(Producer {
-                    broker: leader,
-                    slot,
-                    link: Link::open(io, address),
-                    in_flight: VecDeque::with_capacity(self.rules.window.min(1024)),
-                    has_partitions: false,
-                    turns: Turns::default(),
-                    is_socket_full: false,
-                });
-                self.producers.len() - 1
-            });
-            self.producers[index].link.moved_to(address);
-            self.producers[index].has_partitions = true;
-            *producer = Some(index);
-            self.line_up(partition);
         }
     }
 
@@ -227,6 +214,7 @@ impl Producers {
         let Partition { producer, turn, .. } = &mut self.partitions[index];
         if let Some(producer) = *producer {
             self.producers[producer].turns.set(index, turn, at);
+            self.activate(producer);
         }
     }
 
@@ -242,7 +230,9 @@ impl Producers {
 
     /// Opens lost connections again whose pause is over.
     pub fn reopen(&mut self, io: &mut dyn Io, now: MonotonicTime) {
-        self.producers.iter_mut().for_each(|producer| producer.link.reopen_if_due(io, now));
+        for &index in &self.active {
+            self.producers[index].link.reopen_if_due(io, now);
+        }
     }
 
     /// Whether every connection is up.
@@ -259,7 +249,7 @@ impl Producers {
     /// cannot be reached, for as long as that is so.
     pub fn take_is_stale(&mut self) -> bool {
         let is_away = |one: &Producer| one.has_partitions && one.link.reopen_at().is_some();
-        std::mem::take(&mut self.is_stale) || self.producers.iter().any(is_away)
+        std::mem::take(&mut self.is_stale) || self.polled().any(is_away)
     }
 
     /// Whether every record due was sent, and every batch sent was answered or given up.
@@ -273,13 +263,28 @@ impl Producers {
 
     /// The engine says that a connection is up. Whether it was one of these.
     pub fn on_connected(&mut self, connection: ConnectionId) -> bool {
-        let own = self.producers.iter_mut().find(|producer| producer.link.owns(connection));
-        own.map(|producer| producer.link.on_connected()).is_some()
+        let own = self.producers.iter().position(|producer| producer.link.owns(connection));
+        let Some(index) = own else { return false };
+        self.producers[index].link.on_connected();
+        if let Some(previous) = self.producers[index].established.replace(connection) {
+            self.by_connection.remove(&previous);
+        }
+        self.by_connection.insert(connection, index);
+        true
     }
 
-    /// Whether `connection` is one of these.
+    /// Whether `connection` is an established one of these.
     pub fn owns(&self, connection: ConnectionId) -> bool {
-        self.producers.iter().any(|producer| producer.link.owns(connection))
+        self.position(connection).is_some()
+    }
+
+    fn position(&self, connection: ConnectionId) -> Option<usize> {
+        let index = *self.by_connection.get(&connection)?;
+        self.producers[index].link.owns(connection).then_some(index)
+    }
+
+    fn polled(&self) -> impl Iterator<Item = &Producer> {
+        self.active.iter().map(|&index| &self.producers[index])
     }
 
     /// Sends batches that have closed where there is room, and gives up what was never answered.
@@ -289,21 +294,25 @@ impl Producers {
         self.pumped_at = round.io.now();
         self.give_up_unanswered(round, self.pumped_at);
         self.reopen(round.io, self.pumped_at);
-        let count = self.producers.len();
         // One request per connection in turn, so that none waits for another's whole window.
-        let (mut sent, mut idle) = (0, 0);
-        while idle < count && sent < PUMP_BATCHES_MAX {
-            self.turn = (self.turn + 1) % count;
-            match self.send_next(round, batcher, self.turn, PUMP_BATCHES_MAX - sent) {
-                0 => idle += 1,
-                count => (sent, idle) = (sent + count, 0),
+        let (mut sent, mut untried) = (0, self.active.len());
+        while untried > 0
+            && sent < PUMP_BATCHES_MAX
+            && let Some(index) = self.active.pop_front()
+        {
+            let count = self.send_next(round, batcher, index, PUMP_BATCHES_MAX - sent);
+            match self.producers[index].is_idle() {
+                true => self.producers[index].is_active = false,
+                false => self.active.push_back(index),
             }
+            sent += count;
+            untried = if count == 0 { untried - 1 } else { self.active.len() };
         }
     }
 
     /// When [`Producers::pump`] has something to do again.
     pub fn deadline(&self) -> Option<MonotonicTime> {
-        self.producers.iter().filter_map(|producer| self.deadline_of(producer)).min()
+        self.polled().filter_map(|producer| self.deadline_of(producer)).min()
     }
 
     fn deadline_of(&self, producer: &Producer) -> Option<MonotonicTime> {
@@ -346,7 +355,7 @@ impl Producers {
 
 impl Partition {
     fn has_room(&self) -> bool {
-        self.sequence.as_ref().is_none_or(Sequence::has_room)
+        self.in_flight < self.in_flight_max && self.sequence.as_ref().is_none_or(Sequence::has_room)
     }
 }
 

@@ -15,7 +15,7 @@ use super::{InFlight, Partition, Producers, Request, Round, Rules, index_of};
 const REQUEST_BYTES_MAX: usize = 1 << 20;
 
 /// Of one connection, about: Kafka's `buffer.memory`.
-const UNANSWERED_BYTES_MAX: usize = 32 << 20;
+pub(super) const UNANSWERED_BYTES_MAX: usize = 32 << 20;
 
 impl Producers {
     /// Sends one request over connection `index`, with at most so many batches, if it has room and one of
@@ -36,6 +36,7 @@ impl Producers {
             let is_full = round.io.unsent_bytes(connection) >= self.rules.unsent_bytes_max;
             self.producers[index].is_socket_full = is_full;
             if is_full {
+                self.evidence.window_full += 1;
                 return 0;
             }
         }
@@ -121,9 +122,32 @@ impl Producers {
             InFlight { facts, batch: (self.rules.retry != Retry::Never).then_some(batch) }
         });
         let batches: Vec<InFlight> = batches.collect();
-        if *acks != Acks::None {
+        let is_answered = *acks != Acks::None;
+        // A partition with several connections shares none of them.
+        let partition = index_of(batches[0].facts.partition);
+        if is_answered {
             self.in_flight += batches.len();
+            for out in &batches {
+                self.partitions[index_of(out.facts.partition)].in_flight += 1;
+            }
             producer.in_flight.push_back(Request { correlation_id, sent, batches });
         }
+        if !self.rules.keeps_order {
+            self.rotate(partition);
+        }
+        if round.recorder.is_measured(sent) {
+            self.count_request(index, partition);
+        }
+    }
+
+    fn count_request(&mut self, index: usize, partition: usize) {
+        self.producers[index].was_used = true;
+        let partition = &self.partitions[partition];
+        let next = &self.producers[partition.producer.unwrap_or(index)];
+        let has_room = self.has_window(next) && partition.has_room();
+        let evidence = &mut self.evidence;
+        evidence.requests += 1;
+        evidence.window_full += u64::from(!has_room);
+        evidence.in_flight_batches_max = evidence.in_flight_batches_max.max(self.in_flight);
     }
 }

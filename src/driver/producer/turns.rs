@@ -49,6 +49,11 @@ impl Turns {
         Some(partition)
     }
 
+    /// `partition` leaves for another connection.
+    pub(super) fn remove(&mut self, partition: usize, turn: Turn) {
+        self.order.remove(&(turn, partition));
+    }
+
     /// Nobody has a place any more.
     pub(super) fn clear(&mut self) {
         self.order.clear();

@@ -107,6 +107,10 @@ pub struct Fake {
     pub produce_requests: u64,
     /// The newest version that is served, of every API but ApiVersions.
     pub version_max: i16,
+    /// The `throttle_time_ms` of produce and fetch responses.
+    pub throttle_ms: i32,
+    /// The error of every fetched partition.
+    pub fetch_error: ErrorCode,
 }
 
 impl Fake {
@@ -134,6 +138,8 @@ impl Fake {
             answers: true,
             produce_requests: 0,
             version_max: i16::MAX,
+            throttle_ms: 0,
+            fetch_error: ErrorCode::None,
         }
     }
 
@@ -258,8 +264,9 @@ impl Fake {
 
     fn answer_parked(&mut self, connection: ConnectionId) {
         if let Some(Parked { head, request }) = self.parked.remove(&connection) {
-            let response = self.fetched(&request);
-            self.answer(connection, &wire::encode_fetch_response(&head, &response));
+            let frame = wire::encode_fetch_response(&head, &self.fetched(&request)).concat();
+            let header_bytes = 4 + usize::from(head.version >= 12);
+            self.answer(connection, &[self.throttled(frame, header_bytes)]);
         }
     }
 
@@ -340,7 +347,14 @@ impl Fake {
         }
         let topic = ProduceTopicResponse { name: topic.name.clone(), partitions: answers };
         let response = ProduceResponse { topics: vec![topic] };
-        self.answer(connection, &[wire::encode_produce_response(head, &response)]);
+        let frame = wire::encode_produce_response(head, &response).to_vec();
+        let position = frame.len() - 4 - usize::from(head.version >= 9);
+        self.answer(connection, &[self.throttled(frame, position)]);
+    }
+
+    fn throttled(&self, mut frame: Vec<u8>, position: usize) -> Bytes {
+        frame[position..position + 4].copy_from_slice(&self.throttle_ms.to_be_bytes());
+        frame.into()
     }
 
     fn take_in(&mut self, broker: usize, sent: &ProducePartition) -> ProducePartitionResponse {
@@ -458,6 +472,7 @@ impl Fake {
             let steps = log.steps.iter().rev().take_while(later).copied().collect::<Vec<_>>();
             let steps = steps.into_iter().rev().collect();
             FetchPartitionResponse {
+                error: self.fetch_error,
                 high_watermark: Some(Offset(log.end)),
                 log_start_offset: Some(Offset::ZERO),
                 records: log

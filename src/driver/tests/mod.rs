@@ -1,6 +1,7 @@
 //! Whole cells against a cluster in virtual time.
 
 mod door;
+mod evidence;
 mod fake;
 mod retries;
 mod tcp;
@@ -518,8 +519,10 @@ fn linger_gathers_records_into_batches() {
     let outcome = run(&mut Fake::new(1), &spec).unwrap();
     assert_eq!(outcome.counts.records_acknowledged, 1_000);
     assert!((90..=101).contains(&outcome.counts.batches_acknowledged));
-    assert!(outcome.schedule_lag.max_ns() >= Some(10 * MS), "the linger is part of the latency");
-    let p50_ns = outcome.schedule_lag.value_at_quantile(0.5).unwrap();
+    assert!(outcome.schedule_lag.max_ns() < Some(MS / 10), "the linger is no schedule lag");
+    let latency = &outcome.acknowledged_latency.response;
+    assert!(latency.max_ns() >= Some(10 * MS), "the linger is part of the latency");
+    let p50_ns = latency.value_at_quantile(0.5).unwrap();
     assert!((4 * MS..7 * MS).contains(&p50_ns), "half of it for the middle record: {p50_ns} ns");
 }
 

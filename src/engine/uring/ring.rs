@@ -60,6 +60,10 @@ impl Ring {
                 }
                 Ok(ring) => {
                     let flags = SetupFlags { defer_taskrun, coop_taskrun };
+                    if let Some(cpus) = crate::engine::affinity::helper_cpus() {
+                        // Before Linux 5.14 the kernel's workers cannot be confined.
+                        let _ = ring.submitter().register_iowq_aff(cpus);
+                    }
                     return Ok(Ring { ring, flags, idle });
                 }
                 Err(error) if error.raw_os_error() == Some(libc::EINVAL) => refusal = error,

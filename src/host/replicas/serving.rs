@@ -256,6 +256,7 @@ impl<L: Log> Replicas<L> {
             match fetch.fetch.fetcher {
                 Fetcher::Follower { id, .. } if end > answer.offset => {
                     replica.trace.served(id, end, at.io.now());
+                    at.count_fallback(fetch.partition.topic, &records);
                 }
                 Fetcher::Consumer if fetch.wants_steps => {
                     steps = replica.trace.steps(answer.offset, answer.until);

@@ -259,5 +259,6 @@ fn cpus(config: &BrokerConfig) -> Result<Vec<usize>, BrokerError> {
     if allowed.len() < config.shards {
         return Err(BrokerError::TooFewCpus { shards: config.shards, cpus: allowed.len() });
     }
-    Ok(allowed)
+    engine::affinity::reserve(&allowed, config.node_id.0, config.shards)
+        .map_err(|source| BrokerError::System { operation: "sched_setaffinity", source })
 }

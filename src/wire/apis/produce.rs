@@ -225,16 +225,34 @@ fn write_response_partition(
     }
 }
 
+impl ProduceResponse {
+    /// Correlation id, response and `throttle_time_ms` of a frame; `None` if it is malformed.
+    pub(crate) fn parse(version: i16, frame: &Bytes) -> Option<(i32, ProduceResponse, i32)> {
+        let mut reader = Reader::new(frame);
+        let correlation_id = head::read_response(&mut reader, ApiKey::Produce, version).ok()?;
+        let (response, throttle_time_ms) = read_throttled(&mut reader, version).ok()?;
+        reader.finish().ok()?;
+        Some((correlation_id, response, throttle_time_ms))
+    }
+}
+
 fn read_response(reader: &mut Reader<'_>, version: i16) -> Result<ProduceResponse, Problem> {
+    read_throttled(reader, version).map(|(response, _)| response)
+}
+
+fn read_throttled(
+    reader: &mut Reader<'_>,
+    version: i16,
+) -> Result<(ProduceResponse, i32), Problem> {
     let topics = reader.array_of(2, |reader| {
         let name = reader.string()?;
         let partitions = reader.array_of(22, |reader| read_response_partition(reader, version))?;
         reader.skip_tags()?;
         Ok(ProduceTopicResponse { name, partitions })
     })?;
-    reader.i32()?; // throttle time
+    let throttle_time_ms = reader.i32()?;
     reader.skip_tags()?;
-    Ok(ProduceResponse { topics })
+    Ok((ProduceResponse { topics }, throttle_time_ms))
 }
 
 fn read_response_partition(

@@ -36,6 +36,15 @@ pub struct FetchResponse {
     pub topics: Vec<FetchTopicResponse>,
 }
 
+impl FetchResponse {
+    /// The `throttle_time_ms` of a frame: the first field after its header.
+    pub(crate) fn throttle_time_ms(version: i16, frame: &Bytes) -> Option<i32> {
+        let mut reader = Reader::new(frame);
+        head::read_response(&mut reader, ApiKey::Fetch, version).ok()?;
+        reader.i32().ok()
+    }
+}
+
 /// One topic of a [`FetchResponse`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchTopicResponse {

@@ -1,0 +1,99 @@
+//! Evidence from fetch responses: how far the logs were committed, and why records could not be read.
+//!
+//! Hot path: only batch headers are read, except for the first batch and unreadable ones.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use crate::driver::spec::CellSpec;
+use crate::measure::evidence::ConsumerEvidence;
+use crate::record;
+use crate::types::MonotonicTime;
+use crate::wire::FetchPartitionResponse;
+
+/// Distinct causes kept; a broker controls their text.
+const PROBLEMS_MAX: usize = 4;
+
+pub(super) struct Fetched {
+    /// By partition; `None` until a response carries one.
+    high_watermarks: Vec<Option<u64>>,
+    measured: Range<MonotonicTime>,
+    /// Advance of the high watermarks within `measured`.
+    committed_in_time: u64,
+    evidence: ConsumerEvidence,
+}
+
+impl Fetched {
+    pub(super) fn new(spec: &CellSpec) -> Fetched {
+        Fetched {
+            high_watermarks: vec![None; spec.partitions as usize],
+            measured: MonotonicTime::ZERO..MonotonicTime::ZERO,
+            committed_in_time: 0,
+            evidence: ConsumerEvidence { is_present: spec.consume, ..Default::default() },
+        }
+    }
+
+    pub(super) fn begin(&mut self, measured: Range<MonotonicTime>) {
+        self.measured = measured;
+    }
+
+    pub(super) fn record(&mut self, response: &FetchPartitionResponse, at: MonotonicTime) {
+        let known = self.high_watermarks.get_mut(response.partition.0 as usize);
+        if let Some((known, offset)) = known.zip(response.high_watermark) {
+            let known = known.get_or_insert(0);
+            let advance = u64::try_from(offset.0).unwrap_or(0).saturating_sub(*known);
+            *known += advance;
+            if self.measured.contains(&at) {
+                self.committed_in_time = self.committed_in_time.saturating_add(advance);
+            }
+        }
+        for chunk in &response.records {
+            for (index, batch) in record::batches(chunk).enumerate() {
+                match batch {
+                    Ok((header, range)) => self.on_batch(&header, &chunk[range]),
+                    Err(error) => {
+                        // A response may end within any batch but its first.
+                        if index == 0 {
+                            self.problem(format!("unreadable batch: {error}"));
+                        }
+                        break;
+                    }
+                }
+            }
+        }
+    }
+
+    fn on_batch(&mut self, header: &record::BatchHeader, batch: &[u8]) {
+        self.evidence.fetched_records += u64::from(header.record_count.unsigned_abs());
+        if self.evidence.has_producer_id.is_some() {
+            return;
+        }
+        self.evidence.has_producer_id = Some(header.producer_id >= 0);
+        match record::records(batch) {
+            Ok(mut records) => {
+                let first = records.next().and_then(Result::ok);
+                self.evidence.value_bytes = first.and_then(|first| Some(first.value?.len()));
+            }
+            Err(error) => self.problem(format!("unreadable batch: {error}")),
+        }
+    }
+
+    fn problem(&mut self, cause: String) {
+        if self.evidence.problems.len() < PROBLEMS_MAX {
+            self.evidence.problems.insert(cause);
+        }
+    }
+
+    /// The evidence of a cell that ended at `end`.
+    pub(super) fn evidence(&self, end: MonotonicTime) -> ConsumerEvidence {
+        let elapsed = end.min(self.measured.end).since(self.measured.start);
+        let known = self.high_watermarks.iter().flatten().copied();
+        let committed = known.reduce(u64::saturating_add);
+        ConsumerEvidence {
+            committed_per_s: (committed.is_some() && elapsed > Duration::ZERO)
+                .then(|| self.committed_in_time as f64 / elapsed.as_secs_f64()),
+            committed_records: committed.unwrap_or(0),
+            ..self.evidence.clone()
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Which connection a partition sends on.
+//!
+//! Every leader gets all the connections asked for. With at least as many partitions, each partition
+//! keeps one connection. With fewer, each partition owns a share of them and uses them round-robin.
+//! Requests on different connections can overtake each other, so where order matters (idempotence,
+//! or a cell whose logs are verified) a partition moves on only when it has nothing in flight.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use crate::client::link::Link;
+use crate::driver::metadata::View;
+use crate::engine::Io;
+use crate::measure::evidence::ProducerEvidence;
+use crate::types::BrokerId;
+
+use super::{Producer, Producers, Sequence, Turns};
+
+impl Producers {
+    /// Assigns the partitions to connections to their leaders, opening those that are missing.
+    pub fn apply(&mut self, io: &mut dyn Io, view: &View) {
+        self.rules.version = view.versions.produce;
+        for producer in &mut self.producers {
+            producer.has_partitions = false;
+            producer.turns.clear();
+        }
+        let mut by_leader: BTreeMap<BrokerId, Vec<(usize, Option<usize>)>> = BTreeMap::new();
+        for (index, partition) in self.partitions.iter_mut().enumerate() {
+            if let Some(id) = view.producer_id {
+                partition.sequence.get_or_insert_with(|| Sequence::new(id));
+            }
+            partition.turn = None;
+            partition.spare.clear();
+            let previous = partition.producer.take();
+            if let Some(leader) = view.leaders.get(index).copied().flatten() {
+                by_leader.entry(leader).or_default().push((index, previous));
+            }
+        }
+        let count = self.rules.connections;
+        for (leader, led) in by_leader {
+            let Some(address) = view.address_of(leader) else { continue };
+            let known = self.producers.iter().position(|producer| producer.broker == leader);
+            let first = known.unwrap_or(self.producers.len());
+            if known.is_none() {
+                let open = |_| Producer::new(leader, Link::open(&mut *io, address));
+                self.producers.extend((0..count).map(open));
+            }
+            for producer in &mut self.producers[first..first + count] {
+                producer.link.moved_to(address);
+                producer.has_partitions = true;
+            }
+            for (rank, &(index, previous)) in led.iter().enumerate() {
+                let mut own: VecDeque<usize> =
+                    (first + rank % count..first + count).step_by(led.len()).collect();
+                let kept = own.iter().position(|&producer| Some(producer) == previous);
+                own.rotate_left(kept.unwrap_or(0));
+                let partition = &mut self.partitions[index];
+                partition.awaits_view = false;
+                partition.producer = own.pop_front();
+                partition.in_flight_max = match own.len() {
+                    0 => usize::MAX,
+                    spare => self.rules.spread_batches_max.max(spare + 1),
+                };
+                partition.spare = own;
+                self.line_up(index);
+            }
+        }
+    }
+
+    /// Moves partition `index` to its next connection that can take a request, if there is one.
+    pub(super) fn rotate(&mut self, index: usize) {
+        let partition = &mut self.partitions[index];
+        let is_free = |&spare: &usize| {
+            let producer = &self.producers[spare];
+            producer.link.up().is_some() && producer.in_flight.len() < self.rules.window
+        };
+        let Some((current, next)) =
+            partition.producer.zip(partition.spare.iter().position(is_free))
+        else {
+            return;
+        };
+        if let Some(turn) = partition.turn.take() {
+            self.producers[current].turns.remove(index, turn);
+        }
+        partition.producer = partition.spare.remove(next);
+        partition.spare.push_back(current);
+        self.line_up(index);
+    }
+
+    /// A batch of partition `index` was answered or has failed.
+    pub(super) fn on_batch_ended(&mut self, index: usize) {
+        let partition = &mut self.partitions[index];
+        partition.in_flight -= 1;
+        let Some(current) = partition.producer.filter(|_| !partition.spare.is_empty()) else {
+            return;
+        };
+        let moves_on = match self.rules.keeps_order {
+            true => partition.in_flight == 0,
+            false => self.producers[current].in_flight.len() >= self.rules.window,
+        };
+        if moves_on {
+            self.rotate(index);
+        }
+        self.line_up(index);
+    }
+
+    /// Has connection `index` polled until it is idle again.
+    pub(super) fn activate(&mut self, index: usize) {
+        if !std::mem::replace(&mut self.producers[index].is_active, true) {
+            self.active.push_back(index);
+        }
+    }
+
+    pub(in crate::driver) fn evidence(&self) -> ProducerEvidence {
+        let used = |leader: &[Producer]| leader.iter().filter(|one| one.was_used).count();
+        let used = self.producers.chunks(self.rules.connections).map(used);
+        ProducerEvidence {
+            sockets: self.by_connection.len(),
+            used_per_leader: used.filter(|&used| used > 0).collect(),
+            ..self.evidence.clone()
+        }
+    }
+}
+
+impl Producer {
+    fn new(broker: BrokerId, link: Link) -> Producer {
+        Producer {
+            broker,
+            link,
+            established: None,
+            in_flight: VecDeque::new(),
+            has_partitions: false,
+            turns: Turns::default(),
+            is_socket_full: false,
+            is_active: false,
+            was_used: false,
+        }
+    }
+
+    /// Whether it has nothing to send, to time out or to reopen.
+    pub(super) fn is_idle(&self) -> bool {
+        self.turns.next().is_none() && self.in_flight.is_empty() && self.link.reopen_at().is_none()
+    }
+}

@@ -1,0 +1,38 @@
+//! What went wrong between a broker and the object store since the broker started.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+/// Keys of a broker's status.
+pub(crate) const FAILURES: &str = "store.failures";
+pub(crate) const LAST_ERROR: &str = "store.last_error";
+pub(crate) const FALLBACK_BYTES: &str = "store.fallback_bytes";
+
+/// Shared by all shards and the store's thread.
+#[derive(Debug, Default)]
+pub(crate) struct StoreHealth {
+    failures: AtomicU64,
+    last_error: Mutex<String>,
+    fallback_bytes: AtomicU64,
+}
+
+impl StoreHealth {
+    /// One attempt of a PUT or GET failed.
+    pub(crate) fn failed(&self, error: String) {
+        self.failures.fetch_add(1, Ordering::Relaxed);
+        *self.last_error.lock().unwrap_or_else(PoisonError::into_inner) = error;
+    }
+
+    /// A follower was sent record batches instead of their location in the store.
+    pub(crate) fn fell_back(&self, bytes: usize) {
+        self.fallback_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    pub(crate) fn status(&self) -> [(&'static str, String); 3] {
+        [
+            (FAILURES, self.failures.load(Ordering::Relaxed).to_string()),
+            (LAST_ERROR, self.last_error.lock().unwrap_or_else(PoisonError::into_inner).clone()),
+            (FALLBACK_BYTES, self.fallback_bytes.load(Ordering::Relaxed).to_string()),
+        ]
+    }
+}
