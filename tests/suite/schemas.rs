@@ -71,7 +71,7 @@ fn workloads_fit_their_schema_and_name_it() {
 }
 
 /// Bad only by what two keys say together, or by what text stands for: beyond a schema.
-const BEYOND_A_SCHEMA: [&str; 31] = [
+const BEYOND_A_SCHEMA: [&str; 32] = [
     "arrival-in-closed-mode",
     "batch-larger-than-message-max",
     "closed-loop-without-answers",
@@ -93,6 +93,7 @@ const BEYOND_A_SCHEMA: [&str; 31] = [
     "fault-target-unknown",
     "heartbeat-slower-than-session",
     "idempotent-without-retries",
+    "journal-directory-unused",
     "min-isr-above-replication-factor",
     "rate-above-max",
     "rate-in-max-mode",

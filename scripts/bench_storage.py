@@ -1,0 +1,497 @@
+#!/usr/bin/env python3
+"""Measure the log writer under sustained load and compare each figure with its target.
+
+The two sides of a ratio run in turns, and each is the median over the rounds. Use a release
+build on an idle machine. All rows at full length take about three hours.
+The variables ACKMARK, AGAINST, DATA and KAFKA set the defaults of those options.
+Exit status: 0 if every target is met, 1 if one is missed or not measured, 2 for bad arguments.
+"""
+
+import argparse
+import json
+import os
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+import tomllib
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+ROOT = Path(__file__).resolve().parent.parent
+WORKLOADS = ROOT / "fixtures" / "workloads"
+# A virtual disk stalls for a few seconds after large files are deleted.
+REST_SECONDS = 5
+SYNCED_MODES = ("fsync", "direct-fsync", "direct-dsync")
+# Exit status of ackmark when the checker finds a violation.
+DATA_WRONG = 6
+
+Json = dict[str, Any]
+
+
+class NotMeasured(Exception):
+    """A run failed, or did not meet the conditions of its row."""
+
+
+@dataclass
+class Figure:
+    """One line of the output. `value` is a text if the figure could not be measured."""
+
+    name: str
+    value: float | str
+    target: float
+    detail: str = ""
+    at_least: bool = False
+
+    def is_met(self) -> bool:
+        if isinstance(self.value, str):
+            return False
+        return self.value >= self.target if self.at_least else self.value <= self.target
+
+    def __str__(self) -> str:
+        target = f"{'>=' if self.at_least else '<='} {self.target:.3g}"
+        if isinstance(self.value, str):
+            return line(self.name, "-", target, f"not measured: {self.value}")
+        verdict = "met" if self.is_met() else "MISSED"
+        return line(self.name, f"{self.value:.2f}", target, f"{verdict:7}{self.detail}")
+
+
+def line(name: str, value: str, target: str, verdict: str) -> str:
+    return f"{name:58} {value:>7}  {target:9} {verdict}".rstrip()
+
+
+def disk_usage(directory: Path) -> int:
+    total = 0
+    for folder, _, names in os.walk(directory):
+        for name in names:
+            with suppress(FileNotFoundError):
+                total += Path(folder, name).stat().st_blocks * 512
+    return total
+
+
+class Bench:
+    """Runs programs in a scratch directory and keeps their output."""
+
+    def __init__(self, options: argparse.Namespace, data: Path, out: Path) -> None:
+        self.options = options
+        self.data = data
+        self.out = out
+        self.runs = 0
+        self.peak_disk_bytes = 0
+
+    def folder(self, name: str) -> Path:
+        self.runs += 1
+        folder = self.out / f"{self.runs:03}-{name}"
+        folder.mkdir()
+        return folder
+
+    def execute(
+        self,
+        folder: Path,
+        command: Sequence[object],
+        statuses: Sequence[int] = (0,),
+        watch_disk: bool = False,
+    ) -> str:
+        """Return the standard output of `command`."""
+        os.sync()
+        time.sleep(self.options.rest)
+        output, errors = folder / "stdout.txt", folder / "stderr.txt"
+        with (
+            output.open("w") as stdout,
+            errors.open("w") as stderr,
+            subprocess.Popen(
+                [str(word) for word in command], stdout=stdout, stderr=stderr
+            ) as process,
+        ):
+            while watch_disk and process.poll() is None:
+                self.peak_disk_bytes = max(self.peak_disk_bytes, disk_usage(self.data))
+                time.sleep(1)
+        if process.returncode not in statuses:
+            last = "".join(errors.read_text().splitlines()[-1:])
+            raise NotMeasured(f"exit status {process.returncode} in {folder}: {last}")
+        return output.read_text()
+
+    def workload(self, name: str, changes: Json) -> Path:
+        """Write the workload `name` with the command line's changes, then the row's own."""
+        tables = tomllib.loads((WORKLOADS / f"{name}.toml").read_text())
+        title = tables.pop("name")
+        if self.options.seconds:
+            tables["load"] |= {"duration": f"{self.options.seconds}s", "warmup": "1s"}
+        for source in (*self.options.set, changes):
+            for table, keys in source.items():
+                tables.setdefault(table, {}).update(keys)
+        lines = [f"name = {json.dumps(title)}"]
+        for table, keys in tables.items():
+            lines += [
+                f"[{table}]",
+                *(f"{key} = {json.dumps(value)}" for key, value in keys.items()),
+            ]
+        file = self.folder(title) / "workload.toml"
+        file.write_text("\n".join(lines) + "\n")
+        return file
+
+    def run(self, name: str, watch_disk: bool = False, **changes: Json) -> list[Json]:
+        """Run a workload and return its cells."""
+        file = self.workload(name, changes)
+        command = [self.options.ackmark, "run", file, "--no-floors", "--data", self.data]
+        command += ["--out", file.parent, "--kafka", self.options.kafka]
+        self.execute(file.parent, command, watch_disk=watch_disk)
+        result = json.loads(next(file.parent.glob("*/*/result.json")).read_text())
+        if result["tool"]["build"] != "release":
+            print("debug build: the figures are not valid", file=sys.stderr)
+        return list(result["cells"])
+
+    def cell(self, name: str, cluster: Json | None = None, **factors: object) -> Json:
+        """Run one cell of a workload."""
+        matrix = {key: [value] for key, value in factors.items()}
+        return self.run(name, cluster=cluster or {}, matrix=matrix)[0]
+
+    def in_turns(self, *sides: Callable[[], Json]) -> list[list[Json]]:
+        """Run every side once a round, in reverse order every other round."""
+        results: list[list[Json]] = [[] for _ in sides]
+        order = list(range(len(sides)))
+        for _ in range(self.options.rounds):
+            for index in order:
+                results[index].append(sides[index]())
+            order.reverse()
+        return results
+
+    def modes(self, *modes: str) -> list[str]:
+        chosen = [mode for mode in modes if mode in (self.options.mode or modes)]
+        if not chosen:
+            raise NotMeasured(f"--mode selects none of {', '.join(modes)}")
+        return chosen
+
+
+def latency_ms(cells: list[Json], percentile: str) -> float | None:
+    values = [cell["latency"]["acknowledged"]["percentiles_ns"].get(percentile) for cell in cells]
+    return None if None in values else float(statistics.median(values)) / 1e6
+
+
+def ratio(name: str, ours: float | None, control: float | None, target: float) -> Figure:
+    if ours is None or control is None:
+        return Figure(name, "too few samples for the percentile", target)
+    return Figure(name, ours / control, target, f"{ours:.3f} ms / {control:.3f} ms")
+
+
+def provided(figure: Figure, holds: bool, otherwise: str) -> Figure:
+    return figure if holds else Figure(figure.name, f"{otherwise} ({figure.detail})", figure.target)
+
+
+def has_marks(cell: Json, kind: str) -> bool:
+    return any(mark["kind"] == kind for mark in cell.get("storage", {}).get("marks", []))
+
+
+def rolls(bench: Bench) -> Iterator[Figure]:
+    for mode in bench.modes("direct", *SYNCED_MODES):
+        side = partial(bench.cell, "storage/rolls", durability=mode)
+        ours, control = bench.in_turns(
+            side, partial(side, {"segment_bytes": "1GiB", "retention_bytes": -1})
+        )
+        figure = ratio(
+            f"rolls, {mode}: p99 / without a roll",
+            latency_ms(ours, "p99"),
+            latency_ms(control, "p99"),
+            1.5,
+        )
+        figure = provided(
+            figure, all(has_marks(cell, "deletions") for cell in ours), "no segment was deleted"
+        )
+        yield provided(
+            figure, not any(has_marks(cell, "rolls") for cell in control), "the control rolled"
+        )
+
+
+def default(bench: Bench) -> Iterator[Figure]:
+    rounds = [
+        bench.run("default", matrix={"durability": ["direct"]}) for _ in range(bench.options.rounds)
+    ]
+    for cells in map(list, zip(*rounds, strict=True)):
+        yield ratio(
+            f"default, {cells[0]['name']}: p99 / p50",
+            latency_ms(cells, "p99"),
+            latency_ms(cells, "p50"),
+            3,
+        )
+
+
+def amplification(bench: Bench) -> Iterator[Figure]:
+    targets = {"segments": 1.15, "journal": 2.2}
+    for mode in bench.modes("fsync", "direct-dsync"):
+        side = partial(bench.cell, "storage/amplification", durability=mode)
+        sides = bench.in_turns(*(partial(side, log_layout=layout) for layout in targets))
+        for (layout, target), cells in zip(targets.items(), sides, strict=True):
+            values = [cell["storage"].get("device_bytes_per_replicated_byte") for cell in cells]
+            value = "bytes were not counted" if None in values else statistics.median(values)
+            yield Figure(f"{layout}, {mode}: device bytes / replicated byte", value, target)
+
+
+def fio(bench: Bench, mode: str, preparation: str, seconds: float) -> Json:
+    """Three writers of synced 512 KiB blocks. Each pass has new files, as a log has."""
+    files = bench.data / "fio"
+    command = ["fio", "--name=control", "--directory=" + str(files).replace(":", "\\:")]
+    command += ["--numjobs=3", "--group_reporting", "--rw=write", "--bs=512k", "--size=2g"]
+    command += ["--output-format=json", f"--direct={int(mode != 'fsync')}"]
+    command += ["--sync=dsync" if mode == "direct-dsync" else "--fdatasync=1"]
+    command += {
+        "zero-fill": ["--overwrite=1"],
+        "fallocate": ["--fallocate=native"],
+        "growing": ["--fallocate=none", "--create_on_open=1"],
+    }[preparation]
+    written, elapsed_ms = 0, 0
+    while (left_ms := int(seconds * 1000) - elapsed_ms) > 0:
+        files.mkdir()
+        try:
+            output = bench.execute(bench.folder("fio"), [*command, f"--runtime={left_ms}ms"])
+        finally:
+            shutil.rmtree(files)
+        writes = json.loads(output[output.index("{") :])["jobs"][0]["write"]
+        written += writes["io_bytes"]
+        elapsed_ms += max(writes["runtime"], 1)
+    return {"mb_per_s": written / elapsed_ms / 1e3}
+
+
+def flat_out_in(bench: Bench, mode: str) -> tuple[float, float, str]:
+    """Return the median MB/s of ackmark and of fio, and what they ran with."""
+    cell: Json = {}
+
+    def ours() -> Json:
+        cell.update(bench.cell("storage/flat-out", durability=mode))
+        return {"mb_per_s": cell["rate"]["replicated_value_bytes_per_s"] / 1e6}
+
+    def control() -> Json:
+        return fio(
+            bench, mode, cell["storage"]["segment_preparation"], cell["repeats"][0]["measured_s"]
+        )
+
+    rate, fio_rate = (
+        statistics.median(run["mb_per_s"] for run in side) for side in bench.in_turns(ours, control)
+    )
+    return rate, fio_rate, f"{mode}, {cell['storage']['segment_preparation']}"
+
+
+def flat_out(bench: Bench) -> Iterator[Figure]:
+    if not shutil.which("fio"):
+        raise NotMeasured("fio is not installed")
+    rates = sorted((flat_out_in(bench, mode) for mode in bench.modes(*SYNCED_MODES)), reverse=True)
+    detail = "; ".join(f"{ours:.0f} / {control:.0f} MB/s ({how})" for ours, control, how in rates)
+    yield Figure(
+        "flat-out, best synced mode: bytes per second / fio",
+        rates[0][0] / rates[0][1],
+        0.8,
+        detail,
+        at_least=True,
+    )
+
+
+def journal_partitions(bench: Bench) -> Iterator[Figure]:
+    side = partial(bench.cell, "storage/journal-partitions")
+    few, *others = bench.in_turns(*(partial(side, partitions=count) for count in (3, 300, 1000)))
+    for many in others:
+        for percentile, target in (("p50", 1.5), ("p99", 3)):
+            name = f"journal, {many[0]['factors']['partitions']} partitions: {percentile} / 3 partitions"
+            figure = ratio(name, latency_ms(many, percentile), latency_ms(few, percentile), target)
+            yield provided(
+                figure,
+                all(has_marks(cell, "checkpoints") for cell in many),
+                "no checkpoint completed",
+            )
+
+
+def cached_partitions(bench: Bench) -> Iterator[Figure]:
+    side = partial(bench.cell, "storage/cached-partitions")
+    few, many = bench.in_turns(partial(side, partitions=10), partial(side, partitions=1000))
+    yield ratio(
+        "page cache, 1000 partitions: p50 / 10 partitions",
+        latency_ms(many, "p50"),
+        latency_ms(few, "p50"),
+        1.5,
+    )
+
+
+def kafka(bench: Bench) -> Iterator[Figure]:
+    side = partial(bench.cell, "storage/kafka-loaded")
+    theirs, ours = bench.in_turns(partial(side, system="kafka"), partial(side, system="ackmark"))
+    for percentile in ("p99", "p99.9"):
+        yield ratio(
+            f"kafka-loaded: {percentile} / Kafka",
+            latency_ms(ours, percentile),
+            latency_ms(theirs, percentile),
+            1 / 3,
+        )
+
+
+def typical_p99_ms(intervals: list[Json]) -> float | None:
+    """The median of the seconds' p99s: results hold no histogram per second."""
+    values = [interval["p99_ns"] for interval in intervals if "p99_ns" in interval]
+    return float(statistics.median(values)) / 1e6 if 2 * len(values) > len(intervals) else None
+
+
+def half_hour(bench: Bench) -> Iterator[Figure]:
+    modes = bench.modes("page-cache", "fsync")
+    cells = bench.run("storage/half-hour", watch_disk=True, matrix={"durability": modes})
+    yield Figure("half-hour: peak disk use, GB", bench.peak_disk_bytes / 1e9, 8)
+    for cell in cells:
+        name, repeat = f"half-hour, {cell['factors']['durability']}", cell["repeats"][0]
+        brokers = [node["process"] for node in repeat["nodes"] if node["name"].startswith("broker")]
+        yield Figure(
+            f"{name}: peak memory of a broker, MiB",
+            max(broker["peak_memory_bytes"] for broker in brokers) / 2**20,
+            256,
+        )
+        seconds = [one for one in repeat["intervals"] if one["second"] < repeat["measured_s"]]
+        sixth = max(len(seconds) // 6, 1)
+        yield ratio(
+            f"{name}: median p99, last / first {sixth} s",
+            typical_p99_ms(seconds[-sixth:]),
+            typical_p99_ms(seconds[:sixth]),
+            1.25,
+        )
+
+
+def gate(bench: Bench) -> Iterator[Figure]:
+    if not bench.options.against:
+        raise NotMeasured("needs --against PROGRAM, a build of an earlier release")
+    file = bench.workload("gate", {})
+    command = [bench.options.ackmark, "gate", file, "--against", bench.options.against, "--json"]
+    command += [
+        "--rounds",
+        max(bench.options.rounds, 2),
+        "--data",
+        bench.data,
+        "--out",
+        file.parent,
+    ]
+    for cell in json.loads(bench.execute(file.parent, command, (0, 1)))["report"]["cells"]:
+        row = next(row for row in cell["rows"] if row["name"].endswith(" p50"))
+        new, base = (row[side] and row[side] / 1e6 for side in ("new", "base"))
+        yield ratio(f"gate, {cell['name']}: p50 / earlier release", new, base, 1)
+
+
+def torture(bench: Bench) -> Iterator[Figure]:
+    minutes = (bench.options.seconds or 1200) // 60
+    for layout in ("segments", "journal"):
+        folder = bench.folder("torture")
+        command = [bench.options.ackmark, "torture", "--data", bench.data, "--log-layout", layout]
+        command += [
+            "--retention-bytes",
+            "1MiB",
+            *(["--minutes", minutes] if minutes else ["--quick"]),
+        ]
+        output = bench.execute(folder, command, (0, DATA_WRONG))
+        *_, rounds, totals, verdict = output.splitlines()
+        lost = int(totals.split(": ")[1].split()[0])
+        figure = Figure(f"torture, {layout}: records lost", lost, 0, rounds)
+        figure = provided(figure, lost > 0 or verdict == "PASS", f"DATA IS WRONG, see {folder}")
+        yield provided(figure, lost > 0 or "page-cache-loss" in output, "no page cache was lost")
+
+
+ROWS = {
+    row.__name__.replace("_", "-"): row
+    for row in (
+        rolls,
+        default,
+        amplification,
+        flat_out,
+        journal_partitions,
+        cached_partitions,
+        kafka,
+        half_hour,
+        gate,
+        torture,
+    )
+}
+
+
+def setting(text: str) -> Json:
+    tables = tomllib.loads(text)
+    if not all(isinstance(keys, dict) for keys in tables.values()):
+        raise ValueError(text)
+    return tables
+
+
+def positive(text: str) -> int:
+    if int(text) < 1:
+        raise ValueError(text)
+    return int(text)
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    add = parser.add_argument
+    add("rows", nargs="*", metavar="ROW", help=f"{', '.join(ROWS)} (default: all)")
+    add("--rounds", type=positive, default=5, help="runs of each side (default: 5)")
+    add("--seconds", type=positive, help="measure every run for this long, after 1 s of warm-up")
+    add("--mode", action="append", help="only this durability mode, in rows that have several")
+    add(
+        "--set",
+        type=setting,
+        action="append",
+        default=[],
+        metavar="TOML",
+        help="change every workload, such as 'matrix.rate=[\"10k/s\"]'",
+    )
+    add("--rest", type=positive, default=REST_SECONDS, help="seconds to wait before each run")
+    add(
+        "--ackmark",
+        default=os.getenv("ACKMARK") or ROOT / "target/release/ackmark",
+        help="the program to measure",
+    )
+    add(
+        "--against",
+        metavar="PROGRAM",
+        default=os.getenv("AGAINST"),
+        help="the earlier release for the gate row",
+    )
+    add(
+        "--kafka",
+        default=os.getenv("KAFKA") or ROOT / "target/kafka",
+        help="directory of Apache Kafka's jars",
+    )
+    add(
+        "--data",
+        type=Path,
+        default=os.getenv("DATA") or ".",
+        help="a directory on the device to measure",
+    )
+    add("--out", type=Path, default=ROOT / "target/bench-storage", help="keeps every result")
+    options = parser.parse_args()
+    for row in options.rows:
+        if row not in ROWS:
+            parser.error(f"row {row!r}: must be one of {', '.join(ROWS)}")
+    if not shutil.which(options.ackmark):
+        parser.error(f"--ackmark {options.ackmark}: must be an executable")
+    if not options.data.is_dir():
+        parser.error(f"--data {options.data}: must be a directory")
+    return options
+
+
+def main() -> int:
+    options = parse_arguments()
+    options.out.mkdir(parents=True, exist_ok=True)
+    out = Path(tempfile.mkdtemp(prefix=time.strftime("%Y%m%d-%H%M%S-"), dir=options.out))
+    length = f"{options.seconds} s a run" if options.seconds else "full length"
+    print(f"medians of {options.rounds}, {length}; results in {out}")
+    print(line("figure", "value", "target", "verdict"), flush=True)
+    all_met = True
+    with tempfile.TemporaryDirectory(prefix="ackmark-bench-", dir=options.data) as data:
+        bench = Bench(options, Path(data), out)
+        for name in options.rows or ROWS:
+            try:
+                for figure in ROWS[name](bench):
+                    print(figure, flush=True)
+                    all_met &= figure.is_met()
+            except NotMeasured as error:
+                print(line(name, "-", "", f"not measured: {error}"), flush=True)
+                all_met = False
+    return 0 if all_met else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
