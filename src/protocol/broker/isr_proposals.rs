@@ -3,13 +3,18 @@
 //!
 //! What an answer means for a partition is the partition's business: it gets the proposal that was
 //! answered with it, and ignores the answer if it no longer waits for exactly that (KAFKA-12686).
+//!
+//! A request that was in flight when its connection closed may still reach the controller, even
+//! after its retry was refused with INELIGIBLE_REPLICA. The leader must not take that refusal for
+//! "nothing was applied": the proposal is withdrawn instead, which ends its partition epoch.
+//!
 //! Source: spec/kip966.md 1.6.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use crate::protocol::controller::AlterPartition;
+use crate::protocol::controller::{AlterPartition, Notice};
 use crate::protocol::partition::{IsrCommitted, IsrProposal};
 use crate::types::{
     AlterPartitionPolicy, BrokerEpoch, BrokerId, ErrorCode, MonotonicTime, TopicPartition,
@@ -80,6 +85,17 @@ pub struct IsrProposals {
     /// What each request in flight holds, sorted; they are answered in this order.
     in_flight: VecDeque<Vec<TopicPartition>>,
     not_before: MonotonicTime,
+    /// Queued proposals of which a copy may be left on a closed connection.
+    in_doubt: BTreeMap<TopicPartition, Doubt>,
+    /// Notices that wait for their partition's place in the queue.
+    notices: BTreeMap<TopicPartition, IsrProposal>,
+}
+
+/// What is sent for a proposal that is in doubt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Doubt {
+    Retry,
+    Withdraw,
 }
 
 impl IsrProposals {
@@ -94,6 +110,8 @@ impl IsrProposals {
             policy: AlterPartitionPolicy::default(),
             in_flight: VecDeque::new(),
             not_before: MonotonicTime::ZERO,
+            in_doubt: BTreeMap::new(),
+            notices: BTreeMap::new(),
         }
     }
 
@@ -125,7 +143,9 @@ impl IsrProposals {
             IsrProposalsInput::Connected => self.connected = true,
             IsrProposalsInput::Disconnected => {
                 self.connected = false;
-                self.in_flight.clear();
+                for id in self.in_flight.drain(..).flatten() {
+                    self.in_doubt.entry(id).or_insert(Doubt::Retry);
+                }
             }
             IsrProposalsInput::Epoch(epoch) => self.epoch = Some(epoch),
             IsrProposalsInput::Tick => {}
@@ -142,6 +162,9 @@ impl IsrProposals {
         match self.queue.entry(id) {
             Entry::Vacant(free) => {
                 free.insert(proposal);
+            }
+            Entry::Occupied(_) if Notice::of(&proposal).is_some() => {
+                self.notices.insert(id, proposal);
             }
             Entry::Occupied(_) => {
                 let error = ErrorCode::OperationNotAttempted;
@@ -185,7 +208,15 @@ impl IsrProposals {
             if sent.binary_search(&id).is_err() {
                 continue;
             }
+            if self.in_doubt.remove(&id).is_some() && result == Err(ErrorCode::IneligibleReplica) {
+                self.in_doubt.insert(id, Doubt::Withdraw);
+                continue;
+            }
             let Some(proposal) = self.queue.remove(&id) else { continue };
+            self.queue.extend(self.notices.remove_entry(&id));
+            if Notice::of(&proposal).is_some() {
+                continue;
+            }
             out.push(match result {
                 Ok(committed) => IsrProposalsOutput::Committed { id, proposal, committed },
                 Err(error) => IsrProposalsOutput::Refused { id, proposal, error },
@@ -203,11 +234,21 @@ impl IsrProposals {
         self.queue.iter().filter(move |&(id, _)| !is_sent(id))
     }
 
+    fn outgoing(&self, id: TopicPartition, proposal: &IsrProposal) -> IsrProposal {
+        match self.in_doubt.get(&id) {
+            Some(Doubt::Withdraw) => {
+                Notice::Withdrawal.at(proposal.leader_epoch, proposal.partition_epoch)
+            }
+            Some(Doubt::Retry) | None => proposal.clone(),
+        }
+    }
+
     fn send_if_due(&mut self, now: MonotonicTime, out: &mut Vec<IsrProposalsOutput>) {
         while let Some(epoch) = self.epoch.filter(|_| now >= self.not_before && self.may_send()) {
             let limit = if self.policy.batched { usize::MAX } else { 1 };
             let next = self.unsent().take(limit);
-            let proposals: Vec<_> = next.map(|(&id, proposal)| (id, proposal.clone())).collect();
+            let proposals: Vec<_> =
+                next.map(|(&id, proposal)| (id, self.outgoing(id, proposal))).collect();
             self.in_flight.push_back(proposals.iter().map(|&(id, _)| id).collect());
             let broker = self.broker;
             out.push(IsrProposalsOutput::Send(AlterPartition { broker, epoch, proposals }));

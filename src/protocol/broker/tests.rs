@@ -344,6 +344,22 @@ fn without_single_flight_proposals_leave_at_once_and_are_answered_in_turn() {
 }
 
 #[test]
+fn a_refused_retry_is_withdrawn_because_its_first_copy_may_still_arrive() {
+    use crate::protocol::controller::Notice;
+    let mut queue = queue();
+    propose(&mut queue, 0, 4);
+    ask(&mut queue, 2, IsrProposalsInput::Disconnected);
+    assert_eq!(ask(&mut queue, 3, IsrProposalsInput::Connected), [sends(&[(0, 4)])]);
+    let (ineligible, stale) = (ErrorCode::IneligibleReplica, ErrorCode::InvalidUpdateVersion);
+    let out = ask(&mut queue, 4, answer(&[(0, Err(ineligible))]));
+    let [IsrProposalsOutput::Send(request)] = &out[..] else { panic!("{out:?}") };
+    assert_eq!(Notice::of(&request.proposals[0].1), Some(Notice::Withdrawal));
+    assert_eq!(ask(&mut queue, 5, answer(&[(0, Err(stale))])), [is_refused(0, 4, stale)]);
+    propose(&mut queue, 0, 5);
+    assert_eq!(ask(&mut queue, 6, answer(&[(0, Err(ineligible))])), [is_refused(0, 5, ineligible)]);
+}
+
+#[test]
 fn a_second_proposal_of_a_partition_is_not_attempted_and_the_first_is_kept() {
     let mut queue = queue();
     propose(&mut queue, 0, 4);

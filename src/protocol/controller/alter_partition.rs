@@ -4,7 +4,7 @@
 //! Source: spec/kip966.md 2.3; the numbers are its rows.
 
 use super::partition_change::Targets;
-use super::{AlterPartition, AlteredPartition, Controller, ProposalOutcome};
+use super::{AlterPartition, AlteredPartition, Controller, Notice, ProposalOutcome};
 use crate::protocol::metadata::{ClusterMetadata, PartitionRegistration};
 use crate::protocol::partition::{IsrCommitted, IsrProposal};
 use crate::types::{BrokerEpoch, BrokerId, ErrorCode, TopicPartition};
@@ -28,6 +28,9 @@ impl Controller {
         proposal: &IsrProposal,
     ) -> Result<AlteredPartition, ErrorCode> {
         let partition = find(&self.cluster.metadata, id)?;
+        if let Some(notice) = Notice::of(proposal) {
+            return Err(self.cluster.take_notice(sender, id, notice, proposal.partition_epoch));
+        }
         check(sender, partition, proposal)?;
         check_members(&self.cluster.metadata, &proposal.isr)?; // 11
         let mut targets = Targets::of(partition, self.cluster.election_mode(id));

@@ -223,13 +223,48 @@ impl Cluster {
         let broker = registration.broker;
         let known = self.metadata.broker(broker);
         let clean = known.is_some_and(|known| registration.previous_epoch == Some(known.epoch));
-        for id in &registration.damaged {
+        // The marker of a clean stop lies with the logs: with it, only the directory's id is new.
+        let lost = if clean { Vec::new() } else { self.replicas_on_replaced_disks(registration) };
+        for id in registration.damaged.iter().chain(&lost) {
             self.leave_damaged(*id, broker);
         }
         if clean || !self.elr_on() {
             self.leave_isrs(broker);
         } else {
             self.leave_isrs_and_elrs(broker, |_, _| true);
+        }
+    }
+
+    /// Replicas in directories that the broker's previous registration had and this one lacks.
+    fn replicas_on_replaced_disks(&self, registration: &Registration) -> Vec<TopicPartition> {
+        let Registration { broker, log_dirs, .. } = registration;
+        let Some(known) = self.metadata.broker(*broker) else { return Vec::new() };
+        let gone: Vec<_> = known.log_dirs.iter().filter(|dir| !log_dirs.contains(dir)).collect();
+        let all_gone = !gone.is_empty() && gone.len() == known.log_dirs.len();
+        self.partitions_where(|partition| {
+            partition.replicas.contains(broker)
+                && (all_gone || gone.contains(&&partition.directory_of(*broker)))
+        })
+    }
+
+    /// A broker creates its replicas anew where their directory is gone. Until the assignment says
+    /// so they count as offline, and cannot lead.
+    pub(super) fn reassign_directories(&mut self, broker: BrokerId) {
+        let Some(known) = self.metadata.broker(broker) else { return };
+        let directory = match known.log_dirs[..] {
+            [only] => only,
+            _ => DirectoryId::UNASSIGNED,
+        };
+        for id in
+            self.partitions_where(|partition| !known.has_online(partition.directory_of(broker)))
+        {
+            let Some(partition) = self.metadata.partition(id) else { continue };
+            let placed = partition.replicas.iter().zip(&partition.directories);
+            let moved =
+                placed.map(|(&replica, &old)| if replica == broker { directory } else { old });
+            let directories = Some(moved.collect());
+            let change = PartitionChange { directories, ..PartitionChange::none(id) };
+            self.write(Record::PartitionChange(change));
         }
     }
 

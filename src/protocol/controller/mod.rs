@@ -16,6 +16,7 @@ mod configs;
 mod election;
 mod heartbeat;
 mod leadership;
+mod notice;
 mod partition_change;
 mod placement;
 mod recovery;
@@ -35,6 +36,7 @@ pub use capacity::{
     FILES_PER_REPLICA, Load, Resources, check_room, connections_max, limit_beside, replicas_max,
 };
 pub use heartbeat::{BrokerState, BrokerView, next_state};
+pub(crate) use notice::{Notice, can_spare};
 pub use request::{
     AlterConfigs, AlterPartition, AlteredPartition, CreateTopics, CreatedTopic, DeletedTopic,
     DirectoryAssignment, ElectLeaders, ElectionKind, FeatureUpdate, Heartbeat, HeartbeatReply,

@@ -36,6 +36,7 @@ impl Controller {
         };
         let epoch = record.epoch;
         self.cluster.write(Record::RegisterBroker(record));
+        self.cluster.reassign_directories(broker);
         Ok(epoch)
     }
 

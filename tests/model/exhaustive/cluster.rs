@@ -48,8 +48,7 @@ pub struct Bounds {
     pub late_answers: u8,
     /// Calls given up, so that what was sent arrives late.
     pub losses: u8,
-    /// AlterPartition requests that the controller reads again from a connection given up. With
-    /// TCP and a controller that stops reading replaced connections there are none.
+    /// As `losses`, of AlterPartition requests only.
     pub late_requests: u8,
     /// Times that the lag limit passes.
     pub lags: u8,
@@ -104,6 +103,8 @@ pub enum Packet {
         from: usize,
         request: AlterPartition,
     },
+    /// On a connection that its sender has closed: the response is lost.
+    LateAlter(AlterPartition),
     Altered {
         to: usize,
         epoch: BrokerEpoch,

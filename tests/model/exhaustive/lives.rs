@@ -54,7 +54,10 @@ impl Cluster {
         self.network.retain(|sealed| match &*sealed.packet {
             Packet::Fetched { to, .. } | Packet::Altered { to, .. } => *to != broker,
             Packet::Fetch { fetch, .. } => broker_of(fetch.leader) != broker,
-            Packet::Alter { .. } | Packet::AskLog { .. } | Packet::LogIs { .. } => true,
+            Packet::Alter { .. }
+            | Packet::LateAlter(_)
+            | Packet::AskLog { .. }
+            | Packet::LogIs { .. } => true,
         });
     }
 

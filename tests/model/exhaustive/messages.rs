@@ -16,6 +16,10 @@ impl Cluster {
         match packet {
             Packet::Fetch { from, epoch, fetch } => self.serve(from, epoch, fetch),
             Packet::Alter { from, request } => self.alter(from, request),
+            Packet::LateAlter(request) => {
+                self.ask(Request::AlterPartition(request));
+                None
+            }
             Packet::Fetched { to, epoch, fetch, answer, batches } => {
                 let process = self.process_mut(to).filter(|process| process.epoch == epoch)?;
                 let at = process.in_flight.iter().position(|call| *call == fetch)?;
@@ -100,12 +104,15 @@ impl Cluster {
         self.step(broker, input, Cargo::Nothing);
     }
 
-    pub(super) fn lose_alter(&mut self, broker: usize) {
-        self.reconnect(broker);
-    }
-
-    /// What was on the old connection is read no more.
+    /// Requests on the old connection may still arrive, at any time; responses do not.
     pub(super) fn reconnect(&mut self, broker: usize) {
+        for sealed in self.network.clone() {
+            if let Packet::Alter { from, request } = &*sealed.packet
+                && *from == broker
+            {
+                self.send(Packet::LateAlter(request.clone()));
+            }
+        }
         self.network.retain(|sealed| {
             !matches!(&*sealed.packet, Packet::Alter { from, .. } if *from == broker)
                 && !matches!(&*sealed.packet, Packet::Altered { to, .. } if *to == broker)

@@ -17,13 +17,14 @@ use std::time::Instant;
 use super::report;
 use ackmark::sim::invariants;
 use ackmark::types::HwmGate;
-use cluster::{Bounds, Cluster};
+use cluster::{Bounds, Cluster, Packet};
 use stateright::{Checker, HasDiscoveries, Model, Property};
 use steps::Step;
 
 /// Names of states that a search must reach.
 const ACKNOWLEDGED: &str = "a record is acknowledged";
 const LEADERS: &str = "leadership changes";
+const WITHDRAWN: &str = "a proposal is withdrawn";
 
 /// The cluster within bounds.
 struct Replication {
@@ -59,6 +60,12 @@ impl Model for Replication {
                 state.history.acknowledged().next().is_some()
             }),
             Property::sometimes(LEADERS, |_, state: &Cluster| state.history.reigns.len() > 1),
+            Property::sometimes(WITHDRAWN, |_, state: &Cluster| {
+                state.network.iter().any(|sealed| match &*sealed.packet {
+                    Packet::Alter { request, .. } => request.proposals[0].1.isr.is_empty(),
+                    _ => false,
+                })
+            }),
         ]
     }
 }
@@ -174,9 +181,14 @@ fn the_legacy_gate_yields_the_counterexample() {
     counterexample(Bounds { fences: 2, ..ONE }, HwmGate::Legacy, "acknowledged_survives");
 }
 
-/// Why a controller must stop reading a connection that its broker has replaced.
+/// The retry is refused while its new member is fenced; the first copy arrives once it no longer is.
 #[test]
-fn a_late_alter_partition_shrinks_what_the_leader_waits_for() {
+fn a_late_alter_partition_adds_nobody_whom_the_leader_does_not_wait_for() {
     let bounds = Bounds { produces: 0, fences: 1, slow: 1, late_requests: 1, ..ONE };
-    counterexample(bounds, HwmGate::Kip966, "maximal_isr_covers_eligible");
+    let checker = Replication { bounds, gate: Some(HwmGate::Kip966), only: None }.search();
+    if let Some(path) = checker.discovery("invariants") {
+        let last = path.last_state().violation.clone();
+        panic!("{last:?} after {:?}", path.into_actions());
+    }
+    assert!(checker.discovery(WITHDRAWN).is_some(), "no retry was refused");
 }

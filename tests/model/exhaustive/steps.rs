@@ -22,9 +22,6 @@ pub enum Step {
     Deliver(usize),
     /// The request at this place of the network arrives, and is answered; the answer takes its time.
     DeliverAlone(usize),
-    /// The AlterPartition request at this place arrives; once more it will arrive late, from a
-    /// connection that its sender has given up.
-    DeliverTwice(usize),
     /// The next batch of metadata records is applied.
     Apply(usize),
     /// All batches of metadata records are applied, as of one answer.
@@ -62,10 +59,6 @@ impl Cluster {
             return;
         }
         steps.extend((0..self.network.len()).map(Step::Deliver));
-        if self.left.late_requests > 0 {
-            let is_alter = |&at: &usize| matches!(&*self.network[at].packet, Packet::Alter { .. });
-            steps.extend((0..self.network.len()).filter(is_alter).map(Step::DeliverTwice));
-        }
         if self.left.late_answers > 0 {
             let is_request = |&at: &usize| {
                 matches!(&*self.network[at].packet, Packet::Fetch { .. } | Packet::Alter { .. })
@@ -139,7 +132,7 @@ impl Cluster {
         if self.left.losses > 0 && !process.in_flight.is_empty() {
             steps.push(Step::LoseFetch(broker));
         }
-        if self.left.losses > 0 && process.proposals.unanswered() > 0 {
+        if self.left.losses + self.left.late_requests > 0 && process.proposals.unanswered() > 0 {
             steps.push(Step::LoseAlter(broker));
         }
     }
@@ -162,13 +155,6 @@ impl Cluster {
             }
             Step::Deliver(at) => {
                 let packet = self.network.remove(at).packet;
-                if let Some(answer) = self.deliver(Arc::unwrap_or_clone(packet)) {
-                    self.deliver(answer);
-                }
-            }
-            Step::DeliverTwice(at) => {
-                self.left.late_requests -= 1;
-                let packet = Arc::clone(&self.network[at].packet);
                 if let Some(answer) = self.deliver(Arc::unwrap_or_clone(packet)) {
                     self.deliver(answer);
                 }
@@ -208,8 +194,11 @@ impl Cluster {
                 self.lose_fetch(broker);
             }
             Step::LoseAlter(broker) => {
-                self.left.losses -= 1;
-                self.lose_alter(broker);
+                match self.left.late_requests {
+                    0 => self.left.losses -= 1,
+                    _ => self.left.late_requests -= 1,
+                }
+                self.reconnect(broker);
             }
             Step::Lag => {
                 self.left.lags -= 1;

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use self::request_sender::RequestSender;
 pub(super) use self::task::Mode;
-use self::task::{Task, by_strategy};
+use self::task::{Task, by_strategy, has_no_candidate};
 use super::cluster::Cluster;
 use super::election::Election;
 use super::partition_change::Targets;
@@ -198,7 +198,10 @@ impl Recovery {
     fn recover(&mut self, now: MonotonicTime, id: TopicPartition, cluster: &mut Cluster) {
         let metadata = &cluster.metadata;
         let leaderless = metadata.partition(id).filter(|partition| partition.leader.is_none());
-        let rules = cluster.topic_rules(id.topic).filter(|rules| rules.recovery_manager);
+        let is_orphan =
+            cluster.settings.unclean_recovery_manager && leaderless.is_some_and(has_no_candidate);
+        let rules =
+            cluster.topic_rules(id.topic).filter(|rules| rules.recovery_manager || is_orphan);
         let (Some(partition), Some(rules)) = (leaderless, rules) else { return self.end(id) };
         let strategy = by_strategy(partition, rules.config.unclean_recovery);
         let requested = self.tasks.get(&id).is_some_and(|task| task.by_request.is_some());

@@ -54,6 +54,12 @@ pub(super) fn by_strategy(
     }
 }
 
+/// Whether the metadata names nobody who could lead, as after the last leader's disk was replaced.
+/// Feature levels 0 and 1 have no rule for that, so there too the logs decide.
+pub(super) fn has_no_candidate(partition: &PartitionRegistration) -> bool {
+    partition.isr.is_empty() && partition.elr.is_empty() && partition.last_known_elr.is_empty()
+}
+
 impl Task {
     pub(super) fn new(now: MonotonicTime, leader_epoch: LeaderEpoch) -> Task {
         Task {

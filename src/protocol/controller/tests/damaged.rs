@@ -1,4 +1,4 @@
-//! A broker comes back with replicas that are not as its clean stop left them.
+//! Replicas that are damaged: changed since a clean stop, on a replaced disk, or unreadable.
 
 use std::time::Duration;
 
@@ -7,8 +7,8 @@ use super::world::{
 };
 use crate::protocol::controller::*;
 use crate::protocol::metadata::{
-    ConfigResource, ELR_FEATURE, METADATA_VERSION_FEATURE, PartitionRegistration, Record,
-    topic_config,
+    ConfigResource, DirectoryId, ELR_FEATURE, METADATA_VERSION_FEATURE, PartitionRegistration,
+    Record, topic_config,
 };
 use crate::types::{BrokerId, LeaderEpoch, PartitionEpoch};
 
@@ -156,4 +156,77 @@ fn a_damaged_last_known_leader_is_not_elected_where_a_fenced_one_is() {
     let mut world = world_of(settings, 1, "1", &[last_leader(), last_leader()]);
     come_back(&mut world, &[1]);
     assert_eq!([0, 1].map(|index| world.partition(index).leader), [Some(BACK), None]);
+}
+
+const NEW_DISK: DirectoryId = DirectoryId([99; 16]);
+
+fn come_back_with_new_disk(world: &mut World, previous_epoch: Option<i64>) {
+    let mut registration = world.registration(BACK, previous_epoch, true);
+    registration.log_dirs = vec![NEW_DISK];
+    world.ask(Request::RegisterBroker(registration));
+    world.heartbeat(BACK, false, false);
+    assert_eq!(world.partition(0).directory_of(BACK), NEW_DISK);
+}
+
+#[test]
+fn the_last_leader_does_not_lead_from_an_empty_disk_and_the_logs_decide_at_every_level() {
+    for (level, isr, elr) in [(0, &[1][..], &[][..]), (1, &[], &[1]), (2, &[], &[1])] {
+        let settings = Settings { unclean_recovery_manager: true, ..settings(Compat::Kip) };
+        let given = Given { isr, elr, last_known_elr: elr, ..LAST };
+        let mut world = world_of(settings, level, "1", &[given]);
+        come_back_with_new_disk(&mut world, None);
+        assert_eq!(world.partition(0).leader, None, "level {level}");
+        assert_eq!(world.controller.recovery_count(), 1, "level {level}");
+    }
+}
+
+#[test]
+fn logs_that_were_copied_to_a_new_directory_after_a_clean_stop_lead() {
+    let mut world = world(2, "1", &[LAST]);
+    come_back_with_new_disk(&mut world, Some(LAST_EPOCH));
+    assert_eq!(world.partition(0).leader, Some(BACK));
+}
+
+fn send(world: &mut World, sender: i32, notice: Notice) {
+    let broker = BrokerId(sender);
+    let proposals = vec![(partition_id(0), notice.at(LeaderEpoch(7), PartitionEpoch(20)))];
+    let epoch = world.epoch(broker);
+    world.ask(Request::AlterPartition(AlterPartition { broker, epoch, proposals }));
+}
+
+#[test]
+fn a_replica_that_cannot_read_its_log_stops_leading_and_leaves_the_isr_if_it_can_be_spared() {
+    // Min ISR, ISR, sender; then leader, ISR and leader epoch.
+    for (min_isr, isr, sender, expected) in [
+        ("2", &[1, 2, 3][..], 2, (3, vec![1, 3], 8)),
+        ("2", &[1, 2, 3], 3, (2, vec![1, 2], 8)),
+        ("3", &[1, 2, 3], 2, (3, vec![1, 2, 3], 8)),
+        ("1", &[1, 2], 2, (1, vec![1, 2], 8)),
+        ("1", &[1, 2], 1, (2, vec![1, 2], 7)),
+        ("1", &[2], 2, (2, vec![2], 7)),
+    ] {
+        let mut world = world(2, min_isr, &[Given { isr, elr: &[], leader: Some(2), ..LAST }]);
+        world.heartbeat(BACK, false, false);
+        for _copy in 0..2 {
+            send(&mut world, sender, Notice::Damage);
+            let partition = world.partition(0);
+            let [now, _] = members(partition);
+            let found = (partition.leader.unwrap().0, now, partition.leader_epoch.0);
+            assert_eq!(found, expected, "{min_isr} {isr:?} {sender}");
+        }
+    }
+}
+
+#[test]
+fn only_the_leaders_withdrawal_raises_the_partition_epoch_and_only_once() {
+    let mut world = world(2, "2", &[Given { isr: &[2, 3], elr: &[], leader: Some(2), ..LAST }]);
+    let before = world.partition(0).clone();
+    for (sender, epoch) in [(3, 20), (2, 21), (2, 21)] {
+        send(&mut world, sender, Notice::Withdrawal);
+        let partition_epoch = PartitionEpoch(epoch);
+        assert_eq!(
+            *world.partition(0),
+            PartitionRegistration { partition_epoch, ..before.clone() }
+        );
+    }
 }
