@@ -1,8 +1,10 @@
 //! Socket set-up shared by the engines: what std does not offer.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::sync::{Mutex, PoisonError};
 
 const LISTEN_BACKLOG: i32 = 1024;
 
@@ -95,11 +97,24 @@ pub(super) fn set_no_delay(socket: &OwnedFd) -> io::Result<()> {
     set_option(socket, libc::IPPROTO_TCP, libc::TCP_NODELAY, 1)
 }
 
-/// A listening socket that several shards may share an address with.
+/// Addresses that this process has listened on.
+static OWN_ADDRESSES: Mutex<BTreeSet<SocketAddr>> = Mutex::new(BTreeSet::new());
+
+/// A listening socket whose address is shared with the other shards of this process only.
+/// SO_REUSEPORT alone would also share it with any other process of the same user, so the first
+/// socket binds without it.
 pub(super) fn listener(address: SocketAddr) -> io::Result<(OwnedFd, SocketAddr)> {
+    let mut own = OWN_ADDRESSES.lock().unwrap_or_else(PoisonError::into_inner);
+    let (socket, bound) = listen(address, own.contains(&address))?;
+    set_option(&socket, libc::SOL_SOCKET, libc::SO_REUSEPORT, 1)?;
+    own.insert(bound);
+    Ok((socket, bound))
+}
+
+fn listen(address: SocketAddr, is_shared: bool) -> io::Result<(OwnedFd, SocketAddr)> {
     let socket = stream(address)?;
     set_option(&socket, libc::SOL_SOCKET, libc::SO_REUSEADDR, 1)?;
-    set_option(&socket, libc::SOL_SOCKET, libc::SO_REUSEPORT, 1)?;
+    set_option(&socket, libc::SOL_SOCKET, libc::SO_REUSEPORT, is_shared.into())?;
     let raw = RawAddress::new(address);
     // SAFETY: `raw` outlives the call and its length is its own.
     check(unsafe { libc::bind(socket.as_raw_fd(), raw.as_ptr(), raw.length()) })?;
@@ -140,6 +155,26 @@ pub(super) fn send_now(socket: &OwnedFd, pieces: &[io::IoSlice<'_>]) -> io::Resu
             io::ErrorKind::WouldBlock => return Ok(0),
             io::ErrorKind::Interrupted => {}
             _ => return Err(error),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_port_is_shared_between_shards_and_with_nobody_else() {
+        let any = SocketAddr::from(([127, 0, 0, 102], 0));
+        let (_foreign, taken) = listen(any, true).unwrap();
+        assert_eq!(listener(taken).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+        let (first, own) = listener(any).unwrap();
+        let (second, _) = listener(own).unwrap();
+        assert_eq!(listen(own, false).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+        let _clients = [(); 64].map(|()| std::net::TcpStream::connect(own).unwrap());
+        for shard in [first, second].map(std::net::TcpListener::from) {
+            shard.set_nonblocking(true).unwrap();
+            shard.accept().expect("each shard gets connections");
         }
     }
 }

@@ -179,8 +179,10 @@ impl Relay {
 /// A socket that shares its port with others of this user: a door's reserve with its listener.
 fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
-    socket.set_reuseport(true)?;
+    // Set before a port is picked, it would allow one that another door has.
+    socket.set_reuseport(address.port() != 0)?;
     socket.bind(address)?;
+    socket.set_reuseport(true)?;
     Ok(socket)
 }
 

@@ -12,7 +12,7 @@ mod machines;
 mod messages;
 mod metadata_feed;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +45,8 @@ pub struct ControllerLink {
     silence_max: Duration,
     /// Which of them is believed to be active; counts on past the end.
     turn: usize,
+    /// Addresses at which another cluster's controller was reported.
+    foreign: BTreeSet<SocketAddr>,
     /// The last registration or heartbeat, for the next controller if this one passes it on.
     lifecycle_frame: Bytes,
     /// This one did.
@@ -83,6 +85,7 @@ impl ControllerLink {
             addresses: config.controllers.clone(),
             silence_max,
             turn: 0,
+            foreign: BTreeSet::new(),
             lifecycle_frame: Bytes::new(),
             passed_on: None,
             registration,
@@ -186,19 +189,42 @@ impl ControllerLink {
         connection: ConnectionId,
     ) {
         if self.requests.id() == Some(connection) {
-            self.requests = Channel::Up(connection);
-            match self.passed_on.take() {
-                Some(asked) => {
-                    self.asked.push_back(asked);
-                    at.tell_controller(connection, self.lifecycle_frame.clone());
+            // Of the requests only the registration names the cluster. Another cluster's controller
+            // at this address would take the others for those of its own broker with this id.
+            match self.lifecycle.as_ref().and_then(Lifecycle::epoch) {
+                Some(_) => {
+                    let probe = metadata_feed::probe(at.shard, self.metadata_end);
+                    at.tell_controller(connection, probe);
                 }
-                // A request decided while the link was down has not left.
-                None => self.step_lifecycle(at, LifecycleInput::Disconnected),
+                None => self.open_requests(at, connection),
             }
-            self.step_proposals(at, IsrProposalsInput::Connected);
         } else if self.feed.id() == Some(connection) {
             self.feed = Channel::Up(connection);
             self.fetch_metadata(at);
+        }
+    }
+
+    fn open_requests<P: Place>(&mut self, at: &mut Surroundings<'_, P>, connection: ConnectionId) {
+        self.requests = Channel::Up(connection);
+        match self.passed_on.take() {
+            Some(asked) => {
+                self.asked.push_back(asked);
+                at.tell_controller(connection, self.lifecycle_frame.clone());
+            }
+            // A request decided while the link was down has not left.
+            None => self.step_lifecycle(at, LifecycleInput::Disconnected),
+        }
+        self.step_proposals(at, IsrProposalsInput::Connected);
+    }
+
+    /// Logs, once per address, that the current controller belongs to another cluster.
+    fn report_foreign<P: Place>(&mut self, at: &mut Surroundings<'_, P>) {
+        let address = self.address();
+        if self.foreign.insert(address) {
+            at.place.tell(format_args!(
+                "controllers: {address} belongs to another cluster than cluster_id = {:?} and is not used",
+                at.shard.config.cluster_id
+            ));
         }
     }
 
@@ -240,6 +266,14 @@ impl ControllerLink {
         at.heard_controller(&frame);
         let understood = if self.feed.id() == Some(connection) {
             self.metadata_fetched(at, frame)
+        } else if matches!(self.requests, Channel::Connecting(probed) if probed == connection) {
+            let is_own = metadata_feed::is_own_cluster(frame);
+            match is_own {
+                Some(true) => self.open_requests(at, connection),
+                Some(false) => self.report_foreign(at),
+                None => {}
+            }
+            is_own == Some(true)
         } else if self.requests.id() == Some(connection)
             && let Some(asked) = self.asked.pop_front()
         {
@@ -311,6 +345,10 @@ impl ControllerLink {
             Ok(Fed::NotActive) => {
                 self.feed.up().into_iter().for_each(|connection| at.io.close(connection));
                 true
+            }
+            Ok(Fed::Foreign) => {
+                self.report_foreign(at);
+                false
             }
             Ok(Fed::Nonsense) => false,
             Err(error) => {

@@ -6,11 +6,15 @@
 
 use std::fs;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use uuid::Uuid;
 
 use crate::client::glance::unfenced;
 use crate::config::ConfigError;
@@ -22,7 +26,7 @@ use crate::types::{BrokerId, DurabilityMode};
 use super::child::{Child, ChildError, Launch, START_PATIENCE, free_addresses, stop_all};
 
 /// How long a broker may take to say who is there.
-const ASK_PATIENCE: Duration = Duration::from_secs(5);
+const ASK_PATIENCE: Duration = Duration::from_secs(1);
 /// Between two looks at who is there.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
 
@@ -242,23 +246,37 @@ fn new_files(plan: &Plan) -> Result<Vec<(String, String)>, LocalClusterError> {
     let voters: Vec<(BrokerId, SocketAddr)> = ids.zip(controllers).collect();
     let quorum = if voters.len() > 1 { &voters[..] } else { &[] };
     let known: Vec<SocketAddr> = voters.iter().map(|(_, address)| *address).collect();
+    let cluster_id = cluster_id(&plan.folder);
     let mut files = Vec::new();
     for (id, listen) in &voters {
         let name = format!("controller-{id}");
-        let text = new_node(*id, *listen, &name).controller(quorum)?;
+        let text = new_node(*id, *listen, &name, &cluster_id).controller(quorum)?;
         files.push((format!("{name}.toml"), text));
     }
     for (id, listen) in (1..).map(BrokerId).zip(brokers) {
         let name = format!("broker-{id}");
-        let node = new_node(id, listen, &name);
+        let node = new_node(id, listen, &name, &cluster_id);
         let text = node.broker(&known, plan.brokers, DurabilityMode::PageCache)?;
         files.push((format!("{name}.toml"), text));
     }
     Ok(files)
 }
 
-fn new_node(node_id: BrokerId, listen: SocketAddr, name: &str) -> NewNode<'_> {
-    NewNode { node_id, cluster_id: "local", listen, data_dir: Path::new(name) }
+fn new_node<'a>(
+    node_id: BrokerId,
+    listen: SocketAddr,
+    name: &'a str,
+    cluster_id: &'a str,
+) -> NewNode<'a> {
+    NewNode { node_id, cluster_id, listen, data_dir: Path::new(name) }
+}
+
+/// A random id, unless the folder holds data whose node files are being written anew.
+fn cluster_id(folder: &Path) -> String {
+    let properties = folder.join(format!("controller-{CONTROLLER_NODE_ID}/meta.properties"));
+    let properties = fs::read_to_string(properties).unwrap_or_default();
+    let stored = properties.lines().find_map(|line| line.strip_prefix("cluster.id="));
+    stored.map_or_else(|| URL_SAFE_NO_PAD.encode(Uuid::new_v4().as_bytes()), str::to_owned)
 }
 
 /// Brokers' and controllers' addresses.
@@ -269,7 +287,14 @@ fn addresses(plan: &Plan) -> io::Result<(Vec<SocketAddr>, Vec<SocketAddr>)> {
     } else {
         let brokers = (plan.port..).take(plan.brokers);
         let controllers = (plan.port + CONTROLLER_PORTS_AFTER..).take(plan.controllers);
-        brokers.chain(controllers).map(local).collect()
+        // Before any file is written, so that the command can be repeated with another port.
+        let free = |address| match TcpListener::bind(address) {
+            Ok(_) => Ok(address),
+            Err(error) => {
+                Err(io::Error::new(error.kind(), format!("listen on {address}: {error}")))
+            }
+        };
+        brokers.chain(controllers).map(local).map(free).collect::<io::Result<_>>()?
     };
     let (brokers, controllers) = all.split_at(plan.brokers);
     Ok((brokers.to_vec(), controllers.to_vec()))

@@ -10,6 +10,7 @@ use crate::host::shard::Surroundings;
 use crate::protocol::broker::{
     IsrProposalsInput, IsrProposalsOutput, LifecycleInput, LifecycleOutput, LifecycleState,
 };
+use crate::types::ErrorCode;
 use crate::wire::{self, Request};
 
 impl ControllerLink {
@@ -56,7 +57,12 @@ impl ControllerLink {
                 at.shard.post(ShardId::FIRST, Message::Close);
             }
             LifecycleOutput::State(_) => {}
-            LifecycleOutput::Refused(error) => at.shard.fail(HostError::Refused(error)),
+            LifecycleOutput::Refused(error) => {
+                if error == ErrorCode::InconsistentClusterId {
+                    self.report_foreign(at);
+                }
+                at.shard.fail(HostError::Refused(error));
+            }
         }
     }
 

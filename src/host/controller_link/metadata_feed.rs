@@ -22,19 +22,38 @@ pub(super) enum Fed {
     Records(Vec<(Offset, Record)>),
     /// Whoever answers is not the active controller.
     NotActive,
+    /// The controller belongs to another cluster.
+    Foreign,
     /// Nothing that makes sense.
     Nonsense,
 }
 
 /// Asks for what lies at `from` and behind it.
 pub(super) fn request(shard: &Shard, from: Offset) -> Bytes {
-    let partition = FetchPartition::plain(PartitionId(0), from, BYTES_MAX);
+    fetch(shard, from, WAIT_MS, BYTES_MAX)
+}
+
+/// A fetch that is answered at once, only to have the controller compare cluster ids.
+pub(super) fn probe(shard: &Shard, from: Offset) -> Bytes {
+    fetch(shard, from, 0, 1)
+}
+
+/// Whether the response to [`probe`] is from a controller of this cluster; `None` if it is malformed.
+pub(super) fn is_own_cluster(frame: Bytes) -> Option<bool> {
+    let response = wire::parse_response(ApiKey::Fetch, VERSION, frame);
+    let Ok((_, Response::Fetch(response))) = response else { return None };
+    Some(response.error != ErrorCode::InconsistentClusterId)
+}
+
+fn fetch(shard: &Shard, from: Offset, wait_ms: i32, bytes_max: i32) -> Bytes {
+    let partition = FetchPartition::plain(PartitionId(0), from, bytes_max);
     let topic = TopicRef::by_id(TopicId::METADATA);
     let request = FetchRequest {
+        cluster_id: Some(shard.config.cluster_id.clone().into()),
         replica: Some(FetchingReplica { id: shard.config.node_id, epoch: None }),
         ..FetchRequest::plain(
-            WAIT_MS,
-            BYTES_MAX,
+            wait_ms,
+            bytes_max,
             vec![FetchTopic { topic, partitions: vec![partition] }],
         )
     };
@@ -49,6 +68,9 @@ pub(super) fn request(shard: &Shard, from: Offset) -> Bytes {
 pub(super) fn answer(frame: Bytes, from: Offset) -> Result<Fed, HostError> {
     let response = wire::parse_response(ApiKey::Fetch, VERSION, frame);
     let Ok((_, Response::Fetch(response))) = response else { return Ok(Fed::Nonsense) };
+    if response.error == ErrorCode::InconsistentClusterId {
+        return Ok(Fed::Foreign);
+    }
     let partition = response.topics.first().and_then(|topic| topic.partitions.first());
     let Some(partition) = partition else { return Ok(Fed::Nonsense) };
     match partition.error {
