@@ -31,7 +31,7 @@ pub struct SimulateArguments {
 }
 
 fn profile_names() -> PossibleValuesParser {
-    PossibleValuesParser::new(Profile::ALL.map(|(name, _)| name))
+    PossibleValuesParser::new(Profile::accepted().map(|(name, _)| name))
 }
 
 fn property_names() -> PossibleValuesParser {
@@ -40,8 +40,8 @@ fn property_names() -> PossibleValuesParser {
 
 /// `ackmark simulate`
 pub fn run(arguments: &SimulateArguments) -> Result<Exit, Failure> {
-    let profile = Profile::ALL.iter().find(|(name, _)| *name == arguments.profile);
-    let profile = profile.map_or(Profile::Kip966, |&(_, profile)| profile);
+    let profile = Profile::accepted().find(|(name, _)| *name == arguments.profile);
+    let profile = profile.map_or(Profile::Kip966, |(_, profile)| profile);
     match arguments.seed {
         Some(seed) => replay(seed, profile, arguments.only.as_deref()),
         None => run_many(arguments.seeds, profile),

@@ -13,7 +13,7 @@ use rand_chacha::ChaCha8Rng;
 const MODES: [&str; 3] = ["fsync", "direct-dsync", "direct-fsync"];
 
 /// Faults of processes and their disks, and whom they may hit.
-const OF_NODES: [(&str, &[&str]); 9] = [
+const OF_NODES: [(&str, &[&str]); 11] = [
     ("kill", &["leader", "follower", "any-broker", "active-controller"]),
     ("pause", &["leader", "follower", "active-controller"]),
     ("stop", &["leader", "any-broker"]),
@@ -25,6 +25,8 @@ const OF_NODES: [(&str, &[&str]); 9] = [
     ("min-isr", &["leader", "any-broker"]),
     // With a default of 2, down and up. At level 0 a synced log keeps what was acknowledged too.
     ("elr-level", &["leader", "any-broker"]),
+    ("replace-disk", &["leader", "follower"]),
+    ("recreate-topic", &["leader", "any-broker"]),
 ];
 
 /// Faults of the network, and which links they may hit.
@@ -163,7 +165,7 @@ mod tests {
             kinds.extend(workload.faults.iter().map(|fault| fault.kind.name()));
             levels.extend(workload.faults.iter().filter_map(|fault| fault.kind.elr_level()));
         }
-        assert_eq!(kinds.len(), 12, "{kinds:?}");
+        assert_eq!(kinds.len(), 14, "{kinds:?}");
         assert_eq!(levels, [0, 1].into(), "from the default of 2");
         assert_eq!(ways.len(), 24, "{ways:?}");
     }

@@ -221,6 +221,7 @@ impl<P: Place> Host<P> {
         if self.stopping.has_closed() {
             return;
         }
+        self.resume_waiting(io);
         self.replicas.start_writes(at!(self, io));
         drive(&mut self.replicas, at!(self, io), StoreEvent::Idle);
         self.read_mail(io);
@@ -276,7 +277,9 @@ impl<P: Place> Host<P> {
         frame: Bytes,
         received: MonotonicTime,
     ) {
-        if self.clients.owns(connection) {
+        if self.must_hold(connection) {
+            self.hold(io, connection, frame, received);
+        } else if self.clients.owns(connection) {
             let (clients, requests) = (&mut self.clients, &mut self.requests);
             requests.take(at!(self, io), clients, connection, frame, received);
             let undurable_bytes = self.replicas.overview.undurable_bytes;

@@ -38,6 +38,34 @@ pub trait Place {
         io: &mut dyn Io,
     ) -> Result<Opened<Self::Log>, StorageError>;
 
+    /// Lists this shard's logs on disk; `is_own` picks them by topic name and partition. Called once,
+    /// before any log is opened.
+    ///
+    /// # Errors
+    /// The data directory cannot be read.
+    fn stored_logs(
+        &mut self,
+        _is_own: &dyn Fn(&str, TopicPartition) -> bool,
+    ) -> Result<Vec<TopicPartition>, HostError> {
+        Ok(Vec::new())
+    }
+
+    /// Deletes the log of `id`, if it is one of [`Place::stored_logs`] and has not been opened.
+    ///
+    /// # Errors
+    /// Its name may still be taken.
+    fn delete_stored_log(&mut self, _id: TopicPartition) -> Result<(), HostError> {
+        Ok(())
+    }
+
+    /// As [`Place::delete_stored_log`], but keeps the files under another name.
+    ///
+    /// # Errors
+    /// Its name may still be taken.
+    fn set_stored_log_aside(&mut self, _id: TopicPartition) -> Result<(), HostError> {
+        Ok(())
+    }
+
     /// Closes logs for good, so that the next start scans nothing. Gives what may be vouched for of
     /// each, in their order.
     fn close_logs(

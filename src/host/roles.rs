@@ -1,5 +1,12 @@
 //! What the metadata log means for this broker: replicas to host, roles to take.
 
+mod damage;
+mod waiting;
+
+use std::collections::BTreeSet;
+
+use self::waiting::HeldRequests;
+use super::error::HostError;
 use super::isr_watch::IsrWatch;
 use super::message::{Message, ShardId, ToController};
 use super::place::{Log, Opened, Place};
@@ -12,7 +19,7 @@ use crate::protocol::metadata::{Record, Touched};
 use crate::protocol::partition::{
     Input, LeaderEpochs, LogState, Partition, PartitionMetadata, Settings,
 };
-use crate::types::{Offset, TopicId, TopicPartition};
+use crate::types::{Offset, PartitionId, TopicId, TopicPartition};
 
 /// See the module.
 #[derive(Default)]
@@ -21,6 +28,12 @@ pub(super) struct Roles {
     touched: Touched,
     /// This process's own registration has been applied: replicas are hosted.
     has_roles: bool,
+    /// Requests that arrived before `has_roles`.
+    held: HeldRequests,
+    /// Deleted replicas whose writes were in flight: their directories may still exist.
+    deleting: Vec<(PartitionId, Slot)>,
+    /// Partitions that may need one of these directories, and are opened once it is gone.
+    postponed: BTreeSet<TopicPartition>,
 }
 
 impl Roles {
@@ -39,31 +52,81 @@ impl Roles {
             }
         }
         let own = at.shard.config.node_id;
-        self.has_roles |= may_take_roles(&at.shard.metadata, own, at.shard.epoch);
+        if !self.has_roles && may_take_roles(&at.shard.metadata, own, at.shard.epoch) {
+            self.has_roles = true;
+            if let Err(error) = set_unknown_logs_aside(at, &self.touched) {
+                return at.shard.fail(error);
+            }
+        }
         if self.has_roles {
-            take_roles(at, replicas, std::mem::take(&mut self.touched));
+            let touched = std::mem::take(&mut self.touched);
+            self.take_roles(at, replicas, touched);
+            damage::send_notices(at.shard);
         }
         let applied = ToController::Applied(at.shard.id, at.shard.metadata.end_offset());
         at.shard.post(ShardId::FIRST, Message::ToController(applied));
     }
+
+    fn take_roles<P: Place>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        replicas: &mut Replicas<P::Log>,
+        mut touched: Touched,
+    ) {
+        let mut removed = std::mem::take(&mut touched.removed);
+        removed.extend(
+            touched.partitions.iter().filter_map(|&id| damage::to_rebuild(at, replicas, id)),
+        );
+        for (id, last) in removed {
+            if let Some(slot) = replicas.slot(id) {
+                drop_replica(at, replicas, id, last);
+                self.deleting.push((id.partition, slot));
+            } else if let Err(error) = at.place.delete_stored_log(id) {
+                return at.shard.fail(error);
+            }
+        }
+        self.forget_deleted(replicas);
+        let occupied: BTreeSet<PartitionId> =
+            self.deleting.iter().map(|&(index, _)| index).collect();
+        let mut hosted = Vec::new();
+        for &id in &touched.partitions {
+            if occupied.contains(&id.partition) && replicas.slot(id).is_none() {
+                self.postponed.insert(id);
+            } else {
+                hosted.extend(open_if_hosted(at, replicas, id));
+            }
+        }
+        let told = if touched.all_replicas() { replicas.slots() } else { hosted };
+        for slot in told {
+            tell(at, replicas, slot, &touched);
+        }
+    }
+
+    fn forget_deleted<L: Log>(&mut self, replicas: &Replicas<L>) {
+        if !self.deleting.is_empty() {
+            let mut doomed = replicas.slots();
+            doomed.retain(|&slot| replicas.get(slot).is_none());
+            self.deleting.retain(|(_, slot)| doomed.contains(slot));
+        }
+    }
 }
 
-fn take_roles<P: Place>(
+/// Clears the way for topics that reuse a name. A log is deleted only if the metadata log records
+/// its topic's deletion. If the topic is merely unknown, a snapshot may have replaced that record,
+/// but the controllers may also have lost their data.
+fn set_unknown_logs_aside<P: Place>(
     at: &mut Surroundings<'_, P>,
-    replicas: &mut Replicas<P::Log>,
-    mut touched: Touched,
-) {
-    for (partition, last) in std::mem::take(&mut touched.removed) {
-        drop_replica(at, replicas, partition, last);
+    touched: &Touched,
+) -> Result<(), HostError> {
+    let deleted: BTreeSet<TopicId> = touched.removed.iter().map(|(id, _)| id.topic).collect();
+    let is_own = |_: &str, id: TopicPartition| at.shard.owner(id.partition) == at.shard.id;
+    for id in at.place.stored_logs(&is_own)? {
+        let is_known = deleted.contains(&id.topic) || at.shard.metadata.topic(id.topic).is_some();
+        if !is_known {
+            at.place.set_stored_log_aside(id)?;
+        }
     }
-    let mut hosted = Vec::new();
-    for &id in &touched.partitions {
-        hosted.extend(open_if_hosted(at, replicas, id));
-    }
-    let told = if touched.all_replicas() { replicas.slots() } else { hosted };
-    for slot in told {
-        tell(at, replicas, slot, &touched);
-    }
+    Ok(())
 }
 
 /// Where the replica of a partition lives, if this shard has or is to have one.
@@ -140,6 +203,7 @@ fn drop_replica<P: Place>(
     last.partition_epoch.0 += 1;
     replicas.step(at, slot, Input::Metadata(last));
     replicas.delete(at, id);
+    at.shard.damaged.forget(id);
 }
 
 fn settings(shard: &Shard, topic: TopicId) -> Settings {

@@ -9,6 +9,7 @@ use super::message::{Message, ShardId};
 use super::place::Place;
 use crate::config::node::BrokerConfig;
 use crate::engine::Io;
+use crate::protocol::broker::DamagedLogs;
 use crate::protocol::metadata::ClusterMetadata;
 use crate::types::{BrokerEpoch, BrokerId, ClockId, PartitionId};
 
@@ -33,6 +34,7 @@ pub struct Shard {
     /// This broker's epoch; `None` until it is registered.
     pub(super) epoch: Option<BrokerEpoch>,
     pub(super) failure: Option<HostError>,
+    pub(super) damaged: DamagedLogs,
     own_mail: VecDeque<Message>,
     mail: Vec<(ShardId, Message)>,
 }
@@ -43,6 +45,7 @@ impl Shard {
             id,
             clock,
             client_id: format!("ackmark-broker-{}", config.node_id),
+            damaged: DamagedLogs::new(config.node_id),
             config,
             metadata: ClusterMetadata::default(),
             epoch: None,

@@ -11,13 +11,14 @@ use crate::checker::history::History;
 use crate::checker::verdict::{self, Promise, Replicas, Verdict};
 use crate::client::glance::{PartitionDescription, latest_offset};
 use crate::config::cells::Cell;
-use crate::config::workload::{Fault, Workload};
+use crate::config::workload::{Fault, FaultKind, Workload};
 use crate::driver::inspect::Inspector;
 use crate::driver::spec::CellSpec;
 use crate::faults::plan::{self, Act};
 use crate::system::embedded::Cluster;
 use crate::types::{Acks, HwmGate, IsrWait, Offset, PartitionId, UncleanRecovery};
 
+use super::injector::replacements::recreated_topic;
 use super::replica_log::{Logs, ReadError};
 
 /// How long replicas may take to be in sync again.
@@ -82,7 +83,13 @@ pub(super) fn beyond_guarantee(workload: &Workload, cell: &Cell) -> Option<Strin
 
 /// Unclean shutdowns that lose data, as planned.
 fn lossy_crashes(workload: &Workload) -> usize {
-    let losses = workload.faults.iter().filter(|fault| fault.is_page_cache_loss());
+    // A disk is replaced only while all replicas are in sync: alone, that loses nothing.
+    if !workload.faults.iter().any(Fault::is_page_cache_loss) {
+        return 0;
+    }
+    let is_lossy =
+        |fault: &&Fault| fault.is_page_cache_loss() || fault.kind == FaultKind::ReplaceDisk;
+    let losses = workload.faults.iter().filter(is_lossy);
     let losses: Vec<Fault> = losses.cloned().collect();
     let steps = plan::steps(&losses, workload.load.duration);
     steps.iter().filter(|step| step.act == Act::Inject).count()
@@ -122,6 +129,10 @@ pub(super) fn audit(
     promise: Promise,
 ) -> Result<Verdict, AuditError> {
     let settled = await_in_sync(logs.cluster, spec)?;
+    let topic = recreated_topic(&spec.topic);
+    if logs.cluster.ask(Some(&topic)).is_some_and(|seen| !seen.partitions.is_empty()) {
+        await_in_sync(logs.cluster, &CellSpec { topic, partitions: 1, ..spec.clone() })?;
+    }
     let mut replicas = Vec::new();
     for (index, (described, high_watermark)) in settled.iter().enumerate() {
         let partition = PartitionId(index as i32);

@@ -5,6 +5,7 @@
 
 mod buckets;
 mod links;
+pub(super) mod replacements;
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -246,6 +247,11 @@ impl<'a> Injector<'a> {
         let id = self.roles.filled(cluster, role, step).ok_or(vacant)?;
         if !cluster.member_mut(id).is_some_and(|member| member.is_up()) {
             return Err("it is down already".into());
+        }
+        if let Some(inject) = replacements::injection(kind) {
+            let (at, done) = inject(cluster, id, self.roles.topic)?;
+            let name = named(cluster.broker(id).map_or("", Member::name), role);
+            return Ok((at, Hit::Node(id), format!("{name} {done}")));
         }
         let lost = match (kind, cluster.disk_mut(id)) {
             (FaultKind::PageCacheLoss, None) => return Err("its disk cannot be cut".into()),

@@ -243,6 +243,27 @@ impl Agenda {
         }
     }
 
+    /// The connection breaks for its sender at once, while `frame` still arrives after `delay`.
+    pub fn strand(&mut self, from: ConnectionId, frame: Bytes, delay: Duration) {
+        let Some(end) = self.ends.get_mut(&from) else { return };
+        end.is_given_up = true;
+        end.arrives = self.queue.now().plus(delay).max(end.arrives);
+        self.queue.add(Duration::ZERO, Event::Arrive(from, Packet::Close));
+        for packet in end.held.drain(..).chain([Packet::Frame(frame), Packet::Close]) {
+            self.queue.add_at(end.arrives, Event::Arrive(peer(from), packet));
+        }
+    }
+
+    /// Every connection of `address` breaks at both ends, with all that is on it.
+    pub fn reset(&mut self, address: Address) {
+        for (&id, end) in &mut self.ends {
+            if end.link.0 == address || end.link.1 == address {
+                end.is_given_up = true;
+                self.queue.add(Duration::ZERO, Event::Arrive(id, Packet::Close));
+            }
+        }
+    }
+
     /// Nothing gets from one to the other any more.
     pub fn cut(&mut self, links: &[(Address, Address)]) {
         self.cut.extend(links);

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::agenda::Node;
+use super::clients::{TOPIC_NAME, is_under_load};
 use super::disk::Disk;
 use super::io::Address;
 use super::log::SimLog;
@@ -69,11 +70,39 @@ impl Place for SimPlace {
     fn open_log(
         &mut self,
         id: TopicPartition,
-        _: &str,
+        name: &str,
         _: &mut dyn Io,
     ) -> Result<Opened<SimLog>, StorageError> {
+        // Real logs are found by name.
+        let is_in_the_way = |other: &&TopicPartition| {
+            is_under_load(other.topic) && other.topic != id.topic && other.partition == id.partition
+        };
+        if let Some(other) = self.disks.keys().find(is_in_the_way).filter(|_| name == TOPIC_NAME) {
+            return Err(StorageError::TopicId {
+                path: name.into(),
+                found: other.topic,
+                expected: id.topic,
+            });
+        }
         let disk = self.disks.remove(&id).unwrap_or_default();
         Ok(Opened::Log(SimLog::open(disk, &self.config.log)))
+    }
+
+    fn stored_logs(
+        &mut self,
+        _: &dyn Fn(&str, TopicPartition) -> bool,
+    ) -> Result<Vec<TopicPartition>, HostError> {
+        Ok(self.disks.keys().copied().collect())
+    }
+
+    fn delete_stored_log(&mut self, id: TopicPartition) -> Result<(), HostError> {
+        self.disks.remove(&id);
+        Ok(())
+    }
+
+    /// The simulated metadata log has no snapshots and loses nothing that is committed.
+    fn set_stored_log_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {
+        unreachable!("{id:?} is taken for a log of an unknown topic")
     }
 
     fn close_logs(
@@ -133,6 +162,9 @@ pub struct Broker {
     shards: Vec<Host<SimPlace>>,
     /// Process starts so far.
     starts: u32,
+    /// Disk replacements so far.
+    replacements: u32,
+    early_roles: bool,
 }
 
 impl Broker {
@@ -148,6 +180,8 @@ impl Broker {
             mark: None,
             shards: Vec::new(),
             starts: 0,
+            replacements: 0,
+            early_roles: options.faults.early_roles,
         }
     }
 
@@ -218,16 +252,37 @@ impl Broker {
             let link = (id == ShardId::FIRST).then(|| self.link(mark));
             self.shards.push(Host::new(id, self.config.clone(), ClockId(0), place, link));
         }
+        if self.early_roles {
+            self.shards.iter_mut().for_each(Host::take_roles_early);
+        }
     }
 
     fn link(&self, previous_epoch: Option<BrokerEpoch>) -> ControllerLink {
         let id = u128::from(self.id().0.unsigned_abs()) << 96;
         let incarnation = IncarnationId((id | u128::from(self.starts)).to_be_bytes());
-        // The first directory ids are Kafka's own.
-        let directory = DirectoryId(id.to_be_bytes());
-        let mut registration = host::registration(&self.config, incarnation, directory);
+        let mut registration = host::registration(&self.config, incarnation, self.directory());
         registration.previous_epoch = previous_epoch;
         ControllerLink::new(&self.config, registration, self.controller_silence_max)
+    }
+
+    /// The id of its current disk.
+    pub fn directory(&self) -> DirectoryId {
+        // The first directory ids are Kafka's own.
+        let id = u128::from(self.id().0.unsigned_abs()) << 96;
+        DirectoryId((id | u128::from(self.replacements)).to_be_bytes())
+    }
+
+    /// Gives a broker that is down an empty disk.
+    pub fn replace_disk(&mut self) {
+        self.disks.clear();
+        self.mark = None;
+        self.replacements += 1;
+    }
+
+    /// The partitions of which the running process has a log, open or not.
+    pub fn stored(&self) -> impl Iterator<Item = TopicPartition> {
+        let open = self.shards.iter().flat_map(Host::replicas).map(|(id, ..)| id);
+        open.chain(self.shards.iter().flat_map(|host| host.place().disks.keys().copied()))
     }
 
     /// How the process wants to end by itself, if it does.

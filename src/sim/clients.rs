@@ -30,6 +30,17 @@ pub const TOPIC: TopicId = TopicId([7; 16]);
 /// Its name.
 pub const TOPIC_NAME: &str = "t";
 
+/// The id of the topic that replaces `topic` under its name.
+pub fn successor(mut topic: TopicId) -> TopicId {
+    topic.0[0] = topic.0[0].wrapping_add(1);
+    topic
+}
+
+/// Whether `topic` is [`TOPIC`] or one of its successors.
+pub fn is_under_load(topic: TopicId) -> bool {
+    topic.0[1..] == TOPIC.0[1..]
+}
+
 /// A consumer that is told this often that its position is out of range begins from the start: what
 /// it had read was lost for good. A leader that has lost office says so too, but not for long.
 const OUT_OF_RANGE_MAX: u32 = 30;
@@ -155,6 +166,13 @@ impl Clients {
         }
     }
 
+    /// New clients for a new topic, with the counts so far.
+    pub fn start_over(&mut self, partitions: impl Iterator<Item = TopicPartition>) {
+        let Clients { records, acknowledged, idempotent, .. } = *self;
+        *self =
+            Clients { records, acknowledged, idempotent, ..Clients::new(self.options, partitions) };
+    }
+
     /// Everything below this has been read from `partition`.
     pub fn position(&self, partition: TopicPartition) -> Offset {
         self.consumers.get(&partition).map_or(Offset::ZERO, |consumer| consumer.position)
@@ -187,6 +205,7 @@ impl Clients {
                 (producers, self.options.retry_pause_max)
             }
             Call::Produce | Call::Retry => return None,
+            Call::Consume(id) if !self.consumers.contains_key(&id) => return None,
             Call::Consume(_) => (clients, self.options.consume_pause_max),
         };
         let pause = random.between(Duration::from_millis(1), longest);
@@ -384,11 +403,17 @@ impl Clients {
             return None;
         }
         let asked = up[random.below(up.len())];
-        if random.chance(self.options.misdirected_per_mille) {
-            return Some((asked.id(), None));
-        }
-        let known = asked.shards().next()?.metadata().partition(partition)?;
-        Some((known.leader?, Some(known.leader_epoch)))
+        let (leader, epoch) = if random.chance(self.options.misdirected_per_mille) {
+            (asked.id(), None)
+        } else {
+            let known = asked.shards().next()?.metadata().partition(partition)?;
+            (known.leader?, Some(known.leader_epoch))
+        };
+        // Requests name the topic: a broker that is behind would apply them to the deleted one.
+        let mut shards = up.iter().filter(|it| it.id() == leader).flat_map(|it| it.shards());
+        let is_current = partition.topic == TOPIC
+            || shards.all(|host| host.metadata().partition(partition).is_some());
+        is_current.then_some((leader, epoch))
     }
 
     /// Begins a batch of so many records; gives the number of the first, which names it in the whole

@@ -53,9 +53,15 @@ impl Cluster {
         self.machines(id).find(|machine| machine.is_leader()).map(Partition::log_end_offset)
     }
 
-    /// Whether every partition is led, complete, and equal everywhere.
+    /// Whether every partition is led, complete, and equal everywhere, every replica could lead, and
+    /// no log of a deleted topic is left.
     pub fn is_healed(&self) -> bool {
         self.metadata().partitions().all(|(id, partition)| self.is_partition_healed(id, partition))
+            && self
+                .brokers
+                .iter()
+                .flat_map(Broker::stored)
+                .all(|id| self.metadata().partition(id).is_some())
     }
 
     fn is_partition_healed(&self, id: TopicPartition, partition: &PartitionRegistration) -> bool {
@@ -67,7 +73,12 @@ impl Cluster {
             (end == committed, machine.leader_epoch(), log.disk().digest_at(end), end)
         };
         let leader = replicas.iter().find(|(machine, _)| machine.is_leader());
+        let is_online = |&replica: &BrokerId| {
+            let broker = self.metadata().broker(replica);
+            broker.is_some_and(|broker| broker.has_online(partition.directory_of(replica)))
+        };
         partition.isr.len() == all
+            && partition.replicas.iter().all(is_online)
             && partition.elr.is_empty()
             && replicas.len() == all
             && leader.is_some_and(|leader| {

@@ -37,6 +37,14 @@ pub enum Fault {
     LevelChange,
     /// The operator gives the partitions other replicas.
     Reassignment,
+    /// A broker ends, if it runs, and comes back with an empty disk.
+    DiskReplacement,
+    /// The operator deletes the topic and creates another under its name.
+    TopicRecreation,
+    /// The next disk read fails, as on a damaged segment.
+    ReadError,
+    /// The next AlterPartition request arrives long after its sender has lost the connection.
+    LateAlterPartition,
 }
 
 /// Cuts of links.
@@ -52,6 +60,8 @@ pub struct Faults {
     /// Brokers that ended uncleanly, with the epoch the controller knew: until they are in all ISRs
     /// again.
     unclean: BTreeMap<BrokerId, Option<BrokerEpoch>>,
+    /// Faults that wait for the operation they are to hit.
+    armed: Vec<Fault>,
 }
 
 impl Faults {
@@ -59,7 +69,18 @@ impl Faults {
     pub fn new(options: FaultOptions) -> Faults {
         let repeated = options.weights.iter().flat_map(|(&fault, &weight)| vec![fault; weight]);
         let weighted = repeated.collect();
-        Faults { options, weighted, unclean: BTreeMap::new() }
+        Faults { options, weighted, unclean: BTreeMap::new(), armed: Vec::new() }
+    }
+
+    /// Has `fault` hit the next operation of its kind.
+    pub fn arm(&mut self, fault: Fault) {
+        self.armed.push(fault);
+    }
+
+    /// Whether `fault` hits the current operation.
+    pub fn fires(&mut self, fault: Fault) -> bool {
+        let armed = self.armed.iter().position(|&armed| armed == fault);
+        armed.map(|index| self.armed.swap_remove(index)).is_some()
     }
 
     /// Pause until the next fault.

@@ -8,10 +8,10 @@ use crate::protocol::controller::{
     Request, ResourceChanges, UpdateFeatures,
 };
 use crate::protocol::metadata::{ClusterMetadata, ConfigResource, ELR_FEATURE, topic_config};
-use crate::types::{BrokerId, PartitionId, Republish, TopicPartition};
+use crate::types::{BrokerId, PartitionId, Republish, TopicId, TopicPartition};
 
 /// The one topic, with a replica of every partition on each of `brokers`.
-pub fn create_topic(options: &Options, brokers: &[BrokerId]) -> Request {
+pub fn create_topic(options: &Options, id: TopicId, brokers: &[BrokerId]) -> Request {
     let count = brokers.len();
     let replicas = |partition: usize| -> Vec<BrokerId> {
         (0..count).map(|index| brokers[(partition + index) % count]).collect()
@@ -19,7 +19,7 @@ pub fn create_topic(options: &Options, brokers: &[BrokerId]) -> Request {
     let assignments = partitions(options).enumerate().map(|(n, id)| (id.partition, replicas(n)));
     let topic = NewTopic {
         name: TOPIC_NAME.to_owned(),
-        id: TOPIC,
+        id,
         partition_count: None,
         replication_factor: None,
         assignments: assignments.collect(),

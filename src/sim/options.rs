@@ -39,6 +39,8 @@ pub enum Profile {
     RemoteWal,
     /// A consumer group in a world of its own, which draws what it needs.
     Groups,
+    /// Deprecated: brokers take roles before their own registration is applied.
+    EarlyRoles,
 }
 
 impl Profile {
@@ -54,9 +56,14 @@ impl Profile {
         ("groups", Profile::Groups),
     ];
 
+    /// [`Profile::ALL`] and the deprecated ones.
+    pub(crate) fn accepted() -> impl Iterator<Item = (&'static str, Profile)> {
+        Profile::ALL.into_iter().chain([("early-roles", Profile::EarlyRoles)])
+    }
+
     /// As written on a command line.
     pub fn name(self) -> &'static str {
-        Profile::ALL.iter().find(|(_, profile)| *profile == self).map_or("", |(name, _)| name)
+        Profile::accepted().find(|(_, profile)| *profile == self).map_or("", |(name, _)| name)
     }
 }
 
@@ -130,6 +137,8 @@ pub struct FaultOptions {
     pub outage_max: Duration,
     /// No more brokers at once than this are without what they had before an unclean shutdown.
     pub unclean_limit: usize,
+    /// Brokers take roles before their own registration is applied.
+    pub early_roles: bool,
 }
 
 impl FaultOptions {
@@ -218,7 +227,21 @@ impl Options {
                 options.broker.replication = Replication::RemoteWalTopic;
             }
         }
+        if matches!(profile, Profile::Kip966 | Profile::Anything) {
+            options.add_replacements(random);
+        }
         options
+    }
+
+    /// Disks, topics, damaged logs and connections are replaced, each in some of the runs.
+    fn add_replacements(&mut self, random: &mut Random) {
+        self.faults.weigh(&[Fault::TopicRecreation], random.pick(&[0, 0, 0, 1]));
+        self.faults.weigh(&[Fault::ReadError], random.pick(&[0, 0, 2]));
+        self.faults.weigh(&[Fault::LateAlterPartition], random.pick(&[0, 0, 3]));
+        // As with unclean ends: level 0 does not promise to survive one.
+        if self.faults.level_min > 0 {
+            self.faults.weigh(&[Fault::DiskReplacement], random.pick(&[0, 0, 1, 2]));
+        }
     }
 
     /// Departs from what KIP-966 asks for, as the profile says.
@@ -246,6 +269,7 @@ impl Options {
                 self.faults.pause_max = MS(200);
                 self.network.slow_per_mille = 60;
             }
+            Profile::EarlyRoles => self.faults.early_roles = true,
             Profile::ElrOff => self.controller.elr_level = 0,
             Profile::NoIsrWait => self.isr_wait = IsrWait::None,
             Profile::Anything => {
@@ -289,16 +313,18 @@ impl Options {
     /// At feature level 0 somebody stays in the ISR, at level 1 the last leader comes back, at level
     /// 2 the logs decide: by themselves, whatever happened.
     pub fn promises_recovery(&self) -> bool {
+        let mapped = UncleanRecovery::of_unclean_election(self.unclean_election);
+        let logs_decide = self.controller.unclean_recovery_manager
+            && self.unclean_recovery.unwrap_or(mapped) != UncleanRecovery::Manual;
         match self.controller.elr_level {
             // What one level remembers of who led or was lost means nothing to another.
             _ if self.faults.has(Fault::LevelChange) => false,
+            _ if logs_decide => true,
+            // The last leader may have come back empty.
+            _ if self.faults.has(Fault::DiskReplacement) => false,
             0 => true,
             1 => !self.faults.has(Fault::MinIsrChange),
-            _ => {
-                let mapped = UncleanRecovery::of_unclean_election(self.unclean_election);
-                let strategy = self.unclean_recovery.unwrap_or(mapped);
-                self.inspects_logs() && strategy != UncleanRecovery::Manual
-            }
+            _ => false,
         }
     }
 }
@@ -357,7 +383,7 @@ fn fault_options(random: &mut Random, unclean_limit: usize) -> FaultOptions {
     }
     let pause_max = random.between(MS(100), MS(900));
     let outage_max = random.between(MS(100), MS(2_000));
-    FaultOptions { weights, pause_max, level_min: 1, outage_max, unclean_limit }
+    FaultOptions { weights, pause_max, level_min: 1, outage_max, unclean_limit, early_roles: false }
 }
 
 fn client_options(random: &mut Random) -> ClientOptions {

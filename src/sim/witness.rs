@@ -73,6 +73,19 @@ impl<'t> Witness<'t> {
         }
     }
 
+    /// The topic was replaced by one of these partitions. Returns the counts of the old one.
+    pub fn start_over(&mut self, partitions: impl Iterator<Item = TopicPartition>) -> Stats {
+        let old = std::mem::replace(self, Witness::new(partitions, self.promises, self.only));
+        let stats = old.stats();
+        self.overheard = old.overheard;
+        stats
+    }
+
+    /// Synced records were lost too: from now on only KIP-966's own promise holds.
+    pub fn saw_disk_loss(&mut self) {
+        self.promises.lossless = false;
+    }
+
     /// The partitions there are.
     pub fn partitions(&self) -> Vec<TopicPartition> {
         self.histories.keys().copied().collect()

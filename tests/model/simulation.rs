@@ -62,6 +62,13 @@ fn not_waiting_for_the_controller_loses_acknowledged_records() {
     report(&failure.expect("no seed found the counterexample").to_string());
 }
 
+/// Metadata from before its registration may name a broker the leader of records that it has lost.
+#[test]
+fn roles_taken_before_the_registration_move_the_high_watermark_back() {
+    let failure = sim::find(0..2000, Profile::EarlyRoles, "high_watermark_monotonic");
+    report(&failure.expect("no seed found the counterexample").to_string());
+}
+
 /// Shipped Kafka leaves partitions as they are where settings change: a leader that has not read of a
 /// new min ISR commits by the old one without a member that the controller would still elect.
 #[test]

@@ -33,6 +33,7 @@ mod quorum;
 mod rebalance;
 mod recovery;
 mod remote_wal;
+mod replacements;
 mod rest;
 mod runs;
 #[path = "../support/s3.rs"]

@@ -69,6 +69,12 @@ pub enum FaultKind {
     /// `elr-level`: a node is asked to set the cluster's `eligible.leader.replicas.version` to this
     /// (`to`); at the recovery to what it was.
     ElrLevel(i16),
+    /// `replace-disk`: SIGKILL, once all replicas are in sync; started with an empty data directory
+    /// at the recovery.
+    ReplaceDisk,
+    /// `recreate-topic`: SIGKILL; a second topic, of which the broker holds a record, is deleted and
+    /// created again under its name. The broker is started again at the recovery.
+    RecreateTopic,
 }
 
 /// A kind as written, before its amount is known.
@@ -90,9 +96,11 @@ pub(super) enum Word {
     Delay,
     MinIsr,
     ElrLevel,
+    ReplaceDisk,
+    RecreateTopic,
 }
 
-pub(super) const WORDS: [(&str, Word); 16] = [
+pub(super) const WORDS: [(&str, Word); 18] = [
     ("kill", Word::Kill),
     ("pause", Word::Pause),
     ("stop", Word::Stop),
@@ -109,6 +117,8 @@ pub(super) const WORDS: [(&str, Word); 16] = [
     ("delay", Word::Delay),
     ("min-isr", Word::MinIsr),
     ("elr-level", Word::ElrLevel),
+    ("replace-disk", Word::ReplaceDisk),
+    ("recreate-topic", Word::RecreateTopic),
 ];
 
 impl FaultKind {
@@ -131,6 +141,8 @@ impl FaultKind {
             FaultKind::Delay(_) => "delay",
             FaultKind::MinIsr(_) => "min-isr",
             FaultKind::ElrLevel(_) => "elr-level",
+            FaultKind::ReplaceDisk => "replace-disk",
+            FaultKind::RecreateTopic => "recreate-topic",
         }
     }
 
@@ -282,7 +294,9 @@ fn read(
         }
         false => {
             let role = role(cluster, &units::text(value)?)?;
-            let is_of_brokers = kind.is_ordered() || kind.is_of_settings();
+            let is_of_brokers = kind.is_ordered()
+                || kind.is_of_settings()
+                || matches!(kind, FaultKind::ReplaceDisk | FaultKind::RecreateTopic);
             match is_of_brokers && role.is_controller() {
                 true => Err(format!("must be a broker when fault.kind = \"{}\"", kind.name())),
                 false => Ok(Target::Node(role)),
@@ -332,6 +346,8 @@ fn kind(
         Word::BucketDown => FaultKind::BucketDown,
         Word::BucketSlow => FaultKind::BucketSlow(by()?),
         Word::BucketErrors => FaultKind::BucketErrors,
+        Word::ReplaceDisk => FaultKind::ReplaceDisk,
+        Word::RecreateTopic => FaultKind::RecreateTopic,
         Word::Cut => FaultKind::Cut,
         Word::CutHeartbeats => FaultKind::CutHeartbeats,
         Word::Delay => FaultKind::Delay(by()?),

@@ -1,6 +1,8 @@
 //! What a shard is given by the process it lives in: logs on disk, other shards' mailboxes, the
 //! broker's directory and its limits.
 
+mod stored_logs;
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
@@ -10,6 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use self::stored_logs::StoredLogs;
 use super::events::EventSink;
 use super::mailbox::Mailbox;
 use super::room::{self, OpenReplica, OpenReplicas};
@@ -48,6 +51,7 @@ pub(super) struct Process {
     open: OpenReplicas,
     /// Replicas that should be hosted but could not be opened: a limit is reached.
     unopened: BTreeSet<TopicPartition>,
+    stored: StoredLogs,
     has_refused: bool,
     /// Connections that were closed for what came over them, as far as they were told.
     misunderstood: u32,
@@ -79,6 +83,7 @@ impl Process {
         open: OpenReplicas,
     ) -> Process {
         Process {
+            stored: StoredLogs::new(&config.data_dir),
             config,
             mailboxes,
             preparer,
@@ -123,6 +128,7 @@ impl Process {
         error: StorageError,
     ) -> Result<Opened<Log>, StorageError> {
         self.open.miss();
+        self.stored.release(id, directory);
         let remedy = match &error {
             StorageError::Io { source, .. } => room::remedy(source),
             _ => None,
@@ -176,6 +182,7 @@ impl Place for Process {
             OFFSETS_TOPIC => self.config.offsets_log(),
             _ => self.config.log,
         };
+        self.stored.claim(id, &directory)?;
         let opened = PartitionLog::open(&directory, id.topic, &log, &self.preparer, io);
         let (log, recovery) = match opened {
             Ok(opened) => opened,
@@ -185,6 +192,21 @@ impl Place for Process {
         tell_of_cut(&directory, &recovery);
         let counted = log.has_files().then(|| self.open.one());
         Ok(Opened::Log(Log { log, open: self.open.clone(), counted, has_refused: false }))
+    }
+
+    fn stored_logs(
+        &mut self,
+        is_own: &dyn Fn(&str, TopicPartition) -> bool,
+    ) -> Result<Vec<TopicPartition>, HostError> {
+        self.stored.scan(is_own)
+    }
+
+    fn delete_stored_log(&mut self, id: TopicPartition) -> Result<(), HostError> {
+        self.stored.delete(id)
+    }
+
+    fn set_stored_log_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {
+        self.stored.set_aside(id)
     }
 
     fn close_logs(

@@ -4,6 +4,7 @@
 //! Source of the rules: spec/kip966.md 1.6, 2.1, 2.2.
 
 mod clean_shutdown;
+mod damaged_logs;
 mod isr_proposals;
 mod lifecycle;
 
@@ -14,5 +15,6 @@ pub use clean_shutdown::{
     Damage, FoundLog, LogDirectory, Problem, VouchedLog, clean_registration, damages,
     previous_broker_epoch,
 };
+pub(crate) use damaged_logs::DamagedLogs;
 pub use isr_proposals::{IsrProposals, IsrProposalsInput, IsrProposalsOutput, PartitionAnswer};
 pub use lifecycle::{Lifecycle, LifecycleInput, LifecycleOutput, LifecycleState, may_take_roles};

@@ -1,5 +1,6 @@
 //! Packets to nodes, and what nodes ask of their event loops to the network and the disk.
 
+use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -7,9 +8,11 @@ use bytes::BytesMut;
 use super::{Action, Address, Node, Outcome, World};
 use crate::engine::{CloseReason, ConnectionId, Event as NodeEvent};
 use crate::sim::agenda::{Event, Packet};
+use crate::sim::faults::Fault;
 use crate::sim::invariants::Cause;
 use crate::sim::trace;
 use crate::types::DurabilityMode;
+use crate::wire::ApiKey;
 
 /// Longest time a read of old records takes.
 const READ_DELAY_MAX: Duration = Duration::from_millis(20);
@@ -91,6 +94,15 @@ impl World<'_> {
                         let clients = &mut self.clients;
                         self.witness.saw_answer(other, &frame, &self.cluster, clients);
                     }
+                    // Requests leave from the even end, and begin with their API key.
+                    let key = ApiKey::AlterPartition.code().to_be_bytes();
+                    let is_proposal = end.0 & 1 == 0 && frame.starts_with(&key);
+                    if is_proposal && self.has_storm && self.faults.fires(Fault::LateAlterPartition)
+                    {
+                        self.stats.add("late AlterPartition requests", 1);
+                        agenda.strand(end, frame, self.faults.outage(&mut random.faults));
+                        continue;
+                    }
                     agenda.send(&mut random.network, end, Packet::Frame(frame));
                 }
                 Action::Close(end) => agenda.give_up(&mut random.network, end),
@@ -104,7 +116,13 @@ impl World<'_> {
                     agenda.add(delay, Event::Done(node, event));
                 }
                 Action::Read(operation) => {
-                    let event = NodeEvent::Read { operation, result: Ok(BytesMut::new()) };
+                    let result = if self.has_storm && self.faults.fires(Fault::ReadError) {
+                        self.stats.add("failed disk reads", 1);
+                        Err(io::Error::from_raw_os_error(libc::EIO))
+                    } else {
+                        Ok(BytesMut::new())
+                    };
+                    let event = NodeEvent::Read { operation, result };
                     agenda.add(random.disk.operation(READ_DELAY_MAX), Event::Done(node, event));
                 }
             }

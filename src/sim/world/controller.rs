@@ -30,6 +30,7 @@ impl World<'_> {
         self.carry_out(node, actions);
         self.agenda.wake(node, self.cluster.controllers.deadline());
         self.trace.details(|| self.cluster.describe_partitions());
+        self.note_unregistered_disks();
         self.check(cause)
     }
 

@@ -10,13 +10,14 @@ mod connections;
 mod controller;
 mod outages;
 mod recovery;
+mod replacements;
 mod store;
 
 use std::time::Duration;
 
 use super::agenda::{Agenda, Event, Node};
 use super::broker::Broker;
-use super::clients::{Call, Clients};
+use super::clients::{Call, Clients, TOPIC};
 use super::cluster::Cluster;
 use super::controller::{Controllers, Outbox};
 use super::faults::Faults;
@@ -105,7 +106,7 @@ impl<'t> World<'t> {
             world.cluster.brokers.iter().all(|broker| metadata.is_active(broker.id()))
         })?;
         let ids: Vec<BrokerId> = self.cluster.brokers.iter().map(Broker::id).collect();
-        self.administer(operator::create_topic(&self.options, &ids))?;
+        self.administer(operator::create_topic(&self.options, TOPIC, &ids))?;
         self.run_until("replicas_open", Duration::from_secs(10), |world| {
             let mut brokers = world.cluster.brokers.iter();
             let ids = world.witness.partitions();

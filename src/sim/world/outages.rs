@@ -88,6 +88,12 @@ impl World<'_> {
                 self.administer(operator::change_level(self.cluster.metadata(), level))
             }
             Fault::Reassignment => self.reassign(index),
+            Fault::DiskReplacement => self.replace_disk(index),
+            Fault::TopicRecreation => self.recreate_topic(),
+            Fault::ReadError | Fault::LateAlterPartition => {
+                self.faults.arm(fault);
+                Ok(())
+            }
         }
     }
 

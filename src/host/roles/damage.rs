@@ -1,0 +1,91 @@
+//! Failed disk reads: the log line, the notice to the controller, and the rebuild. The rules are in
+//! `protocol::broker::DamagedLogs`.
+
+use std::{fmt, io};
+
+use bytes::{Bytes, BytesMut};
+
+use crate::host::message::{Message, ShardId, ToController};
+use crate::host::place::{Log, Place};
+use crate::host::replicas::{Replica, Replicas};
+use crate::host::shard::{Shard, Surroundings};
+use crate::protocol::partition::{IsrProposal, PartitionMetadata};
+use crate::storage::StorageError;
+use crate::types::{Offset, TopicPartition};
+
+/// Errors by which a device or a file system reports unreadable data.
+const MEDIA_ERRORS: [i32; 4] = [libc::EIO, libc::ENODATA, libc::EBADMSG, libc::EUCLEAN];
+
+impl<L: Log> Replica<L> {
+    /// Pushes the batches of a completed disk read and returns the offset after the last. `None` if
+    /// the read failed, which is then reported.
+    pub(in crate::host) fn finish_read<P: Place>(
+        &self,
+        at: &mut Surroundings<'_, P>,
+        read: &L::DiskRead,
+        result: io::Result<BytesMut>,
+        out: &mut Vec<Bytes>,
+    ) -> Option<Offset> {
+        let pushed_before = out.len();
+        match result.map(|bytes| self.log.finish_read(read, bytes.freeze(), out)) {
+            Ok(Ok(end)) => return Some(end),
+            Ok(Err(error)) => {
+                self.read_failed(at, &error, matches!(error, StorageError::CorruptRead { .. }));
+            }
+            Err(error) => {
+                let is_damage =
+                    error.raw_os_error().is_some_and(|code| MEDIA_ERRORS.contains(&code));
+                self.read_failed(at, &error, is_damage);
+            }
+        }
+        out.truncate(pushed_before);
+        None
+    }
+
+    fn read_failed<P: Place>(
+        &self,
+        at: &mut Surroundings<'_, P>,
+        error: &dyn fmt::Display,
+        is_damage: bool,
+    ) {
+        if !is_damage {
+            return at.place.tell(format_args!("{}: read: {error}", self.log.name()));
+        }
+        if !at.shard.damaged.contains(self.id) {
+            at.place.tell(format_args!(
+                "{}: damaged: {error}; another in-sync replica leads if there is one, and this log \
+                 is rebuilt once min.insync.replicas others, at least 2, are in sync",
+                self.log.name()
+            ));
+        }
+        if let Some(notice) = at.shard.damaged.found(at.io.now(), &at.shard.metadata, self.id) {
+            send(at.shard, self.id, notice);
+        }
+    }
+}
+
+/// Asks the controller to remove from their ISRs the damaged replicas that can be spared.
+pub(super) fn send_notices(shard: &mut Shard) {
+    for (id, notice) in shard.damaged.notices(&shard.metadata) {
+        send(shard, id, notice);
+    }
+}
+
+fn send(shard: &mut Shard, id: TopicPartition, notice: IsrProposal) {
+    shard.post(ShardId::FIRST, Message::ToController(ToController::Propose(id, notice)));
+}
+
+/// The partition and its state, if its log is damaged and is to be deleted now.
+pub(super) fn to_rebuild<P: Place>(
+    at: &mut Surroundings<'_, P>,
+    replicas: &Replicas<P::Log>,
+    id: TopicPartition,
+) -> Option<(TopicPartition, PartitionMetadata)> {
+    let replica = replicas.get(replicas.slot(id)?)?;
+    if !at.shard.damaged.may_rebuild(&at.shard.metadata, id, replica.machine.leader_epoch()) {
+        return None;
+    }
+    at.place
+        .tell(format_args!("{}: rebuilding the damaged log from the leader", replica.log.name()));
+    Some((id, at.shard.metadata.partition(id)?.to_partition_metadata()))
+}

@@ -1,0 +1,77 @@
+//! What waits for a shard's roles: requests that arrive before it has caught up with the metadata
+//! log, and replicas whose directory is still being deleted.
+//!
+//! Like Kafka, a starting broker accepts connections but does not respond. From incomplete metadata
+//! it would deny that topics exist, which clients treat as final.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::engine::{ConnectionId, Io};
+use crate::host::Host;
+use crate::host::place::Place;
+use crate::host::shard::Surroundings;
+use crate::protocol::metadata::Touched;
+use crate::types::MonotonicTime;
+
+/// Each connection's frames, and when they arrived.
+pub(super) type HeldRequests = BTreeMap<ConnectionId, Vec<(Bytes, MonotonicTime)>>;
+
+impl<P: Place> Host<P> {
+    /// Takes roles without waiting for this broker's registration. Unsafe for the data: the
+    /// simulator uses it to show why.
+    pub(crate) fn take_roles_early(&mut self) {
+        self.roles.has_roles = true;
+    }
+
+    /// Whether a frame on this connection is a request that has to wait.
+    pub(in crate::host) fn must_hold(&self, connection: ConnectionId) -> bool {
+        (!self.roles.has_roles || !self.roles.held.is_empty()) && self.clients.owns(connection)
+    }
+
+    pub(in crate::host) fn hold(
+        &mut self,
+        io: &mut dyn Io,
+        connection: ConnectionId,
+        frame: Bytes,
+        received: MonotonicTime,
+    ) {
+        self.roles.held.retain(|&held, _| self.clients.owns(held));
+        let frames = self.roles.held.entry(connection).or_default();
+        frames.push((frame, received));
+        // Reading on after the first request is how a client that gives up is noticed.
+        if frames.len() > 1 {
+            io.pause_reading(connection, true);
+        }
+    }
+
+    /// Continues with whatever need not wait any longer.
+    pub(in crate::host) fn resume_waiting(&mut self, io: &mut dyn Io) {
+        if !self.roles.postponed.is_empty() {
+            let partitions = std::mem::take(&mut self.roles.postponed);
+            let at =
+                &mut Surroundings { io: &mut *io, shard: &mut self.shard, place: &mut self.place };
+            self.roles.take_roles(
+                at,
+                &mut self.replicas,
+                Touched { partitions, ..Touched::default() },
+            );
+            self.groups.follow_roles(at, &self.replicas);
+        }
+        if !self.roles.has_roles || self.roles.held.is_empty() {
+            return;
+        }
+        for (connection, frames) in std::mem::take(&mut self.roles.held) {
+            if frames.len() > 1 && self.clients.owns(connection) {
+                io.pause_reading(connection, false);
+            }
+            for (frame, received) in frames {
+                if self.clients.owns(connection) {
+                    self.frame(io, connection, frame, received);
+                    self.read_mail(io);
+                }
+            }
+        }
+    }
+}

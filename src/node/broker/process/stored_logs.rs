@@ -1,0 +1,134 @@
+//! Logs in the data directory that are not open: found at start, and deleted or set aside when
+//! their topic is gone.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::host::HostError;
+use crate::node::tell;
+use crate::storage::{self, StorageError};
+use crate::types::{PartitionId, TopicPartition};
+
+/// Holds the logs of topics that the controllers do not know, by topic id and partition.
+const STRAY_DIRECTORY: &str = "stray";
+/// Of a directory that is being deleted. No log has it: their names end in a number.
+const DELETE_SUFFIX: &str = "-delete";
+
+/// One shard's list of them.
+pub(super) struct StoredLogs {
+    data_dir: PathBuf,
+    directories: BTreeMap<TopicPartition, PathBuf>,
+    has_strays: bool,
+}
+
+impl StoredLogs {
+    /// Also completes deletions that a crash interrupted.
+    pub(super) fn new(data_dir: &Path) -> StoredLogs {
+        for entry in fs::read_dir(data_dir).into_iter().flatten().flatten() {
+            let name = entry.file_name();
+            if name.to_string_lossy().strip_suffix(DELETE_SUFFIX).and_then(split_name).is_some() {
+                // What stays only takes space, and is tried again at the next start.
+                let _ = fs::remove_dir_all(entry.path());
+            }
+        }
+        let has_strays = data_dir.join(STRAY_DIRECTORY).is_dir();
+        StoredLogs { data_dir: data_dir.to_owned(), directories: BTreeMap::new(), has_strays }
+    }
+
+    /// Lists the data directory.
+    pub(super) fn scan(
+        &mut self,
+        is_own: &dyn Fn(&str, TopicPartition) -> bool,
+    ) -> Result<Vec<TopicPartition>, HostError> {
+        for entry in fs::read_dir(&self.data_dir).map_err(failed("list", &self.data_dir))? {
+            let directory = entry.map_err(failed("list", &self.data_dir))?.path();
+            if let Some((name, id)) = identify(&directory)
+                && is_own(name, id)
+            {
+                self.directories.insert(id, directory);
+            }
+        }
+        Ok(self.directories.keys().copied().collect())
+    }
+
+    /// The log is about to be opened in `directory`. One that was set aside is moved back there:
+    /// the controllers know its topic again.
+    pub(super) fn claim(
+        &mut self,
+        id: TopicPartition,
+        directory: &Path,
+    ) -> Result<(), StorageError> {
+        self.directories.remove(&id);
+        let path = self.stray_path(id);
+        if self.has_strays && path.is_dir() && !directory.exists() {
+            tell(format_args!("{}: restoring from {}", directory.display(), path.display()));
+            let moved = rename(&path, directory);
+            moved.map_err(|source| StorageError::Io { action: "restore the log", path, source })?;
+        }
+        Ok(())
+    }
+
+    /// The log could not be opened after all.
+    pub(super) fn release(&mut self, id: TopicPartition, directory: &Path) {
+        if directory.is_dir() {
+            self.directories.insert(id, directory.to_owned());
+        }
+    }
+
+    /// Renames first: segments that a crash left without their topic id would pass for those of the
+    /// next topic with this name.
+    pub(super) fn delete(&mut self, id: TopicPartition) -> Result<(), HostError> {
+        let Some(directory) = self.directories.remove(&id) else { return Ok(()) };
+        let doomed = self.data_dir.join(unique_name(id) + DELETE_SUFFIX);
+        let deleted = rename(&directory, &doomed).and_then(|()| fs::remove_dir_all(&doomed));
+        deleted.map_err(failed("delete", &directory))?;
+        tell(format_args!("{}: removed, as topic {} was deleted", directory.display(), id.topic));
+        Ok(())
+    }
+
+    pub(super) fn set_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {
+        let Some(directory) = self.directories.remove(&id) else { return Ok(()) };
+        let stray = self.stray_path(id);
+        let made = fs::create_dir_all(self.data_dir.join(STRAY_DIRECTORY));
+        made.and_then(|()| rename(&directory, &stray)).map_err(failed("set aside", &directory))?;
+        tell(format_args!(
+            "{}: the controllers do not know topic {}; moved to {}, which can be removed if the \
+             topic was deleted",
+            directory.display(),
+            id.topic,
+            stray.display()
+        ));
+        Ok(())
+    }
+
+    fn stray_path(&self, id: TopicPartition) -> PathBuf {
+        self.data_dir.join(STRAY_DIRECTORY).join(unique_name(id))
+    }
+}
+
+fn unique_name(id: TopicPartition) -> String {
+    format!("{}-{}", uuid::Uuid::from_bytes(id.topic.0).simple(), id.partition)
+}
+
+fn split_name(name: &str) -> Option<(&str, PartitionId)> {
+    let (topic, index) = name.rsplit_once('-')?;
+    Some((topic, PartitionId(index.parse().ok()?)))
+}
+
+fn identify(directory: &Path) -> Option<(&str, TopicPartition)> {
+    let (name, partition) = split_name(directory.file_name()?.to_str()?)?;
+    Some((name, TopicPartition { topic: storage::topic_of(directory)?, partition }))
+}
+
+/// Renames durably.
+fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to)?;
+    let mut parents = [to, from].into_iter().filter_map(Path::parent);
+    parents.try_for_each(|parent| File::open(parent)?.sync_all())
+}
+
+fn failed(action: &str, path: &Path) -> impl FnOnce(io::Error) -> HostError {
+    move |source| HostError::Place { what: format!("{}: cannot {action}", path.display()), source }
+}

@@ -1,0 +1,90 @@
+//! Logs in which a read found damage: when the controller is told, and when a log may be deleted
+//! and copied again from the leader.
+//!
+//! A damaged log still holds records that another replica may be unable to read. So it gives up
+//! leadership at once, but is deleted only while the partition can spare it. Nothing is stored:
+//! after a restart the next read finds the damage again.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::protocol::controller::{Notice, can_spare};
+use crate::protocol::metadata::ClusterMetadata;
+use crate::protocol::partition::IsrProposal;
+use crate::types::{BrokerId, LeaderEpoch, MonotonicTime, TopicPartition};
+
+/// Bounds of the exponential backoff between handovers. Replicas that are all damaged at one offset
+/// would otherwise pass leadership around as fast as a consumer retries.
+const BACKOFF_MIN: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
+
+/// The damaged logs of one shard.
+#[derive(Debug)]
+pub(crate) struct DamagedLogs {
+    broker: BrokerId,
+    logs: BTreeMap<TopicPartition, Backoff>,
+}
+
+#[derive(Debug)]
+struct Backoff {
+    until: MonotonicTime,
+    next: Duration,
+}
+
+impl DamagedLogs {
+    pub(crate) fn new(broker: BrokerId) -> DamagedLogs {
+        DamagedLogs { broker, logs: BTreeMap::new() }
+    }
+
+    pub(crate) fn contains(&self, id: TopicPartition) -> bool {
+        self.logs.contains_key(&id)
+    }
+
+    /// The log was deleted.
+    pub(crate) fn forget(&mut self, id: TopicPartition) {
+        self.logs.remove(&id);
+    }
+
+    /// A read found damage. Returns the notice to send, if another replica could take over.
+    pub(crate) fn found(
+        &mut self,
+        now: MonotonicTime,
+        metadata: &ClusterMetadata,
+        id: TopicPartition,
+    ) -> Option<IsrProposal> {
+        let backoff = self.logs.entry(id).or_insert(Backoff { until: now, next: BACKOFF_MIN });
+        let notice = notice(metadata, id, self.broker).filter(|_| now >= backoff.until)?;
+        *backoff =
+            Backoff { until: now.plus(backoff.next), next: BACKOFF_MAX.min(backoff.next * 2) };
+        Some(notice)
+    }
+
+    /// Notices for the damaged replicas that can now leave their ISR.
+    pub(crate) fn notices(&self, metadata: &ClusterMetadata) -> Vec<(TopicPartition, IsrProposal)> {
+        let spared = self.logs.keys().filter(|&&id| can_spare(metadata, id, self.broker));
+        spared.filter_map(|&id| Some((id, notice(metadata, id, self.broker)?))).collect()
+    }
+
+    /// Whether a log is to be deleted now; its replica last acted in `leader_epoch`. That must be an
+    /// earlier epoch: a fetch of the current one could yet bring the emptied replica into the ISR.
+    pub(crate) fn may_rebuild(
+        &self,
+        metadata: &ClusterMetadata,
+        id: TopicPartition,
+        leader_epoch: Option<LeaderEpoch>,
+    ) -> bool {
+        let Some(partition) = metadata.partition(id).filter(|_| self.contains(id)) else {
+            return false;
+        };
+        leader_epoch < Some(partition.leader_epoch)
+            && !partition.isr.contains(&self.broker)
+            && !partition.elr.contains(&self.broker)
+            && can_spare(metadata, id, self.broker)
+    }
+}
+
+fn notice(metadata: &ClusterMetadata, id: TopicPartition, broker: BrokerId) -> Option<IsrProposal> {
+    let partition = metadata.partition(id)?;
+    let has_company = partition.isr.contains(&broker) && partition.isr.len() > 1;
+    has_company.then(|| Notice::Damage.at(partition.leader_epoch, partition.partition_epoch))
+}

@@ -1,0 +1,186 @@
+//! Things that are replaced under the same name, on real processes: disks, topics, damaged logs,
+//! controllers.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::os::unix::fs::FileExt;
+
+use ackmark::types::{Acks, DurabilityMode, Offset, PartitionId};
+
+use crate::client::{
+    ackmark, command, committed_values, fetch, produce, try_command_json, wait_for,
+};
+use crate::cluster::{Cluster, Shape, wait};
+use crate::faults::run_workload;
+
+fn start() -> Cluster {
+    Cluster::start(Shape { shards: 2, ..Shape::plain(DurabilityMode::PageCache) })
+}
+
+fn create(cluster: &Cluster, topic: &str, value: &str) {
+    let create = ["topics", "--create", "--topic", topic, "--replica-assignment", "1:2:3"];
+    command(cluster.address(1), &create);
+    wait_for("the first record", || produce(cluster.address(1), topic, Acks::All, value).ok());
+}
+
+/// The leader of `t`, once `broker` sees all three replicas in sync.
+fn leader(cluster: &Cluster, broker: i32) -> SocketAddr {
+    wait_for("a leader and a full ISR", || {
+        let partition = cluster.partitions(broker, "t").remove(0);
+        let leader = partition["leader"].as_i64()?;
+        (partition["isr"].as_array()?.len() == 3).then(|| cluster.address(leader as i32))
+    })
+}
+
+fn values(leader: SocketAddr) -> Vec<String> {
+    wait_for("records", || committed_values(leader, "t").filter(|values| !values.is_empty()))
+}
+
+#[test]
+fn a_partition_outlives_all_three_of_its_disks() {
+    let mut cluster = start();
+    create(&cluster, "t", "kept");
+    for id in 1..=3 {
+        cluster.stop_broker(id);
+        fs::remove_dir_all(cluster.data_dir(id)).unwrap();
+        cluster.restart_broker(id);
+        assert_eq!(values(leader(&cluster, id)), ["kept"]);
+    }
+}
+
+#[test]
+fn a_broker_that_was_away_drops_deleted_topics_and_serves_a_recreated_one() {
+    let mut cluster = start();
+    create(&cluster, "t", "old");
+    create(&cluster, "gone", "old");
+    cluster.stop_broker(3);
+    assert!(cluster.data_dir(3).join("gone-0").exists());
+    for topic in ["t", "gone"] {
+        command(cluster.address(1), &["topics", "--delete", "--topic", topic]);
+    }
+    create(&cluster, "t", "new");
+    cluster.restart_broker(3);
+    leader(&cluster, 3);
+    assert!(!cluster.data_dir(3).join("gone-0").exists());
+    cluster.stop_broker(1);
+    cluster.stop_broker(2);
+    assert_eq!(values(cluster.address(3)), ["new"]);
+}
+
+/// Its registration is refused until the session of the killed process has expired.
+#[test]
+fn the_first_response_of_a_restarted_broker_knows_the_topics() {
+    let mut cluster = start();
+    create(&cluster, "t", "value");
+    cluster.kill_broker(3);
+    cluster.restart_broker(3);
+    assert_eq!(cluster.partitions(3, "t").len(), 1);
+}
+
+#[test]
+fn a_flipped_bit_is_named_and_never_served_and_the_log_is_rebuilt() {
+    let cluster = start();
+    let large = "x".repeat(600_000);
+    create(&cluster, "t", &large);
+    for _ in 0..9 {
+        produce(cluster.address(1), "t", Acks::All, &large).unwrap();
+    }
+    let segment = "t-0/00000000000000000000.log";
+    let file = fs::File::options().write(true).open(cluster.data_dir(1).join(segment)).unwrap();
+    file.write_all_at(b"y", 1000).unwrap();
+    assert!(fetch(cluster.address(1), "t", PartitionId(0), Offset::ZERO).is_none());
+    assert!(values(cluster.address(2))[0] == large);
+    leader(&cluster, 2);
+    let log = cluster.said_by_broker(1);
+    assert_eq!(
+        log.lines().filter(|it| it.contains("damaged") && it.contains(segment)).count(),
+        1,
+        "{log}"
+    );
+    let elect =
+        ["elect-leaders", "--topic", "t", "--partition", "0", "--election-type", "preferred"];
+    command(cluster.address(2), &elect);
+    assert!(values(cluster.address(1))[0] == large);
+}
+
+#[test]
+fn a_port_that_another_broker_has_is_refused() {
+    let cluster = start();
+    let file = cluster.data_dir(9).with_extension("toml");
+    let text = format!(
+        "node_id = 9\ncluster_id = \"other\"\nlisten = \"{}\"\ndata_dir = \"broker-9\"\n\
+         controllers = \"{}\"\nlog.durability = \"page-cache\"\n",
+        cluster.address(1),
+        cluster.controller_address()
+    );
+    fs::write(&file, text).unwrap();
+    let refused = ackmark(&["broker", "--config", file.to_str().unwrap()]);
+    let errors = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && errors.contains("Address already in use"), "{errors}");
+}
+
+#[test]
+fn a_foreign_controller_is_ignored_and_an_empty_one_costs_no_log() {
+    let mut cluster = start();
+    let describe = ["topics", "--describe", "--topic", "t"];
+    command(
+        cluster.address(1),
+        &["topics", "--create", "--topic", "t", "--replica-assignment", "1"],
+    );
+    wait_for("a record", || produce(cluster.address(1), "t", Acks::All, "kept").ok());
+    let data = cluster.kill_controllers().remove(0);
+    let (backup, file) = (data.with_extension("backup"), data.with_extension("toml"));
+    let own = fs::read_to_string(&file).unwrap();
+    fs::rename(&data, &backup).unwrap();
+    fs::write(&file, own.replace("\"test\"", "\"other\"")).unwrap();
+    cluster.restart_controller(0);
+    wait("the report", || cluster.said_by_broker(1).contains("belongs to another cluster"));
+    assert_eq!(values(cluster.address(1)), ["kept"]);
+
+    fs::write(&file, own).unwrap();
+    for is_restored in [false, true] {
+        (1..=3).for_each(|id| cluster.kill_broker(id));
+        cluster.kill_controllers();
+        fs::remove_dir_all(&data).unwrap();
+        if is_restored {
+            fs::rename(&backup, &data).unwrap();
+        }
+        cluster.restart_controller(0);
+        cluster.restart_broker(1);
+        assert_eq!(try_command_json(cluster.address(1), &describe).is_some(), is_restored);
+        wait("the log to move", || cluster.data_dir(1).join("t-0").exists() == is_restored);
+    }
+    assert_eq!(values(cluster.address(1)), ["kept"]);
+}
+
+#[test]
+fn a_run_replaces_a_disk_and_a_topic_and_loses_nothing() {
+    let ended = run_workload(
+        r#"name = "t"
+        cluster = { segment_bytes = "2MiB", session_timeout = "1s", heartbeat_interval = "100ms" }
+        load = { warmup = "100ms", duration = "4s", repeats = 1, request_timeout = "1s" }
+        matrix = { acks = ["all"], durability = ["page-cache"], rate = ["200/s"], record_bytes = [100] }
+        [[fault]]
+        kind = "replace-disk"
+        target = "broker-3"
+        at = "200ms"
+        for = "100ms"
+        [[fault]]
+        kind = "recreate-topic"
+        target = "broker-2"
+        at = "2s"
+        for = "100ms"
+        "#,
+    );
+    let result = ended.result();
+    let repeat = &result.cells[0].repeats[0];
+    for done in ["replaced by an empty one", "deleted and created again"] {
+        assert!(
+            repeat.events.iter().any(|event| event.what.ends_with(done)),
+            "{:#?}",
+            repeat.events
+        );
+    }
+    let check = repeat.check.as_ref().unwrap();
+    assert!(check.acknowledged > 0 && check.lost == 0, "{check:?}");
+}
