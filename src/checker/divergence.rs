@@ -33,8 +33,17 @@ pub fn first_divergence<E>(
     replicas: &mut [impl Iterator<Item = Result<Batch, E>>],
     high_watermark: Offset,
 ) -> Result<Option<Divergence>, E> {
+    first_divergence_from(replicas, Offset::ZERO, high_watermark)
+}
+
+/// As [`first_divergence`], for replicas that are read from `start` on.
+pub(crate) fn first_divergence_from<E>(
+    replicas: &mut [impl Iterator<Item = Result<Batch, E>>],
+    start: Offset,
+    high_watermark: Offset,
+) -> Result<Option<Divergence>, E> {
     let Some((first, others)) = replicas.split_first_mut() else { return Ok(None) };
-    let mut next = Offset::ZERO;
+    let mut next = start;
     while next < high_watermark {
         let expected = first.next().transpose()?;
         for (index, other) in others.iter_mut().enumerate() {

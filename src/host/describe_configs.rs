@@ -8,8 +8,8 @@ use kafka_protocol::messages::describe_configs_response::{
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 
 use super::shard::Shard;
-use crate::protocol::metadata::{ConfigSource, DescribedConfig, topic_config};
-use crate::types::ErrorCode;
+use crate::protocol::metadata::{ConfigSource, DescribedConfig, log_policy, topic_config};
+use crate::types::{DurabilityMode, ErrorCode};
 use crate::wire::config_numbers::{
     BROKER, DEFAULT, NODE_FILE, SET_FOR_CLUSTER, SET_FOR_TOPIC, TOPIC,
 };
@@ -20,6 +20,10 @@ const STRING: i8 = 2;
 const INT: i8 = 3;
 const LONG: i8 = 5;
 const LIST: i8 = 7;
+
+/// Kafka's broker-level names of two values in the broker's file.
+const BROKER_MESSAGE_BYTES_MAX: &str = "message.max.bytes";
+const BROKER_SEGMENT_BYTES: &str = "log.segment.bytes";
 
 impl Shard {
     pub(super) fn describe_configs(
@@ -69,68 +73,75 @@ impl Shard {
                 return Err((ErrorCode::InvalidRequest, message));
             }
         };
-        let described = self.metadata.described_configs(topic).into_iter().map(describe);
+        let mut configs = self.metadata.described_configs(topic);
+        configs.extend(self.metadata.described_log_configs(topic));
+        if topic.is_none() {
+            let by_broker_name = [BROKER_MESSAGE_BYTES_MAX, BROKER_SEGMENT_BYTES];
+            configs.extend(by_broker_name.map(|key| DescribedConfig { key, values: Vec::new() }));
+        }
+        let described = configs.into_iter().map(|config| {
+            let of_file = self.value_of_file(config.key);
+            describe(config, of_file)
+        });
         let is_default_of_all = topic.is_none() && resource.resource_name.is_empty();
-        Ok(match is_default_of_all {
-            true => described.filter(|config| config.config_source == SET_FOR_CLUSTER).collect(),
-            false => described.chain(self.fixed_configs(topic.is_some())).collect(),
-        })
+        Ok(described
+            .filter(|it| !is_default_of_all || it.config_source == SET_FOR_CLUSTER)
+            .collect())
     }
 
-    /// What this broker does whatever anybody sets, by the names that tools look for.
-    fn fixed_configs(&self, of_topic: bool) -> Vec<DescribeConfigsResourceResult> {
+    /// What this broker's file says of a key.
+    fn value_of_file(&self, key: &str) -> Option<String> {
+        use log_policy::{FLUSH_MESSAGES, FLUSH_MS, MESSAGE_BYTES_MAX, SEGMENT_BYTES};
         let log = &self.config.log;
-        let (message_bytes_max, segment_bytes) = match of_topic {
-            true => ("max.message.bytes", "segment.bytes"),
-            false => ("message.max.bytes", "log.segment.bytes"),
-        };
-        let told = [
-            (message_bytes_max, log.message_bytes_max.to_string(), INT, NODE_FILE),
-            (segment_bytes, log.segment_bytes.to_string(), INT, NODE_FILE),
-        ];
-        let policies = [
-            ("cleanup.policy", "delete", LIST),
-            ("retention.ms", "-1", LONG),
-            ("retention.bytes", "-1", LONG),
-            ("compression.type", "producer", STRING),
-            ("message.timestamp.type", "CreateTime", STRING),
-        ];
-        let policies = policies.into_iter().filter(|_| of_topic);
-        let policies = policies.map(|(key, value, kind)| (key, value.to_owned(), kind, DEFAULT));
-        let all = told.into_iter().chain(policies).map(|(key, value, kind, source)| {
-            DescribeConfigsResourceResult::default()
-                .with_name(key.into())
-                .with_value(Some(value.into()))
-                .with_read_only(true)
-                .with_config_source(source)
-                .with_config_type(kind)
-        });
-        all.collect()
+        Some(match (key, log.durability) {
+            (MESSAGE_BYTES_MAX | BROKER_MESSAGE_BYTES_MAX, _) => log.message_bytes_max.to_string(),
+            (SEGMENT_BYTES | BROKER_SEGMENT_BYTES, _) => log.segment_bytes.to_string(),
+            (FLUSH_MESSAGES, DurabilityMode::PageCacheFlush(flush)) => flush.messages.to_string(),
+            (FLUSH_MS, DurabilityMode::PageCacheFlush(flush)) => {
+                flush.interval.as_millis().to_string()
+            }
+            (FLUSH_MESSAGES, mode) if mode.is_synced() => "1".to_owned(),
+            (FLUSH_MESSAGES | FLUSH_MS, _) => i64::MAX.to_string(),
+            _ => return None,
+        })
     }
 }
 
-fn describe(config: DescribedConfig) -> DescribeConfigsResourceResult {
+fn describe(config: DescribedConfig, of_file: Option<String>) -> DescribeConfigsResourceResult {
     let DescribedConfig { key, values } = config;
+    let values = values.into_iter().map(|(source, value)| match source {
+        ConfigSource::Topic => (SET_FOR_TOPIC, value),
+        ConfigSource::Cluster => (SET_FOR_CLUSTER, value),
+        ConfigSource::Default => (DEFAULT, value),
+    });
     let synonyms: Vec<DescribeConfigsSynonym> = values
-        .into_iter()
+        .chain(of_file.map(|value| (NODE_FILE, value)))
         .map(|(source, value)| {
             DescribeConfigsSynonym::default()
                 .with_name(key.into())
                 .with_value(Some(value.into()))
-                .with_source(match source {
-                    ConfigSource::Topic => SET_FOR_TOPIC,
-                    ConfigSource::Cluster => SET_FOR_CLUSTER,
-                    ConfigSource::Default => DEFAULT,
-                })
+                .with_source(source)
         })
         .collect();
     let holds = synonyms.first().cloned().unwrap_or_default();
     DescribeConfigsResourceResult::default()
         .with_name(key.into())
         .with_value(holds.value)
+        .with_read_only(matches!(key, BROKER_MESSAGE_BYTES_MAX | BROKER_SEGMENT_BYTES))
         .with_config_source(holds.source)
         .with_config_type(match key {
-            topic_config::MIN_ISR => INT,
+            topic_config::MIN_ISR
+            | log_policy::MESSAGE_BYTES_MAX
+            | log_policy::SEGMENT_BYTES
+            | BROKER_MESSAGE_BYTES_MAX
+            | BROKER_SEGMENT_BYTES => INT,
+            log_policy::RETENTION_MS
+            | log_policy::RETENTION_BYTES
+            | log_policy::LOCAL_RETENTION_MS
+            | log_policy::SEGMENT_MS
+            | log_policy::FLUSH_MESSAGES
+            | log_policy::FLUSH_MS => LONG,
+            log_policy::CLEANUP_POLICY => LIST,
             topic_config::UNCLEAN_ELECTION => BOOLEAN,
             _ => STRING,
         })

@@ -201,7 +201,7 @@ impl FetchSessions {
                 awaited.insert(*tickets);
             }
             let part = Part { origin: at.shard.id, index: 0, ticket: *tickets };
-            let owner = at.shard.owner(id.partition);
+            let owner = at.shard.owner_of(id);
             at.shard.post(owner, Message::Ask(part, Question::Fetch(asked)));
             *tickets
         });
@@ -318,7 +318,7 @@ fn withdraw(shard: &mut Shard, session: &Session) {
 
 fn void(shard: &mut Shard, id: TopicPartition, ticket: u64) {
     let part = Part { origin: shard.id, index: 0, ticket };
-    shard.post(shard.owner(id.partition), Message::Finish(part));
+    shard.post(shard.owner_of(id), Message::Finish(part));
 }
 
 fn answer<P: Place>(

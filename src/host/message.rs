@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 
-use super::replicas::StoreEvent;
+use super::remote_wal::StoreEvent;
 use crate::engine::ConnectionId;
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::fetch_session::Marks;
@@ -289,6 +289,8 @@ pub enum Question {
     Group(TopicPartition, Box<(String, group::Request)>),
     /// Which groups belong to this partition of the offsets topic?
     Groups(TopicPartition),
+    /// Delete the records before an offset; answered with the low watermark.
+    DeleteRecords { partition: TopicPartition, before: Offset, deadline: MonotonicTime },
 }
 
 impl Question {
@@ -302,6 +304,7 @@ impl Question {
             | Question::LogInfo(partition)
             | Question::StoredBytes(partition)
             | Question::Group(partition, _)
+            | Question::DeleteRecords { partition, .. }
             | Question::Groups(partition) => *partition,
         }
     }

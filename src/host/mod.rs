@@ -7,12 +7,13 @@
 //! to the shards that own them, answers together again), with `produce`, `fetch`, `offsets` and
 //! `log_dirs`, `log_info` (what each kind of request asks, and its response), `fetch_sessions` (fetches
 //! that go on from the last one), `clients` (answers in turn), `replicas` (machines and logs),
+//! `remote_wal` (uploads to an object store),
 //! `following` (fetches from leaders), `controller_link`, `roles` (what the metadata log means here),
 //! `stopping`, `describe` and `topic_pages` (what is told of the cluster); `trace`, `traffic` and
 //! `isr_watch` only look.
 //!
 //! Parts do not call each other: what one has for another, on this shard or not, is a [`Message`] in
-//! the shard's mail, and is read when the part at hand is done.
+//! the shard's `mail`, and is read when the part at hand is done.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -31,11 +32,13 @@ mod groups;
 mod isr_watch;
 mod log_dirs;
 mod log_info;
+mod mail;
 mod message;
 mod offsets;
 mod place;
 mod produce;
 mod producer_ids;
+mod remote_wal;
 mod replicas;
 mod requests;
 mod roles;
@@ -60,21 +63,21 @@ pub use self::error::HostError;
 use self::following::Following;
 use self::groups::Groups;
 pub use self::isr_watch::IsrEvents;
-use self::message::{Answered, Question};
 pub use self::message::{Message, ShardId, ToController};
 pub use self::place::{Log, Opened, Place, Reading, Wanted};
+use self::remote_wal::{RemoteWal, StoreEvent};
 pub use self::replicas::Tally;
-use self::replicas::{Replicas, StoreEvent, Storing, drive, is_probe, tally};
+use self::replicas::{Replicas, tally};
 use self::roles::Roles;
 use self::scatter::Requests;
 use self::shard::Shard;
 pub use self::shard::Surroundings;
+pub(crate) use self::shard::shard_of;
 use self::stopping::Stopping;
 use crate::config::node::BrokerConfig;
 use crate::engine::{CloseReason, ConnectionId, Event, Io, OperationId};
 use crate::protocol::metadata::ClusterMetadata;
-use crate::protocol::partition::{Input, Partition};
-use crate::store;
+use crate::protocol::partition::Partition;
 use crate::types::{ClockId, MonotonicTime, TopicPartition};
 
 /// What a part may touch beside itself.
@@ -83,6 +86,7 @@ macro_rules! at {
         &mut Surroundings { io: $io, shard: &mut $host.shard, place: &mut $host.place }
     };
 }
+use at;
 
 /// One shard of a broker.
 pub struct Host<P: Place> {
@@ -91,6 +95,8 @@ pub struct Host<P: Place> {
     clients: Clients,
     requests: Requests,
     replicas: Replicas<P::Log>,
+    /// Where followers read objects.
+    remote_wal: Option<RemoteWal<P::Log>>,
     roles: Roles,
     following: Following,
     groups: Groups,
@@ -108,10 +114,9 @@ impl<P: Place> Host<P> {
         place: P,
         link: Option<ControllerLink>,
     ) -> Host<P> {
-        let mut replicas = Replicas::default();
-        replicas.storing = Storing::new(&config);
         Host {
-            replicas,
+            replicas: Replicas::default(),
+            remote_wal: RemoteWal::new(&config),
             requests: Requests::new(config.shards),
             shard: Shard::new(id, config, clock),
             place,
@@ -209,9 +214,12 @@ impl<P: Place> Host<P> {
             Event::Written { operation, result, completed } => {
                 self.written(io, operation, result, completed);
             }
-            Event::Read { operation, result } => {
-                self.replicas.read_done(at!(self, io), operation, result);
-            }
+            Event::Read { operation, result } => match &mut self.remote_wal {
+                Some(remote_wal) if remote_wal.is_reading(operation) => {
+                    remote_wal.read_done(at!(self, io), &mut self.replicas, result);
+                }
+                _ => self.replicas.read_done(at!(self, io), operation, result),
+            },
         }
         self.read_mail(io);
     }
@@ -223,7 +231,7 @@ impl<P: Place> Host<P> {
         }
         self.resume_waiting(io);
         self.replicas.start_writes(at!(self, io));
-        drive(&mut self.replicas, at!(self, io), StoreEvent::Idle);
+        self.on_store_event(io, StoreEvent::Idle);
         self.read_mail(io);
         self.serve_later(io);
         self.following.send_fetches(at!(self, io), &mut self.replicas);
@@ -239,9 +247,10 @@ impl<P: Place> Host<P> {
             return None;
         }
         let link = self.link.as_ref().and_then(ControllerLink::deadline);
+        let uploads = self.remote_wal.as_ref().and_then(RemoteWal::deadline);
         let fetches = self.requests.fetch_sessions.deadline();
         let own = [self.replicas.deadline(), self.following.deadline(), self.groups.deadline()];
-        own.into_iter().chain([link, fetches, self.clients.deadline()]).flatten().min()
+        own.into_iter().chain([link, uploads, fetches, self.clients.deadline()]).flatten().min()
     }
 
     // --- events to the part that owns them -------------------------------------------------------
@@ -305,8 +314,15 @@ impl<P: Place> Host<P> {
         }
     }
 
+    fn on_store_event(&mut self, io: &mut dyn Io, event: StoreEvent) {
+        if let Some(remote_wal) = &mut self.remote_wal {
+            remote_wal.on_event(at!(self, io), &mut self.replicas, event);
+        }
+    }
+
     fn tick(&mut self, io: &mut dyn Io) {
         self.replicas.tick(at!(self, io));
+        self.on_store_event(io, StoreEvent::Tick);
         self.groups.tick(at!(self, io));
         self.requests.fetch_sessions.tick(io.now());
         self.clients.tick(at!(self, io));
@@ -342,104 +358,5 @@ impl<P: Place> Host<P> {
         }
         self.replicas.serve_later(at!(self, io));
         self.read_mail(io);
-    }
-
-    // --- mail ------------------------------------------------------------------------------------
-
-    /// Takes in what parts of this shard have for each other, until nobody has anything, and gives
-    /// the rest to the other shards.
-    fn read_mail(&mut self, io: &mut dyn Io) {
-        loop {
-            while let Some(message) = self.shard.next_own_mail() {
-                self.take(io, message);
-            }
-            self.requests.answer_fetches(at!(self, io), &mut self.clients);
-            if !self.shard.has_own_mail() {
-                break;
-            }
-        }
-        self.send_mail();
-    }
-
-    fn send_mail(&mut self) {
-        for (to, message) in self.shard.take_mail() {
-            self.place.post(to, message);
-        }
-    }
-
-    fn take(&mut self, io: &mut dyn Io, message: Message) {
-        if self.stopping.has_closed() && !matches!(message, Message::Stopped(_)) {
-            return;
-        }
-        match message {
-            Message::Listen(address) => self.listen(io, address),
-            Message::Registered(epoch) => {
-                self.shard.registered(epoch);
-                drive(&mut self.replicas, at!(self, io), StoreEvent::Registered);
-            }
-            Message::Metadata(records) => {
-                self.roles.apply(at!(self, io), &mut self.replicas, &records);
-                self.groups.follow_roles(at!(self, io), &self.replicas);
-            }
-            Message::Ask(part, Question::Group(id, asked)) => {
-                self.groups.ask(at!(self, io), part, id, *asked);
-            }
-            Message::Ask(part, Question::Groups(id)) => self.groups.list(at!(self, io), part, id),
-            Message::Ask(part, question) => self.replicas.ask(at!(self, io), part, question),
-            Message::Abandoned(part) => self.groups.abandoned(at!(self, io), part),
-            Message::Answer(part, answer) if part.is_of_coordinators() => {
-                self.groups.answered(at!(self, io), part, answer);
-            }
-            Message::Found(part, fetched) => self.requests.fetch_sessions.found(part, fetched),
-            Message::Answer(part, answer) if part.is_of_store() => {
-                let is_told = matches!(answer, Answered::Produced(Ok(_), _));
-                drive(&mut self.replicas, at!(self, io), StoreEvent::Told(is_told));
-            }
-            Message::Objects(event) => drive(&mut self.replicas, at!(self, io), event),
-            Message::Moved(part, marks) => self.requests.fetch_sessions.moved(part, marks),
-            Message::Finish(part) => self.replicas.finish_fetch(at!(self, io), part),
-            Message::Answer(part, answer) => {
-                self.requests.gather(at!(self, io), &mut self.clients, part, answer);
-            }
-            Message::Forwarded(part, response) => {
-                let clients = &mut self.clients;
-                self.requests.forwarded(at!(self, io), clients, part, response.map(|it| *it));
-            }
-            Message::Decided { id, proposal, decision, sent } => {
-                self.replicas.decided(
-                    at!(self, io),
-                    id,
-                    sent,
-                    match decision {
-                        Ok(committed) => Input::IsrCommitted { proposal, committed },
-                        Err(error) => Input::IsrRefused { proposal, error },
-                    },
-                );
-                self.groups.follow_roles(at!(self, io), &self.replicas);
-            }
-            Message::ToController(message) => {
-                if let Some(link) = &mut self.link {
-                    link.take(at!(self, io), message);
-                }
-            }
-            Message::Store(store::Answer::Got(number, result)) if !is_probe(number) => {
-                self.following.read(at!(self, io), &mut self.replicas, number, result);
-            }
-            Message::Store(answer) => {
-                drive(&mut self.replicas, at!(self, io), StoreEvent::Answered(answer));
-            }
-            Message::Stop => self.stop(io),
-            Message::Close => self.stopping.begin(&mut self.shard),
-            Message::Stopped(logs) => self.stopping.other_stopped(at!(self, io), logs),
-        }
-    }
-
-    /// Asked to stop: shard 0 first hands its leaderships over (controlled shutdown) and then closes;
-    /// the others close at its word.
-    fn stop(&mut self, io: &mut dyn Io) {
-        match &mut self.link {
-            Some(link) => link.begin_shutdown(at!(self, io)),
-            None => self.stopping.begin(&mut self.shard),
-        }
     }
 }

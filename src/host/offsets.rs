@@ -1,6 +1,11 @@
-//! ListOffsets and OffsetForLeaderEpoch: questions about partitions' offsets, answered by their
-//! owners.
+//! ListOffsets, OffsetForLeaderEpoch and DeleteRecords: requests that each partition's owner answers
+//! with an offset.
 
+use std::time::Duration;
+
+use kafka_protocol::messages::delete_records_response::{
+    DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
+};
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
@@ -8,14 +13,15 @@ use kafka_protocol::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderTopicResult,
 };
 use kafka_protocol::messages::{
-    ListOffsetsRequest, ListOffsetsResponse, OffsetForLeaderEpochRequest,
-    OffsetForLeaderEpochResponse,
+    DeleteRecordsRequest, DeleteRecordsResponse, ListOffsetsRequest, ListOffsetsResponse,
+    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
 };
 
+use super::describe::is_internal;
 use super::message::{Moment, OffsetFound, OffsetQuery, Question};
 use super::scatter::{Gathering, Scatter, Spot};
 use crate::protocol::metadata::ClusterMetadata;
-use crate::types::{ErrorCode, LeaderEpoch, PartitionId, TopicPartition};
+use crate::types::{ErrorCode, LeaderEpoch, MonotonicTime, Offset, PartitionId, TopicPartition};
 use crate::wire::Response;
 
 /// ListOffsets' timestamps with a meaning of their own.
@@ -35,6 +41,7 @@ pub(super) enum OffsetsAnswer {
         has_epochs: bool,
     },
     EpochEnds(OffsetForLeaderEpochResponse),
+    LowWatermarks(DeleteRecordsResponse),
 }
 
 impl OffsetsAnswer {
@@ -42,6 +49,7 @@ impl OffsetsAnswer {
         match self {
             OffsetsAnswer::List { response, .. } => Response::ListOffsets(response),
             OffsetsAnswer::EpochEnds(response) => Response::OffsetForLeaderEpoch(response),
+            OffsetsAnswer::LowWatermarks(response) => Response::DeleteRecords(response),
         }
     }
 
@@ -57,6 +65,11 @@ impl OffsetsAnswer {
                     let epoch = found.leader_epoch.filter(|_| *has_epochs);
                     answer.leader_epoch = epoch.map_or(-1, |epoch| epoch.0);
                 }
+            }
+            OffsetsAnswer::LowWatermarks(response) => {
+                let answer = &mut response.topics[spot.topic].partitions[spot.partition];
+                answer.error_code = error;
+                answer.low_watermark = result.map_or(-1, |found| found.offset.0);
             }
             OffsetsAnswer::EpochEnds(response) => {
                 let answer = &mut response.topics[spot.topic].partitions[spot.partition];
@@ -147,5 +160,46 @@ pub(super) fn split_epoch_ends(
     }
     let response = OffsetForLeaderEpochResponse::default().with_topics(topics);
     let answer = OffsetsAnswer::EpochEnds(response);
+    Scatter { gathering: Gathering::Offsets(answer), questions, is_finishing: false }
+}
+
+/// The parts of a DeleteRecords request.
+pub(super) fn split_delete(
+    metadata: &ClusterMetadata,
+    request: &DeleteRecordsRequest,
+    received: MonotonicTime,
+) -> Scatter {
+    let timeout = Duration::from_millis(request.timeout_ms.max(0).unsigned_abs().into());
+    let deadline = received.plus(timeout);
+    let (mut questions, mut topics) = (Vec::new(), Vec::new());
+    for topic in &request.topics {
+        let id = match metadata.topic_id(&topic.name) {
+            None => Err(ErrorCode::UnknownTopicOrPartition),
+            Some(_) if is_internal(&topic.name) => Err(ErrorCode::InvalidTopic),
+            Some(id) => Ok(id),
+        };
+        let mut partitions = Vec::with_capacity(topic.partitions.len());
+        for asked in &topic.partitions {
+            if let Ok(topic) = id {
+                let spot = Spot { topic: topics.len(), partition: partitions.len() };
+                let partition =
+                    TopicPartition { topic, partition: PartitionId(asked.partition_index) };
+                let before = Offset(asked.offset);
+                questions.push((spot, Question::DeleteRecords { partition, before, deadline }));
+            }
+            partitions.push(
+                DeleteRecordsPartitionResult::default()
+                    .with_partition_index(asked.partition_index)
+                    .with_low_watermark(-1)
+                    .with_error_code(id.err().unwrap_or(ErrorCode::None).code()),
+            );
+        }
+        topics.push(
+            DeleteRecordsTopicResult::default()
+                .with_name(topic.name.clone())
+                .with_partitions(partitions),
+        );
+    }
+    let answer = OffsetsAnswer::LowWatermarks(DeleteRecordsResponse::default().with_topics(topics));
     Scatter { gathering: Gathering::Offsets(answer), questions, is_finishing: false }
 }

@@ -15,7 +15,7 @@ use crate::protocol::broker::VouchedLog;
 use crate::protocol::controller::Resources;
 use crate::storage::{Contents, SegmentSummary, StorageError};
 use crate::store;
-use crate::types::{BrokerEpoch, LeaderEpoch, MonotonicTime, Offset, TopicPartition};
+use crate::types::{BrokerEpoch, Flush, LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 
 /// See the module. One for each shard.
 pub trait Place {
@@ -265,6 +265,12 @@ pub trait Log {
 
     /// Sets the topic's `segment.bytes`; `None` restores the broker's.
     fn set_segment_bytes(&mut self, _bytes: Option<u64>) {}
+
+    /// Sets the topic's `flush.messages` and `flush.ms` on a log that does not sync every write; `None`
+    /// restores the broker's. Returns whether the log follows them.
+    fn set_flush(&mut self, flush: Option<Flush>) -> bool {
+        flush.is_none()
+    }
 
     /// Deletes the log; nothing is in flight.
     ///

@@ -2,39 +2,33 @@
 //!
 //! In reading order: `stepping` (inputs to the machines, and what they decide, carried out),
 //! `questions`, `by_time` and `serving` (requests of clients and followers), `writing` (logs and
-//! the disk), `storing` (objects that followers read), `republishing` (what a new leader stores
-//! again), `copying` (that, and what goes to the slow tier, piece by piece), `telling` (what
-//! brokers tell each other of objects), `followed` (who follows whom), `overview` (what is known of
-//! all together) with `tally` (what metrics say).
+//! the disk), `retention` (topics' log settings, and deletion), `followed` (who follows whom),
+//! `overview` (what is known of all together) with `tally` (what metrics say).
 
 mod by_time;
-mod copying;
 mod followed;
-mod outage;
 mod overview;
 mod questions;
-mod republishing;
+mod retention;
 mod serving;
 mod stepping;
-mod storing;
 mod tally;
-mod telling;
 mod writing;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use self::copying::Copying;
 use self::followed::Followed;
 use self::overview::{Overview, Share};
-pub(super) use self::republishing::is_probe;
+use self::retention::Retention;
+pub(super) use self::serving::Located;
 use self::serving::Serving;
 pub(super) use self::stepping::{Cargo, FetchedBatch};
-pub(super) use self::storing::{StoreEvent, Storing, drive};
 pub use self::tally::Tally;
 pub(super) use self::tally::tally;
 use super::isr_watch::IsrWatch;
 use super::place::Log;
+use super::remote_wal::telling;
 use super::shard::Shard;
 use super::slots::{Slot, Slots};
 use super::trace::{FollowerTrace, Trace};
@@ -72,6 +66,7 @@ pub(super) struct Replica<L> {
     next_operation: u64,
     /// When fetch sessions that wait here are told where its high watermark is.
     tells_marks_at: Option<MonotonicTime>,
+    retention: Retention,
     share: Share,
     is_dirty: bool,
     /// Deleted, but writes are in flight.
@@ -101,6 +96,7 @@ impl<L> Replica<L> {
             follows: None,
             next_operation: 0,
             tells_marks_at: None,
+            retention: Retention::default(),
             share: Share::default(),
             is_dirty: false,
             is_doomed: false,
@@ -125,9 +121,6 @@ pub(super) struct Replicas<L: Log> {
     /// When logs are told that another hour has passed, with whatever is due then.
     hour_ends: MonotonicTime,
     serving: Serving<L>,
-    /// Where followers read objects.
-    pub(super) storing: Option<Storing>,
-    copying: Option<Copying<L>>,
 }
 
 impl<L: Log> Default for Replicas<L> {
@@ -141,8 +134,6 @@ impl<L: Log> Default for Replicas<L> {
             overview: Overview::default(),
             hour_ends: MonotonicTime::ZERO,
             serving: Serving::default(),
-            storing: None,
-            copying: None,
         }
     }
 }
@@ -150,6 +141,10 @@ impl<L: Log> Default for Replicas<L> {
 impl<L: Log> Replicas<L> {
     pub(super) fn slot(&self, partition: TopicPartition) -> Option<Slot> {
         self.by_partition.get(&partition).copied()
+    }
+
+    pub(super) fn find(&self, partition: TopicPartition) -> Option<&Replica<L>> {
+        self.get(self.slot(partition)?)
     }
 
     pub(super) fn get(&self, slot: Slot) -> Option<&Replica<L>> {
@@ -187,8 +182,7 @@ impl<L: Log> Replicas<L> {
 
     /// When some machine or log wants to be looked at again, or earlier.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
-        let storing = self.storing.as_ref().and_then(Storing::deadline);
-        self.overview.deadline().into_iter().chain(storing).min()
+        self.overview.deadline()
     }
 
     /// Whether nothing waits for the disk.

@@ -51,6 +51,10 @@ impl Requests {
                 let scatter = offsets::split_epoch_ends(&at.shard.metadata, &ask);
                 return self.scatter(at, clients, asker, scatter);
             }
+            Request::DeleteRecords(ask) => {
+                let scatter = offsets::split_delete(&at.shard.metadata, &ask, received);
+                return self.scatter(at, clients, asker, scatter);
+            }
             Request::GetReplicaLogInfo(ask) => {
                 return self.scatter(at, clients, asker, log_info::split(at.shard, ask));
             }

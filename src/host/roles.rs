@@ -119,7 +119,9 @@ fn set_unknown_logs_aside<P: Place>(
     touched: &Touched,
 ) -> Result<(), HostError> {
     let deleted: BTreeSet<TopicId> = touched.removed.iter().map(|(id, _)| id.topic).collect();
-    let is_own = |_: &str, id: TopicPartition| at.shard.owner(id.partition) == at.shard.id;
+    let is_own = |name: &str, id: TopicPartition| {
+        super::shard_of(name, id.partition, at.shard.config.shards) == at.shard.id
+    };
     for id in at.place.stored_logs(&is_own)? {
         let is_known = deleted.contains(&id.topic) || at.shard.metadata.topic(id.topic).is_some();
         if !is_known {
@@ -135,7 +137,7 @@ fn open_if_hosted<P: Place>(
     replicas: &mut Replicas<P::Log>,
     id: TopicPartition,
 ) -> Option<Slot> {
-    if at.shard.owner(id.partition) != at.shard.id {
+    if at.shard.owner_of(id) != at.shard.id {
         return None;
     }
     let known = replicas.slot(id);

@@ -184,7 +184,7 @@ impl Requests {
         let Scatter { gathering, questions, is_finishing } = scatter;
         let ticket = self.next_ticket();
         let ask = |(index, (spot, question)): (u32, (Spot, Question))| {
-            let owner = at.shard.owner(question.partition().partition);
+            let owner = at.shard.owner_of(question.partition());
             let part = Part { origin: at.shard.id, index, ticket };
             at.shard.post(owner, Message::Ask(part, question));
             PartState { spot, owner, is_answered: false }

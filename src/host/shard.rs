@@ -11,7 +11,7 @@ use crate::config::node::BrokerConfig;
 use crate::engine::Io;
 use crate::protocol::broker::DamagedLogs;
 use crate::protocol::metadata::ClusterMetadata;
-use crate::types::{BrokerEpoch, BrokerId, ClockId, PartitionId};
+use crate::types::{BrokerEpoch, BrokerId, ClockId, PartitionId, TopicPartition};
 
 /// What a part may touch beside itself, while it handles one event.
 pub struct Surroundings<'a, P: Place> {
@@ -21,6 +21,13 @@ pub struct Surroundings<'a, P: Place> {
     pub(super) shard: &'a mut Shard,
     /// Everything else.
     pub(super) place: &'a mut P,
+}
+
+/// Deals a topic's partitions round robin, from a shard that depends on its name. Not on its id: a
+/// recreated topic has the same directories, so the shard that deletes them must be the one to make them.
+pub(crate) fn shard_of(topic: &str, partition: PartitionId, shards: usize) -> ShardId {
+    let first = topic.bytes().fold(0, |hash, byte| (hash * 257 + usize::from(byte)) % shards);
+    ShardId(((first + partition.0.unsigned_abs() as usize) % shards) as u8)
 }
 
 /// See the module.
@@ -60,9 +67,13 @@ impl Shard {
         self.id == ShardId::FIRST
     }
 
-    /// The shard that owns a partition.
-    pub(super) fn owner(&self, partition: PartitionId) -> ShardId {
-        ShardId((partition.0.unsigned_abs() as usize % self.config.shards) as u8)
+    /// The shard that owns a partition. Any shard can answer that a topic is unknown.
+    pub(super) fn owner_of(&self, id: TopicPartition) -> ShardId {
+        if self.config.shards == 1 {
+            return ShardId::FIRST;
+        }
+        let topic = self.metadata.topic(id.topic);
+        topic.map_or(self.id, |topic| shard_of(&topic.name, id.partition, self.config.shards))
     }
 
     /// For a part of that shard, this one or another.
@@ -125,6 +136,20 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+
+    #[test]
+    fn partitions_of_one_topic_and_of_many_spread_over_all_shards() {
+        for shards in 2..=8 {
+            let (mut of_one, mut of_many) = (vec![0; shards], vec![0; shards]);
+            for number in 0..100 * shards as i32 {
+                of_one[usize::from(shard_of("t", PartitionId(number), shards).0)] += 1;
+                let name = format!("topic-{number}");
+                of_many[usize::from(shard_of(&name, PartitionId(0), shards).0)] += 1;
+            }
+            assert_eq!(of_one, vec![100; shards]);
+            assert!(of_many.iter().all(|count| (80..=120).contains(count)), "{of_many:?}");
+        }
+    }
 
     /// Whoever has its id now is not this process: what it says in its old epoch would count for the
     /// other.

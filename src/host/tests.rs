@@ -22,6 +22,7 @@ use crate::protocol::metadata::{
 };
 use crate::record::{self, BatchBuilder};
 use crate::storage::{Contents, StorageError};
+use crate::store;
 use crate::types::{
     BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, PartitionId, TopicId,
 };

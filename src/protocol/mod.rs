@@ -4,6 +4,7 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 pub mod broker;
+pub(crate) mod compaction;
 #[cfg(test)]
 mod conformance;
 pub mod controller;
@@ -12,3 +13,4 @@ pub mod group;
 pub mod metadata;
 pub mod partition;
 pub mod remote_wal;
+pub(crate) mod retention;

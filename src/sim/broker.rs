@@ -21,6 +21,7 @@ use crate::measure::traffic::Traffic;
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::metadata::{DirectoryId, IncarnationId};
 use crate::protocol::partition::Partition;
+use crate::protocol::remote_wal::event::METADATA_TOPIC;
 use crate::storage::StorageError;
 use crate::store;
 use crate::types::{BrokerEpoch, BrokerId, ClockId, DurabilityMode, TopicPartition};
@@ -242,7 +243,8 @@ impl Broker {
         let mark = self.mark.take();
         for shard in 0..self.config.shards {
             let owned = |id: &TopicPartition| {
-                id.partition.0.unsigned_abs() as usize % self.config.shards == shard
+                let name = if is_under_load(id.topic) { TOPIC_NAME } else { METADATA_TOPIC };
+                usize::from(host::shard_of(name, id.partition, self.config.shards).0) == shard
             };
             let (own, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
                 disks.into_iter().partition(|(id, _)| owned(id));

@@ -35,6 +35,7 @@ mod recovery;
 mod remote_wal;
 mod replacements;
 mod rest;
+mod retention;
 mod runs;
 #[path = "../support/s3.rs"]
 mod s3_service;

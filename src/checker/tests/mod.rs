@@ -1,6 +1,7 @@
 //! Each violation planted by itself, and found by itself.
 
 mod books;
+mod expiry;
 
 use super::divergence::{Batch, Divergence, first_divergence};
 use super::history::History;

@@ -91,7 +91,7 @@ impl ControllerLink {
                 }
                 IsrProposalsOutput::Refused { id, proposal, error } => (id, proposal, Err(error)),
             };
-            let owner = at.shard.owner(id.partition);
+            let owner = at.shard.owner_of(id);
             at.shard.post(owner, Message::Decided { id, proposal, decision, sent });
         }
         self.proposal_outputs = outputs;

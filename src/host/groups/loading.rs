@@ -94,6 +94,9 @@ impl Groups {
                     load.next = header.end_offset();
                 }
                 if !header.is_control() {
+                    if let Some(seat) = self.seats.get_mut(&id) {
+                        seat.compacting.committed(header.base_offset, &chunk[range.clone()]);
+                    }
                     self.replay(at, id, &chunk.slice(range));
                 }
             }

@@ -6,6 +6,7 @@
 //! who coordinates what, and has the offsets topic created when it is first needed.
 
 mod answers;
+mod compacting;
 mod loading;
 mod requests;
 mod topic;
@@ -14,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub(super) use self::answers::GroupAnswer;
+use self::compacting::Compacting;
 use self::loading::Load;
 pub(super) use self::requests::{
     MemberIds, commit, delete, delete_offsets, describe, fetch, heartbeat, join, leave, list,
@@ -30,7 +32,7 @@ use crate::protocol::group::coordinator::{
 };
 use crate::protocol::partition::RequestId;
 use crate::record::BatchBuilder;
-use crate::types::{Acks, ErrorCode, LeaderEpoch, MonotonicTime, TopicPartition};
+use crate::types::{Acks, ErrorCode, LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 use crate::wire;
 
 /// `offsets.commit.timeout.ms`: whoever waits for an append that is not committed by then is told so.
@@ -42,12 +44,15 @@ struct Seat {
     /// The leader epoch under which it coordinates; `None` while another broker does.
     epoch: Option<LeaderEpoch>,
     load: Option<Load>,
+    compacting: Compacting,
 }
 
 /// What a coordinator asked of its partition's replica.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Asked {
     Append(AppendId),
+    /// An append of old records, for compaction.
+    Copy,
     /// More of its log.
     Records,
 }
@@ -87,7 +92,7 @@ impl Groups {
         let partitions = offsets_topic(&at.shard.metadata).into_iter().flat_map(|topic| {
             topic.partitions.keys().map(|&partition| TopicPartition { topic: topic.id, partition })
         });
-        let owned = partitions.filter(|id| at.shard.owner(id.partition) == at.shard.id);
+        let owned = partitions.filter(|id| at.shard.owner_of(*id) == at.shard.id);
         let all: BTreeSet<TopicPartition> = self.seats.keys().copied().chain(owned).collect();
         for id in all {
             let replica = replicas.slot(id).and_then(|slot| replicas.get(slot));
@@ -110,6 +115,7 @@ impl Groups {
             machine: Coordinator::new(settings),
             epoch: None,
             load: None,
+            compacting: Compacting::default(),
         });
         let (epoch, load) = led.unzip();
         if seat.epoch == epoch {
@@ -117,6 +123,7 @@ impl Groups {
         }
         let was_leading = std::mem::replace(&mut seat.epoch, epoch).is_some();
         seat.load = load;
+        seat.compacting = Compacting::default();
         if was_leading {
             self.step(at, id, Input::Unload);
         }
@@ -183,21 +190,35 @@ impl Groups {
         append: AppendId,
         records: &[Record],
     ) {
-        let (now, wall_ms) = (at.io.now(), at.place.wall_ms());
+        let wall_ms = at.place.wall_ms();
         self.batch.start(wall_ms);
         for record in records {
             let (key, value) = wire::encode_group_record(record, wall_ms);
             self.batch.push_nullable(0, Some(&key), value.as_deref());
         }
+        self.append_batch(at, id, Asked::Append(append));
+    }
+
+    /// Appends the batch that is being built.
+    fn append_batch<P: Place>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        id: TopicPartition,
+        asked: Asked,
+    ) {
+        let (now, records) = (at.io.now(), self.batch.finish());
+        if let Some(seat) = self.seats.get_mut(&id) {
+            seat.compacting.appending(asked, records.clone());
+        }
         let produce = ProducePart {
             partition: id,
             acks: Acks::All,
-            records: self.batch.finish(),
+            records,
             deadline: now.plus(APPEND_WAIT_MAX),
             received: now,
             wants_stamps: false,
         };
-        self.ask_replica(at, id, Asked::Append(append), Question::Produce(produce));
+        self.ask_replica(at, id, asked, Question::Produce(produce));
     }
 
     fn ask_replica<P: Place>(
@@ -215,26 +236,27 @@ impl Groups {
     }
 
     /// A replica has answered. What was asked under another leader epoch concerns nobody any more.
+    /// Returns the new log start of a partition that compaction has moved.
     pub(super) fn answered<P: Place>(
         &mut self,
         at: &mut Surroundings<'_, P>,
         part: Part,
         answered: Answered,
-    ) {
-        let Some((id, epoch, asked)) = self.asked.remove(&part.into()) else {
-            return;
-        };
-        if self.seats.get(&id).is_none_or(|seat| seat.epoch != Some(epoch)) {
-            return;
-        }
+    ) -> Option<(TopicPartition, Offset)> {
+        let (id, epoch, asked) = self.asked.remove(&part.into())?;
+        self.seats.get(&id).filter(|seat| seat.epoch == Some(epoch))?;
         match (asked, answered) {
-            (Asked::Append(append), Answered::Produced(result, _)) => {
-                self.step(at, id, Input::Appended(append, result.map(|_| ())));
+            (Asked::Append(_) | Asked::Copy, Answered::Produced(result, _)) => {
+                if let Asked::Append(append) = asked {
+                    self.step(at, id, Input::Appended(append, result.map(|_| ())));
+                }
+                return Some((id, self.compact(at, id, asked, result.ok())?));
             }
             (Asked::Records, Answered::Fetched(fetched)) => self.take_records(at, id, fetched),
             // A question is answered by what it asks for.
             (_, answered) => debug_assert!(false, "{answered:?}"),
         }
+        None
     }
 }
 

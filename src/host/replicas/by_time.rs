@@ -3,6 +3,7 @@
 //! Timestamps are taken to grow along the log, so that a few batches tell: half of what is left is
 //! skipped with each. In a compressed batch the first record stands for all.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -13,7 +14,7 @@ use crate::host::message::{Answered, Message, Moment, OffsetFound, Part};
 use crate::host::place::{Log, Place, Reading, Wanted};
 use crate::host::shard::Surroundings;
 use crate::host::slots::Slot;
-use crate::record::{self, BatchHeader, Record};
+use crate::record::{self, BatchHeader};
 use crate::types::{ErrorCode, Offset, TopicPartition};
 
 /// Searches that wait for the disk.
@@ -53,30 +54,33 @@ impl Search {
                 self.low = header.end_offset();
             }
             Moment::Since(time) => {
-                self.high = header.base_offset;
-                self.found = Some(find(batch, &header, |timestamp_ms| timestamp_ms >= time));
+                match timestamps(batch, &header, self.low).find(|it| it.1 >= time) {
+                    Some(found) => (self.high, self.found) = (header.base_offset, Some(found)),
+                    None => self.low = header.end_offset(),
+                }
             }
             Moment::Newest => {
+                self.found = timestamps(batch, &header, self.low).min_by_key(|it| Reverse(it.1));
                 self.high = self.low;
-                let newest = header.max_timestamp_ms;
-                self.found = Some(find(batch, &header, |timestamp_ms| timestamp_ms == newest));
             }
         }
         true
     }
 }
 
-/// The first record of a batch with such a timestamp, and its timestamp.
-fn find(batch: &[u8], header: &BatchHeader, is_it: impl Fn(i64) -> bool) -> (Offset, i64) {
-    let timestamp_ms =
-        |record: &Record<'_>| header.base_timestamp_ms.saturating_add(record.timestamp_delta_ms);
-    let mut records = record::records(batch).into_iter().flatten().map_while(Result::ok);
-    match records.find(|record| is_it(timestamp_ms(record))) {
-        Some(record) => {
-            (header.base_offset.plus(record.offset_delta.into()), timestamp_ms(&record))
-        }
-        None => (header.base_offset, header.max_timestamp_ms),
-    }
+/// Offset and timestamp of a batch's records from `start` on: a log may start inside a batch.
+fn timestamps(
+    batch: &[u8],
+    header: &BatchHeader,
+    start: Offset,
+) -> impl Iterator<Item = (Offset, i64)> {
+    let records = record::records(batch);
+    let whole = records.is_err().then(|| (header.base_offset.max(start), header.max_timestamp_ms));
+    let records = records.into_iter().flatten().map_while(Result::ok).map(|record| {
+        let timestamp_ms = header.base_timestamp_ms.saturating_add(record.timestamp_delta_ms);
+        (header.base_offset.plus(record.offset_delta.into()), timestamp_ms)
+    });
+    records.filter(move |(offset, _)| *offset >= start).chain(whole)
 }
 
 impl<L: Log> Replicas<L> {
@@ -135,6 +139,10 @@ fn go_on<L: Log, P: Place<Log = L>>(
     at: &mut Surroundings<'_, P>,
     mut search: Search,
 ) {
+    // Retention goes on while the disk is read.
+    if let Some(replica) = replicas.get(search.slot) {
+        search.low = search.low.max(replica.machine.log_start_offset());
+    }
     while let Some(from) = search.next() {
         let operation = replicas.serving.next_read();
         let Some(replica) = replicas.get(search.slot) else { break };

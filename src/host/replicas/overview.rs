@@ -60,7 +60,12 @@ impl Overview {
         if memory_bytes > 0 && !std::mem::replace(&mut share.is_remembering, true) {
             self.remembering.push_back(slot);
         }
-        let dues = [replica.machine.deadline(), replica.log.deadline(), replica.tells_marks_at];
+        let dues = [
+            replica.machine.deadline(),
+            replica.log.deadline(),
+            replica.tells_marks_at,
+            replica.retention.deadline(),
+        ];
         let due = dues.into_iter().flatten().min().filter(|_| !replica.is_doomed);
         if let Some(due) = due {
             self.dues.set(slot, &mut share.due, due);

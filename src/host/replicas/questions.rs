@@ -28,6 +28,12 @@ impl<L: Log> Replicas<L> {
             },
             Question::Fetch(fetch) => return self.fetch(at, part, fetch),
             Question::Moment(id, moment) => return self.find_moment(at, part, id, moment),
+            Question::DeleteRecords { partition, before, deadline } => {
+                match self.delete_records(at, part, partition, before, deadline) {
+                    Ok(()) => return,
+                    Err(error) => Answered::Offset(Err(error)),
+                }
+            }
             Question::Offset(id, query) => Answered::Offset(self.offset(id, query)),
             Question::LogInfo(id) => {
                 let replica = self.slot(id).and_then(|slot| self.get(slot));
@@ -56,10 +62,11 @@ impl<L: Log> Replicas<L> {
         produce: &ProducePart,
     ) -> Result<(), ErrorCode> {
         let slot = self.slot(produce.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let bytes_max = at.shard.config.log.message_bytes_max;
+        let replica = self.get(slot).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let bytes_max = replica.retention.admit(at.shard.config.log.message_bytes_max)?;
         let header = record::validate_produced(&produce.records, bytes_max)
             .map_err(|error| error.error_code())?;
-        if self.get(slot).is_some_and(|replica| replica.machine.is_leader()) {
+        if replica.machine.is_leader() {
             self.require_files(at, slot)?;
         }
         let sequence = self.get(slot).and_then(|replica| sequence(&replica.log, &header));

@@ -7,18 +7,17 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 
 use super::by_time::Searches;
-use super::copying::{is_for_copy, read_for_copy};
-use super::storing::Told;
 use super::{Replicas, check};
 use crate::engine::OperationId;
 use crate::host::message::{FetchPart, Fetched, Message, Part};
 use crate::host::place::{Log, Place, Reading, Wanted};
+use crate::host::remote_wal::StoreEvent;
 use crate::host::shard::{Shard, Surroundings};
 use crate::host::slots::Slot;
 use crate::protocol::fetch_session::Marks;
-use crate::protocol::partition::{Fetch, FetchAnswer, Fetcher, Input, Partition, RequestId};
+use crate::protocol::partition::{FetchAnswer, Fetcher, Input, Partition, RequestId};
 use crate::protocol::remote_wal::Location;
-use crate::types::{CommitRoute, DurabilityMode, ErrorCode, MonotonicTime, Offset};
+use crate::types::{CommitRoute, DurabilityMode, ErrorCode, Offset};
 
 /// The parts of fetches that wait in machines, or for the disk.
 pub(in crate::host) struct Serving<L: Log> {
@@ -29,6 +28,16 @@ pub(in crate::host) struct Serving<L: Log> {
     /// To be answered once the writes of the event batch are on their way, and not before in another way:
     /// the answer may be that the follower's log diverges.
     later: BTreeMap<RequestId, (Slot, FetchAnswer)>,
+}
+
+/// Where the records for a fetch come from.
+pub(in crate::host) enum Located {
+    /// These objects hold them, up to this offset.
+    Objects(Vec<Location>, Offset),
+    /// Their object is being uploaded: the fetch waits.
+    Wait,
+    /// The log.
+    Records,
 }
 
 /// What a fetch gets.
@@ -69,11 +78,6 @@ impl<L: Log> Serving<L> {
     pub(super) fn next_read(&mut self) -> OperationId {
         self.reads_started += 1;
         OperationId(self.reads_started)
-    }
-
-    /// A fetch that is not answered, and until when it may wait.
-    pub(super) fn parked(&self, request: RequestId) -> Option<(Fetch, MonotonicTime)> {
-        self.fetching.get(&request).map(|part| (part.fetch, part.deadline))
     }
 
     /// Tells the fetch sessions whose questions stand at `machine` where its high watermark and log
@@ -120,6 +124,30 @@ impl<L: Log> Replicas<L> {
         let input = Input::Fetch { request, fetch: fetch.fetch, deadline };
         self.serving.fetching.insert(request, fetch);
         self.step(at, slot, input);
+    }
+
+    /// Names a disk read, should there be one.
+    pub(in crate::host) fn next_read(&mut self) -> OperationId {
+        self.serving.next_read()
+    }
+
+    /// Gives the machine a fetch again that waited for an object. Returns `false` if it was answered
+    /// meanwhile, or its topic is deleted.
+    pub(in crate::host) fn repeat_fetch<P: Place<Log = L>>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        slot: Slot,
+        request: RequestId,
+    ) -> bool {
+        let waiting = self.serving.fetching.get(&request).filter(|_| self.get(slot).is_some());
+        let Some(&FetchPart { fetch, deadline, .. }) = waiting else {
+            self.finish_fetch(at, request.into());
+            return false;
+        };
+        // Should the machine have parked it meanwhile, it is there once.
+        self.step(at, slot, Input::ForgetFetch(request));
+        self.step(at, slot, Input::Fetch { request, fetch, deadline });
+        true
     }
 
     /// Answers a parked fetch now, with what there is: another part of its request has news.
@@ -190,26 +218,35 @@ impl<L: Log> Replicas<L> {
         request: RequestId,
         answer: FetchAnswer,
     ) {
+        if at.shard.config.replication.has_store()
+            && answer.offset < answer.until
+            && let Some(fetch) = self.serving.fetching.get(&request).filter(|it| it.takes_objects)
+        {
+            let locate = StoreEvent::Locate(fetch.partition, request, answer);
+            return at.shard.post(at.shard.id, Message::Objects(locate));
+        }
+        self.serve(at, slot, request, answer, Located::Records);
+    }
+
+    /// Sends a fetch what `answer` lets it read.
+    pub(in crate::host) fn serve<P: Place<Log = L>>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        slot: Slot,
+        request: RequestId,
+        answer: FetchAnswer,
+        located: Located,
+    ) {
+        if matches!(located, Located::Wait) {
+            return;
+        }
         let Some(fetch) = self.serving.fetching.remove(&request) else { return };
         let part = Part::from(request);
         let mut records = Vec::new();
         let mut end = answer.offset;
-        let storing = self.storing.as_mut().filter(|_| fetch.takes_objects);
-        if answer.offset < answer.until
-            && let (Some(storing), Some(replica)) = (storing, self.slots.get(slot))
-        {
-            let operation = self.serving.next_read();
-            match storing.tell(at, (slot, replica), (request, operation), &answer) {
-                Told::Wait => {
-                    self.serving.fetching.insert(request, fetch);
-                    return;
-                }
-                Told::Objects(objects, end) => {
-                    let found = Payload { objects, ..Payload::records(Vec::new(), end) };
-                    return self.send_fetched(at, slot, part, &fetch, answer, found);
-                }
-                Told::Records => {}
-            }
+        if let Located::Objects(objects, end) = located {
+            let found = Payload { records, objects, end };
+            return self.send_fetched(at, slot, part, &fetch, answer, found);
         }
         if answer.offset < answer.until {
             let operation = self.serving.next_read();
@@ -217,6 +254,11 @@ impl<L: Log> Replicas<L> {
                 let nothing = Payload::records(records, end);
                 return self.send_fetched(at, slot, part, &fetch, gone(answer), nothing);
             };
+            if answer.offset < replica.machine.log_start_offset() {
+                let (answer, nothing) =
+                    (expired(answer, &replica.machine), Payload::records(records, end));
+                return self.send_fetched(at, slot, part, &fetch, answer, nothing);
+            }
             // Without any left, its turn comes with the next answer.
             let bytes_max = fetch.allowance.take(fetch.bytes_max.max(1));
             if bytes_max == 0 {
@@ -276,9 +318,6 @@ impl<L: Log> Replicas<L> {
         result: io::Result<BytesMut>,
     ) {
         let Some(waiting) = self.serving.reads.remove(&operation) else {
-            if is_for_copy(self, operation) {
-                return read_for_copy(self, at, result);
-            }
             return self.continue_search(at, operation, result.ok().map(BytesMut::freeze));
         };
         let DiskFetch { part, mut answer, slot, read, bytes_max } = waiting;
@@ -288,6 +327,9 @@ impl<L: Log> Replicas<L> {
         match (result, self.get(slot)) {
             // The replica it was read for is gone, whoever has its place.
             (_, None) => answer = gone(answer),
+            (_, Some(replica)) if answer.offset < replica.machine.log_start_offset() => {
+                answer = expired(answer, &replica.machine);
+            }
             (Err(error), Some(replica)) => {
                 at.place.tell(format_args!("{}: read: {error}", replica.log.name()));
                 answer.error = ErrorCode::KafkaStorageError;
@@ -335,11 +377,18 @@ fn marks(machine: &Partition) -> Marks {
 }
 
 /// Bytes of all of them.
-pub(super) fn length(records: &[Bytes]) -> usize {
+fn length(records: &[Bytes]) -> usize {
     records.iter().map(Bytes::len).sum()
 }
 
 /// The replica was deleted meanwhile: whoever fetches looks for the leader again.
 fn gone(answer: FetchAnswer) -> FetchAnswer {
     FetchAnswer { error: ErrorCode::NotLeaderOrFollower, until: answer.offset, ..answer }
+}
+
+/// Retention deleted the records after the machine had answered.
+fn expired(answer: FetchAnswer, machine: &Partition) -> FetchAnswer {
+    let Marks { high_watermark, log_start_offset } = marks(machine);
+    let (error, until) = (ErrorCode::OffsetOutOfRange, answer.offset);
+    FetchAnswer { error, until, high_watermark, log_start_offset, ..answer }
 }

@@ -4,15 +4,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::storing::{StoreEvent, drive};
 use super::{Replicas, check};
 use crate::host::error::HostError;
 use crate::host::isr_watch::IsrEvents;
 use crate::host::message::{Answered, Message, Part, ProducePart, ShardId, ToController};
-use crate::host::place::{Log, Place};
+use crate::host::place::{Log, Place, Reading, Wanted};
+use crate::host::remote_wal::StoreEvent;
 use crate::host::shard::Surroundings;
 use crate::host::slots::Slot;
 use crate::protocol::partition::{BatchSpan, FollowerFetch, Input, Output, PartitionMetadata};
+use crate::protocol::remote_wal::Batch;
 use crate::types::{BrokerId, MonotonicTime, TopicPartition};
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -48,6 +49,10 @@ impl<L: Log> Replicas<L> {
         input: Input,
         cargo: &Cargo<'_>,
     ) {
+        if matches!(input, Input::Metadata(_) | Input::Settings(_) | Input::MetadataAndSettings(..))
+        {
+            self.configure(at, slot);
+        }
         let mut outputs = std::mem::take(&mut self.outputs);
         let now = at.io.now();
         let mut may_change_isr = may_change_isr(&input);
@@ -70,6 +75,7 @@ impl<L: Log> Replicas<L> {
         {
             replica.tell_marks_soon(now);
         }
+        self.retain(at, slot, now);
         self.overview.update(slot, self.slots.get_mut(slot));
         if at.place.events().is_open()
             && let Some(replica) = self.get_mut(slot)
@@ -111,10 +117,8 @@ impl<L: Log> Replicas<L> {
                 }
                 check(at.shard, appended);
                 self.mark_dirty(slot);
-                if let (Some(storing), Some(replica)) = (&mut self.storing, self.slots.get(slot)) {
-                    let operation = self.serving.next_read();
-                    let offsets = [base_offset, end];
-                    storing.appended(at, operation, replica, offsets, leader_epoch);
+                if at.shard.config.replication.has_store() {
+                    self.upload(at, slot, BatchSpan { base_offset, end_offset: end, leader_epoch });
                 }
             }
             Output::AppendFetched { count } => self.append_fetched(at, slot, count, cargo),
@@ -149,6 +153,13 @@ impl<L: Log> Replicas<L> {
                 self.mark_dirty(slot);
             }
             Output::Restart { at: offset } => {
+                replica.follower_trace.clear();
+                at.place.tell(format_args!(
+                    "{}: the leader's log does not continue this one, which ends at offset {}: \
+                     restarting at {offset}",
+                    replica.log.name(),
+                    replica.log.contents().log_end_offset,
+                ));
                 let restarted = replica.log.restart(at.io, offset);
                 check(at.shard, restarted);
                 self.mark_dirty(slot);
@@ -164,6 +175,25 @@ impl<L: Log> Replicas<L> {
             | Output::Acknowledge(_)
             | Output::Ignored(_) => {}
         }
+    }
+
+    /// Hands the batch that a leader just appended to the remote WAL, as the log has stamped it.
+    fn upload<P: Place<Log = L>>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        slot: Slot,
+        span: BatchSpan,
+    ) {
+        let BatchSpan { base_offset, end_offset, leader_epoch } = span;
+        let (operation, mut batches) = (self.next_read(), Vec::new());
+        let Some(replica) = self.get(slot) else { return };
+        let wanted = Wanted { from: base_offset, until: end_offset, bytes_max: 0 };
+        let read = replica.log.read(at.io, operation, wanted, &mut batches);
+        // What memory does not hold any more followers get from the disk.
+        let (Ok(Reading::Done(_)), [data]) = (read, &batches[..]) else { return };
+        let (publisher_epoch, bytes, data) = (leader_epoch, data.len(), data.clone());
+        let batch = Batch { base_offset, end_offset, leader_epoch, publisher_epoch, bytes, data };
+        at.shard.post(at.shard.id, Message::Objects(StoreEvent::Appended(replica.id, batch)));
     }
 
     fn want_fetch(&mut self, slot: Slot, fetch: FollowerFetch) {
@@ -204,12 +234,12 @@ impl<L: Log> Replicas<L> {
             if replica.machine.deadline().is_some_and(|due| due <= now) {
                 self.step(at, slot, Input::Tick);
             }
+            self.retain(at, slot, now);
             if tells_marks && let Some(replica) = self.slots.get(slot) {
                 self.serving.tell_marks(at.shard, &replica.machine);
             }
             self.overview.update(slot, self.slots.get_mut(slot));
         }
-        drive(self, at, StoreEvent::Tick);
     }
 
     /// The controller's word on a proposal that left at `sent`, as an input.

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::protocol::metadata::{
     ClusterMetadata, ConfigError, ConfigResource, ELR_FEATURE, FeatureRange, METADATA_VERSION,
-    METADATA_VERSION_FEATURE, Record, supported_features, topic_config,
+    METADATA_VERSION_FEATURE, Record, log_policy, supported_features, topic_config,
 };
 use crate::types::{ErrorCode, TopicId, TopicPartition};
 
@@ -254,6 +254,9 @@ fn check_change(
         }
         return topic_config::validate_key(key);
     };
+    if let ConfigResource::Topic(name) = resource {
+        log_policy::check_fixed(name, key, value)?;
+    }
     topic_config::validate(key, value)
 }
 

@@ -1,6 +1,6 @@
 //! Every setting of topics with the values there are for it, for whoever asks what holds and why.
 
-use super::{ClusterMetadata, ConfigResource, ELR_FEATURE, TopicConfig, topic_config};
+use super::{ClusterMetadata, ConfigResource, ELR_FEATURE, TopicConfig, log_policy, topic_config};
 
 /// Who gave a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,5 +44,24 @@ impl ClusterMetadata {
             DescribedConfig { key, values }
         });
         described.collect()
+    }
+
+    /// The same for the settings of logs. There is no default where the broker's file has it.
+    pub(crate) fn described_log_configs(&self, topic: Option<&str>) -> Vec<DescribedConfig> {
+        let fixed = log_policy::fixed(topic.unwrap_or_default());
+        let topic = topic.map(|name| ConfigResource::Topic(name.to_owned()));
+        let described = log_policy::KEYS.map(|(key, default)| {
+            let values = match fixed.iter().find(|(name, _)| *name == key) {
+                Some(&(_, value)) => vec![(ConfigSource::Default, Some(value))],
+                None => vec![
+                    (ConfigSource::Topic, topic.as_ref().and_then(|it| self.config(it, key))),
+                    (ConfigSource::Cluster, self.config(&ConfigResource::Cluster, key)),
+                    (ConfigSource::Default, default),
+                ],
+            };
+            let set = values.into_iter().filter_map(|(source, it)| Some((source, it?.to_owned())));
+            DescribedConfig { key, values: set.collect() }
+        });
+        described.into()
     }
 }

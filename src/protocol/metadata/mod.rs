@@ -3,6 +3,7 @@
 
 mod cluster;
 mod described;
+pub(crate) mod log_policy;
 mod page;
 mod record;
 mod registration;

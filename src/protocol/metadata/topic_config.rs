@@ -2,6 +2,7 @@
 //! Unknown keys are refused rather than ignored: a measurement must not run under a setting that
 //! somebody believes to be on.
 
+use super::log_policy::{self, LogPolicy};
 use crate::types::{
     Compat, HwmGate, IsrExpand, IsrWait, ProduceUnderMinIsr, Republish, UncleanRecovery,
 };
@@ -65,7 +66,7 @@ pub struct TopicConfig {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// Nobody reads this key.
-    #[error("{key}: unknown configuration key: allowed are {}", KEYS.join(", "))]
+    #[error("{key}: unknown configuration key: allowed are {}", all_keys().join(", "))]
     UnknownKey {
         /// As given.
         key: String,
@@ -183,7 +184,7 @@ impl TopicConfig {
             REPUBLISH => {
                 self.republish = one_of(REPUBLISH, value, REPUBLISHES, &Republish::ALL)?;
             }
-            _ => return Err(ConfigError::UnknownKey { key: key.to_owned() }),
+            _ => _ = LogPolicy::default().with(key, value)?,
         }
         Ok(self)
     }
@@ -207,10 +208,14 @@ pub fn compat(value: &str) -> Option<Compat> {
 /// # Errors
 /// [`ConfigError::UnknownKey`].
 pub fn validate_key(key: &str) -> Result<(), ConfigError> {
-    if KEYS.contains(&key) {
+    if all_keys().contains(&key) {
         return Ok(());
     }
     Err(ConfigError::UnknownKey { key: key.to_owned() })
+}
+
+fn all_keys() -> Vec<&'static str> {
+    KEYS.into_iter().chain(log_policy::KEYS.map(|(key, _)| key)).collect()
 }
 
 fn min_isr(value: &str) -> Result<usize, ConfigError> {
@@ -257,13 +262,16 @@ mod tests {
             assert_eq!(message(key, value), format!("{key} = {value}: must be {allowed}"));
         }
         assert_eq!(
-            message("flush.messages", "1"),
-            "flush.messages: unknown configuration key: allowed are min.insync.replicas, \
+            message("preallocate", "1"),
+            "preallocate: unknown configuration key: allowed are min.insync.replicas, \
              unclean.leader.election.enable, unclean.recovery.strategy, ackmark.compat, \
-             ackmark.hwm.gate, ackmark.isr.wait, ackmark.isr.expand, ackmark.remote.wal.republish"
+             ackmark.hwm.gate, ackmark.isr.wait, ackmark.isr.expand, ackmark.remote.wal.republish, \
+             retention.ms, retention.bytes, local.retention.ms, segment.bytes, segment.ms, \
+             max.message.bytes, flush.messages, flush.ms, cleanup.policy, compression.type, \
+             message.timestamp.type"
         );
-        let unknown = ConfigError::UnknownKey { key: "flush.messages".to_owned() };
-        assert_eq!(validate_key("flush.messages"), Err(unknown));
+        let unknown = ConfigError::UnknownKey { key: "preallocate".to_owned() };
+        assert_eq!(validate_key("preallocate"), Err(unknown));
     }
 
     #[test]

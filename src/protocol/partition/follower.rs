@@ -154,9 +154,28 @@ impl Follower {
         if let Some(diverging) = fetched.diverging {
             // High watermark and log start in this response wait for the next one (KAFKA-14704).
             let truncation = leader_epochs::truncation(&local.log, diverging);
-            self.cut(local, truncation.to, out);
+            // A leader's start beyond this log says nothing here, unless it can verify none of it.
+            let mut start = local.log.log_start_offset;
+            if fetched.leader_start < local.log.log_end_offset || diverging.1 == Offset::ZERO {
+                start = start.max(fetched.leader_start);
+            }
+            if start > Offset::ZERO && truncation.to <= start {
+                // Epochs before a log start are forgotten: the logs may differ below this offset too,
+                // and it may lie inside a batch.
+                self.restart(local, truncation.to.max(fetched.leader_start), out);
+            } else {
+                self.cut(local, truncation.to, out);
+            }
             self.fetch_next(local, now, out);
             return;
+        }
+        let (start, end) = (local.log.log_start_offset, local.log.log_end_offset);
+        let spans_end = |batch: &&BatchSpan| batch.base_offset < end && end < batch.end_offset;
+        if start == end
+            && let Some(first) = fetched.batches.first().filter(spans_end)
+        {
+            // The leader's log starts inside this batch, which can only be stored whole.
+            self.restart(local, first.base_offset, out);
         }
         let count = self.append(local, fetched.batches);
         if count > 0 {

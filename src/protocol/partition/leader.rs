@@ -363,6 +363,7 @@ impl Leader {
         let (log, answer) = (&local.log, readable(fetch, local));
         if let Some(epoch) = fetch.last_fetched_epoch {
             let diverging = leader_epochs::divergence(log, epoch, fetch.offset)?;
+            let diverging = leader_epochs::unverifiable(log, epoch, fetch).or(diverging);
             if diverging.is_some() {
                 return Ok(FetchAnswer { diverging, ..answer.without_records() });
             }

@@ -4,6 +4,7 @@
 //! Source: spec/kip966.md 1.7, "Divergence" and "Follower truncation".
 
 use super::log_state::LogState;
+use super::message::{Fetch, Fetcher};
 use crate::types::{ErrorCode, LeaderEpoch, Offset};
 
 /// Leader epochs with the offset of their first record, oldest first.
@@ -110,6 +111,19 @@ pub(super) fn divergence(
         .ok_or(ErrorCode::OffsetOutOfRange)?;
     let diverges = epoch < last_fetched_epoch || end < offset;
     Ok(diverges.then_some((epoch, end)))
+}
+
+/// A follower's records that end exactly at the start of `log`, in an epoch that `log` has forgotten,
+/// may be other records than were committed there. They diverge from offset 0; Kafka accepts them.
+pub(super) fn unverifiable(
+    log: &LogState,
+    last_fetched_epoch: LeaderEpoch,
+    fetch: &Fetch,
+) -> Option<(LeaderEpoch, Offset)> {
+    let Fetcher::Follower { log_start_offset, .. } = fetch.fetcher else { return None };
+    let is_forgotten = last_fetched_epoch < log.epochs.entries.first()?.0;
+    let is_below = log_start_offset < fetch.offset && fetch.offset == log.log_start_offset;
+    (is_forgotten && is_below).then_some((last_fetched_epoch, Offset::ZERO))
 }
 
 /// Where a follower with `log` cuts when the leader says that `leader_epoch` ends at `leader_end`.

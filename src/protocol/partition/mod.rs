@@ -5,8 +5,8 @@
 //!
 //! In reading order: `message` (what goes in and out), `ignored`, `log_state`, `leader_epochs`,
 //! `high_watermark`, `isr`, `replica_progress`, `pending_produce`, `sequences`, `parked_fetches`,
-//! `leader`, `isr_changes`, `follower`, `observe`. This file decides the role and hands inputs to
-//! it.
+//! `leader`, `isr_changes`, `follower`, `log_start`, `observe`. This file decides the role and hands
+//! inputs to it.
 //!
 //! Source of the rules: spec/kip966.md section 1.
 
@@ -18,6 +18,7 @@ mod isr_changes;
 mod leader;
 mod leader_epochs;
 mod local;
+mod log_start;
 mod log_state;
 mod message;
 mod observe;

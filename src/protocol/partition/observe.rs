@@ -202,7 +202,7 @@ impl Partition {
         }
     }
 
-    fn leading(&self) -> Option<&Leader> {
+    pub(super) fn leading(&self) -> Option<&Leader> {
         match &self.role {
             Role::Leader(leader) => Some(leader),
             Role::Unknown | Role::Idle { .. } | Role::Follower(_) => None,

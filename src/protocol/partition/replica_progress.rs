@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::high_watermark::FollowerEnd;
-use super::message::{Fetch, Peer};
+use super::message::{Fetch, Fetcher, Peer};
 use crate::types::{BrokerEpoch, BrokerId, MonotonicTime, Offset};
 
 /// Broker epoch of a follower's last fetch.
@@ -27,6 +27,8 @@ pub(super) struct ReplicaProgress {
     pub(super) id: BrokerId,
     /// Its durable end, as its last fetch acknowledged it; `None` before the first.
     pub(super) log_end_offset: Option<Offset>,
+    /// As its last fetch reported it.
+    pub(super) log_start_offset: Offset,
     /// Kept in step with the leader's `IsrState` so that the high watermark is one pass.
     pub(super) in_maximal_isr: bool,
     /// Broker epoch of its last fetch.
@@ -50,6 +52,7 @@ impl ReplicaProgress {
         ReplicaProgress {
             id,
             log_end_offset: None,
+            log_start_offset: Offset::ZERO,
             in_maximal_isr: false,
             fetch_epoch: FetchEpoch::Unseen,
             leader_end_at_last_fetch: None,
@@ -85,6 +88,9 @@ impl ReplicaProgress {
             self.last_caught_up_time = self.last_caught_up_time.max(Some(now));
         } else if reached && self.leader_end_at_last_fetch.is_some() {
             self.last_caught_up_time = self.last_caught_up_time.max(self.last_fetch_time);
+        }
+        if let Fetcher::Follower { log_start_offset, .. } = fetch.fetcher {
+            self.log_start_offset = log_start_offset.max(Offset::ZERO);
         }
         let changed = self.log_end_offset != Some(offset);
         self.log_end_offset = Some(offset);

@@ -11,6 +11,7 @@ mod broker_registration;
 mod consumer_group_heartbeat;
 mod create_topics;
 mod delete_groups;
+mod delete_records;
 mod delete_topics;
 mod describe_cluster;
 mod describe_configs;
@@ -92,7 +93,7 @@ macro_rules! apis {
         }
 
         impl ApiKey {
-            /// All of them, by code.
+            /// All of them.
             pub const ALL: &'static [ApiKey] = &[$(ApiKey::$name,)*];
 
             /// Kafka's name for it.
@@ -201,7 +202,8 @@ macro_rules! apis {
     };
 }
 
-// By code. A `forwarded` request is passed on by brokers to the controller, as it came.
+// New rows go last, so that discriminants stay.
+// A `forwarded` request is passed on by brokers to the controller, as it came.
 apis! {
     /// Appends batches.
     Produce in produce;
@@ -279,4 +281,6 @@ apis! {
     DescribeTopicPartitions in describe_topic_partitions;
     /// Where a broker's replicas' logs end (KIP-966).
     GetReplicaLogInfo in get_replica_log_info;
+    /// Raises log start offsets.
+    DeleteRecords in delete_records;
 }

@@ -7,6 +7,7 @@ mod fetches;
 mod followers;
 mod high_watermark_model;
 mod isr_changes;
+mod log_start;
 mod log_state;
 mod observed;
 mod pipeline;

@@ -5,25 +5,18 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::Replica;
-use super::storing::Storing;
+use super::RemoteWal;
+use super::replies::FIRST_PROBE;
 use super::telling::is_of_topic;
 use crate::engine::OperationId;
 use crate::host::place::{Log, Place, Reading, Wanted};
+use crate::host::replicas::Replica;
 use crate::host::shard::Surroundings;
 use crate::protocol::remote_wal::index::end_at_election;
 use crate::protocol::remote_wal::{Batch, Known, Location, Outlook};
 use crate::record;
 use crate::store::Request;
 use crate::types::{LeaderEpoch, MonotonicTime, Offset};
-
-/// Reads of this number and above are no follower's.
-const FIRST_PROBE: u64 = 1 << 63;
-
-/// Whether a read was to see whether a bucket can be read.
-pub(in crate::host) fn is_probe(number: u64) -> bool {
-    number >= FIRST_PROBE
-}
 
 /// Reads that were asked for, each with its zone.
 #[derive(Default)]
@@ -32,7 +25,7 @@ pub(super) struct Probes {
     under_way: BTreeMap<u64, String>,
 }
 
-impl Storing {
+impl<L: Log> RemoteWal<L> {
     /// Reads a byte of what lies in another zone.
     pub(super) fn probe<P: Place>(
         &mut self,

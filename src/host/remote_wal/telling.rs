@@ -15,9 +15,10 @@ use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, TopicNa
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::{FetchedBatch, StoreEvent};
+use super::StoreEvent;
 use crate::host::message::{Message, Part, ProducePart, Question, ShardId, ToController};
 use crate::host::place::Place;
+use crate::host::replicas::FetchedBatch;
 use crate::host::shard::{Shard, Surroundings};
 use crate::protocol::remote_wal::event::{Added, AddedSlice, Event, METADATA_TOPIC, Ranges};
 use crate::protocol::remote_wal::{Location, Notice, Slice, Stored, Uploads};
@@ -129,7 +130,7 @@ impl Telling {
         };
         self.tickets += 1;
         let part = Part::of_store(at.shard.id, self.tickets);
-        let owner = at.shard.owner(partition.partition);
+        let owner = at.shard.owner_of(partition);
         at.shard.post(owner, Message::Ask(part, Question::Produce(produce)));
     }
 
@@ -296,13 +297,13 @@ fn creation(shard: &Shard) -> CreateTopicsRequest {
 }
 
 /// Whether a partition is the topic's own.
-pub(super) fn is_of_topic(shard: &Shard, id: TopicPartition) -> bool {
+pub(in crate::host) fn is_of_topic(shard: &Shard, id: TopicPartition) -> bool {
     shard.config.replication == Replication::RemoteWalTopic
         && shard.metadata.topic_id(METADATA_TOPIC) == Some(id.topic)
 }
 
 /// Another broker's records were taken in: all shards hear what they say.
-pub(super) fn hear<P: Place>(
+pub(in crate::host) fn hear<P: Place>(
     at: &mut Surroundings<'_, P>,
     partition: PartitionId,
     batches: &[FetchedBatch],

@@ -1,0 +1,40 @@
+//! Tells expired records from lost ones.
+//!
+//! What retention has deleted cannot be read back, but the consumer has read it and producers were
+//! told where it lay. That evidence stands in for the deleted part of the log, and is judged with the
+//! rest: a record whose offset another one took is lost, however long ago.
+
+use super::extents::{Extent, Extents};
+use super::history::PartitionHistory;
+use super::numbers::Numbers;
+use super::replica::Replica;
+use crate::types::Offset;
+
+/// Puts back into `replica` what it held below `log_start`, as far as `history` shows it. Returns how
+/// many acknowledged records are among that.
+pub(crate) fn restore(replica: &mut Replica, history: &PartitionHistory, log_start: Offset) -> u64 {
+    let stored_from = replica.found.iter().next().map_or(log_start, |first| first.offset);
+    let position = |offset: Offset| u64::try_from(offset.0).unwrap_or(0);
+    let mut known = Numbers::default();
+    known.insert(position(stored_from.min(log_start))..u64::MAX);
+
+    // What was read counts before what was acknowledged, and later evidence before earlier.
+    let evidence: Vec<&Extent> = history.acknowledged.iter().chain(history.seen.iter()).collect();
+    let mut parts = Vec::new();
+    for extent in evidence.into_iter().rev() {
+        let first = position(extent.offset);
+        for part in known.missing(first..first + extent.records) {
+            let number = extent.number + (part.start - first);
+            parts.push((extent.offset_of(number), number, part.end - part.start));
+            known.insert(part);
+        }
+    }
+    parts.sort_unstable();
+
+    let mut log = Extents::default();
+    parts.into_iter().for_each(|(offset, number, records)| log.push(offset, number, records));
+    let expired = log.index();
+    replica.found.iter().for_each(|it| log.push(it.offset, it.number, it.records));
+    replica.found = log;
+    history.acknowledged.iter().map(|told| expired.at_the_same_offsets(told).count()).sum()
+}

@@ -1,0 +1,248 @@
+//! What a leader copies from its log into the store, beside what it appends: `protocol::remote_wal` says
+//! what, piece by piece.
+
+use std::io;
+
+use bytes::{Bytes, BytesMut};
+
+use super::RemoteWal;
+use super::replies::TIER_PUT;
+use super::republishing::batches;
+use super::storing::heard;
+use crate::engine::OperationId;
+use crate::host::place::{Log, Place, Reading, Wanted};
+use crate::host::replicas::{Replica, Replicas};
+use crate::host::shard::Surroundings;
+use crate::protocol::remote_wal::event::{AddedSlice, Tiered};
+use crate::protocol::remote_wal::{Copy, Led, Notice, Owner, Purpose, Slice};
+use crate::store::object::Place as Lies;
+use crate::store::tier::{TIER, tier_key};
+use crate::store::{Request, StoreError};
+use crate::types::{Offset, Replication, Republish, TopicId, TopicPartition};
+
+/// Batches that are being read for a copy.
+pub(super) struct Copying<L: Log> {
+    copy: Copy,
+    read: Vec<Bytes>,
+    reached: Offset,
+    /// The disk's turn.
+    from_disk: Option<(OperationId, L::DiskRead)>,
+}
+
+/// The PUT to the slow tier that is under way, and how the last one ended.
+#[derive(Default)]
+pub(super) struct Tiering {
+    under_way: Option<(Copy, Tiered)>,
+    has_failed: bool,
+}
+
+/// The replica of a partition, if it leads.
+fn led<L: Log>(replicas: &Replicas<L>, id: TopicPartition) -> Option<&Replica<L>> {
+    replicas.find(id).filter(|replica| replica.machine.is_leader())
+}
+
+impl<L: Log> RemoteWal<L> {
+    /// Begins the next copy, if it is time.
+    pub(super) fn copy_next<P: Place>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        replicas: &mut Replicas<L>,
+    ) {
+        self.find_copies(at, replicas);
+        if !(self.uploads.is_well() && self.uploads.has_room()) {
+            return;
+        }
+        let copies = &mut self.uploads.catalogue.copies;
+        let Some(copy) = copies.next_copy() else { return };
+        let (read, reached) = (Vec::new(), copy.offsets.start);
+        let start = replicas.find(copy.partition).map_or(reached, |it| it.log.log_start_offset());
+        if reached < start {
+            // Retention has overtaken it.
+            return copies.ended(&copy, start);
+        }
+        self.read_copy(at, replicas, Copying { copy, read, reached, from_disk: None });
+    }
+
+    /// Looks what there is to copy of all that is led here.
+    fn find_copies<P: Place>(&mut self, at: &mut Surroundings<'_, P>, replicas: &Replicas<L>) {
+        let (now, config) = (at.io.now(), &at.shard.config);
+        let hears = config.replication == Replication::RemoteWalTopic;
+        if !hears || !self.uploads.catalogue.copies.is_due(now) {
+            return;
+        }
+        let zone = config.rack.clone();
+        let mut of_topic: Option<(TopicId, Republish)> = None;
+        let known: Vec<TopicPartition> = self.uploads.catalogue.partitions().collect();
+        for id in known {
+            let Some(replica) = led(replicas, id) else { continue };
+            let (_, republish) = match of_topic {
+                Some(known) if known.0 == id.topic => known,
+                _ => {
+                    let metadata = &at.shard.metadata;
+                    let Some(topic) = metadata.topic(id.topic) else { continue };
+                    *of_topic.insert((id.topic, metadata.topic_config(&topic.name).republish))
+                }
+            };
+            let Some(leader_epoch) = replica.machine.leader_epoch() else { continue };
+            if !republish.needs_topic() {
+                continue;
+            }
+            let start = match republish {
+                Republish::Comprehensive => replica.local_start_offset(at.place.wall_ms()),
+                _ => replica.log.log_start_offset(),
+            };
+            let contents = replica.log.contents();
+            let led = Led {
+                leader_epoch,
+                republish,
+                log: start..contents.log_end_offset,
+                epochs: &contents.epochs,
+                active_segment_start: replica.log.active_segment_start(),
+                high_watermark: replica.machine.high_watermark(),
+            };
+            let untried = self.uploads.catalogue.find_copies(now, id, &led, zone.as_deref());
+            if let Some((zone, location)) = untried {
+                self.probe(at, zone, location);
+            }
+        }
+    }
+
+    /// Reads on until there is enough for an object.
+    fn read_copy<P: Place>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        replicas: &mut Replicas<L>,
+        mut copying: Copying<L>,
+    ) {
+        // At most one read goes to the disk.
+        let operation = replicas.next_read();
+        let Copying { copy, read, reached, .. } = &mut copying;
+        let replica = led(replicas, copy.partition);
+        let replica = replica.filter(|it| it.machine.leader_epoch() == Some(copy.leader_epoch));
+        while let Some(replica) = replica
+            && *reached < copy.offsets.end
+        {
+            let full = at.shard.config.upload_bytes_max;
+            let bytes_max = full.saturating_sub(read.iter().map(Bytes::len).sum());
+            // One batch comes in any case: what is half full is enough.
+            if bytes_max <= full / 2 {
+                break;
+            }
+            let wanted = Wanted { from: *reached, until: copy.offsets.end, bytes_max };
+            match replica.log.read(at.io, operation, wanted, read) {
+                Ok(Reading::Done(end)) if end > *reached => *reached = end,
+                Ok(Reading::Started(disk_read)) => {
+                    copying.from_disk = Some((operation, disk_read));
+                    self.copying = Some(copying);
+                    return;
+                }
+                Ok(Reading::Done(_)) | Err(_) => break,
+            }
+        }
+        self.store_copy(at, copying.copy, copying.read, replica.is_some());
+    }
+
+    /// Whether a disk read is for a copy.
+    pub(in crate::host) fn is_reading(&self, operation: OperationId) -> bool {
+        let read = self.copying.as_ref().and_then(|copying| copying.from_disk.as_ref());
+        read.is_some_and(|(asked, _)| *asked == operation)
+    }
+
+    /// The disk read for a copy is done.
+    pub(in crate::host) fn read_done<P: Place>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        replicas: &mut Replicas<L>,
+        result: io::Result<BytesMut>,
+    ) {
+        let Some(mut copying) = self.copying.take() else { return };
+        let Some((_, disk_read)) = copying.from_disk.take() else { return };
+        let (before, replica) = (copying.reached, led(replicas, copying.copy.partition));
+        if let (Some(replica), Ok(bytes)) = (replica, result) {
+            let end = replica.log.finish_read(&disk_read, bytes.freeze(), &mut copying.read);
+            copying.reached = end.unwrap_or(before);
+        }
+        if copying.reached == before {
+            // What cannot be read is not copied.
+            copying.copy.offsets.end = before;
+        }
+        self.read_copy(at, replicas, copying);
+    }
+
+    /// Stores what was read for a copy, unless another broker leads meanwhile.
+    fn store_copy<P: Place>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        copy: Copy,
+        read: Vec<Bytes>,
+        is_led: bool,
+    ) {
+        let batches = batches(&read, copy.leader_epoch);
+        let slice = Slice::of(copy.partition, &batches).filter(|_| is_led);
+        let Some(slice) = slice else {
+            return self.uploads.catalogue.copies.ended(&copy, copy.offsets.start);
+        };
+        match copy.purpose {
+            Purpose::Again => {
+                let is_taken = self.uploads.republish(at.io.now(), copy.partition, batches);
+                let reached = if is_taken { slice.offsets.end } else { copy.offsets.start };
+                self.uploads.catalogue.copies.ended(&copy, reached);
+                self.ask(at);
+            }
+            Purpose::Tier => self.store_in_tier(at, copy, read, slice),
+        }
+    }
+
+    fn store_in_tier<P: Place>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        copy: Copy,
+        read: Vec<Bytes>,
+        slice: Slice,
+    ) {
+        let Lies { position, length, crc32c } = Lies::of_all(&read);
+        let Slice { partition, publisher_epoch, offsets, epochs } = slice;
+        let last = epochs.last().map_or(publisher_epoch, |(epoch, _)| *epoch);
+        let key = tier_key(&at.shard.config.cluster_id, partition, &offsets, last);
+        let slice = AddedSlice {
+            partition,
+            publisher_epoch,
+            base_offset: offsets.start,
+            end_offset: offsets.end,
+            position,
+            length,
+            crc32c,
+            epochs,
+        };
+        self.tiering.under_way = Some((copy, Tiered { key: key.clone(), slice }));
+        let (number, zone) = (TIER_PUT, Some(TIER.to_owned()));
+        at.place.ask_store(Request::Put { number, zone, key, object: read });
+    }
+
+    /// A PUT to the slow tier has ended.
+    pub(super) fn tiered<P: Place>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        result: &Result<(), StoreError>,
+    ) {
+        let Some((copy, tiered)) = self.tiering.under_way.take() else { return };
+        let had_failed = std::mem::replace(&mut self.tiering.has_failed, result.is_err());
+        match result {
+            Err(error) if !had_failed => {
+                at.place.tell(format_args!("slow tier: {error}: it is tried again each second"));
+            }
+            Ok(()) if had_failed => at.place.tell(format_args!("slow tier: well again")),
+            _ => {}
+        }
+        let catalogue = &mut self.uploads.catalogue;
+        let is_stored = result.is_ok();
+        let reached = if is_stored { tiered.slice.end_offset } else { copy.offsets.start };
+        catalogue.copies.ended(&copy, reached);
+        if is_stored {
+            let zone = Some(TIER.to_owned());
+            let (slice, location) = heard(&tiered.slice, zone.clone(), &tiered.key);
+            catalogue.add(at.io.now(), slice, (Owner::Tier, zone, location));
+            self.telling.add(vec![Notice::Tiered(tiered)]);
+        }
+    }
+}

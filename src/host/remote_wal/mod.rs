@@ -1,0 +1,236 @@
+//! The leader's side of replication through an object store. The rules are `protocol::remote_wal`'s.
+//!
+//! Replicas post a [`StoreEvent`] for each append, and for each follower fetch that objects may
+//! serve. In reading order: `replies` (responses by the request they belong to), `storing` (uploads,
+//! and their locations for followers), `telling` (the topic that announces objects), `republishing`
+//! (what a new leader uploads again), `copying` (copies from the log, also to the slow tier), `outage`.
+
+mod copying;
+mod outage;
+mod replies;
+mod republishing;
+mod storing;
+pub(super) mod telling;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use self::copying::{Copying, Tiering};
+use self::outage::Outage;
+pub(super) use self::replies::{Reply, Routed, route};
+use self::republishing::Probes;
+use self::telling::Telling;
+use super::message::{Message, ShardId};
+use super::place::{Log, Place};
+use super::replicas::{Located, Replicas};
+use super::shard::{Shard, Surroundings};
+use super::slots::Slot;
+use crate::config::node::BrokerConfig;
+use crate::protocol::partition::{FetchAnswer, RequestId};
+use crate::protocol::remote_wal::event::{Event, METADATA_TOPIC};
+use crate::protocol::remote_wal::{Batch, Location, ObjectLimits, Role, Settings, Uploads, Waste};
+use crate::types::{MonotonicTime, Replication, TopicPartition};
+
+/// `upload.max.inflight`.
+const IN_FLIGHT_MAX: usize = 8;
+/// `upload.unsent.max.bytes`.
+const UNSENT_BYTES_MAX: usize = 64 << 20;
+/// `recover.successes`.
+const RECOVER_SUCCESSES: u32 = 5;
+/// A follower waits for an object for so many intervals, and at least so long, before it gets the
+/// batches themselves: `direct.after`.
+const DIRECT_AFTER_INTERVALS: u32 = 4;
+const DIRECT_AFTER_MIN: Duration = Duration::from_millis(100);
+
+/// An input of the remote WAL.
+#[derive(Debug)]
+pub enum StoreEvent {
+    /// This broker has registered.
+    Registered,
+    /// The leader of this partition appended a batch.
+    Appended(TopicPartition, Batch<Bytes>),
+    /// A follower may read these records, and accepts their locations instead.
+    Locate(TopicPartition, RequestId, FetchAnswer),
+    /// A request has ended.
+    Replied(Reply),
+    /// Other brokers announce their objects.
+    Heard(Arc<Vec<Event>>),
+    /// To shard 0: a shard sends followers to the store again, or not any more, and why.
+    Health(ShardId, Result<(), String>),
+    /// Time has passed.
+    Tick,
+    /// There are no more events for now.
+    Idle,
+}
+
+/// See the module. One for each shard.
+pub(super) struct RemoteWal<L: Log> {
+    uploads: Uploads<Bytes, Location>,
+    /// Whether other zones' buckets can be read.
+    probes: Probes,
+    telling: Telling,
+    tiering: Tiering,
+    copying: Option<Copying<L>>,
+    /// As all shards meet it; shard 0's alone.
+    outage: Outage,
+    /// Where the slices of objects under way will lie.
+    laid_out: BTreeMap<u64, Vec<Location>>,
+    /// Fetches for what is on its way to the store, and until when they wait.
+    waiting: BTreeMap<RequestId, (Slot, MonotonicTime)>,
+    direct_after: Duration,
+    /// Somebody else has this shard's keys: it stores nothing more, and deletes nothing.
+    is_over: bool,
+}
+
+impl<L: Log> RemoteWal<L> {
+    /// `None` where followers fetch from the leader.
+    pub(super) fn new(config: &BrokerConfig) -> Option<RemoteWal<L>> {
+        let interval = config.upload_interval;
+        config.replication.has_store().then(|| RemoteWal {
+            uploads: Uploads::new(Settings {
+                limits: ObjectLimits {
+                    interval,
+                    bytes_max: config.upload_bytes_max,
+                    eager: config.upload_eager,
+                },
+                in_flight_max: IN_FLIGHT_MAX,
+                unsent_bytes_max: UNSENT_BYTES_MAX,
+                recover_successes: RECOVER_SUCCESSES,
+                zone: config.rack.clone(),
+                is_told_first: config.replication == Replication::RemoteWalTopic,
+            }),
+            probes: Probes::default(),
+            telling: Telling::default(),
+            tiering: Tiering::default(),
+            copying: None,
+            outage: Outage::default(),
+            laid_out: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+            direct_after: (DIRECT_AFTER_INTERVALS * interval).max(DIRECT_AFTER_MIN),
+            is_over: false,
+        })
+    }
+
+    pub(super) fn deadline(&self) -> Option<MonotonicTime> {
+        let given_up = self.waiting.values().map(|(_, until)| *until).min();
+        [self.uploads.deadline(), self.telling.deadline(), given_up].into_iter().flatten().min()
+    }
+
+    /// Handles an event, and starts the requests that it makes possible.
+    pub(super) fn on_event<P: Place<Log = L>>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        replicas: &mut Replicas<L>,
+        event: StoreEvent,
+    ) {
+        let now = at.io.now();
+        let is_news = matches!(&event, StoreEvent::Replied(reply) if reply.concerns_fetches());
+        let is_idle = matches!(event, StoreEvent::Idle);
+        let was_well = self.uploads.is_well();
+        let mut trouble = None;
+        match event {
+            StoreEvent::Appended(id, batch) => return self.appended(at, id, batch),
+            StoreEvent::Locate(id, request, answer) => {
+                return self.serve(at, replicas, id, request, answer);
+            }
+            // One shard sweeps for all.
+            StoreEvent::Registered if at.shard.is_first() => {
+                self.uploads.catalogue.collector.discard(now, Waste::EarlierLives);
+            }
+            StoreEvent::Registered => {}
+            StoreEvent::Replied(reply) => trouble = self.replied(at, reply),
+            StoreEvent::Tick => self.tick(now, at.shard, replicas),
+            StoreEvent::Health(shard, health) => {
+                if let Some(news) = self.outage.hear(shard, health) {
+                    at.place.tell(format_args!("{news}"));
+                }
+            }
+            StoreEvent::Heard(events) => {
+                for event in events.iter() {
+                    storing::hear(&mut self.uploads, now, event, |id| replicas.slot(id).is_some());
+                }
+            }
+            StoreEvent::Idle => self.uploads.idle(),
+        }
+        let health = match (was_well, self.uploads.is_well()) {
+            (false, true) => Some(Ok(())),
+            (true, false) => trouble.map(Err),
+            _ => None,
+        };
+        if let Some(health) = health {
+            let health = StoreEvent::Health(at.shard.id, health);
+            at.shard.post(ShardId::FIRST, Message::Objects(health));
+        }
+        self.ask(at);
+        // The leader may know more by now, or be another.
+        self.waiting.retain(|&request, &mut (slot, until)| {
+            let is_concerned = is_news || until <= now;
+            !is_concerned || replicas.repeat_fetch(at, slot, request)
+        });
+        if !is_idle {
+            self.copy_next(at, replicas);
+        }
+    }
+
+    fn serve<P: Place<Log = L>>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        replicas: &mut Replicas<L>,
+        id: TopicPartition,
+        request: RequestId,
+        answer: FetchAnswer,
+    ) {
+        let Some(slot) = replicas.slot(id) else {
+            return replicas.finish_fetch(at, request.into());
+        };
+        let operation = replicas.next_read();
+        let located = replicas.get(slot).map_or(Located::Records, |replica| {
+            self.locate(at, (slot, replica), (request, operation), &answer)
+        });
+        replicas.serve(at, slot, request, answer, located);
+    }
+
+    /// Returns the failure, if it is one that can take the store out of service.
+    fn replied<P: Place>(&mut self, at: &mut Surroundings<'_, P>, reply: Reply) -> Option<String> {
+        let now = at.io.now();
+        match reply {
+            Reply::Uploaded { sequence, result } => {
+                self.ended(now, sequence, &result);
+                return result.err().map(|error| error.to_string());
+            }
+            Reply::Announced { is_committed } => {
+                self.telling.told(at, is_committed, &mut self.uploads);
+                return Some(format!("{METADATA_TOPIC} takes no record"));
+            }
+            Reply::Tiered(result) => self.tiered(at, &result),
+            Reply::Probed { number, is_readable } => self.probed(now, number, is_readable),
+            Reply::Deleted(waste, Err(_)) => self.uploads.catalogue.collector.discard(now, waste),
+            Reply::Deleted(_, Ok(())) => {}
+        }
+        None
+    }
+
+    fn tick(&mut self, now: MonotonicTime, shard: &Shard, replicas: &Replicas<L>) {
+        self.uploads.tick(now);
+        let tells = shard.config.replication == Replication::RemoteWalTopic;
+        let role = |id| {
+            let Some(replica) = replicas.find(id) else { return Role::Nothing };
+            let (machine, contents) = (&replica.machine, replica.log.contents());
+            match machine.replicated_offset().zip(machine.leader_epoch()) {
+                Some((held, epoch)) => {
+                    Role::Leads(epoch, held..contents.log_end_offset, &contents.epochs)
+                }
+                None if tells => Role::Follows(&contents.epochs),
+                None => Role::Nothing,
+            }
+        };
+        let is_over = |id, epoch| shard.metadata.broker(id).is_some_and(|it| it.epoch > epoch);
+        let notices = self.uploads.catalogue.look(now, role, is_over);
+        if tells {
+            self.telling.add(notices);
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! Replication through an object store, the leader's side: what it appends is stored, and followers
+//! are told where. What they are told is `protocol::remote_wal`'s to say.
+
+use bytes::Bytes;
+
+use super::RemoteWal;
+use super::telling::is_of_topic;
+use crate::engine::OperationId;
+use crate::host::place::{Log, Place};
+use crate::host::replicas::{Located, Replica};
+use crate::host::shard::{Shard, Surroundings};
+use crate::host::slots::Slot;
+use crate::protocol::partition::{FetchAnswer, RequestId};
+use crate::protocol::remote_wal::event::{Added, AddedSlice, Event, Tiered};
+use crate::protocol::remote_wal::{
+    Batch, Found, Location, Object, Owner, Slice as StoredSlice, Uploads, Waste,
+};
+use crate::store::object::{Life, Origin, Slice, lay_out};
+use crate::store::tier::TIER;
+use crate::store::{Request, StoreError};
+use crate::types::{BrokerEpoch, MonotonicTime, TopicPartition};
+
+impl<L: Log> RemoteWal<L> {
+    /// Starts the PUTs and deletions that may start, and tells other brokers what there is to tell.
+    pub(super) fn ask<P: Place>(&mut self, at: &mut Surroundings<'_, P>) {
+        // Without an epoch nobody leads.
+        let Some(epoch) = at.shard.epoch else { return };
+        while let Some(object) = self.uploads.next_put() {
+            let sequence = object.sequence;
+            let (key, pieces, locations) = laid_out(at.shard, epoch, at.place.wall_ms(), object);
+            self.laid_out.insert(sequence, locations);
+            let (number, zone) = (sequence, at.shard.config.rack.clone());
+            at.place.ask_store(Request::Put { number, zone, key, object: pieces });
+        }
+        self.telling.tell(at, epoch, &mut self.uploads);
+        while let Some(waste) = self.uploads.catalogue.collector.next_due(at.io.now()) {
+            if self.is_over {
+                continue;
+            }
+            let cluster = &at.shard.config.cluster_id;
+            at.place.ask_store(match waste {
+                Waste::Object(number) => {
+                    let key = origin(at.shard, epoch, number, 0).key(cluster);
+                    Request::Delete { number, key }
+                }
+                Waste::EarlierLives => Request::Sweep(Life {
+                    cluster: cluster.clone(),
+                    broker: at.shard.config.node_id,
+                    broker_epoch: epoch,
+                }),
+            });
+        }
+    }
+
+    /// The leader appended a batch.
+    pub(super) fn appended<P: Place>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        id: TopicPartition,
+        batch: Batch<Bytes>,
+    ) {
+        if self.is_over || is_of_topic(at.shard, id) {
+            return;
+        }
+        self.uploads.appended(at.io.now(), id, batch);
+        self.ask(at);
+    }
+
+    /// What a follower gets that fetches what `answer` lets it from the replica at `slot`.
+    pub(super) fn locate<P: Place>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        (slot, replica): (Slot, &Replica<P::Log>),
+        (request, operation): (RequestId, OperationId),
+        answer: &FetchAnswer,
+    ) -> Located {
+        let now = at.io.now();
+        let (wanted, epochs) = (answer.offset..answer.until, &replica.log.contents().epochs);
+        let mut found = self.uploads.find(now, replica.id, wanted.clone(), epochs);
+        if matches!(found, Found::Never) {
+            self.republish(at, operation, replica, answer.offset);
+            found = self.uploads.find(now, replica.id, wanted, epochs);
+        }
+        let located = match found {
+            Found::Stored(locations, end) => {
+                let theirs = |it: &Location| Location { end_offset: end, ..it.clone() };
+                Located::Objects(locations.into_iter().map(theirs).collect(), end)
+            }
+            Found::Never => Located::Records,
+            Found::Soon => Located::Wait,
+            Found::Unsure(zone, location) => {
+                let (zone, location) = (zone.to_owned(), location.clone());
+                self.probe(at, zone, location);
+                Located::Wait
+            }
+        };
+        if matches!(located, Located::Wait) {
+            let until = now.plus(self.direct_after);
+            let (_, until) = self.waiting.entry(request).or_insert((slot, until));
+            if *until > now {
+                return Located::Wait;
+            }
+        }
+        self.waiting.remove(&request);
+        if matches!(located, Located::Wait) { Located::Records } else { located }
+    }
+
+    /// The PUT of an object has ended.
+    pub(super) fn ended(
+        &mut self,
+        now: MonotonicTime,
+        sequence: u64,
+        result: &Result<(), StoreError>,
+    ) {
+        let locations = self.laid_out.remove(&sequence);
+        self.uploads.ended(now, sequence, locations.filter(|_| result.is_ok()));
+        self.is_over |= matches!(result, Err(StoreError::Taken(_)));
+    }
+}
+
+/// What another broker tells, of the partitions that `is_own` says are here.
+pub(super) fn hear(
+    uploads: &mut Uploads<Bytes, Location>,
+    now: MonotonicTime,
+    event: &Event,
+    is_own: impl Fn(TopicPartition) -> bool,
+) {
+    let catalogue = &mut uploads.catalogue;
+    match event {
+        Event::Add(Added { broker, broker_epoch, zone, key, slices, .. }) => {
+            let zone = (!zone.is_empty()).then(|| zone.clone());
+            for slice in slices.iter().filter(|slice| is_own(slice.partition)) {
+                let (slice, location) = heard(slice, zone.clone(), key);
+                let owner = Owner::Other(*broker, *broker_epoch);
+                catalogue.add(now, slice, (owner, zone.clone(), location));
+            }
+        }
+        Event::TierAdd(tiered) => {
+            let zone = Some(TIER.to_owned());
+            for Tiered { key, slice } in &tiered.ranges {
+                if is_own(slice.partition) {
+                    let (slice, location) = heard(slice, zone.clone(), key);
+                    catalogue.add(now, slice, (Owner::Tier, zone.clone(), location));
+                }
+            }
+        }
+        Event::DeleteRange(voided) => {
+            let ranges = voided.ranges.iter().filter(|range| is_own(range.partition));
+            ranges.for_each(|range| catalogue.delete_range(range));
+        }
+        Event::Released(released) => {
+            let ranges = released.ranges.iter().filter(|range| is_own(range.partition));
+            ranges.for_each(|range| catalogue.release(range));
+        }
+    }
+}
+
+/// What was told of a slice in the bucket of `zone`, and what leads a follower to it.
+pub(super) fn heard(
+    slice: &AddedSlice,
+    zone: Option<String>,
+    key: &str,
+) -> (StoredSlice, Location) {
+    let &AddedSlice { partition, publisher_epoch, base_offset, end_offset, .. } = slice;
+    let &AddedSlice { position, length, crc32c, ref epochs, .. } = slice;
+    let location = Location { zone, key: key.to_owned(), position, length, crc32c, end_offset };
+    let (offsets, epochs) = (base_offset..end_offset, epochs.clone());
+    (StoredSlice { partition, publisher_epoch, offsets, epochs }, location)
+}
+
+fn laid_out(
+    shard: &Shard,
+    broker_epoch: BrokerEpoch,
+    created_ms: i64,
+    object: Object<Bytes>,
+) -> (String, Vec<Bytes>, Vec<Location>) {
+    let origin = origin(shard, broker_epoch, object.sequence, created_ms);
+    let slices = object.slices.into_iter().filter_map(|(partition, batches)| {
+        let (first, last) = (batches.first()?, batches.last()?);
+        Some(Slice {
+            partition,
+            publisher_epoch: last.publisher_epoch,
+            base_offset: first.base_offset,
+            end_offset: last.end_offset,
+            batches: batches.iter().map(|batch| batch.data.clone()).collect(),
+        })
+    });
+    let key = origin.key(&shard.config.cluster_id);
+    let slices: Vec<Slice> = slices.collect();
+    let (pieces, places) = lay_out(&origin, &slices);
+    let location = |(place, slice): (crate::store::object::Place, &Slice)| Location {
+        zone: shard.config.rack.clone(),
+        key: key.clone(),
+        position: place.position,
+        length: place.length,
+        crc32c: place.crc32c,
+        end_offset: slice.end_offset,
+    };
+    let locations = places.into_iter().zip(&slices).map(location).collect();
+    (key, pieces, locations)
+}
+
+fn origin(shard: &Shard, broker_epoch: BrokerEpoch, sequence: u64, created_ms: i64) -> Origin {
+    let (broker, shard) = (shard.config.node_id, shard.id.0);
+    Origin { broker, broker_epoch, shard, sequence, created_ms }
+}

@@ -1,0 +1,197 @@
+//! Applies a topic's log settings to its replicas, and deletes the front of their logs: by retention,
+//! by DeleteRecords, or after the leader. The rules are in `protocol::retention` and the machine.
+
+use super::{Replica, Replicas, check};
+use crate::host::describe::is_internal;
+use crate::host::message::{Answered, Message, OffsetFound, Part};
+use crate::host::place::{Log, Place};
+use crate::host::shard::{Shard, Surroundings};
+use crate::host::slots::Slot;
+use crate::protocol::group::coordinator::OFFSETS_TOPIC;
+use crate::protocol::retention::{Progress, Schedule, Segment, end_of_older};
+use crate::types::{DurabilityMode, ErrorCode, MonotonicTime, Offset, TopicPartition};
+
+/// Internal topics keep little, and disk space comes back a segment at a time.
+const INTERNAL_SEGMENT_BYTES_MAX: u64 = 16 << 20;
+
+/// One replica's.
+#[derive(Default)]
+pub(super) struct Retention {
+    schedule: Schedule,
+    deletions: Vec<Deletion>,
+    /// The topic asks for syncs that its log cannot make.
+    lacks_flush: bool,
+}
+
+/// A DeleteRecords that waits for the low watermark.
+struct Deletion {
+    part: Part,
+    before: Offset,
+    deadline: MonotonicTime,
+}
+
+impl Retention {
+    pub(super) fn deadline(&self) -> Option<MonotonicTime> {
+        self.deletions.iter().map(|it| it.deadline).chain(self.schedule.deadline()).min()
+    }
+
+    /// The largest batch that a producer may append, given the broker's limit.
+    pub(super) fn admit(&self, bytes_max: usize) -> Result<usize, ErrorCode> {
+        if self.lacks_flush {
+            return Err(ErrorCode::PolicyViolation);
+        }
+        let of_topic = self.schedule.policy().message_bytes_max;
+        Ok(of_topic.map_or(bytes_max, |bytes| bytes_max.min(bytes as usize)))
+    }
+}
+
+impl<L: Log> Replica<L> {
+    /// Where the segments begin that are within `local.retention.ms`.
+    pub(in crate::host) fn local_start_offset(&self, wall_ms: i64) -> Offset {
+        let limit_ms = self.retention.schedule.policy().local_retention_ms;
+        let end = limit_ms.and_then(|ms| end_of_older(&self.segments(), ms, wall_ms));
+        end.unwrap_or(self.log.log_start_offset())
+    }
+
+    /// The segments that have records above the log start.
+    fn segments(&self) -> Vec<Segment> {
+        let (all, start) = (self.log.segments(), self.machine.log_start_offset());
+        let kept = all.iter().filter(|it| it.end_offset > it.base_offset.max(start));
+        kept.map(|it| Segment {
+            end_offset: it.end_offset,
+            bytes: it.bytes,
+            largest_timestamp_ms: it.largest_timestamp_ms,
+        })
+        .collect()
+    }
+
+    /// Checks the log if that is due. Returns whether it rolled.
+    fn expire(&mut self, now: MonotonicTime, place: &impl Place) -> bool {
+        let progress = Progress {
+            committed: self.machine.high_watermark().min(self.machine.durable_offset()),
+            active_segment_start: self.log.active_segment_start(),
+        };
+        if !self.retention.schedule.observe(now, progress) {
+            return false;
+        }
+        let segments = self.segments();
+        let decision = self.retention.schedule.check(now, place.wall_ms(), &segments);
+        if let Some(start) = decision.delete_before {
+            self.machine.raise_log_start(start);
+        }
+        if decision.rolls {
+            self.log.roll();
+        }
+        decision.rolls
+    }
+
+    fn answer_deletions(&mut self, now: MonotonicTime, shard: &mut Shard) {
+        self.retention.deletions.retain(|&Deletion { part, before, deadline }| {
+            let result = match self.machine.low_watermark() {
+                Ok(offset) if offset >= before => {
+                    Ok(OffsetFound { offset, leader_epoch: None, timestamp_ms: None })
+                }
+                Ok(_) if now < deadline => return true,
+                Ok(_) => Err(ErrorCode::RequestTimedOut),
+                Err(error) => Err(error),
+            };
+            shard.post(part.origin, Message::Answer(part, Answered::Offset(result)));
+            false
+        });
+    }
+}
+
+impl<L: Log> Replicas<L> {
+    /// Applies the topic's current settings. The next step acts on them.
+    pub(super) fn configure<P: Place<Log = L>>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        slot: Slot,
+    ) {
+        let Some(replica) = self.get_mut(slot) else { return };
+        let Shard { metadata, config, .. } = &*at.shard;
+        let Some(topic) = metadata.topic(replica.id.topic) else { return };
+        let log = if topic.name == OFFSETS_TOPIC { config.offsets_log() } else { config.log };
+        let mut policy = metadata.log_policy(&topic.name);
+        if is_internal(&topic.name) {
+            // Brokers size their own batches by their own limit.
+            policy.message_bytes_max = None;
+            policy.segment_bytes.get_or_insert(log.segment_bytes.min(INTERNAL_SEGMENT_BYTES_MAX));
+        }
+        if policy == *replica.retention.schedule.policy() {
+            return;
+        }
+        replica.retention.schedule.set_policy(at.io.now(), policy);
+        replica.log.set_segment_bytes(policy.segment_bytes);
+        let flush = match log.durability {
+            mode if mode.is_synced() => None,
+            DurabilityMode::PageCacheFlush(own) => policy.flush(Some(own)),
+            _ => policy.flush(None),
+        };
+        replica.retention.lacks_flush = !replica.log.set_flush(flush);
+        if replica.retention.lacks_flush {
+            at.place.tell(format_args!(
+                "{}: durability {} cannot follow the topic's flush.messages or flush.ms: produce \
+                 requests are refused until these are removed",
+                replica.log.name(),
+                log.durability.name(),
+            ));
+        }
+    }
+
+    /// After every input and deadline: applies retention, and moves the log's start to the machine's.
+    pub(super) fn retain<P: Place<Log = L>>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        slot: Slot,
+        now: MonotonicTime,
+    ) {
+        let Some(replica) = self.get_mut(slot) else { return };
+        let has_rolled = replica.retention.schedule.has_limits() && replica.expire(now, at.place);
+        let start = replica.machine.log_start_offset().min(replica.machine.durable_offset());
+        let has_moved = start > replica.log.log_start_offset();
+        if has_moved {
+            check(at.shard, replica.log.advance_log_start(at.io, start));
+            replica.tell_marks_soon(now);
+        }
+        replica.answer_deletions(now, at.shard);
+        if has_rolled || has_moved {
+            self.mark_dirty(slot);
+        }
+    }
+
+    /// Deletes the committed records before `start`.
+    pub(in crate::host) fn raise_log_start<P: Place<Log = L>>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        id: TopicPartition,
+        start: Offset,
+    ) {
+        let (Some(slot), now) = (self.slot(id), at.io.now()) else { return };
+        let Some(replica) = self.get_mut(slot) else { return };
+        replica.machine.raise_log_start(start);
+        self.retain(at, slot, now);
+        self.overview.update(slot, self.slots.get_mut(slot));
+    }
+
+    /// One partition of a DeleteRecords request; unless it is refused, the answer follows.
+    pub(super) fn delete_records<P: Place<Log = L>>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        part: Part,
+        id: TopicPartition,
+        before: Offset,
+        deadline: MonotonicTime,
+    ) -> Result<(), ErrorCode> {
+        let Some(replica) = self.slot(id).and_then(|slot| self.get_mut(slot)) else {
+            return Err(match at.shard.metadata.partition(id) {
+                Some(_) => ErrorCode::NotLeaderOrFollower,
+                None => ErrorCode::UnknownTopicOrPartition,
+            });
+        };
+        let before = replica.machine.delete_records(before)?;
+        replica.retention.deletions.push(Deletion { part, before, deadline });
+        self.raise_log_start(at, id, before);
+        Ok(())
+    }
+}

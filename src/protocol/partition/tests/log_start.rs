@@ -1,0 +1,76 @@
+//! DeleteRecords, and fetchers at or below a log start offset.
+
+use super::*;
+
+fn follower_from(id: i32, start: i64) -> Fetcher {
+    let (epoch, log_start_offset) = (Some(broker_epoch(id)), Offset(start));
+    Fetcher::Follower { id: BrokerId(id), epoch, log_start_offset }
+}
+
+/// A follower with `log` gets a response of a leader whose log starts at 7.
+fn respond(
+    log: LogState,
+    batches: Vec<BatchSpan>,
+    diverging: Option<(LeaderEpoch, Offset)>,
+) -> (Partition, Vec<Output>) {
+    let request_offset = log.log_end_offset;
+    let mut machine = Machine::new(settings(1), log);
+    machine.step(Input::Metadata(metadata(2, &[1, 2], &[2])));
+    let out = machine.step(Input::FetchedFromLeader {
+        request_offset,
+        request_leader_epoch: LEADER_EPOCH,
+        batches,
+        high_watermark: Offset(20),
+        log_start_offset: Offset(7),
+        diverging,
+    });
+    (machine.partition, out)
+}
+
+#[test]
+fn only_committed_records_are_deleted_and_the_start_never_goes_back() {
+    let mut machine = Machine::leader_in_sync(settings(1), &[1, 2], &[1, 2]);
+    machine.produce(Acks::Leader, 5);
+    let refused = Err(ErrorCode::OffsetOutOfRange);
+    for (before, result, start) in
+        [(11, refused, 0), (-2, refused, 0), (4, Ok(4), 4), (2, Ok(2), 4), (-1, Ok(10), 10)]
+    {
+        assert_eq!(machine.partition.delete_records(Offset(before)), result.map(Offset));
+        assert_eq!(machine.partition.log_start_offset(), Offset(start));
+    }
+    let (request, out) = machine.consume(9);
+    let answer = fetch_answer(&out, request).unwrap();
+    assert_eq!((answer.error, answer.log_start_offset), (ErrorCode::OffsetOutOfRange, Offset(10)));
+}
+
+#[test]
+fn the_low_watermark_waits_for_every_live_replica() {
+    let mut machine = Machine::leader_in_sync(settings(1), &[1, 2, 3], &[1, 2]);
+    machine.partition.delete_records(Offset(7)).unwrap();
+    machine.fetch_as(follower_from(2, 7), 10, None, None);
+    assert_eq!(machine.partition.low_watermark(), Ok(Offset::ZERO));
+    machine.step(Input::Peers(peers(&[3])));
+    assert_eq!(machine.partition.low_watermark(), Ok(Offset(7)));
+}
+
+#[test]
+fn an_empty_follower_takes_the_batch_that_its_leaders_log_starts_in() {
+    let batch =
+        BatchSpan { base_offset: Offset(5), end_offset: Offset(9), leader_epoch: LEADER_EPOCH };
+    let (mut follower, out) = respond(log(&[], 7, 7, 7), vec![batch], None);
+    assert_eq!(out[0], Output::Restart { at: Offset(5) });
+    assert_eq!((follower.log_start_offset(), follower.log_end_offset()), (Offset(7), Offset(9)));
+    assert_eq!(follower.delete_records(Offset(8)), Err(ErrorCode::NotLeaderOrFollower));
+}
+
+#[test]
+fn records_of_an_epoch_that_the_leader_has_forgotten_are_dropped() {
+    for end in [7, 9] {
+        let mut leader = Machine::leader_in_sync(settings(1), &[1, 2], &[1]);
+        leader.partition.raise_log_start(Offset(7));
+        let (request, out) = leader.fetch_as(follower_from(2, 0), end, None, Some(LeaderEpoch(3)));
+        let diverging = fetch_answer(&out, request).unwrap().diverging;
+        let (_, out) = respond(log(&[(3, 0)], 0, end, 0), Vec::new(), diverging);
+        assert_eq!(out[0], Output::Restart { at: Offset(7) }, "from {end}");
+    }
+}

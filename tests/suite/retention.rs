@@ -1,0 +1,184 @@
+//! Retention, DeleteRecords and the offsets topic's compaction on a real cluster.
+
+use std::net::SocketAddr;
+
+use ackmark::client::blocking::Client;
+use ackmark::client::glance;
+use ackmark::record::BatchBuilder;
+use ackmark::storage::StoredBatches;
+use ackmark::types::{
+    Acks, DurabilityMode, ErrorCode, Offset, PartitionId, ProducerEpoch, ProducerId,
+};
+use ackmark::wire::{self, ProducePartition, ProduceRequest, ProduceTopic, Request, Response};
+use kafka_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsTopic,
+};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::{DeleteRecordsRequest, GroupId, OffsetCommitRequest, TopicName};
+
+use crate::client::{ask, command, fetch, produce, wait_for};
+use crate::cluster::{Cluster, Shape, wait};
+
+const FIRST: PartitionId = PartitionId(0);
+const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
+const EARLIEST: i64 = -2;
+
+/// A cluster with the topic `t`, of two partitions that broker 1 leads.
+fn start(settings: &[&str]) -> Cluster {
+    let cluster = Cluster::start(Shape { shards: 2, ..Shape::steady(DurabilityMode::PageCache) });
+    let mut create =
+        vec!["topics", "--create", "--topic", "t", "--replica-assignment", "1:3:2,1:3:2"];
+    create.extend(settings.iter().flat_map(|setting| ["--config", setting]));
+    command(cluster.address(1), &create);
+    wait_for("a leader", || fetch(cluster.address(1), "t", FIRST, Offset::ZERO));
+    cluster
+}
+
+/// Appends the `number`th batch of an idempotent producer: ten records, 300 kB.
+fn append(leader: SocketAddr, number: i32) -> Option<Offset> {
+    let mut batch = BatchBuilder::default();
+    batch.start(1_000);
+    (0..10).for_each(|_| batch.push(0, None, &[7; 30_000]));
+    let records = batch.finish_sequenced(ProducerId(5), ProducerEpoch(0), 10 * number);
+    let partitions = vec![ProducePartition { partition: FIRST, records }];
+    let request = Request::Produce(ProduceRequest {
+        transactional_id: None,
+        acks: Acks::All.to_wire(),
+        timeout_ms: 60_000,
+        topics: vec![ProduceTopic { name: "t".into(), partitions }],
+        wants_stamps: false,
+    });
+    let Response::Produce(response) = ask(leader, 9, &request)? else { return None };
+    response.topics[0].partitions[0].base_offset
+}
+
+fn list_offset(leader: SocketAddr, topic: &str, timestamp: i64) -> Option<i64> {
+    let Request::ListOffsets(mut request) = wire::latest_offset_request(topic, FIRST) else {
+        return None;
+    };
+    request.topics[0].partitions[0].timestamp = timestamp;
+    let Response::ListOffsets(response) = ask(leader, 7, &Request::ListOffsets(request))? else {
+        return None;
+    };
+    let found = &response.topics[0].partitions[0];
+    (found.error_code == 0).then_some(found.offset)
+}
+
+/// Returns error and low watermark.
+fn delete_records(
+    broker: SocketAddr,
+    topic: &'static str,
+    offset: i64,
+    timeout_ms: i32,
+) -> (ErrorCode, i64) {
+    let partitions = vec![DeleteRecordsPartition::default().with_offset(offset)];
+    let topic = DeleteRecordsTopic::default()
+        .with_name(TopicName(topic.into()))
+        .with_partitions(partitions);
+    let request =
+        DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(timeout_ms);
+    let response = ask(broker, 2, &Request::DeleteRecords(request));
+    let Some(Response::DeleteRecords(response)) = response else { panic!("{response:?}") };
+    let result = &response.topics[0].partitions[0];
+    (ErrorCode::from_code(result.error_code), result.low_watermark)
+}
+
+/// Waits until a broker's files hold exactly so many batches.
+fn await_stored(cluster: &Cluster, id: i32, batches: usize) {
+    let stored = || StoredBatches::open(&cluster.data_dir(id).join("t-0")).map(Iterator::count);
+    wait(&format!("{batches} batches on broker {id}"), || stored().is_ok_and(|it| it == batches));
+}
+
+fn await_full_isr(cluster: &Cluster, asked: i32) {
+    let isr = || cluster.partitions(asked, "t")[0]["isr"].as_array().map(Vec::len);
+    wait("a full ISR", || isr() == Some(3));
+}
+
+#[test]
+fn every_replica_deletes_by_size_and_age_and_producers_outlive_their_records() {
+    let mut cluster =
+        start(&["segment.bytes=1048576", "retention.bytes=1000000", "max.message.bytes=400000"]);
+    let leader = cluster.address(1);
+    let refused = produce(leader, "t", Acks::All, &"x".repeat(400_000));
+    assert_eq!(refused, Err(ErrorCode::MessageTooLarge));
+    (0..14).for_each(|number| assert!(append(leader, number).is_some()));
+    // Three batches fill a segment.
+    (1..=3).for_each(|id| await_stored(&cluster, id, 5));
+    assert_eq!(list_offset(leader, "t", EARLIEST), Some(90));
+    let is_served = |offset| fetch(leader, "t", FIRST, Offset(offset)).is_some();
+    assert_eq!([89, 90].map(is_served), [false, true]);
+
+    command(leader, &["topics", "--alter", "--topic", "t", "--config", "retention.ms=60000"]);
+    (1..=3).for_each(|id| await_stored(&cluster, id, 0));
+    cluster.stop_broker(3);
+    cluster.restart_broker(3);
+    await_full_isr(&cluster, 1);
+    cluster.stop_broker(1);
+    assert_eq!(wait_for("a new leader", || append(cluster.address(3), 13)), Offset(130));
+}
+
+#[test]
+fn a_follower_that_was_away_adopts_a_log_start_inside_a_batch() {
+    let mut cluster = start(&[]);
+    let leader = cluster.address(1);
+    assert_eq!(append(leader, 0), Some(Offset::ZERO));
+    cluster.stop_broker(3);
+    (1..4).for_each(|number| assert!(append(leader, number).is_some()));
+    for (broker, topic, offset, error) in [
+        (leader, "t", 41, ErrorCode::OffsetOutOfRange),
+        (leader, "u", 1, ErrorCode::UnknownTopicOrPartition),
+        (cluster.address(2), "t", 1, ErrorCode::NotLeaderOrFollower),
+        (leader, "t", 1, ErrorCode::RequestTimedOut),
+    ] {
+        assert_eq!(delete_records(broker, topic, offset, 0), (error, -1));
+    }
+    assert_eq!(delete_records(leader, "t", 25, 50_000), (ErrorCode::None, 25));
+    cluster.restart_broker(3);
+    await_stored(&cluster, 3, 2);
+    await_full_isr(&cluster, 1);
+    cluster.stop_broker(1);
+    for timestamp in [EARLIEST, 0] {
+        assert_eq!(
+            wait_for("a new leader", || list_offset(cluster.address(3), "t", timestamp)),
+            25
+        );
+    }
+}
+
+#[test]
+fn an_offset_committed_once_survives_compaction_and_a_new_coordinator() {
+    const OFFSETS: &str = "__consumer_offsets";
+    let mut cluster = start(&[]);
+    let coordinator = |cluster: &Cluster, asked, but| {
+        wait_for("a coordinator", || {
+            let id = glance::coordinator(cluster.address(asked), "g", TIMEOUT)
+                .filter(|id| id.0 != but)?
+                .0;
+            Some((id, glance::committed_offsets(cluster.address(id), "g", "t", TIMEOUT)?))
+        })
+    };
+    let (id, _) = coordinator(&cluster, 1, 0);
+    let address = cluster.address(id);
+    let mut client = Client::connect(&address.to_string(), TIMEOUT).unwrap();
+    for offset in 0..30 {
+        let partition = OffsetCommitRequestPartition::default()
+            .with_partition_index(i32::from(offset > 0))
+            .with_committed_offset(offset)
+            .with_committed_metadata(Some("m".repeat(4_000).into()));
+        let topic = OffsetCommitRequestTopic::default()
+            .with_name(TopicName("t".into()))
+            .with_partitions(vec![partition; 100]);
+        let request = OffsetCommitRequest::default()
+            .with_group_id(GroupId("g".into()))
+            .with_topics(vec![topic]);
+        client.ask(8, &Request::OffsetCommit(request)).unwrap();
+    }
+    let start = list_offset(address, OFFSETS, EARLIEST);
+    assert!(start > Some(1_500), "12 MB were written and 4 MiB are kept: {start:?}");
+    assert_eq!(delete_records(address, OFFSETS, -1, 0).0, ErrorCode::InvalidTopic);
+    cluster.stop_broker(id);
+    let (_, offsets) = coordinator(&cluster, id % 3 + 1, id);
+    assert_eq!(offsets, [(FIRST, Offset(0)), (PartitionId(1), Offset(29))]);
+}
