@@ -158,8 +158,8 @@ impl<L: Log> RemoteWal<L> {
         let Some(mut copying) = self.copying.take() else { return };
         let Some((_, disk_read)) = copying.from_disk.take() else { return };
         let (before, replica) = (copying.reached, led(replicas, copying.copy.partition));
-        if let (Some(replica), Ok(bytes)) = (replica, result) {
-            let end = replica.log.finish_read(&disk_read, bytes.freeze(), &mut copying.read);
+        if let Some(replica) = replica {
+            let end = replica.finish_read(at, &disk_read, result, &mut copying.read);
             copying.reached = end.unwrap_or(before);
         }
         if copying.reached == before {

@@ -5,8 +5,9 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::io;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 use super::{Replicas, check};
 use crate::engine::OperationId;
@@ -116,13 +117,13 @@ impl<L: Log> Replicas<L> {
         &mut self,
         at: &mut Surroundings<'_, P>,
         operation: OperationId,
-        bytes: Option<Bytes>,
+        result: io::Result<BytesMut>,
     ) {
         let Some((mut search, read)) = self.serving.searches.0.remove(&operation) else { return };
         let mut batches = Vec::new();
-        let is_read = self.get(search.slot).zip(bytes).is_some_and(|(replica, bytes)| {
-            replica.log.finish_read(&read, bytes, &mut batches).is_ok()
-        });
+        let is_read = self
+            .get(search.slot)
+            .is_some_and(|replica| replica.finish_read(at, &read, result, &mut batches).is_some());
         match is_read && takes(&mut search, &batches) {
             true => go_on(self, at, search),
             false => {

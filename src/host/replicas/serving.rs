@@ -318,7 +318,7 @@ impl<L: Log> Replicas<L> {
         result: io::Result<BytesMut>,
     ) {
         let Some(waiting) = self.serving.reads.remove(&operation) else {
-            return self.continue_search(at, operation, result.ok().map(BytesMut::freeze));
+            return self.continue_search(at, operation, result);
         };
         let DiskFetch { part, mut answer, slot, read, bytes_max } = waiting;
         let Some(fetch) = self.serving.fetching.remove(&part.into()) else { return };
@@ -330,19 +330,10 @@ impl<L: Log> Replicas<L> {
             (_, Some(replica)) if answer.offset < replica.machine.log_start_offset() => {
                 answer = expired(answer, &replica.machine);
             }
-            (Err(error), Some(replica)) => {
-                at.place.tell(format_args!("{}: read: {error}", replica.log.name()));
-                answer.error = ErrorCode::KafkaStorageError;
-            }
-            (Ok(bytes), Some(replica)) => {
-                match replica.log.finish_read(&read, bytes.freeze(), &mut records) {
-                    Ok(reached) => end = reached,
-                    Err(error) => {
-                        at.place.tell(format_args!("{}: read: {error}", replica.log.name()));
-                        answer.error = ErrorCode::KafkaStorageError;
-                    }
-                }
-            }
+            (result, Some(replica)) => match replica.finish_read(at, &read, result, &mut records) {
+                Some(reached) => end = reached,
+                None => answer.error = ErrorCode::KafkaStorageError,
+            },
         }
         fetch.allowance.give_back(bytes_max.saturating_sub(length(&records)));
         self.send_fetched(at, slot, part, &fetch, answer, Payload::records(records, end));
