@@ -51,7 +51,7 @@ pub struct GateArguments {
     max_tail_regression: f64,
     /// Percentiles to judge by; several with commas
     #[arg(long, value_name = "NAMES", value_delimiter = ',', default_value = "p50,p99",
-          value_parser = percentile_parser())]
+          value_parser = percentile_parser(), ignore_case = true)]
     percentiles: Vec<&'static Percentile>,
     /// Fail, with status 5, if it is too noisy to rule a regression out
     #[arg(long)]
@@ -64,7 +64,7 @@ pub struct GateArguments {
 
 fn percentile_parser() -> impl TypedValueParser<Value = &'static Percentile> {
     PossibleValuesParser::new(PERCENTILES.map(|percentile| percentile.name)).map(|name| {
-        let is_it = |percentile: &&Percentile| percentile.name == name;
+        let is_it = |percentile: &&Percentile| percentile.name.eq_ignore_ascii_case(&name);
         PERCENTILES.iter().find(is_it).unwrap_or(&PERCENTILES[0])
     })
 }

@@ -32,14 +32,18 @@ mod simulate;
 mod torture;
 mod trend;
 
+use std::any::TypeId;
 use std::io::{self, Write};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::builder::{PathBufValueParser, TypedValueParser as _};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use rustix::fs::FileType;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use self::exit::Failure;
+use crate::config::workload::files::expand_home;
 
 /// Measures what durability costs an acknowledged write: page cache, fsync and O_DIRECT under
 /// Kafka's replication rules.
@@ -103,10 +107,22 @@ fn raise_open_files() {
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
 }
 
+/// Has every path argument expand `~/`, which a shell leaves alone in `--out=~/x` and in quotes.
+fn expanding_home(command: clap::Command) -> clap::Command {
+    command.mut_subcommands(expanding_home).mut_args(|argument| {
+        if argument.get_value_parser().type_id() != TypeId::of::<PathBuf>() {
+            return argument;
+        }
+        argument.value_parser(PathBufValueParser::new().map(expand_home))
+    })
+}
+
 /// Runs the command line; the exit status is the process's.
 pub fn main() -> ExitCode {
     raise_open_files();
-    let outcome = match Arguments::parse().command {
+    let matches = expanding_home(Arguments::command()).get_matches();
+    let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let outcome = match arguments.command {
         Command::Run(arguments) => run::run(&arguments),
         Command::Drive(arguments) => drive::run(&arguments),
         Command::Report(arguments) => report::run(&arguments),

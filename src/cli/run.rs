@@ -40,7 +40,7 @@ pub struct RunArguments {
     #[arg(long)]
     quick: bool,
     /// Run every cell on this engine
-    #[arg(long, value_parser = engine_parser())]
+    #[arg(long, value_parser = engine_parser(), ignore_case = true)]
     engine: Option<EngineKind>,
     /// Hold every acknowledgement back by this share of its latency, to test a gate
     #[arg(long, value_name = "PERCENT", value_parser = share::parse, hide = true)]
@@ -60,9 +60,11 @@ pub struct RunArguments {
 
 /// `uring` or `glommio`.
 pub(super) fn engine_parser() -> impl TypedValueParser<Value = EngineKind> {
-    PossibleValuesParser::new(["uring", "glommio"]).map(|name| match name.as_str() {
-        "glommio" => EngineKind::Glommio,
-        _ => EngineKind::Uring,
+    PossibleValuesParser::new(["uring", "glommio"]).map(|name| {
+        match name.to_ascii_lowercase().as_str() {
+            "glommio" => EngineKind::Glommio,
+            _ => EngineKind::Uring,
+        }
     })
 }
 

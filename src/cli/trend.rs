@@ -7,6 +7,7 @@ use std::process::Command;
 use clap::Args;
 
 use crate::compare::comparable::Kind;
+use crate::config::workload::files::expand_home;
 use crate::history::entry::Entry;
 use crate::history::export::Format;
 use crate::history::{file, page, series, text};
@@ -53,8 +54,8 @@ fn parse_export(text: &str) -> Result<(Format, PathBuf), String> {
         .split_once('=')
         .filter(|(_, file)| !file.is_empty())
         .ok_or_else(|| format!("must be FORMAT=FILE with a format of {names}"))?;
-    let format = Format::ALL.into_iter().find(|format| format.name() == name);
-    Ok((format.ok_or_else(|| format!("{name}: must be one of {names}"))?, PathBuf::from(file)))
+    let format = Format::ALL.into_iter().find(|format| format.name().eq_ignore_ascii_case(name));
+    Ok((format.ok_or_else(|| format!("{name}: must be one of {names}"))?, expand_home(file)))
 }
 
 /// `ackmark trend`

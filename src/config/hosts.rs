@@ -9,6 +9,7 @@ use toml::Spanned;
 use super::read::{ConfigError, Field, Source, text_of};
 use super::typed::{Known, Raw, Reader};
 use super::units::{self, Scalar};
+use super::workload::files::expand_home;
 use crate::experiment::keys::Table;
 use crate::experiment::replication::zones::Zones;
 
@@ -67,7 +68,7 @@ impl HostFile {
         let raw: RawFile = source.raw()?;
         let beside = |value: &Scalar| {
             let folder = file.parent().unwrap_or(Path::new(""));
-            units::text(value).map(|path| Some(folder.join(path)))
+            units::text(value).map(|path| Some(folder.join(expand_home(path))))
         };
         let mut hosts: Vec<Host> = Vec::new();
         for table in &raw.host {
@@ -111,7 +112,12 @@ fn host(source: &Source<'_>, table: &Spanned<Raw<HostTable>>) -> Result<Host, Co
         ..Host::read(&Reader { source, prefix: "host.", raw })?
     };
     let rack = if host.rack.is_empty() { address.to_string() } else { host.rack };
-    Ok(Host { rack, ..host })
+    // The home directory is that host's, and ssh starts commands in it.
+    let data = match host.data.strip_prefix('~') {
+        Some(rest) if rest.is_empty() || rest.starts_with('/') => format!(".{rest}"),
+        _ => host.data,
+    };
+    Ok(Host { rack, data, ..host })
 }
 
 /// One that begins with a dash would be an option.

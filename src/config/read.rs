@@ -3,6 +3,8 @@
 //! Serde fills raw structs of [`Field`]s and [`List`]s; nothing here knows which keys exist or what
 //! they mean.
 
+mod shapes;
+
 use std::fmt;
 use std::io;
 use std::ops::Range;
@@ -14,6 +16,8 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::units::Scalar;
+use super::workload::files;
+use crate::experiment;
 
 /// A key that may be left out.
 pub(super) type Field = Option<Spanned<Scalar>>;
@@ -93,7 +97,7 @@ pub enum ConfigError {
 /// # Errors
 /// [`ConfigError`]: it cannot be read, or is not UTF-8.
 pub(super) fn text_of(file: &Path) -> Result<String, ConfigError> {
-    let bytes = std::fs::read(file)
+    let bytes = files::read_text(file)
         .map_err(|source| ConfigError::Read { file: file.to_owned(), source })?;
     String::from_utf8(bytes).map_err(|error| {
         let good = error.utf8_error().valid_up_to();
@@ -117,7 +121,10 @@ impl<'a> Source<'a> {
 
     /// The raw struct; an unknown key or a table where a value belongs is refused here.
     pub(super) fn raw<T: DeserializeOwned>(&self) -> Result<T, ConfigError> {
-        toml::from_str(self.text).map_err(|error| self.text_error(&error))
+        let mut document = DeTable::parse(self.text).map_err(|error| self.text_error(&error))?;
+        shapes::normalise(document.get_mut());
+        T::deserialize(toml::de::Deserializer::from(document))
+            .map_err(|error| self.text_error(&error))
     }
 
     /// The meaning of `field`, or `default` if it was left out.
@@ -260,6 +267,10 @@ impl<'a> Source<'a> {
         let start = error.span().map_or(0, |span| span.start);
         let (line, column) = self.place(start);
         let problem = match self.key_at(start) {
+            Some(key) if error.message().starts_with("invalid type: ") => {
+                let hint = allowed_values(&key).unwrap_or_default();
+                format!("{key}: {}{hint}", for_people(error.message()))
+            }
             Some(key) => format!("{key}: {}", for_people(error.message())),
             None => for_people(error.message()),
         };
@@ -295,6 +306,22 @@ fn key_in(table: &DeTable<'_>, position: usize) -> Option<String> {
     None
 }
 
+/// What the workload key at `path` takes, as the end of a message.
+fn allowed_values(path: &str) -> Option<String> {
+    let (table, key) = path.split_once('.')?;
+    let tables = experiment::tables();
+    let row = |name: &str| {
+        let table = tables.iter().find(|table| table.name == name)?;
+        table.rows.iter().find(|row| row.name == key)
+    };
+    let own = row(table)?;
+    let mut hint = format!("; allowed: {} (default {})", own.allowed, own.default_shown);
+    if table != "matrix" && row("matrix").is_some() {
+        hint.push_str(&format!("; matrix.{key} takes a list"));
+    }
+    Some(hint.replace('`', ""))
+}
+
 /// The parser's sentence in a user's words.
 fn for_people(message: &str) -> String {
     if let Some(rest) = message.strip_prefix("unknown field `") {
@@ -306,7 +333,7 @@ fn for_people(message: &str) -> String {
     let kinds =
         message.strip_prefix("invalid type: ").and_then(|rest| rest.split_once(", expected "));
     match kinds {
-        Some((_, "a sequence")) => "must be a list, such as [1, \"all\"]".to_owned(),
+        Some((_, "a sequence")) => "must be tables, each headed by this name in [[ ]]".to_owned(),
         Some((_, expected)) if expected.starts_with("struct ") => "must be a table".to_owned(),
         Some(("map", expected)) => format!("must be {expected}, not a table"),
         Some(("sequence", expected)) => format!("must be {expected}, not a list"),

@@ -46,14 +46,19 @@ impl Row {
         Row { name, meaning, schema, default_shown, allowed: key.values.allowed() }
     }
 
-    /// Of a key that lists values.
+    /// Of a key that lists values; a single value needs no brackets.
     pub fn several<V: Values>(name: &'static str, meaning: &'static str, key: &Key<V>) -> Row {
         let mut row = Row::one(name, meaning, key);
         let mut item = row.schema;
         if let Value::Object(item) = &mut item {
             item.remove("description");
         }
-        let list = json!({ "type": "array", "minItems": 1, "uniqueItems": true, "items": item });
+        let list = json!({
+            "anyOf": [{ "type": "array" }, key.values.schema()],
+            "minItems": 1,
+            "uniqueItems": true,
+            "items": item,
+        });
         row.schema = values::with(list, [("description", row.meaning.into())]);
         row
     }

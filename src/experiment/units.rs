@@ -1,8 +1,9 @@
 //! One written value → one meant value: durations, sizes, rates, counts, choices.
 //!
 //! Ambiguous input is refused, never guessed (spec/measurement.md M9): `k M G` are powers of 1000,
-//! `Ki Mi Gi` powers of 1024, a duration and a rate always carry their unit. Errors are the part of
-//! a message after the value: what would have been allowed.
+//! `Ki Mi Gi` powers of 1024, and a duration other than 0 carries its unit. Letter case, a space
+//! before the unit and decimal fractions are accepted. Errors are the part of a message after the
+//! value: what would have been allowed.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -41,6 +42,16 @@ const DURATION_UNITS: [(&str, u64); 6] = [
     ("h", 3_600 * 1_000_000_000),
 ];
 
+/// Other spellings of the units of a duration.
+const DURATION_ALIASES: [(&str, &[&str]); 6] = [
+    ("ns", &["nsec"]),
+    ("us", &["\u{b5}s", "\u{3bc}s", "usec"]),
+    ("ms", &["msec", "millisecond", "milliseconds"]),
+    ("s", &["sec", "secs", "second", "seconds"]),
+    ("m", &["min", "mins", "minute", "minutes"]),
+    ("h", &["hr", "hour", "hours"]),
+];
+
 const SIZE_UNITS: [(&str, u64); 14] = [
     ("", 1),
     ("B", 1),
@@ -72,27 +83,30 @@ pub const RATE_MAX: u64 = 1_000_000_000;
 
 /// `"1m30s"` → 90 s. Units fall from left to right and occur once; zero is a duration.
 pub fn duration(value: &Scalar) -> Result<Duration, String> {
-    let Scalar::Text(text) = value else { return Err(DURATION_ALLOWED.to_owned()) };
-    duration_from_str(text)
+    duration_from_str(&plain(value))
 }
 
 /// As [`duration`], from plain text (command-line flags).
 pub fn duration_from_str(text: &str) -> Result<Duration, String> {
     let refused = || DURATION_ALLOWED.to_owned();
-    let mut rest = text;
+    let mut rest = text.trim();
+    if rest == "0" {
+        return Ok(Duration::ZERO);
+    }
     let mut total_ns: u64 = 0;
     let mut unit_before = u64::MAX;
     while !rest.is_empty() {
         let (digits, tail) = split_digits(rest);
         let unit_length = tail.find(|c: char| c.is_ascii_digit()).unwrap_or(tail.len());
         let (unit, tail) = tail.split_at(unit_length);
+        let unit = unit.trim().to_ascii_lowercase();
+        let alias = DURATION_ALIASES.iter().find(|(_, aliases)| aliases.contains(&unit.as_str()));
+        let unit = alias.map_or(unit.as_str(), |(name, _)| *name);
         let unit_ns = lookup(&DURATION_UNITS, unit).ok_or_else(refused)?;
         if unit_ns >= unit_before {
             return Err(refused());
         }
-        let count: u64 = digits.parse().map_err(|_| refused())?;
-        total_ns = count
-            .checked_mul(unit_ns)
+        total_ns = scaled(digits, unit_ns)
             .and_then(|part| total_ns.checked_add(part))
             .ok_or_else(refused)?;
         unit_before = unit_ns;
@@ -112,15 +126,13 @@ pub fn duration_above_zero(value: &Scalar) -> Result<Duration, String> {
     }
 }
 
-/// `"64KiB"` or a plain number of bytes → bytes. Negative numbers, fractions and exponents are
-/// refused.
+/// `"64KiB"` or a plain number of bytes → bytes. Negative numbers and fractions of a byte are
+/// refused, and so are `K` and `KB`, which are in use for both 1000 and 1024.
 pub fn size(value: &Scalar) -> Result<u64, String> {
-    let refused = || SIZE_ALLOWED.to_owned();
-    match value {
-        Scalar::Integer(bytes) => u64::try_from(*bytes).map_err(|_| refused()),
-        Scalar::Text(text) => with_suffix(text, &SIZE_UNITS).ok_or_else(refused),
-        Scalar::Float(_) | Scalar::Boolean(_) => Err(refused()),
-    }
+    let text = plain(value);
+    let is_ambiguous = text.trim_end_matches(['B', 'b']).ends_with('K');
+    let bytes = with_suffix(&text, &SIZE_UNITS).filter(|_| !is_ambiguous);
+    bytes.ok_or_else(|| SIZE_ALLOWED.to_owned())
 }
 
 /// A size within `range` bytes.
@@ -134,12 +146,16 @@ pub fn size_in(range: RangeInclusive<u64>) -> impl Fn(&Scalar) -> Result<u64, St
     }
 }
 
-/// `"2k/s"` → 2000 records per second, 1 to [`RATE_MAX`]. Zero, negative numbers and NaN are
+/// `"2k/s"` or `2000` → 2000 records per second, 1 to [`RATE_MAX`]. Zero, negative numbers and NaN are
 /// refused: no rate means "unlimited" or "never" here (spec/measurement.md M4).
 pub fn rate(value: &Scalar) -> Result<u64, String> {
     let refused = || RATE_ALLOWED.to_owned();
-    let Scalar::Text(text) = value else { return Err(refused()) };
-    let number = text.strip_suffix("/s").ok_or_else(refused)?;
+    let text = plain(value).to_ascii_lowercase();
+    let number = match text.split_once('/') {
+        Some((number, per)) if matches!(per.trim(), "s" | "sec" | "second") => number,
+        Some(_) => return Err(refused()),
+        None => text.as_str(),
+    };
     let units = [("", 1), ("k", 1_000), ("M", 1_000_000), ("G", 1_000_000_000)];
     let per_second = with_suffix(number, &units).ok_or_else(refused)?;
     if (1..=RATE_MAX).contains(&per_second) {
@@ -151,7 +167,7 @@ pub fn rate(value: &Scalar) -> Result<u64, String> {
 /// `"50%"` → 50, 1 to 200; `None` if it is no share at all.
 pub fn share(value: &Scalar) -> Option<Result<u32, String>> {
     let Scalar::Text(text) = value else { return None };
-    let number = text.strip_suffix('%')?;
+    let number = text.trim().strip_suffix('%')?.trim();
     let percent = number.parse::<u64>().ok().filter(|n| (1..=SHARE_MAX_PERCENT).contains(n));
     let allowed =
         format!("must be 1% to {SHARE_MAX_PERCENT}% of the saturation, in whole percents");
@@ -165,31 +181,24 @@ pub fn count(range: RangeInclusive<u64>) -> impl Fn(&Scalar) -> Result<u64, Stri
             .ok()
             .filter(|number| range.contains(number))
             .ok_or_else(|| format!("must be {} to {}", range.start(), range.end())),
-        Scalar::Float(_) | Scalar::Boolean(_) | Scalar::Text(_) => {
-            Err(format!("must be a whole number, {} to {}", range.start(), range.end()))
-        }
+        Scalar::Float(_) | Scalar::Boolean(_) | Scalar::Text(_) => scaled(&plain(value), 1)
+            .filter(|number| range.contains(number))
+            .ok_or_else(|| format!("must be a whole number, {} to {}", range.start(), range.end())),
     }
 }
 
 /// A ratio from 0 to 1.
 pub fn ratio(value: &Scalar) -> Result<f64, String> {
-    let number = match value {
-        Scalar::Float(number) => *number,
-        Scalar::Integer(0) => 0.0,
-        Scalar::Integer(1) => 1.0,
-        Scalar::Integer(_) | Scalar::Boolean(_) | Scalar::Text(_) => f64::NAN,
-    };
+    let text = plain(value);
+    let (number, whole) = text.strip_suffix('%').map_or((&*text, 1.0), |number| (number, 100.0));
+    let number = number.trim().parse().unwrap_or(f64::NAN) / whole;
     if (0.0..=1.0).contains(&number) { Ok(number) } else { Err("must be 0.0 to 1.0".to_owned()) }
 }
 
 /// `true` or `false`.
 pub fn flag(value: &Scalar) -> Result<bool, String> {
-    match value {
-        Scalar::Boolean(flag) => Ok(*flag),
-        Scalar::Integer(_) | Scalar::Float(_) | Scalar::Text(_) => {
-            Err("must be true or false".to_owned())
-        }
-    }
+    let flag = lookup(&[("true", true), ("false", false)], &plain(value));
+    flag.ok_or_else(|| "must be true or false".to_owned())
 }
 
 /// Any text.
@@ -202,15 +211,11 @@ pub fn text(value: &Scalar) -> Result<String, String> {
     }
 }
 
-/// One of the written values in `table`. Integers are compared by their decimal text.
+/// One of the written values in `table`, in any letter case and with `_` for `-`. Numbers are
+/// compared by their decimal text.
 pub fn choice<T: Copy>(table: &[(&str, T)]) -> impl Fn(&Scalar) -> Result<T, String> {
     move |value| {
-        let written = match value {
-            Scalar::Text(text) => text.clone(),
-            Scalar::Integer(number) => number.to_string(),
-            Scalar::Float(_) | Scalar::Boolean(_) => String::new(),
-        };
-        lookup(table, &written).ok_or_else(|| {
+        lookup(table, &plain(value)).ok_or_else(|| {
             let names: Vec<&str> = table.iter().map(|(name, _)| *name).collect();
             format!("must be one of {}", names.join(", "))
         })
@@ -245,19 +250,41 @@ pub fn show_size(bytes: u64) -> String {
     format!("{bytes}B")
 }
 
+/// The value without quotes and surrounding space.
+fn plain(value: &Scalar) -> String {
+    match value {
+        Scalar::Text(text) => text.trim().to_owned(),
+        other => other.to_string(),
+    }
+}
+
 fn split_digits(text: &str) -> (&str, &str) {
-    let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    text.split_at(end)
+    text.split_at(text.find(|c| !matches!(c, '0'..='9' | '.' | '_')).unwrap_or(text.len()))
+}
+
+/// A decimal number times `unit`, if that is exactly a whole number. `10.000` is refused: in many
+/// countries it means ten thousand.
+fn scaled(number: &str, unit: u64) -> Option<u64> {
+    let number = number.replace('_', "");
+    let (whole, fraction) = number.split_once('.').unwrap_or((&number, ""));
+    if fraction == "000" {
+        return None;
+    }
+    let product = format!("{whole}{fraction}").parse::<u128>().ok()?.checked_mul(unit.into())?;
+    let divisor = 10_u128.checked_pow(fraction.len().try_into().ok()?)?;
+    u64::try_from(product / divisor).ok().filter(|_| product.is_multiple_of(divisor))
 }
 
 fn with_suffix(text: &str, units: &[(&str, u64)]) -> Option<u64> {
     let (digits, unit) = split_digits(text);
-    let count: u64 = digits.parse().ok()?;
-    count.checked_mul(lookup(units, unit)?)
+    scaled(digits, lookup(units, unit.trim())?)
 }
 
 fn lookup<T: Copy>(table: &[(&str, T)], written: &str) -> Option<T> {
-    table.iter().find(|(name, _)| *name == written).map(|(_, value)| *value)
+    let fold = |c: u8| if c == b'_' { b'-' } else { c.to_ascii_lowercase() };
+    let is_like = |name: &str| name.bytes().map(fold).eq(written.bytes().map(fold));
+    let exact = table.iter().find(|(name, _)| *name == written);
+    exact.or_else(|| table.iter().find(|(name, _)| is_like(name))).map(|(_, value)| *value)
 }
 
 #[cfg(test)]
@@ -278,11 +305,17 @@ mod tests {
             ("1h1ns", Some(3_600_000_000_001)),
             ("", None),
             ("1", None),
-            ("1.5s", None),
+            ("1.5s", Some(1_500_000_000)),
+            ("1,5s", None),
+            ("1.5ns", None),
+            ("1.2.3s", None),
+            (".s", None),
             ("30s1m", None),
             ("1s1s", None),
             ("-1s", None),
-            ("5 s", None),
+            ("5 s", Some(5_000_000_000)),
+            ("1 Min 30 SEC", Some(90_000_000_000)),
+            ("1 000ms", None),
             ("99999999999h", None),
         ];
         for (written, expected_ns) in cases {
@@ -305,7 +338,10 @@ mod tests {
             ("18446744073709551616", None),
             ("4K", None),
             ("4KB", None),
-            ("4.5k", None),
+            ("4.5k", Some(4_500)),
+            ("1.5 kib", Some(1_536)),
+            ("1.1KiB", None),
+            ("1.024", None),
             ("1e3", None),
             ("-1", None),
             ("", None),
@@ -322,11 +358,15 @@ mod tests {
     fn rates_refuse_zero_negative_and_nan() {
         assert_eq!(rate(&text_of("500/s")), Ok(500));
         assert_eq!(rate(&text_of("1k/s")), Ok(1_000));
-        for refused in ["0/s", "-1/s", "nan/s", "inf/s", "500", "1e3/s", "2G/s", "/s"] {
+        for refused in [
+            "0/s", "-1/s", "nan/s", "inf/s", "10.000/s", "10,000/s", "2.5/s", "5/m", "5MB/s",
+            "1e3/s", "2G/s", "/s",
+        ] {
             assert!(rate(&text_of(refused)).is_err(), "{refused:?}");
         }
         assert!(rate(&Scalar::Float(f64::NAN)).is_err());
-        assert!(rate(&Scalar::Integer(500)).is_err());
+        assert_eq!(rate(&Scalar::Integer(500)), Ok(500));
+        assert_eq!(rate(&text_of("2.5K / sec")), Ok(2_500));
     }
 
     #[test]

@@ -107,7 +107,7 @@ impl<T: Whole> Values for Bytes<T> {
         json!({
             "anyOf": [
                 { "type": "integer", "minimum": self.0.start(), "maximum": self.0.end() },
-                { "type": "string", "pattern": "^[0-9]+(k|M|G|Ki|Mi|Gi)?B?$" },
+                { "type": "string", "pattern": "^[0-9_.]+ ?([kmMgG]|[kKmMgG][iI])?[bB]?$" },
             ],
         })
     }
@@ -164,12 +164,20 @@ impl Values for Time {
 
     fn schema(&self) -> Value {
         let units = ["h", "m", "s", "ms", "us", "ns"];
-        let units = units.map(|unit| format!("([0-9]+{unit})?")).concat();
+        let units = units.map(|unit| format!("([0-9_.]+ ?{unit} ?)?")).concat();
         let mut schema =
             json!({ "type": "string", "minLength": 2, "pattern": format!("^{units}$") });
         if self.is_above_zero {
             // A digit that is not zero.
             schema["allOf"] = json!([{ "pattern": "[1-9]" }]);
+        } else {
+            // Zero needs no unit.
+            let zero = [
+                ("type", json!(["string", "integer"])),
+                ("minimum", 0.into()),
+                ("maximum", 0.into()),
+            ];
+            schema = with(schema, zero);
         }
         schema
     }

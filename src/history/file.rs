@@ -66,6 +66,7 @@ pub fn load(file: &Path) -> Result<History, HistoryError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(History::default()),
         other => other.map_err(failed("read", file))?,
     };
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
     let mut history = History::default();
     // Bytes, not text: one that is not UTF-8 damages its own line only.
     let lines = bytes.split(|&byte| byte == b'\n').enumerate();

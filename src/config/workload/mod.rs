@@ -4,8 +4,10 @@
 //! the same for editors in `schema`; what a workload runs, in which order, is in [`super::cells`].
 
 mod fault;
+pub(crate) mod files;
 mod group;
 mod kafka;
+mod limits;
 mod omb;
 mod raw;
 mod schema;
@@ -57,7 +59,7 @@ impl Workload {
     /// not allowed by itself or beside the others.
     pub fn from_file(file: &Path) -> Result<Workload, ConfigError> {
         match file.to_str().and_then(|name| name.strip_prefix(omb::PREFIX)) {
-            Some(foreign) => omb::from_file(Path::new(foreign)),
+            Some(foreign) => omb::from_file(&files::expand_home(foreign)),
             None => Workload::from_text(file, &read::text_of(file)?),
         }
     }

@@ -119,6 +119,7 @@ impl<'a> Found<'a> {
             column: place.col() + 1,
             problem,
         };
+        super::limits::check_yaml(text).map_err(|(place, problem)| wrong(place, problem))?;
         let documents = MarkedYaml::load_from_str(text)
             .map_err(|error| wrong(*error.marker(), format!("not YAML: {}", error.info())))?;
         let [MarkedYaml { data: YamlData::Mapping(entries), .. }] = &documents[..] else {

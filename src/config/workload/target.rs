@@ -103,6 +103,7 @@ const NAMED_ROLES: [(&str, Role); 6] = [
 
 /// The node that `name` means.
 pub(super) fn role(cluster: &Cluster, name: &str) -> Result<Role, String> {
+    let name = name.trim().to_ascii_lowercase();
     let brokers = cluster.brokers;
     let first = defaults::CONTROLLER_NODE_ID;
     let last = first + cluster.controllers as i32 - 1;
@@ -125,7 +126,7 @@ pub(super) fn role(cluster: &Cluster, name: &str) -> Result<Role, String> {
 pub(super) fn link(cluster: &Cluster, value: &Scalar) -> Result<Link, String> {
     const FORM: &str = "must be a link such as \"follower <-> leader\", \"broker-2 -> \
                         active-controller\" or \"any-broker <-> all\"";
-    let text = units::text(value)?;
+    let text = units::text(value)?.to_ascii_lowercase();
     let (sides, is_both) = match text.split_once("<->") {
         Some(sides) => (Some(sides), true),
         None => (text.split_once("->"), false),

@@ -72,7 +72,11 @@ impl Values for ZoneNames {
     }
 
     fn schema(&self) -> Value {
-        json!({ "type": "string", "pattern": "^([A-Za-z0-9._-]+(, *[A-Za-z0-9._-]+)*)?$" })
+        json!({
+            "type": ["string", "array"],
+            "pattern": "^([A-Za-z0-9._-]+(, *[A-Za-z0-9._-]+)*)?$",
+            "items": { "type": "string", "pattern": "^[A-Za-z0-9._-]+$" },
+        })
     }
 
     fn allowed(&self) -> String {

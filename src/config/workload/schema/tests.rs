@@ -120,7 +120,7 @@ fn the_bounds_are_the_reader_s() {
         for (key, property) in
             schema["properties"][table]["properties"].as_object().expect("a table")
         {
-            let is_list = property["type"] == "array";
+            let is_list = property["anyOf"][0]["type"] == "array";
             let item = if is_list { &property["items"] } else { property };
             let item = item.get("anyOf").map_or(item, |any| &any[0]);
             if item["type"] != "integer" {
@@ -155,7 +155,7 @@ fn the_choices_and_defaults_are_the_reader_s() {
         for (key, property) in
             schema["properties"][table]["properties"].as_object().expect("a table")
         {
-            let is_list = property["type"] == "array";
+            let is_list = property["anyOf"][0]["type"] == "array";
             let item = if is_list { &property["items"] } else { property };
             let wrap = |value: &Value| {
                 if is_list { format!("[{value}]") } else { value.to_string() }

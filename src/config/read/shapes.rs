@@ -1,0 +1,45 @@
+//! Rewrites unambiguous TOML shapes into the ones the readers expect, keeping source positions.
+
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+/// Arrays of tables; a single `[fault]` means `[[fault]]`.
+const REPEATED_TABLES: [&str; 3] = ["fault", "group_event", "host"];
+/// Keys that hold comma-separated text; a list of strings means the same.
+const COMMA_SEPARATED: [&str; 3] = ["zones", "controllers", "voters"];
+
+pub(super) fn normalise(table: &mut DeTable<'_>) {
+    for (key, value) in table.iter_mut() {
+        let key: &str = key.get_ref();
+        match value.get_mut() {
+            DeValue::Table(_) if REPEATED_TABLES.contains(&key) => make_list(value),
+            DeValue::Table(matrix) if key == "matrix" => {
+                matrix.iter_mut().for_each(|(_, values)| make_list(values));
+            }
+            DeValue::Table(inner) => normalise(inner),
+            DeValue::Array(items) => {
+                if let Some(single) = single_value(key, items) {
+                    *value.get_mut() = single;
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+fn make_list(value: &mut Spanned<DeValue<'_>>) {
+    if !value.get_ref().is_array() {
+        *value.get_mut() = DeValue::Array([value.clone()].into_iter().collect());
+    }
+}
+
+fn single_value<'a>(key: &str, items: &[Spanned<DeValue<'a>>]) -> Option<DeValue<'a>> {
+    match items {
+        [only] if !only.get_ref().is_table() => Some(only.get_ref().clone()),
+        _ if COMMA_SEPARATED.contains(&key) => {
+            let texts: Option<Vec<_>> = items.iter().map(|item| item.get_ref().as_str()).collect();
+            Some(DeValue::String(texts?.join(",").into()))
+        }
+        _ => None,
+    }
+}
