@@ -6,10 +6,13 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 
-use crate::client::blocking::listening_at;
+use crate::client::access::Access;
+use crate::client::blocking::Client;
+use crate::client::run_topics::RunTopics;
 use crate::config::workload::Workload;
+use crate::driver::error::DriverError;
 use crate::results::{folder, time};
-use crate::scenario::run::{self, Settings};
+use crate::scenario::run::{self, RunError, Settings};
 use crate::scenario::subject::{self, Subject};
 
 use super::access::AccessArguments;
@@ -19,52 +22,109 @@ use super::signals;
 
 /// How long each address of the bootstrap broker may take to be connected to.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
+/// Leaves room for the rest of a name within Kafka's 249 characters.
+const PREFIX_LENGTH_MAX: usize = 150;
 
 /// Drive a workload against brokers that were started by hand
 ///
 /// The workload must name one engine and one durability mode: those the brokers run with.
+/// Every cell gets a new topic. These topics are deleted when the run ends or is interrupted.
 #[derive(Debug, Args)]
 pub struct DriveArguments {
     /// A workload file, or omb:FILE.yaml; its cluster section is recorded, not started
     #[arg(value_name = "WORKLOAD.toml")]
     workload: PathBuf,
-    /// Any broker of the cluster
-    #[arg(long, value_name = "HOST:PORT", value_parser = address)]
-    bootstrap: String,
     /// Holds the results, as OUT/NAME/TIME
     #[arg(long, value_name = "DIR", default_value = "results")]
     out: PathBuf,
+    /// Start of the name of every topic that the run creates
+    #[arg(long, value_name = "PREFIX", default_value = "ackmark-", value_parser = topic_prefix)]
+    topic_prefix: String,
+    /// List the run's topics at the end instead of deleting them
+    #[arg(long)]
+    keep_topics: bool,
     #[command(flatten)]
     access: AccessArguments,
     #[command(flatten)]
     live: LiveArguments,
 }
 
-/// Refuses what names no address at once; which of several answers is found out later.
-fn address(text: &str) -> Result<String, String> {
-    let addresses = text.to_socket_addrs();
-    let mut addresses = addresses.map_err(|error| format!("must be HOST:PORT ({error})"))?;
-    addresses.next().map(|_| text.to_owned()).ok_or_else(|| "the host has no address".to_owned())
+fn topic_prefix(text: &str) -> Result<String, String> {
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    if text.len() <= PREFIX_LENGTH_MAX && text.chars().all(is_legal) {
+        return Ok(text.to_owned());
+    }
+    Err(format!("must be at most {PREFIX_LENGTH_MAX} letters, digits, '.', '_' or '-'"))
+}
+
+/// A list in which no server resolves is a usage error.
+fn check_resolvable(servers: &str) -> Result<(), Failure> {
+    let errors = servers.split(',').map(|server| server.to_socket_addrs().err());
+    match errors.collect::<Option<Vec<_>>>().as_deref() {
+        Some([error, ..]) => {
+            Err(Failure::unusable(format!("--bootstrap {servers}: must be HOST:PORT ({error})")))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// `ackmark drive`
 pub fn run(arguments: &DriveArguments) -> Result<Exit, Failure> {
-    let stop = signals::stop_flag()?;
+    let topics = RunTopics::new(&arguments.topic_prefix);
+    let abandoned = topics.clone();
+    let stop = signals::stop_flag_with(move || {
+        for name in abandoned.names() {
+            super::say(&not_deleted(&name, "interrupted twice"));
+        }
+    })?;
     let workload =
         Workload::from_file(&arguments.workload).map_err(|error| Failure::usage(&error))?;
+    let (servers, access) = arguments.access.resolve().map_err(Failure::unusable)?;
+    check_resolvable(&servers)?;
     folder::prepare(&arguments.out, &workload.name).map_err(|error| Failure::usage(&error))?;
-    subject::check_external(&workload, &arguments.bootstrap)
-        .map_err(|error| Failure::usage(&error))?;
-    let access = arguments.access.access().map_err(Failure::unusable)?;
-    let bootstrap = listening_at(&access, &arguments.bootstrap, CONNECT_PATIENCE)
+    subject::check_external(&workload, &servers).map_err(|error| Failure::usage(&error))?;
+    let (bootstrap, brokers) = Client::bootstrap(&access, &servers, CONNECT_PATIENCE)
+        .and_then(|mut client| Ok((client.peer(), client.broker_addresses()?)))
         .map_err(|error| Failure::failed(&error))?;
     workload.notes.iter().for_each(|note| super::say(note));
+    let run_id = uuid::Uuid::new_v4().to_string();
+    super::say(&format!("topics of this run are named {}*-{run_id}", topics.prefix()));
     let live = arguments.live.start(&workload)?;
     let started = SystemTime::now();
-    let run_id = uuid::Uuid::new_v4().to_string();
-    let settings = Settings { workload, subject: Subject::External(bootstrap, access), run_id };
-    let outcome = run::run(&settings, &stop, &mut live.progress());
+    let subject = Subject::External(bootstrap, access.clone());
+    let settings = Settings { workload, subject, run_id };
+    let outcome = run::run_with_topics(&settings, &topics, &stop, &mut live.progress());
     drop(live);
-    let result = outcome.map_err(super::run::failure)?;
-    super::run::finish(&arguments.out, &time::folder_name(started), &result)
+    if let Err(RunError::Driver(
+        DriverError::TopicRefused { topic, .. } | DriverError::TopicExists(topic),
+    )) = &outcome
+    {
+        topics.forget(topic);
+    }
+    // Stored first: the clean-up may be slow, or be interrupted.
+    let exit = outcome.map_err(super::run::failure).and_then(|result| {
+        super::run::finish(&arguments.out, &time::folder_name(started), &result)
+    });
+    if arguments.keep_topics {
+        topics.names().iter().for_each(|name| super::say(&format!("kept topic {name}")));
+    } else {
+        let mut servers = vec![bootstrap.to_string()];
+        servers.extend(brokers.into_iter().filter(|broker| *broker != bootstrap.to_string()));
+        delete(&topics, &access, &servers.join(","));
+    }
+    exit
+}
+
+fn delete(topics: &RunTopics, access: &Access, servers: &str) {
+    let cleanup = topics.delete(access, servers);
+    match cleanup.deleted {
+        0 => {}
+        1 => super::say("deleted 1 topic"),
+        count => super::say(&format!("deleted {count} topics")),
+    }
+    cleanup.left.iter().for_each(|(name, reason)| super::say(&not_deleted(name, reason)));
+}
+
+fn not_deleted(topic: &str, reason: &str) -> String {
+    format!("ackmark: topic {topic} was not deleted: {reason}")
 }

@@ -27,6 +27,11 @@ pub fn is_hung_up() -> bool {
 
 /// A flag that the first signal sets.
 pub fn stop_flag() -> Result<Arc<AtomicBool>, Failure> {
+    stop_flag_with(|| {})
+}
+
+/// As [`stop_flag`]; `before_exit` runs if a second signal ends the process.
+pub fn stop_flag_with(before_exit: impl Fn() + Send + 'static) -> Result<Arc<AtomicBool>, Failure> {
     let stop = Arc::new(AtomicBool::new(false));
     let flag = stop.clone();
     let mut stopping = vec![SIGINT, SIGTERM];
@@ -38,6 +43,7 @@ pub fn stop_flag() -> Result<Arc<AtomicBool>, Failure> {
         HUNG_UP.fetch_or(signal == SIGHUP, Ordering::Relaxed);
         if flag.swap(true, Ordering::Relaxed) {
             terminal::restore();
+            before_exit();
             std::process::exit(INTERRUPTED_STATUS);
         }
     })?;

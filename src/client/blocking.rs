@@ -1,17 +1,21 @@
 //! Asking a node one question after another: one connection, one request at a time, each waited
 //! for. For asking a cluster about itself, never for load.
 
+mod emulated;
+mod negotiated;
+
 use std::fmt;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use kafka_protocol::messages::ApiVersionsResponse;
 use rustls::StreamOwned;
 
 use super::access::Access;
 use super::sasl::{LoginError, Talk};
-use crate::engine::tls::{Tls, TlsError};
+use crate::engine::tls::{CLIENT_CERTIFICATE_HINT, Tls, TlsError};
 use crate::types::ErrorCode;
 use crate::wire::{self, Request, Response, WireError};
 
@@ -128,6 +132,11 @@ pub struct Client {
     client_id: &'static str,
     correlation_id: i32,
     answer_bytes_max: usize,
+    peer: SocketAddr,
+    /// What the node serves, once it has been asked.
+    versions: Option<ApiVersionsResponse>,
+    /// When the SASL session is due for re-authentication.
+    renew_at: Option<Instant>,
 }
 
 impl Client {
@@ -154,6 +163,9 @@ impl Client {
             address: address.to_owned(),
             timeout,
             access: access.clone(),
+            peer: socket.peer_addr().map_err(failed)?,
+            versions: None,
+            renew_at: None,
             stream: match &access.tls {
                 None => Box::new(socket),
                 Some(tls) => encrypted(tls, socket, failed)?,
@@ -162,13 +174,19 @@ impl Client {
             correlation_id: 0,
             answer_bytes_max: ANSWER_BYTES_MAX,
         };
-        let Some(mut talk) = access.login.as_ref().map(Talk::new) else { return Ok(client) };
+        client.log_in()?;
+        Ok(client)
+    }
+
+    fn log_in(&mut self) -> Result<(), ClientError> {
+        let Some(mut talk) = self.access.login.as_ref().map(Talk::new) else { return Ok(()) };
         loop {
             let (version, request) = talk.question();
-            let answer = client.ask(version, &request)?;
-            let refused = |source| ClientError::Login { address: address.to_owned(), source };
+            let answer = self.ask(version, &request)?;
+            let refused = |source| ClientError::Login { address: self.address.clone(), source };
             if talk.answered(answer).map_err(refused)? {
-                return Ok(client);
+                self.renew_at = talk.renew_after().map(|after| Instant::now() + after);
+                return Ok(());
             }
         }
     }
@@ -196,16 +214,14 @@ impl Client {
     /// # Errors
     /// [`ClientError`], but for `Connect` and `Refused`; the connection is then of no more use.
     pub fn ask(&mut self, version: i16, request: &Request) -> Result<Response, ClientError> {
+        if self.renew_at.take_if(|at| *at <= Instant::now()).is_some() {
+            self.log_in()?;
+        }
         let api = request.api();
         self.correlation_id += 1;
         let frame = wire::encode_request(self.correlation_id, self.client_id, version, request)?;
-        let broken = |address: &str, source| ClientError::Broken {
-            address: address.to_owned(),
-            api,
-            source,
-        };
-        self.send(&frame).map_err(|source| broken(&self.address, source))?;
-        let size_bytes = self.receive_size().map_err(|source| broken(&self.address, source))?;
+        self.send(&frame).map_err(|source| self.broken(api, source))?;
+        let size_bytes = self.receive_size().map_err(|source| self.broken(api, source))?;
         if TLS_BEGINS.contains(&(size_bytes >> 16)) {
             return Err(ClientError::Encrypted { address: self.address.clone() });
         }
@@ -215,7 +231,7 @@ impl Client {
             return Err(ClientError::Size { address, size_bytes, size_bytes_max });
         }
         let mut answer = vec![0; size_bytes as usize];
-        self.stream.read_exact(&mut answer).map_err(|source| broken(&self.address, source))?;
+        self.stream.read_exact(&mut answer).map_err(|source| self.broken(api, source))?;
         let (correlation_id, response) = wire::parse_response(api, version, Bytes::from(answer))?;
         if correlation_id != self.correlation_id {
             return Err(self.unexpected(api));
@@ -226,6 +242,27 @@ impl Client {
     /// For an answer of another kind than the request.
     pub fn unexpected(&self, api: wire::ApiKey) -> ClientError {
         ClientError::Unexpected { address: self.address.clone(), api }
+    }
+
+    fn broken(&self, api: wire::ApiKey, source: io::Error) -> ClientError {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset, TimedOut, UnexpectedEof, WouldBlock};
+        let alert = source.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
+        if let (Some(tls), Some(alert)) = (&self.access.tls, alert) {
+            return tls.failed(self.peer, alert.clone()).into();
+        }
+        // Under TLS 1.3 the server checks the client after the client's handshake has finished.
+        let follows_handshake = self.access.tls.is_some() && self.correlation_id == 1;
+        let source = match source.kind() {
+            kind @ (UnexpectedEof | ConnectionReset | BrokenPipe) if follows_handshake => {
+                io::Error::new(kind, format!("it closed the connection{CLIENT_CERTIFICATE_HINT}"))
+            }
+            UnexpectedEof => io::Error::new(UnexpectedEof, "it closed the connection"),
+            kind @ (WouldBlock | TimedOut) => {
+                io::Error::new(kind, format!("timed out after {:?}", self.timeout))
+            }
+            _ => source,
+        };
+        ClientError::Broken { address: self.address.clone(), api, source }
     }
 
     fn send(&mut self, frame: &Bytes) -> io::Result<()> {

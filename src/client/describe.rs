@@ -86,7 +86,7 @@ impl Client {
                 .with_cursor(cursor);
             let request = Request::DescribeTopicPartitions(request);
             let Response::DescribeTopicPartitions(page) =
-                self.ask(DESCRIBE_TOPICS_VERSION, &request)?
+                self.call(DESCRIBE_TOPICS_VERSION, &request)?
             else {
                 return Err(self.unexpected(ApiKey::DescribeTopicPartitions));
             };
@@ -126,7 +126,7 @@ impl Client {
             .with_configuration_keys(None);
         let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
         let request = Request::DescribeConfigs(request);
-        let Response::DescribeConfigs(answer) = self.ask(DESCRIBE_CONFIGS_VERSION, &request)?
+        let Response::DescribeConfigs(answer) = self.call(DESCRIBE_CONFIGS_VERSION, &request)?
         else {
             return Err(self.unexpected(ApiKey::DescribeConfigs));
         };
@@ -153,7 +153,7 @@ impl Client {
     pub fn brokers(&mut self) -> Result<Vec<Broker>, ClientError> {
         let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
         let request = Request::DescribeCluster(request);
-        let Response::DescribeCluster(answer) = self.ask(DESCRIBE_CLUSTER_VERSION, &request)?
+        let Response::DescribeCluster(answer) = self.call(DESCRIBE_CLUSTER_VERSION, &request)?
         else {
             return Err(self.unexpected(ApiKey::DescribeCluster));
         };

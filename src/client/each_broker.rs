@@ -20,7 +20,7 @@ pub(super) fn ask_each<T>(
     timeout: Duration,
     ask: impl Fn(&mut Client, &DescribeClusterBroker) -> Option<T>,
 ) -> Option<Vec<T>> {
-    let connect = |address: &str| Client::connect_as(access, address, timeout).ok();
+    let connect = |address: &str| Client::bootstrap(access, address, timeout).ok();
     let mut client = connect(&bootstrap.to_string())?;
     let cluster = describe(&mut client, DescribeClusterRequest::default())?;
     let brokers = cluster.brokers.iter();
@@ -35,7 +35,7 @@ pub(super) fn describe(
     client: &mut Client,
     request: DescribeClusterRequest,
 ) -> Option<DescribeClusterResponse> {
-    let answer = client.ask(DESCRIBE_CLUSTER_VERSION, &Request::DescribeCluster(request));
+    let answer = client.call(DESCRIBE_CLUSTER_VERSION, &Request::DescribeCluster(request));
     match answer.ok()? {
         Response::DescribeCluster(response) => Some(response),
         _ => None,

@@ -81,7 +81,7 @@ impl Brokers {
     /// [`ClientError`].
     pub fn of(mut client: Client) -> Result<Brokers, ClientError> {
         let request = Request::Metadata(MetadataRequest::default().with_topics(Some(vec![])));
-        let Response::Metadata(metadata) = client.ask(METADATA_VERSION, &request)? else {
+        let Response::Metadata(metadata) = client.call(METADATA_VERSION, &request)? else {
             return Err(client.unexpected(ApiKey::Metadata));
         };
         let address = |host: &str, port: i32| match host.contains(':') {
@@ -103,7 +103,7 @@ impl Brokers {
         for (&coordinator, address) in &self.addresses {
             let mut client = self.first.elsewhere(address)?;
             let request = Request::ListGroups(ListGroupsRequest::default());
-            let Response::ListGroups(listed) = client.ask(LIST_VERSION, &request)? else {
+            let Response::ListGroups(listed) = client.call(LIST_VERSION, &request)? else {
                 return Err(client.unexpected(ApiKey::ListGroups));
             };
             accepted(&format!("list groups of broker {coordinator}"), listed.error_code, None)?;
@@ -126,7 +126,7 @@ impl Brokers {
         let (coordinator, mut client) = self.coordinator(name)?;
         let group = group_id(name);
         let request = DescribeGroupsRequest::default().with_groups(vec![group.clone()]);
-        let answer = client.ask(DESCRIBE_VERSION, &Request::DescribeGroups(request))?;
+        let answer = client.call(DESCRIBE_VERSION, &Request::DescribeGroups(request))?;
         let Response::DescribeGroups(mut answer) = answer else {
             return Err(client.unexpected(ApiKey::DescribeGroups));
         };
@@ -139,7 +139,7 @@ impl Brokers {
         };
         accepted(&format!("describe group {name}"), error, None)?;
         let request = OffsetFetchRequest::default().with_group_id(group).with_topics(None);
-        let answer = client.ask(OFFSET_FETCH_VERSION, &Request::OffsetFetch(request))?;
+        let answer = client.call(OFFSET_FETCH_VERSION, &Request::OffsetFetch(request))?;
         let Response::OffsetFetch(fetched) = answer else {
             return Err(client.unexpected(ApiKey::OffsetFetch));
         };
@@ -169,7 +169,7 @@ impl Brokers {
     pub fn delete(&mut self, name: &str) -> Result<(), ClientError> {
         let (_, mut client) = self.coordinator(name)?;
         let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id(name)]);
-        let answer = client.ask(DELETE_VERSION, &Request::DeleteGroups(request))?;
+        let answer = client.call(DELETE_VERSION, &Request::DeleteGroups(request))?;
         let Response::DeleteGroups(answer) = answer else {
             return Err(client.unexpected(ApiKey::DeleteGroups));
         };
@@ -183,7 +183,7 @@ impl Brokers {
         let request = Request::FindCoordinator(request);
         let mut tries = 0;
         loop {
-            let answer = self.first.ask(FIND_COORDINATOR_VERSION, &request)?;
+            let answer = self.first.call(FIND_COORDINATOR_VERSION, &request)?;
             let Response::FindCoordinator(found) = answer else {
                 return Err(self.first.unexpected(ApiKey::FindCoordinator));
             };

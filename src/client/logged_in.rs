@@ -1,82 +1,130 @@
-//! An app whose connections log in before it hears that they are up: it need not know that there is
-//! such a thing.
+//! SASL for an engine app, invisible to the app: a connection is reported as up once it has logged
+//! in, and re-authenticates before its session expires (KIP-368).
 //!
-//! A login that is refused ends its connection, which the app tries again as it would any other. Who
-//! starts the app has logged in once before, and told of a refusal.
+//! As in Kafka's Java client, the first request after the renewal time triggers re-authentication,
+//! and requests are held until it completes. That wait is part of their latency.
+//!
+//! A refused login closes its connection, which the app retries like any other. Callers log in once
+//! beforehand to report wrong credentials.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::OwnedFd;
+
+use bytes::Bytes;
 
 use super::sasl::{Login, Talk};
-use crate::engine::{App, ConnectionId, Event, Io};
+use crate::engine::tls::Tls;
+use crate::engine::{App, ConnectionId, Event, FileId, Io, OperationId, Waker, Write};
 use crate::types::MonotonicTime;
 use crate::wire;
 
-/// What the client calls itself.
 const CLIENT_ID: &str = "ackmark";
+/// Separates SASL responses from responses to requests that were already in flight.
+const CORRELATION_ID: i32 = i32::MAX;
 
-/// See the module.
+/// Wraps an app so that all its connections authenticate.
 pub struct LoggedIn<A> {
     app: A,
     login: Login,
-    talks: BTreeMap<ConnectionId, Talk>,
+    sessions: BTreeMap<ConnectionId, Session>,
+}
+
+struct Session {
+    talk: Talk,
+    state: State,
+}
+
+enum State {
+    LoggingIn,
+    Open { renew_at: Option<MonotonicTime> },
+    Renewing { held: Vec<(Bytes, Vec<Bytes>)>, held_bytes: usize },
+}
+
+impl Session {
+    fn send_step(&self, io: &mut dyn Io, connection: ConnectionId) {
+        let (version, request) = self.talk.question();
+        match wire::encode_request(CORRELATION_ID, CLIENT_ID, version, &request) {
+            Ok(frame) => io.send(connection, frame, &[]),
+            Err(_) => io.close(connection),
+        }
+    }
+
+    fn awaits(&self, frame: &[u8]) -> bool {
+        match self.state {
+            State::LoggingIn => true,
+            State::Open { .. } => false,
+            State::Renewing { .. } => frame.starts_with(&CORRELATION_ID.to_be_bytes()),
+        }
+    }
+
+    /// Returns whether the response completed the connection's first login.
+    fn on_response(&mut self, io: &mut dyn Io, connection: ConnectionId, frame: Bytes) -> bool {
+        let response = wire::parse_response(self.talk.api(), self.talk.question().0, frame);
+        match response.map(|(_, response)| self.talk.answered(response)) {
+            Ok(Ok(true)) => {
+                let renew_at = self.talk.renew_after().map(|after| io.now().plus(after));
+                let before = std::mem::replace(&mut self.state, State::Open { renew_at });
+                let State::Renewing { held, .. } = before else { return true };
+                for (head, payload) in held {
+                    io.send(connection, head, &payload);
+                }
+            }
+            Ok(Ok(false)) => self.send_step(io, connection),
+            Ok(Err(_)) | Err(_) => io.close(connection),
+        }
+        false
+    }
 }
 
 impl<A> LoggedIn<A> {
     /// `app`, whose connections all log in as `login` says.
     pub fn new(app: A, login: Login) -> LoggedIn<A> {
-        LoggedIn { app, login, talks: BTreeMap::new() }
+        LoggedIn { app, login, sessions: BTreeMap::new() }
     }
 
     /// The app alone.
     pub fn into_app(self) -> A {
         self.app
     }
-
-    /// Says what comes next; a question that cannot be written down ends the connection.
-    fn ask(&mut self, io: &mut dyn Io, connection: ConnectionId, talk: Talk) {
-        let (version, request) = talk.question();
-        match wire::encode_request(0, CLIENT_ID, version, &request) {
-            Ok(frame) => {
-                io.send(connection, frame, &[]);
-                self.talks.insert(connection, talk);
-            }
-            Err(_) => io.close(connection),
-        }
-    }
 }
 
 impl<A: App> App for LoggedIn<A> {
     fn start(&mut self, io: &mut dyn Io) {
-        self.app.start(io);
+        self.app.start(&mut SessionIo { io, sessions: &mut self.sessions });
     }
 
     fn on_event(&mut self, io: &mut dyn Io, event: Event) {
-        match event {
+        let event = match event {
             Event::Connected { connection } => {
-                let talk = Talk::new(&self.login);
-                self.ask(io, connection, talk);
+                let session = Session { talk: Talk::new(&self.login), state: State::LoggingIn };
+                session.send_step(io, connection);
+                self.sessions.insert(connection, session);
+                return;
             }
             Event::Frame { connection, frame, received } => {
-                let Some(mut talk) = self.talks.remove(&connection) else {
-                    return self.app.on_event(io, Event::Frame { connection, frame, received });
-                };
-                let answer = wire::parse_response(talk.api(), talk.question().0, frame.freeze());
-                match answer.map(|(_, answer)| talk.answered(answer)) {
-                    Ok(Ok(true)) => self.app.on_event(io, Event::Connected { connection }),
-                    Ok(Ok(false)) => self.ask(io, connection, talk),
-                    Ok(Err(_)) | Err(_) => io.close(connection),
+                match self.sessions.get_mut(&connection).filter(|session| session.awaits(&frame)) {
+                    None => Event::Frame { connection, frame, received },
+                    Some(session) => {
+                        if !session.on_response(io, connection, frame.freeze()) {
+                            return;
+                        }
+                        Event::Connected { connection }
+                    }
                 }
             }
             Event::Closed { connection, reason } => {
-                self.talks.remove(&connection);
-                self.app.on_event(io, Event::Closed { connection, reason });
+                self.sessions.remove(&connection);
+                Event::Closed { connection, reason }
             }
-            event => self.app.on_event(io, event),
-        }
+            event => event,
+        };
+        self.app.on_event(&mut SessionIo { io, sessions: &mut self.sessions }, event);
     }
 
     fn on_batch_end(&mut self, io: &mut dyn Io) {
-        self.app.on_batch_end(io);
+        self.app.on_batch_end(&mut SessionIo { io, sessions: &mut self.sessions });
     }
 
     fn deadline(&self) -> Option<MonotonicTime> {
@@ -85,5 +133,85 @@ impl<A: App> App for LoggedIn<A> {
 
     fn is_finished(&self) -> bool {
         self.app.is_finished()
+    }
+}
+
+/// The engine as the app sees it: requests are held while their connection re-authenticates.
+struct SessionIo<'a> {
+    io: &'a mut dyn Io,
+    sessions: &'a mut BTreeMap<ConnectionId, Session>,
+}
+
+impl Io for SessionIo<'_> {
+    fn send(&mut self, connection: ConnectionId, head: Bytes, payload: &[Bytes]) {
+        if let Some(session) = self.sessions.get_mut(&connection) {
+            if matches!(session.state, State::Open { renew_at: Some(at) } if at <= self.io.now()) {
+                session.state = State::Renewing { held: Vec::new(), held_bytes: 0 };
+                session.talk.restart();
+                session.send_step(self.io, connection);
+            }
+            if let State::Renewing { held, held_bytes } = &mut session.state {
+                *held_bytes += head.len() + payload.iter().map(Bytes::len).sum::<usize>();
+                held.push((head, payload.to_vec()));
+                return;
+            }
+        }
+        self.io.send(connection, head, payload);
+    }
+
+    fn unsent_bytes(&self, connection: ConnectionId) -> usize {
+        let held_bytes = match self.sessions.get(&connection).map(|session| &session.state) {
+            Some(State::Renewing { held_bytes, .. }) => *held_bytes,
+            _ => 0,
+        };
+        held_bytes + self.io.unsent_bytes(connection)
+    }
+
+    fn now(&self) -> MonotonicTime {
+        self.io.now()
+    }
+
+    fn listen(&mut self, address: SocketAddr) -> io::Result<SocketAddr> {
+        self.io.listen(address)
+    }
+
+    fn connect(&mut self, address: SocketAddr) -> ConnectionId {
+        self.io.connect(address)
+    }
+
+    fn encrypt(&mut self, tls: Tls) {
+        self.io.encrypt(tls);
+    }
+
+    fn pause_reading(&mut self, connection: ConnectionId, paused: bool) {
+        self.io.pause_reading(connection, paused);
+    }
+
+    fn close(&mut self, connection: ConnectionId) {
+        self.io.close(connection);
+    }
+
+    fn register_file(&mut self, file: OwnedFd, direct: bool) -> FileId {
+        self.io.register_file(file, direct)
+    }
+
+    fn close_file(&mut self, file: FileId) {
+        self.io.close_file(file);
+    }
+
+    fn submit_write(&mut self, write: Write) -> Option<io::Result<()>> {
+        self.io.submit_write(write)
+    }
+
+    fn submit_now(&mut self) {
+        self.io.submit_now();
+    }
+
+    fn submit_read(&mut self, operation: OperationId, file: FileId, position: u64, length: usize) {
+        self.io.submit_read(operation, file, position, length);
+    }
+
+    fn waker(&self) -> Waker {
+        self.io.waker()
     }
 }

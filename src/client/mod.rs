@@ -22,6 +22,7 @@ pub mod link;
 pub mod logged_in;
 pub mod metadata_log;
 pub mod quorum;
+pub(crate) mod run_topics;
 pub mod sasl;
 pub mod settings;
 pub mod topics;

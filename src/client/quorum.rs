@@ -64,7 +64,7 @@ impl Client {
             .with_topic_name(name)
             .with_partitions(vec![PartitionData::default().with_partition_index(0)]);
         let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-        let answer = self.ask(VERSION, &Request::DescribeQuorum(request))?;
+        let answer = self.call(VERSION, &Request::DescribeQuorum(request))?;
         let Response::DescribeQuorum(answer) = answer else {
             return Err(self.unexpected(ApiKey::DescribeQuorum));
         };

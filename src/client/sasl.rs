@@ -6,6 +6,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -96,7 +97,7 @@ pub enum LoginError {
 
 fn offered(known: &[String]) -> String {
     match known {
-        [] => "nobody logs in there".to_owned(),
+        [] => "the listener has no SASL mechanism enabled".to_owned(),
         known => format!("it takes {}", known.join(", ")),
     }
 }
@@ -122,13 +123,42 @@ pub struct Talk {
     login: Login,
     nonce: String,
     step: Step,
+    /// As the broker granted it; 0 for a session that does not expire.
+    lifetime_ms: i64,
+    salted: Option<SaltedPassword>,
+}
+
+/// Kept for re-authentication: deriving it would stall the load for milliseconds.
+#[derive(Clone)]
+struct SaltedPassword {
+    salt: Vec<u8>,
+    rounds: u32,
+    key: Vec<u8>,
+}
+
+impl fmt::Debug for SaltedPassword {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SaltedPassword")
+    }
 }
 
 impl Talk {
     /// Begins.
     pub fn new(login: &Login) -> Talk {
         let nonce = uuid::Uuid::new_v4().simple().to_string();
-        Talk { login: login.clone(), nonce, step: Step::Handshake }
+        Talk { login: login.clone(), nonce, step: Step::Handshake, lifetime_ms: 0, salted: None }
+    }
+
+    /// Starts over, to re-authenticate the same connection (KIP-368).
+    pub(crate) fn restart(&mut self) {
+        *self = Talk { salted: self.salted.take(), ..Talk::new(&self.login) };
+    }
+
+    /// How long after this login the session should be renewed; `None` if it does not expire.
+    /// Kafka accepts at most one re-authentication per second.
+    pub(crate) fn renew_after(&self) -> Option<Duration> {
+        let lifetime_ms = u64::try_from(self.lifetime_ms).ok().filter(|ms| *ms > 0)?;
+        Some(Duration::from_millis((lifetime_ms / 4 * 3).clamp(1_000, u32::MAX.into())))
     }
 
     /// What to ask now, in which version.
@@ -173,6 +203,7 @@ impl Talk {
                 message: answer.error_message.map(|message| message.to_string()),
             });
         }
+        self.lifetime_ms = answer.session_lifetime_ms;
         let text = std::str::from_utf8(&answer.auth_bytes);
         let text = text.map_err(|_| LoginError::Malformed("its message is not UTF-8"))?;
         match &self.step {
@@ -205,7 +236,7 @@ impl Talk {
     }
 
     /// The last step, by the broker's first message: `r=NONCE,s=SALT,i=ROUNDS`.
-    fn proof(&self, hash: &Hash, theirs: &str) -> Result<Step, &'static str> {
+    fn proof(&mut self, hash: &Hash, theirs: &str) -> Result<Step, &'static str> {
         let field = |name| theirs.split(',').find_map(|field| field.strip_prefix(name));
         let nonce = field("r=")
             .filter(|nonce| nonce.len() > self.nonce.len() && nonce.starts_with(&self.nonce));
@@ -214,7 +245,10 @@ impl Talk {
         let rounds = field("i=").and_then(|rounds| rounds.parse().ok());
         let rounds = rounds.filter(|rounds| ROUNDS.contains(rounds));
         let rounds = rounds.ok_or("the rounds of its hash are not 4096 to 1000000")?;
-        let salted = hash.salted(&self.login.password, &salt, rounds);
+        let salted = match self.salted.take() {
+            Some(known) if known.salt == salt && known.rounds == rounds => known.key,
+            _ => hash.salted(&self.login.password, &salt, rounds),
+        };
         let last = format!("c={BINDING_BASE64},r={nonce}");
         let all = format!("{},{theirs},{last}", self.first_bare());
         let client_key = hash.sign(&salted, "Client Key");
@@ -222,6 +256,7 @@ impl Talk {
         let shown = hash.sign(stored_key.as_ref(), &all);
         let proof: Vec<u8> = client_key.iter().zip(shown).map(|(key, shown)| key ^ shown).collect();
         let server_key = hash.sign(&salted, "Server Key");
+        self.salted = Some(SaltedPassword { salt, rounds, key: salted });
         Ok(Step::Last {
             message: format!("{last},p={}", BASE64.encode(proof)),
             signature: BASE64.encode(hash.sign(&server_key, &all)),

@@ -65,7 +65,7 @@ impl Client {
             .with_configs(set.chain(delete).collect());
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
         let request = Request::IncrementalAlterConfigs(request);
-        let Response::IncrementalAlterConfigs(answer) = self.ask(VERSION, &request)? else {
+        let Response::IncrementalAlterConfigs(answer) = self.call(VERSION, &request)? else {
             return Err(self.unexpected(ApiKey::IncrementalAlterConfigs));
         };
         let what = match whose {
@@ -94,7 +94,7 @@ impl Client {
             .with_upgrade_type(if is_downgrade { UNSAFE_DOWNGRADE } else { UPGRADE });
         let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
         let request = Request::UpdateFeatures(request);
-        let Response::UpdateFeatures(answer) = self.ask(UPDATE_FEATURES_VERSION, &request)? else {
+        let Response::UpdateFeatures(answer) = self.call(UPDATE_FEATURES_VERSION, &request)? else {
             return Err(self.unexpected(ApiKey::UpdateFeatures));
         };
         let what = format!("finalize {feature} at level {level}");

@@ -1,11 +1,13 @@
-//! Creates topics, and asks which of their settings a cluster knows, without creating any.
+//! Creates and deletes topics, and asks which of their settings a cluster knows, without creating any.
 
 use std::net::SocketAddr;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
+use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, TopicName};
 
 use super::access::Access;
 use super::blocking::{Client, ClientError, accepted};
@@ -13,10 +15,30 @@ use crate::types::ErrorCode;
 use crate::wire::{ApiKey, Request, Response, millis};
 
 const CREATE_TOPICS_VERSION: i16 = 7;
+const DELETE_TOPICS_VERSION: i16 = 6;
+/// How long the controller may take to delete topics.
+const DELETE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Between two questions, while the cluster has nobody to answer them.
 const ASK_AGAIN: Duration = Duration::from_millis(50);
 
 impl Client {
+    /// Deletes the topics; returns the cluster's result for each.
+    pub(crate) fn delete_topics(
+        &mut self,
+        names: &[String],
+    ) -> Result<Vec<DeletableTopicResult>, ClientError> {
+        let topic = |name: &String| {
+            DeleteTopicState::default().with_name(Some(TopicName(name.clone().into())))
+        };
+        let request = DeleteTopicsRequest::default()
+            .with_topics(names.iter().map(topic).collect())
+            .with_timeout_ms(millis(DELETE_TIMEOUT));
+        match self.call(DELETE_TOPICS_VERSION, &Request::DeleteTopics(request))? {
+            Response::DeleteTopics(response) => Ok(response.responses),
+            _ => Err(self.unexpected(ApiKey::DeleteTopics)),
+        }
+    }
+
     /// Creates `topics`.
     ///
     /// # Errors
@@ -24,7 +46,7 @@ impl Client {
     /// other errors the topics may come about nevertheless.
     pub fn create_topics(&mut self, topics: Vec<CreatableTopic>) -> Result<(), ClientError> {
         let request = Request::CreateTopics(CreateTopicsRequest::default().with_topics(topics));
-        let Response::CreateTopics(answer) = self.ask(CREATE_TOPICS_VERSION, &request)? else {
+        let Response::CreateTopics(answer) = self.call(CREATE_TOPICS_VERSION, &request)? else {
             return Err(self.unexpected(ApiKey::CreateTopics));
         };
         answer.topics.iter().try_for_each(|topic| {
@@ -92,7 +114,7 @@ fn ask(
         .with_timeout_ms(millis(patience))
         .with_validate_only(true);
     let mut client = Client::connect_as(access, &address.to_string(), patience)?;
-    let answer = client.ask(CREATE_TOPICS_VERSION, &Request::CreateTopics(request))?;
+    let answer = client.call(CREATE_TOPICS_VERSION, &Request::CreateTopics(request))?;
     let Response::CreateTopics(answer) = answer else {
         return Err(client.unexpected(ApiKey::CreateTopics));
     };

@@ -47,8 +47,8 @@ fn take_in_batch(
     seed: u64,
     received_at: MonotonicTime,
 ) {
-    let first = record::records(batch).ok().and_then(|mut records| records.next()?.ok());
-    let oldest = first.and_then(|first| payload::parse_header(first.value?).ok());
+    let first = record::first_value(batch).ok().flatten();
+    let oldest = first.and_then(|value| payload::parse_header(&value).ok());
     let Some(oldest) = oldest.filter(|oldest| oldest.seed == seed) else {
         tracker.skip_to(header.end_offset());
         return;

@@ -3,7 +3,10 @@
 //!
 //! States: `Versions` → `Create` → (`Identify`, for an idempotent producer) → `Describe` →
 //! `Settled` → `Describe` (on [`MetadataClient::refresh`]) → … . Each has one request out at most.
-//! A lost connection asks the next known broker.
+//! A lost connection asks the next known broker. NOT_CONTROLLER leads from `Create` through
+//! `FindController` back to `Versions`, on a connection to the controller.
+
+mod view;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,100 +15,39 @@ use bytes::BytesMut;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    ApiVersionsResponse, CreateTopicsRequest, CreateTopicsResponse, InitProducerIdRequest,
-    InitProducerIdResponse, MetadataRequest, MetadataResponse, TopicName,
+    ApiVersionsRequest, ApiVersionsResponse, CreateTopicsRequest, CreateTopicsResponse,
+    InitProducerIdRequest, InitProducerIdResponse, MetadataRequest, MetadataResponse, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
-use uuid::Uuid;
 
+pub use self::view::View;
 use crate::client::link::Link;
 use crate::client::versions::{self, API_VERSIONS_VERSION};
 use crate::driver::CLIENT_ID;
-use crate::driver::address::{prove_by_name, resolve};
+use crate::driver::address::prove_by_name;
 use crate::driver::error::DriverError;
 use crate::driver::messages::{FETCH, PRODUCE, Versions};
 use crate::driver::spec::CellSpec;
 use crate::engine::tls::Tls;
 use crate::engine::{ConnectionId, Io};
-use crate::types::{BrokerId, ErrorCode, MonotonicTime, PartitionId, ProducerId};
+use crate::types::{BrokerId, ErrorCode, MonotonicTime, ProducerId};
 use crate::wire::{self, ApiKey, Request, Response, VersionRange};
 
 const CREATE_TOPICS: VersionRange = VersionRange { min: 2, max: 7 };
 pub(super) const METADATA: VersionRange = VersionRange { min: 4, max: 12 };
 const INIT_PRODUCER_ID: VersionRange = VersionRange { min: 0, max: 4 };
+/// The last version of Fetch that identifies topics by name.
+const FETCH_BY_NAME_MAX: i16 = 12;
 
 /// Pause between two looks at a topic that is not ready: an election takes a few milliseconds, and
 /// what is waited here is part of every outage that is measured.
 const ASK_AGAIN: Duration = Duration::from_millis(5);
 
-/// Who leads what, as one broker told it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct View {
-    /// The topic's id; zero before version 10.
-    pub topic_id: Uuid,
-    /// The brokers and where they listen.
-    pub brokers: Vec<(BrokerId, SocketAddr)>,
-    /// The leader of each partition, by index.
-    pub leaders: Vec<Option<BrokerId>>,
-    /// The id given to the cell's producer, if it is idempotent.
-    pub producer_id: Option<ProducerId>,
-    /// Partitions whose ISR lacks a replica or that have no leader.
-    pub not_ready: Vec<PartitionId>,
-    /// How the brokers are spoken to.
-    pub versions: Versions,
-}
-
-impl View {
-    /// What `response` says of its one topic, which has so many `partitions`; its leaders are to be
-    /// spoken to in `versions`.
-    ///
-    /// Errors: [`DriverError::Address`].
-    pub fn of(
-        response: &MetadataResponse,
-        partitions: usize,
-        versions: Versions,
-    ) -> Result<View, DriverError> {
-        let brokers = response
-            .brokers
-            .iter()
-            .map(|broker| Ok((BrokerId(broker.node_id.0), resolve(&broker.host, broker.port)?)))
-            .collect::<Result<Vec<_>, DriverError>>()?;
-        let mut view = View {
-            topic_id: response.topics.first().map_or(Uuid::nil(), |topic| topic.topic_id),
-            leaders: vec![None; partitions],
-            not_ready: Vec::new(),
-            producer_id: None,
-            brokers,
-            versions,
-        };
-        let mut ready = vec![false; partitions];
-        for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
-            let Ok(index) = usize::try_from(partition.partition_index) else { continue };
-            let leader = BrokerId(partition.leader_id.0);
-            if index >= ready.len() || view.address_of(leader).is_none() {
-                continue;
-            }
-            view.leaders[index] = Some(leader);
-            ready[index] = partition.isr_nodes.len() == partition.replica_nodes.len();
-        }
-        view.not_ready = (0_i32..)
-            .zip(&ready)
-            .filter(|(_, ready)| !**ready)
-            .map(|(index, _)| PartitionId(index))
-            .collect();
-        Ok(view)
-    }
-
-    /// Where a broker listens.
-    pub fn address_of(&self, broker: BrokerId) -> Option<SocketAddr> {
-        self.brokers.iter().find(|(id, _)| *id == broker).map(|(_, address)| *address)
-    }
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     Versions,
     Create,
+    FindController,
     Identify,
     Describe,
     Settled,
@@ -114,6 +56,7 @@ enum Step {
 /// What the cluster and the driver both speak: as new as can be, until the cluster has been asked.
 #[derive(Clone, Copy, Debug)]
 struct Agreed {
+    api_versions: i16,
     create_topics: i16,
     metadata: i16,
     /// Not asked for unless the producer is idempotent.
@@ -123,6 +66,7 @@ struct Agreed {
 
 impl Agreed {
     const NEWEST: Agreed = Agreed {
+        api_versions: API_VERSIONS_VERSION,
         create_topics: CREATE_TOPICS.max,
         metadata: METADATA.max,
         init_producer_id: INIT_PRODUCER_ID.max,
@@ -151,6 +95,8 @@ pub struct MetadataClient {
     topic: Topic,
     known: Vec<SocketAddr>,
     link: Link,
+    /// Where the link is to reconnect.
+    controller: Option<SocketAddr>,
     step: Step,
     agreed: Agreed,
     asked: Option<Asked>,
@@ -174,6 +120,7 @@ impl MetadataClient {
             },
             known: vec![bootstrap],
             link: Link::open(io, bootstrap),
+            controller: None,
             step: Step::Versions,
             agreed: Agreed::NEWEST,
             asked: None,
@@ -198,10 +145,10 @@ impl MetadataClient {
     /// What this step asks, in which version.
     fn question(&self) -> Option<(ApiKey, i16)> {
         match self.step {
-            Step::Versions => Some((ApiKey::ApiVersions, API_VERSIONS_VERSION)),
+            Step::Versions => Some((ApiKey::ApiVersions, self.agreed.api_versions)),
             Step::Create => Some((ApiKey::CreateTopics, self.agreed.create_topics)),
             Step::Identify => Some((ApiKey::InitProducerId, self.agreed.init_producer_id)),
-            Step::Describe => Some((ApiKey::Metadata, self.agreed.metadata)),
+            Step::FindController | Step::Describe => Some((ApiKey::Metadata, self.agreed.metadata)),
             Step::Settled => None,
         }
     }
@@ -235,6 +182,10 @@ impl MetadataClient {
         if self.asked.is_some_and(|asked| asked.at.plus(self.request_timeout) <= now) {
             self.link.give_up(io, now);
             self.on_closed(now);
+        }
+        if let Some(controller) = self.controller.take() {
+            self.link.give_up(io, now);
+            self.link.moved_to(controller);
         }
         self.link.reopen_if_due(io, now);
         let Some((api, version)) = self.question() else { return Ok(()) };
@@ -282,6 +233,9 @@ impl MetadataClient {
             Response::ApiVersions(response) => self.on_versions(&response, now)?,
             Response::CreateTopics(response) => self.on_created(&response)?,
             Response::InitProducerId(response) => self.on_identified(&response),
+            Response::Metadata(response) if self.step == Step::FindController => {
+                self.on_controller(&response)?;
+            }
             Response::Metadata(response) => return self.on_metadata(&response).map(Some),
             _ => {}
         }
@@ -290,6 +244,9 @@ impl MetadataClient {
 
     fn request(&self, api: ApiKey) -> Request {
         match api {
+            ApiKey::ApiVersions if self.agreed.api_versions == 0 => {
+                Request::ApiVersions(ApiVersionsRequest::default())
+            }
             ApiKey::ApiVersions => versions::request(CLIENT_ID),
             ApiKey::CreateTopics => Request::CreateTopics(self.create_request()),
             ApiKey::InitProducerId => Request::InitProducerId(
@@ -301,7 +258,8 @@ impl MetadataClient {
             _ => {
                 let topic = MetadataRequestTopic::default()
                     .with_name(Some(TopicName(self.topic.name.clone())));
-                Request::Metadata(MetadataRequest::default().with_topics(Some(vec![topic])))
+                let request = MetadataRequest::default().with_topics(Some(vec![topic]));
+                Request::Metadata(request.with_allow_auto_topic_creation(false))
             }
         }
     }
@@ -326,12 +284,18 @@ impl MetadataClient {
         response: &ApiVersionsResponse,
         now: MonotonicTime,
     ) -> Result<(), DriverError> {
+        let is_too_new = response.error_code == ErrorCode::UnsupportedVersion.code();
+        if is_too_new && self.agreed.api_versions > 0 {
+            self.agreed.api_versions = 0;
+            return Ok(());
+        }
         let address = self.link.address();
         let newest = |api, usable| {
             let found = versions::newest(response, api, usable);
             found.ok_or(DriverError::Version { address, api, usable })
         };
         self.agreed = Agreed {
+            api_versions: self.agreed.api_versions,
             create_topics: newest(ApiKey::CreateTopics, CREATE_TOPICS)?,
             metadata: newest(ApiKey::Metadata, METADATA)?,
             init_producer_id: match self.is_idempotent {
@@ -358,8 +322,8 @@ impl MetadataClient {
                 self.step = self.after_create();
             }
             ErrorCode::TopicAlreadyExists => return Err(DriverError::TopicExists(topic())),
+            ErrorCode::NotController => self.step = Step::FindController,
             ErrorCode::RequestTimedOut
-            | ErrorCode::NotController
             | ErrorCode::LeaderNotAvailable
             | ErrorCode::NetworkException => {}
             code => {
@@ -383,8 +347,26 @@ impl MetadataClient {
         }
     }
 
+    fn on_controller(&mut self, response: &MetadataResponse) -> Result<(), DriverError> {
+        let controller = self.learn(response)?.address_of(BrokerId(response.controller_id.0));
+        self.controller = controller.filter(|address| *address != self.link.address());
+        self.step = if self.controller.is_some() { Step::Versions } else { Step::Create };
+        Ok(())
+    }
+
     fn on_metadata(&mut self, response: &MetadataResponse) -> Result<View, DriverError> {
-        let mut view =
+        let mut view = self.learn(response)?;
+        // A cluster with `inter.broker.protocol.version` below 2.8 assigns no topic ids.
+        if view.topic_id.is_nil() && view.leaders.iter().any(Option::is_some) {
+            view.versions.fetch = view.versions.fetch.min(FETCH_BY_NAME_MAX);
+        }
+        view.producer_id = self.producer_id;
+        self.step = Step::Settled;
+        Ok(view)
+    }
+
+    fn learn(&mut self, response: &MetadataResponse) -> Result<View, DriverError> {
+        let view =
             View::of(response, self.topic.partitions.unsigned_abs() as usize, self.agreed.load)?;
         if let Some(tls) = &self.tls {
             prove_by_name(tls, response, &view.brokers)?;
@@ -395,8 +377,6 @@ impl MetadataClient {
                 self.known.push(*address);
             }
         }
-        view.producer_id = self.producer_id;
-        self.step = Step::Settled;
         Ok(view)
     }
 }

@@ -4,6 +4,8 @@
 //!
 //! A connection without TLS has no `Session`; all that it pays is to look.
 
+mod any_name;
+
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, IoSlice, Write as _};
 use std::net::SocketAddr;
@@ -11,8 +13,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use rustls::crypto::ring;
-use rustls::pki_types::ServerName;
-use rustls::{CertificateError, ClientConfig, ClientConnection, RootCertStore};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{
+    AlertDescription, CertificateError, ClientConfig, ClientConnection, InconsistentKeys,
+    RootCertStore,
+};
 
 use super::framing::{FrameReader, SendQueue};
 
@@ -20,6 +26,13 @@ use super::framing::{FrameReader, SendQueue};
 const ARRIVED_BYTES: usize = 64 * 1024;
 /// Pieces of frames that are encrypted together; more simply take another call.
 const PIECES_MAX: usize = 64;
+
+/// Appended to errors that a missing or untrusted client certificate causes.
+pub(crate) const CLIENT_CERTIFICATE_HINT: &str =
+    "; the listener may require a client certificate that it trusts (--tls-cert, --tls-key)";
+
+/// A client's certificate chain, leaf first, and its private key.
+pub(crate) type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
 /// How connections are encrypted: who must have signed the peers' certificates, and for which names.
 /// Clones share what they learn of names.
@@ -36,12 +49,39 @@ impl Tls {
     /// # Errors
     /// The library's, if it speaks no version of TLS by what it was built with.
     pub fn trusting(authorities: RootCertStore) -> Result<Tls, rustls::Error> {
+        Tls::new(authorities, None, true)
+    }
+
+    /// As [`Tls::trusting`], presenting `identity` to peers that ask for a certificate.
+    pub(crate) fn new(
+        authorities: RootCertStore,
+        identity: Option<Identity>,
+        verifies_names: bool,
+    ) -> Result<Tls, rustls::Error> {
         #[expect(deprecated, reason = "what has more algorithms takes much longer to build")]
         let provider = ring::default_provider();
-        let config = ClientConfig::builder_with_provider(Arc::new(provider))
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(authorities)
-            .with_no_client_auth();
+        let keys = provider.key_provider;
+        let algorithms = provider.signature_verification_algorithms;
+        let builder = ClientConfig::builder_with_provider(Arc::new(provider))
+            .with_safe_default_protocol_versions()?;
+        let builder = if verifies_names {
+            builder.with_root_certificates(authorities)
+        } else {
+            let verifier = any_name::AnyName { authorities, algorithms };
+            builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier))
+        };
+        let config = match identity {
+            Some((chain, key)) => {
+                let key = CertifiedKey::new(chain, keys.load_private_key(key)?);
+                // Other errors are for the peer to judge: Kafka accepts the X.509 v1 certificates
+                // of `openssl x509 -req`, which rustls cannot parse.
+                if key.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {
+                    return Err(InconsistentKeys::KeyMismatch.into());
+                }
+                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key)))
+            }
+            None => builder.with_no_client_auth(),
+        };
         Ok(Tls { config: Arc::new(config), names: Arc::default() })
     }
 
@@ -130,13 +170,25 @@ pub enum TlsError {
         why: CertificateError,
     },
     /// The two do not agree.
-    #[error("TLS with {address}: {why}")]
+    #[error("TLS with {address}: {why}{}", hint(.why))]
     Other {
         /// Who.
         address: SocketAddr,
         /// On what.
         why: rustls::Error,
     },
+}
+
+fn hint(error: &rustls::Error) -> &'static str {
+    match error {
+        rustls::Error::AlertReceived(
+            AlertDescription::CertificateRequired
+            | AlertDescription::BadCertificate
+            | AlertDescription::CertificateUnknown
+            | AlertDescription::UnknownCA,
+        ) => CLIENT_CERTIFICATE_HINT,
+        _ => "",
+    }
 }
 
 /// One connection's part of it.

@@ -6,13 +6,14 @@
 //! they get (`protocol`).
 //!
 //! Every length and count is checked against the bytes that are there; no input panics, and nothing
-//! is allocated from a number found in the input.
+//! is allocated from a number found in the input, except by decompression, which is bounded.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod batch;
 mod batches;
 mod builder;
+mod compressed;
 mod error;
 mod producers;
 mod records;
@@ -24,6 +25,7 @@ pub use batch::{
 };
 pub use batches::{Batches, batches};
 pub use builder::BatchBuilder;
+pub(crate) use compressed::first_value;
 pub use error::BatchError;
 pub use producers::Producers;
 pub use records::{Header, Headers, Record, Records, records, validate_records};

@@ -290,9 +290,8 @@ impl<'a, 'b> Cells<'a, 'b> {
     /// `spec` as this system can be told it.
     pub(super) fn fit(&self, mut spec: CellSpec, durability: DurabilityMode) -> CellSpec {
         spec.access = self.system.access();
-        if matches!(self.system, System::External(_)) {
-            // Earlier runs' topics are still there.
-            spec.topic = format!("{}-{}", spec.topic, self.run.settings.run_id);
+        if let System::External(external) = &self.system {
+            spec.topic = external.topic(&spec.topic, &self.run.settings.run_id);
         }
         spec.topic_configs.retain(|(key, _)| self.system.knows(key));
         let cluster = self.system.seen();

@@ -32,16 +32,14 @@ impl Cells<'_, '_> {
         if let Some(cluster) = self.system.seen_mut() {
             cluster.await_complete(PATIENCE)?;
         }
-        let name = match &self.system {
-            System::Embedded(_) => "idle".to_owned(),
-            // Other runs may have theirs there.
-            System::External(_) => format!("idle-{}", self.run.settings.run_id),
-        };
         let bootstrap = self.system.bootstrap().to_string();
         let mut client = Client::connect_as(&self.system.access(), &bootstrap, PATIENCE)?;
         let replicas = self.run.settings.workload.cluster.replication_factor as i16;
         for (index, partitions) in sizes(count).enumerate() {
-            let topic = format!("{name}-{index}");
+            let mut topic = format!("idle-{index}");
+            if let System::External(external) = &self.system {
+                topic = external.topic(&topic, &self.run.settings.run_id);
+            }
             let described = CreatableTopic::default()
                 .with_name(TopicName(topic.clone().into()))
                 .with_num_partitions(partitions as i32)

@@ -188,7 +188,7 @@ impl Brokers {
                 Client::connect_as(&self.access, address, ANSWER_TIME_MAX).ok()?
             }
         };
-        let answer = client.ask(version, request).ok()?;
+        let answer = client.call(version, request).ok()?;
         self.connections.insert(id, client);
         Some(answer)
     }

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::client::blocking::ClientError;
+use crate::client::run_topics::RunTopics;
 use crate::config::workload::Workload;
 use crate::driver::error::DriverError;
 use crate::driver::schedule::RateError;
@@ -99,6 +100,16 @@ pub fn run(
     stop: &AtomicBool,
     progress: &mut Progress,
 ) -> Result<schema::RunResult, RunError> {
+    run_with_topics(settings, &RunTopics::default(), stop, progress)
+}
+
+/// As [`run`]; `topics` names and records the topics created on an external cluster.
+pub(crate) fn run_with_topics(
+    settings: &Settings,
+    topics: &RunTopics,
+    stop: &AtomicBool,
+    progress: &mut Progress,
+) -> Result<schema::RunResult, RunError> {
     let workload = &settings.workload;
     let origin = Origin {
         workload,
@@ -112,7 +123,7 @@ pub fn run(
         Subject::Embedded(premises) => on_premises(settings, premises, stop, progress, &mut book)?,
         Subject::External(bootstrap, access) => {
             subject::check_external(workload, &bootstrap.to_string())?;
-            let external = subject::ask((*bootstrap, access), workload, &settings.run_id)?;
+            let external = subject::ask((*bootstrap, access), workload, &settings.run_id, topics)?;
             subject::check_factors(workload, &external)?;
             subject::left_out(&external).iter().for_each(|words| progress.note(words));
             book.power_loss_doubt =

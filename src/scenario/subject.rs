@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::client::access::Access;
 use crate::client::blocking::ClientError;
+use crate::client::run_topics::RunTopics;
 use crate::config::hosts::HostFile;
 use crate::config::workload::{Fault, Workload};
 use crate::environment::{
@@ -218,10 +219,12 @@ pub(super) fn ask(
     bootstrap: (SocketAddr, &Access),
     workload: &Workload,
     run_id: &str,
+    topics: &RunTopics,
 ) -> Result<External, ClientError> {
     let cells = workload.cells();
     let settings = cells.first().map(|cell| cell::topic_configs(workload, cell));
-    External::ask(bootstrap, &format!("asks-{run_id}"), &settings.unwrap_or_default())
+    let name = format!("{}asks-{run_id}", topics.prefix());
+    Ok(External::ask(bootstrap, &name, &settings.unwrap_or_default())?.with_topics(topics))
 }
 
 /// Whether every factor that a topic's setting tells can be told.

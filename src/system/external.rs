@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::client::access::Access;
 use crate::client::blocking::ClientError;
+use crate::client::run_topics::RunTopics;
 use crate::client::topics::would_be_created;
 use crate::types::ErrorCode;
 
@@ -24,6 +25,7 @@ pub struct External {
     bootstrap: SocketAddr,
     access: Access,
     left_out: Vec<(String, String)>,
+    topics: RunTopics,
 }
 
 impl External {
@@ -46,7 +48,18 @@ impl External {
         let bait = (NOBODY_S_KEY.to_owned(), "true".to_owned());
         let all = [&asked[..], &[bait]].concat();
         let codes = would_be_created((bootstrap, access), name, &all, ASK_PATIENCE)?;
-        Ok(External { bootstrap, access: access.clone(), left_out: unknown(asked, &codes) })
+        let left_out = unknown(asked, &codes);
+        Ok(External { bootstrap, access: access.clone(), left_out, topics: RunTopics::default() })
+    }
+
+    /// The same cluster, with new topics recorded in `topics`.
+    pub(crate) fn with_topics(self, topics: &RunTopics) -> External {
+        External { topics: topics.clone(), ..self }
+    }
+
+    /// The full name of a topic that the run is about to create. The run id makes it unique.
+    pub(crate) fn topic(&self, name: &str, run_id: &str) -> String {
+        self.topics.add(&format!("{name}-{run_id}"))
     }
 
     /// Where it answers.

@@ -1,6 +1,8 @@
 //! `ackmark drive` against clusters that were started elsewhere: our own, and one that knows, of
 //! the settings of topics, only those that Kafka has.
 
+mod foreign;
+
 use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -122,7 +124,7 @@ fn drive(folder: &Path, workload: &str, bootstrap: SocketAddr) -> Output {
     fs::write(&file, workload).unwrap();
     let bootstrap = bootstrap.to_string();
     let place = [file.to_str().unwrap(), "--out", out.to_str().unwrap()];
-    ackmark(&[&["drive", "--bootstrap", &bootstrap], &place[..]].concat())
+    ackmark(&[&["drive", "--keep-topics", "--bootstrap", &bootstrap], &place[..]].concat())
 }
 
 fn driven(folder: &Path, bootstrap: SocketAddr) -> RunResult {

@@ -14,7 +14,8 @@ use tokio::io::copy_bidirectional;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::ring;
-use tokio_rustls::rustls::{ServerConfig, pki_types::PrivateKeyDer};
+use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::{RootCertStore, ServerConfig, pki_types::PrivateKeyDer};
 
 use crate::client::ackmark;
 use crate::cluster::{Cluster, Shape};
@@ -27,16 +28,27 @@ const WORKLOAD: &str = "name = \"t\"\n[cluster]\nreplication_factor = 1\nmin_isr
 
 /// A certificate for these names, written to `file`, and who has it.
 fn certified(names: &[&str], file: &Path) -> TlsAcceptor {
+    certified_for(RootCertStore::empty(), names, file)
+}
+
+/// Requires a client certificate signed by one of `clients`, if there are any.
+fn certified_for(clients: RootCertStore, names: &[&str], file: &Path) -> TlsAcceptor {
     let names: Vec<String> = names.iter().map(|&name| name.to_owned()).collect();
     let CertifiedKey { cert, signing_key } = generate_simple_self_signed(names).unwrap();
     fs::write(file, cert.pem()).unwrap();
     #[expect(deprecated, reason = "as the client does")]
     let provider = Arc::new(ring::default_provider());
     let key = PrivateKeyDer::try_from(signing_key.serialize_der()).unwrap();
+    let verifier = match clients.is_empty() {
+        true => WebPkiClientVerifier::no_client_auth(),
+        false => WebPkiClientVerifier::builder_with_provider(clients.into(), provider.clone())
+            .build()
+            .unwrap(),
+    };
     let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()
-        .with_no_client_auth()
+        .with_client_cert_verifier(verifier)
         .with_single_cert(vec![cert.der().clone()], key)
         .unwrap();
     TlsAcceptor::from(Arc::new(config))
@@ -135,5 +147,44 @@ fn who_cannot_be_trusted_is_told_apart() {
         let errors = String::from_utf8_lossy(&output.stderr);
         assert!(errors.contains(why) && errors.lines().count() == 1, "{options:?}: {errors}");
         assert!(!output.status.success());
+    }
+}
+
+#[test]
+fn mutual_tls_works_by_properties_and_by_flags() {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| {
+        fs::write(folder.path().join(name), text).unwrap();
+        folder.path().join(name).to_str().unwrap().to_owned()
+    };
+    let [client, other] = [(); 2].map(|()| generate_simple_self_signed(["c".to_owned()]).unwrap());
+    let mut clients = RootCertStore::empty();
+    clients.add(client.cert.der().clone()).unwrap();
+    let (ca, cert) = (write("ca", ""), write("cert", &client.cert.pem()));
+    let key = write("key", &client.signing_key.serialize_pem());
+    let other_key = write("other", &other.signing_key.serialize_pem());
+    // Brokers advertise 127.0.0.1, so the load depends on host names not being verified.
+    let (_cluster, port) = encrypted_cluster(&certified_for(clients, &["localhost"], ca.as_ref()));
+    let bootstrap = format!("localhost:{port}");
+    let properties = format!(
+        "bootstrap.servers={bootstrap}\nsecurity.protocol=SSL\nssl.truststore.location={ca}\n\
+         ssl.certificate.location={cert}\nssl.key.location={key}\n\
+         ssl.endpoint.identification.algorithm=\n"
+    );
+    let (properties, workload) = (write("p", &properties), write("t.toml", WORKLOAD));
+    let out = folder.path().to_str().unwrap();
+    let output = ackmark(&["drive", &workload, "--out", out, "--command-config", &properties]);
+    assert!(output.status.success(), "{output:?}");
+    let output = brokers(&bootstrap, &["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &key]);
+    assert!(output.status.success(), "{output:?}");
+    for (options, why) in [
+        (&["--tls-ca", &ca][..], "may require a client certificate"),
+        (&["--tls-ca", &ca, "--tls-cert", &cert], "has no private key"),
+        (&["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &other_key], "does not belong"),
+        (&["--tls-ca", &cert, "--command-config", &properties], "nobody who is trusted"),
+    ] {
+        let output = brokers(&bootstrap, options);
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && errors.contains(why), "{options:?}: {errors}");
     }
 }

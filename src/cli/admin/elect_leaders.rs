@@ -153,7 +153,14 @@ fn ask(
         topics: topic.map(|topic| vec![topic]),
         timeout_ms: i32::try_from(timeout_ms).unwrap_or(i32::MAX),
     });
-    match client.ask(VERSION, &request)? {
+    // Older versions would drop the election type or the designated leader.
+    let needed = i16::from(arguments.election_type.code());
+    let needed = if needed > 1 { VERSION } else { needed };
+    if client.version(ApiKey::ElectLeaders, VERSION)?.is_some_and(|served| served < needed) {
+        let message = format!("this election type needs ElectLeaders version {needed}");
+        accepted("elect leaders", ErrorCode::UnsupportedVersion.code(), Some(&message))?;
+    }
+    match client.call(VERSION, &request)? {
         Response::ElectLeaders(response) => Ok(response),
         _ => Err(client.unexpected(ApiKey::ElectLeaders).into()),
     }

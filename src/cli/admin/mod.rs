@@ -32,9 +32,6 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(30);
 /// Which cluster, and how to answer.
 #[derive(Debug, Args)]
 pub struct ClusterArguments {
-    /// Any broker of the cluster
-    #[arg(long, visible_alias = "bootstrap-server", value_name = "HOST:PORT")]
-    bootstrap: String,
     /// Print JSON instead of a table
     #[arg(long)]
     json: bool,
@@ -64,8 +61,8 @@ impl From<AdminError> for Failure {
 
 impl ClusterArguments {
     fn connect(&self) -> Result<Client, AdminError> {
-        let access = self.access.access().map_err(AdminError::Usage)?;
-        Ok(Client::connect_as(&access, &self.bootstrap, ANSWER_TIME_MAX)?)
+        let (servers, access) = self.access.resolve().map_err(AdminError::Usage)?;
+        Ok(Client::bootstrap(&access, &servers, ANSWER_TIME_MAX)?)
     }
 
     /// The answer in the form that was asked for.

@@ -32,7 +32,7 @@ use crate::cli::exit::Exit;
 use crate::types::{BrokerId, ErrorCode, PartitionId};
 use crate::wire::{
     ElectLeadersOutcome, ElectLeadersResponse, ElectLeadersTopicResponse, Listener, Request,
-    Response, encode_response, parse_request,
+    Response, api_versions_response, encode_response, parse_request,
 };
 
 #[derive(Parser)]
@@ -65,7 +65,13 @@ pub(super) fn broker(mut answer: impl FnMut(Request) -> Response + Send + 'stati
             let mut frame = vec![0; u32::from_be_bytes(length) as usize];
             stream.read_exact(&mut frame).unwrap();
             let (head, request) = parse_request(Listener::Broker, Bytes::from(frame)).unwrap();
-            let frame = encode_response(&head, &answer(request)).unwrap();
+            let response = match request {
+                Request::ApiVersions(_) => {
+                    Response::ApiVersions(api_versions_response(Listener::Broker, &head, &request))
+                }
+                request => answer(request),
+            };
+            let frame = encode_response(&head, &response).unwrap();
             stream.write_all(&(frame.len() as u32).to_be_bytes()).unwrap();
             stream.write_all(&frame).unwrap();
         }

@@ -1,11 +1,10 @@
 //! `ackmark topics`
 
 use clap::{ArgGroup, Args};
+use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
-use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
-use kafka_protocol::messages::{DeleteTopicsRequest, TopicName};
 use serde::Serialize;
 
 use super::settings::SettingsArguments;
@@ -14,9 +13,7 @@ use crate::cli::exit::{Exit, Failure};
 use crate::client::blocking::{Client, accepted};
 use crate::client::describe::Topic;
 use crate::client::settings::Whose;
-use crate::wire::{ApiKey, Request, Response};
 
-const DELETE_VERSION: i16 = 6;
 /// The cluster decides.
 const UNSET: i16 = -1;
 
@@ -161,14 +158,7 @@ fn alter(arguments: &TopicsArguments, client: &mut Client) -> Result<(), AdminEr
 }
 
 fn delete(topics: &[String], client: &mut Client) -> Result<(), AdminError> {
-    let named =
-        |name: &String| DeleteTopicState::default().with_name(Some(TopicName(name.clone().into())));
-    let named = topics.iter().map(named).collect();
-    let request = Request::DeleteTopics(DeleteTopicsRequest::default().with_topics(named));
-    let Response::DeleteTopics(answer) = client.ask(DELETE_VERSION, &request)? else {
-        return Err(client.unexpected(ApiKey::DeleteTopics).into());
-    };
-    answer.responses.iter().try_for_each(|topic| {
+    client.delete_topics(topics)?.iter().try_for_each(|topic| {
         let name = topic.name.as_ref().map_or("", |name| name.0.as_str());
         let what = format!("delete topic {name}");
         Ok(accepted(&what, topic.error_code, topic.error_message.as_deref())?)

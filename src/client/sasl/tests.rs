@@ -4,7 +4,7 @@ use super::*;
 
 fn talk(mechanism: Mechanism, user: &str, nonce: &str) -> Talk {
     let login = Login { mechanism, user: user.to_owned(), password: "pencil".into() };
-    Talk { login, nonce: nonce.to_owned(), step: Step::First }
+    Talk { nonce: nonce.to_owned(), step: Step::First, ..Talk::new(&login) }
 }
 
 fn said(talk: &Talk) -> String {

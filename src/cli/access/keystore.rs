@@ -1,0 +1,96 @@
+//! Certificates and keys in PEM, JKS or PKCS #12. PKCS #12 and encrypted PEM keys are decrypted by
+//! the `openssl` command, through pipes: no secret reaches a file or a command line.
+
+use std::io::Write as _;
+use std::process::{Command, Stdio};
+
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+
+use super::jks;
+use crate::measure::threads;
+
+/// The first byte of a PKCS #12 file.
+const DER_SEQUENCE: u8 = 0x30;
+/// Passes the password to `openssl`.
+const PASSWORD_VARIABLE: &str = "ACKMARK_STORE_PASSWORD";
+
+pub(super) struct Passwords {
+    pub(super) store: Option<String>,
+    pub(super) key: Option<String>,
+}
+
+#[derive(Default)]
+pub(super) struct Keystore {
+    /// The key's chain first.
+    pub(super) certificates: Vec<CertificateDer<'static>>,
+    pub(super) key: Option<PrivateKeyDer<'static>>,
+}
+
+impl Keystore {
+    pub(super) fn parse(bytes: &[u8], passwords: &Passwords) -> Result<Keystore, String> {
+        if bytes.starts_with(&jks::MAGIC) {
+            return jks::parse(bytes, passwords).map_err(str::to_owned);
+        }
+        if bytes.starts_with(&[DER_SEQUENCE]) && str::from_utf8(bytes).is_err() {
+            let password = passwords.store.as_deref();
+            let pem = openssl(&["pkcs12", "-nodes"], bytes, password).or_else(|error| {
+                // Older Java versions encrypt with RC2, which OpenSSL 3 has only on request.
+                openssl(&["pkcs12", "-nodes", "-legacy"], bytes, password).map_err(|_| error)
+            })?;
+            return Keystore::from_pem(&pem);
+        }
+        let pem = with_line_breaks(&String::from_utf8_lossy(bytes));
+        if !pem.contains("BEGIN ENCRYPTED") && !pem.contains("4,ENCRYPTED") {
+            return Keystore::from_pem(pem.as_bytes());
+        }
+        let password = passwords.key.as_deref();
+        let password =
+            password.ok_or("the key is encrypted: set ssl.key.password in --command-config")?;
+        let key = Keystore::from_pem(&openssl(&["pkey"], pem.as_bytes(), Some(password))?)?.key;
+        let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok);
+        Ok(Keystore { certificates: certificates.collect(), key })
+    }
+
+    fn from_pem(pem: &[u8]) -> Result<Keystore, String> {
+        let certificates: Result<_, _> = CertificateDer::pem_slice_iter(pem).collect();
+        let certificates = certificates.map_err(|_| "its PEM text is truncated or damaged")?;
+        Ok(Keystore { certificates, key: PrivateKeyDer::from_pem_slice(pem).ok() })
+    }
+}
+
+/// PEM text in a properties file loses its line breaks to line continuation.
+fn with_line_breaks(pem: &str) -> String {
+    if pem.trim().contains('\n') {
+        return pem.to_owned();
+    }
+    let line = |part: &str| match part.starts_with("BEGIN ") || part.starts_with("END ") {
+        true => format!("-----{part}-----\n"),
+        false => part.split_whitespace().flat_map(|word| [word, "\n"]).collect(),
+    };
+    pem.split("-----").map(line).collect()
+}
+
+fn openssl(arguments: &[&str], input: &[u8], password: Option<&str>) -> Result<Vec<u8>, String> {
+    let failed = |error| format!("cannot run openssl to decrypt it ({error}); use PEM or JKS");
+    let mut child = Command::new("openssl")
+        .args(arguments)
+        .args(["-passin", &format!("env:{PASSWORD_VARIABLE}")])
+        .env(PASSWORD_VARIABLE, password.unwrap_or_default())
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .map_err(failed)?;
+    let (stdin, input) = (child.stdin.take(), input.to_vec());
+    // If openssl stops reading early, its exit status says why.
+    let feed = move || drop(stdin.map(|mut stdin| stdin.write_all(&input)));
+    let feeding = threads::start("openssl-input", feed);
+    let output = feeding.and(child.wait_with_output()).map_err(failed)?;
+    if output.status.success() {
+        return Ok(output.stdout);
+    }
+    let reason = String::from_utf8_lossy(&output.stderr);
+    let reason = reason.lines().next().unwrap_or_default();
+    Err(format!("wrong password, or not PEM, JKS or PKCS #12 (openssl: {reason})"))
+}

@@ -1,0 +1,105 @@
+//! Java properties files, as Kafka's tools and kcat read them.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use crate::config::units::{self, Scalar};
+use crate::config::workload::files;
+
+/// One value. Not `Debug`: it may be a password.
+pub(super) struct Setting {
+    /// File, line and key, for messages.
+    pub(super) origin: String,
+    pub(super) value: String,
+}
+
+impl Setting {
+    pub(super) fn choice<T: Copy>(&self, table: &[(&str, T)]) -> Result<T, String> {
+        units::choice(table)(&Scalar::Text(self.value.clone()))
+            .map_err(|allowed| format!("{} = {}: {allowed}", self.origin, self.value))
+    }
+}
+
+/// The settings of a file that have not been used yet.
+#[derive(Default)]
+pub(super) struct Properties {
+    file: String,
+    settings: BTreeMap<String, Setting>,
+}
+
+impl Properties {
+    pub(super) fn read(file: &Path) -> Result<Properties, String> {
+        let bytes = files::read_text(file)
+            .map_err(|error| format!("--command-config {}: {error}", file.display()))?;
+        // Java's own encoding for these files is Latin-1.
+        let text = String::from_utf8(bytes)
+            .unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect());
+        Properties::parse(&file.display().to_string(), &text)
+    }
+
+    pub(super) fn parse(file: &str, text: &str) -> Result<Properties, String> {
+        let mut settings = BTreeMap::new();
+        let text = text.replace("\r\n", "\n");
+        let mut lines = text.split(['\n', '\r']).map(str::trim).zip(1..);
+        while let Some((line, number)) = lines.next() {
+            if line.is_empty() || line.starts_with(['#', '!']) {
+                continue;
+            }
+            let mut line = line.to_owned();
+            while line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1 {
+                line.pop();
+                line.push_str(lines.next().map_or("", |(next, _)| next));
+            }
+            let (key, rest) = line.split_at(line.find(['=', ':', ' ', '\t']).unwrap_or(line.len()));
+            let rest = rest.trim_start();
+            let origin = format!("{file}:{number}: {key}");
+            let value = unescape(rest.strip_prefix(['=', ':']).unwrap_or(rest).trim())
+                .ok_or_else(|| format!("{origin}: \\u must be followed by four hex digits"))?;
+            settings.insert(key.to_ascii_lowercase(), Setting { origin, value });
+        }
+        Ok(Properties { file: file.to_owned(), settings })
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.file
+    }
+
+    pub(super) fn take(&mut self, key: &str) -> Option<Setting> {
+        self.settings.remove(key)
+    }
+
+    /// A note that names the keys that were not taken.
+    pub(super) fn unused(&self) -> Option<String> {
+        // A stray line of a multi-line secret parses as a key, and must not be printed.
+        let is_key = |key: &str| key.contains('.') || ["acks", "retries"].contains(&key);
+        let keys =
+            self.settings.keys().map(|key| if is_key(key) { key.as_str() } else { "(other)" });
+        let mut keys: Vec<&str> = keys.collect();
+        keys.sort_unstable();
+        keys.dedup();
+        (!keys.is_empty()).then(|| format!("{}: not used: {}", self.file, keys.join(", ")))
+    }
+}
+
+fn unescape(text: &str) -> Option<String> {
+    let mut units: Vec<u16> = Vec::new();
+    let mut chars = text.chars();
+    while let Some(c) = chars.next() {
+        let c = match (c == '\\').then(|| chars.next()).flatten() {
+            None => c,
+            Some('n') => '\n',
+            Some('r') => '\r',
+            Some('t') => '\t',
+            Some('f') => '\x0c',
+            Some('u') => {
+                let (digits, rest) = chars.as_str().split_at_checked(4)?;
+                units.push(u16::from_str_radix(digits, 16).ok()?);
+                chars = rest.chars();
+                continue;
+            }
+            Some(escaped) => escaped,
+        };
+        units.extend_from_slice(c.encode_utf16(&mut [0; 2]));
+    }
+    String::from_utf16(&units).ok()
+}

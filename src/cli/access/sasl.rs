@@ -1,0 +1,105 @@
+//! The SASL login, from flags and properties.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+
+use super::properties::Properties;
+use crate::client::sasl::{Login, Mechanism};
+use crate::config::workload::files;
+
+/// Holds the password where no file does.
+const PASSWORD: &str = "ACKMARK_PASSWORD";
+
+#[derive(Debug, Args)]
+pub(super) struct SaslArguments {
+    /// Log in as this user (SASL)
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    /// SASL mechanism, by default SCRAM-SHA-512; PLAIN without --tls sends the password in clear text
+    #[arg(long, value_name = "MECHANISM", value_parser = mechanism_parser(), ignore_case = true)]
+    sasl: Option<Mechanism>,
+    /// Has the password in its first line; without it the password is in ACKMARK_PASSWORD
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+}
+
+fn mechanism_parser() -> impl TypedValueParser<Value = Mechanism> {
+    PossibleValuesParser::new(Mechanism::ALL.map(|(name, _)| name)).map(|typed| {
+        let is_typed = |(name, _): &&(&str, Mechanism)| name.eq_ignore_ascii_case(&typed);
+        Mechanism::ALL.iter().find(is_typed).map_or(Mechanism::Plain, |(_, mechanism)| *mechanism)
+    })
+}
+
+impl SaslArguments {
+    pub(super) fn resolve(
+        &self,
+        file: &mut Properties,
+        is_required: bool,
+    ) -> Result<Option<Login>, String> {
+        if !is_required && self.user.is_none() {
+            return match self.password_file {
+                Some(_) => Err("--password-file needs --user NAME".to_owned()),
+                None => Ok(None),
+            };
+        }
+        let named = file.take("sasl.mechanism").or_else(|| file.take("sasl.mechanisms"));
+        let mechanism = match (self.sasl, named) {
+            (Some(mechanism), _) => mechanism,
+            (None, Some(setting)) => setting.choice(&Mechanism::ALL)?,
+            (None, None) => Mechanism::ScramSha512,
+        };
+        let jaas = file.take("sasl.jaas.config").map(|setting| {
+            let form = r#"LoginModule required username="NAME" password="SECRET";"#;
+            jaas_options(&setting.value)
+                .ok_or_else(|| format!("{}: must have the form {form}", setting.origin))
+        });
+        let mut jaas = jaas.transpose()?.unwrap_or_default();
+        let [user, password] = ["username", "password"]
+            .map(|key| jaas.remove(key).or_else(|| Some(file.take(&format!("sasl.{key}"))?.value)));
+        let user = self.user.clone().or(user).ok_or_else(|| {
+            let places = "sasl.jaas.config, sasl.username or --user";
+            format!("{}: security.protocol uses SASL: name the user in {places}", file.name())
+        })?;
+        let password = match &self.password_file {
+            Some(file) => first_line(file)
+                .map_err(|error| format!("--password-file {}: {error}", file.display()))?,
+            None => password.or_else(|| std::env::var(PASSWORD).ok()).ok_or_else(|| {
+                format!("--user {user} needs a password: in --password-file FILE or in {PASSWORD}")
+            })?,
+        };
+        Ok(Some(Login { mechanism, user, password: password.into() }))
+    }
+}
+
+fn first_line(file: &Path) -> std::io::Result<String> {
+    let text = String::from_utf8(files::read_text(file)?).map_err(std::io::Error::other)?;
+    Ok(text.split(['\r', '\n']).next().unwrap_or_default().to_owned())
+}
+
+/// The options of `Module required key="value" key='value' key=value;`. `None` if a quote is open.
+fn jaas_options(mut rest: &str) -> Option<BTreeMap<String, String>> {
+    let mut options = BTreeMap::new();
+    while let Some((before, after)) = rest.split_once('=') {
+        let mut chars = after.trim_start().chars();
+        let mut value = String::new();
+        match chars.next()? {
+            quote @ ('"' | '\'') => loop {
+                match chars.next()? {
+                    '\\' => value.push(chars.next()?),
+                    c if c == quote => break,
+                    c => value.push(c),
+                }
+            },
+            first => {
+                value.push(first);
+                value.extend(chars.by_ref().take_while(|c| !c.is_whitespace() && *c != ';'));
+            }
+        }
+        options.insert(before.split_whitespace().next_back()?.to_owned(), value);
+        rest = chars.as_str();
+    }
+    Some(options)
+}

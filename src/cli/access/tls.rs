@@ -1,0 +1,132 @@
+//! Trusted authorities and the client certificate, from flags and properties.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use rustls::RootCertStore;
+
+use super::keystore::{Keystore, Passwords};
+use super::properties::Properties;
+use crate::config::workload::files;
+use crate::engine::tls::{Identity, Tls};
+
+// Java's keys, then librdkafka's. A `location` is a file; the others hold PEM text.
+const AUTHORITIES: &[&str] =
+    &["ssl.truststore.location", "ssl.truststore.certificates", "ssl.ca.location", "ssl.ca.pem"];
+const CHAIN: &[&str] = &[
+    "ssl.keystore.location",
+    "ssl.keystore.certificate.chain",
+    "ssl.certificate.location",
+    "ssl.certificate.pem",
+];
+const KEY: &[&str] = &["ssl.keystore.key", "ssl.key.location", "ssl.key.pem"];
+
+const NO_CERTIFICATE: &str =
+    "must have a certificate in PEM, which begins with -----BEGIN CERTIFICATE";
+
+#[derive(Debug, Args)]
+pub(super) struct TlsArguments {
+    /// Encrypt connections (TLS), for Kafka's SSL and SASL_SSL listeners
+    #[arg(long)]
+    tls: bool,
+    /// Trust the authorities in this PEM file instead of the system's; implies --tls
+    #[arg(long, value_name = "FILE")]
+    tls_ca: Option<PathBuf>,
+    /// Client certificate chain in PEM, for mutual TLS; implies --tls
+    #[arg(long, value_name = "FILE")]
+    tls_cert: Option<PathBuf>,
+    /// Private key of the client certificate in PEM, unless --tls-cert contains it
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    tls_key: Option<PathBuf>,
+}
+
+impl TlsArguments {
+    pub(super) fn resolve(
+        &self,
+        file: &mut Properties,
+        is_required: bool,
+    ) -> Result<Option<Tls>, String> {
+        if !(is_required || self.tls || self.tls_ca.is_some() || self.tls_cert.is_some()) {
+            return Ok(None);
+        }
+        // The format of a store is recognised by its content.
+        file.take("ssl.truststore.type");
+        file.take("ssl.keystore.type");
+        let verifies_names = match file.take("ssl.endpoint.identification.algorithm") {
+            Some(setting) if setting.value.is_empty() => false,
+            Some(setting) => setting.choice(&[("https", true), ("none", false)])?,
+            None => true,
+        };
+        let authorities = self.authorities(file)?;
+        let (origin, identity) = self.identity(file)?.unzip();
+        let origin = origin.as_deref().unwrap_or("--tls");
+        Tls::new(authorities, identity, verifies_names).map(Some).map_err(|error| match error {
+            rustls::Error::InconsistentKeys(_) => {
+                format!("{origin}: the private key does not belong to the first certificate")
+            }
+            error => format!("{origin}: {error}"),
+        })
+    }
+
+    fn authorities(&self, file: &mut Properties) -> Result<RootCertStore, String> {
+        let store = file.take("ssl.truststore.password").map(|setting| setting.value);
+        let passwords = Passwords { store, key: None };
+        let flag = ("--tls-ca", self.tls_ca.as_deref());
+        let mut authorities = RootCertStore::empty();
+        let Some((origin, store)) = load(flag, file, AUTHORITIES, &passwords)? else {
+            authorities.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+            let none = "--tls: this system has no trusted authorities: pass --tls-ca FILE";
+            return if authorities.is_empty() { Err(none.to_owned()) } else { Ok(authorities) };
+        };
+        for certificate in store.certificates {
+            authorities.add(certificate).map_err(|error| format!("{origin}: {error}"))?;
+        }
+        if authorities.is_empty() {
+            return Err(format!("{origin}: {NO_CERTIFICATE}"));
+        }
+        Ok(authorities)
+    }
+
+    fn identity(&self, file: &mut Properties) -> Result<Option<(String, Identity)>, String> {
+        let [store, key] = ["ssl.keystore.password", "ssl.key.password"]
+            .map(|key| file.take(key).map(|setting| setting.value));
+        let passwords = Passwords { key: key.or(store.clone()), store };
+        let flag = ("--tls-cert", self.tls_cert.as_deref());
+        let Some((origin, chain)) = load(flag, file, CHAIN, &passwords)? else { return Ok(None) };
+        if chain.certificates.is_empty() {
+            return Err(format!("{origin}: {NO_CERTIFICATE}"));
+        }
+        let key = match load(("--tls-key", self.tls_key.as_deref()), file, KEY, &passwords)? {
+            Some((origin, store)) => store.key.ok_or(format!("{origin}: has no private key")),
+            None => chain.key.ok_or(format!(
+                "{origin}: has no private key: pass --tls-key FILE, or set ssl.key.location"
+            )),
+        };
+        Ok(Some((origin, (chain.certificates, key?))))
+    }
+}
+
+/// The store that the flag names, else the first of `keys` that is set; with its origin.
+fn load(
+    (flag, path): (&str, Option<&Path>),
+    file: &mut Properties,
+    keys: &[&str],
+    passwords: &Passwords,
+) -> Result<Option<(String, Keystore)>, String> {
+    let (origin, bytes) = if let Some(path) = path {
+        (format!("{flag} {}", path.display()), files::read_text(path))
+    } else {
+        let set = |key| Some((key, file.take(key).filter(|setting| !setting.value.is_empty())?));
+        match keys.iter().copied().find_map(set) {
+            None => return Ok(None),
+            Some((key, setting)) if key.ends_with("location") => {
+                let bytes = files::read_text(&files::expand_home(&setting.value));
+                (format!("{} = {}", setting.origin, setting.value), bytes)
+            }
+            Some((_, setting)) => (setting.origin, Ok(setting.value.into_bytes())),
+        }
+    };
+    let bytes = bytes.map_err(|error| format!("{origin}: {error}"))?;
+    let store = Keystore::parse(&bytes, passwords).map_err(|error| format!("{origin}: {error}"))?;
+    Ok(Some((origin, store)))
+}

@@ -1,0 +1,159 @@
+//! Requests to a cluster of any Kafka version: bootstrap lists, version negotiation, and routing
+//! to the controller.
+
+use std::io;
+use std::time::Duration;
+
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
+use kafka_protocol::messages::{
+    ApiVersionsRequest, MetadataRequest, MetadataResponse, SaslHandshakeRequest, TopicName,
+};
+
+use super::{Client, ClientError, accepted};
+use crate::client::access::Access;
+use crate::client::versions;
+use crate::types::ErrorCode;
+use crate::wire::{ApiKey, Request, Response, VersionRange};
+
+const METADATA_VERSION: i16 = 12;
+
+impl Client {
+    /// Connects to the first node of `servers` (`host:port,host:port`) that responds.
+    pub(crate) fn bootstrap(
+        access: &Access,
+        servers: &str,
+        timeout: Duration,
+    ) -> Result<Client, ClientError> {
+        let mut errors = Vec::new();
+        for server in servers.split(',') {
+            let connected = Client::connect_as(access, server, timeout)
+                .and_then(|mut client| client.version(ApiKey::ApiVersions, 0).map(|_| client));
+            match connected {
+                // Repeating a wrong password at every broker can lock the account.
+                Ok(_) | Err(ClientError::Login { .. }) => return connected,
+                Err(error) => errors.push(error),
+            }
+        }
+        if errors.len() == 1 {
+            return Err(errors.remove(0));
+        }
+        let each: Vec<String> = errors.iter().map(ToString::to_string).collect();
+        let source = io::Error::other(each.join("; "));
+        Err(ClientError::Connect { address: "any bootstrap server".to_owned(), source })
+    }
+
+    /// The address this client is connected to.
+    pub(crate) fn peer(&self) -> std::net::SocketAddr {
+        self.peer
+    }
+
+    /// The highest version of `api`, up to `newest`, that both sides support.
+    pub(crate) fn version(&mut self, api: ApiKey, newest: i16) -> Result<Option<i16>, ClientError> {
+        if self.versions.is_none() {
+            // Every broker serves version 0.
+            let request = Request::ApiVersions(ApiVersionsRequest::default());
+            let Response::ApiVersions(response) = self.ask(0, &request)? else {
+                return Err(self.unexpected(ApiKey::ApiVersions));
+            };
+            accepted("list API versions", response.error_code, None)?;
+            self.versions = Some(response);
+        }
+        let usable = VersionRange { min: api.codec_range().min, max: newest };
+        Ok(self.versions.as_ref().and_then(|served| versions::newest(served, api, usable)))
+    }
+
+    /// Sends `request` in the negotiated version. NOT_CONTROLLER is followed once: brokers of a
+    /// ZooKeeper cluster do not forward admin requests.
+    pub(crate) fn call(&mut self, newest: i16, request: &Request) -> Result<Response, ClientError> {
+        let response = self.call_here(newest, request)?;
+        if !is_not_controller(&response)
+            || self.version(ApiKey::Metadata, METADATA_VERSION)?.is_none()
+        {
+            return Ok(response);
+        }
+        let cluster = self.metadata(Some(Vec::new()))?;
+        match cluster.brokers.iter().find(|broker| broker.node_id == cluster.controller_id) {
+            Some(controller) => self.elsewhere(&address_of(controller))?.call_here(newest, request),
+            None => Ok(response),
+        }
+    }
+
+    fn call_here(&mut self, newest: i16, request: &Request) -> Result<Response, ClientError> {
+        let api = request.api();
+        let Some(version) = self.version(api, newest)? else {
+            return self.emulate(request)?.ok_or_else(|| ClientError::Refused {
+                what: format!("{api} at {}", self.address),
+                error: ErrorCode::UnsupportedVersion,
+                message: Some(format!("needs version {} to {newest}", api.codec_range().min)),
+            });
+        };
+        let older = super::emulated::downgrade(request, version);
+        self.ask(version, older.as_ref().unwrap_or(request)).map_err(|error| match error {
+            ClientError::Broken { .. } => self.missing_login().unwrap_or(error),
+            error => error,
+        })
+    }
+
+    /// Metadata of `topics`, or of all. Never creates a topic.
+    pub(crate) fn metadata(
+        &mut self,
+        topics: Option<Vec<TopicName>>,
+    ) -> Result<MetadataResponse, ClientError> {
+        let topic = |name| MetadataRequestTopic::default().with_name(Some(name));
+        let request = MetadataRequest::default()
+            .with_topics(topics.map(|names| names.into_iter().map(topic).collect()))
+            .with_allow_auto_topic_creation(false);
+        match self.call_here(METADATA_VERSION, &Request::Metadata(request))? {
+            Response::Metadata(response) => Ok(response),
+            _ => Err(self.unexpected(ApiKey::Metadata)),
+        }
+    }
+
+    /// Every live broker, as `host:port`.
+    pub(crate) fn broker_addresses(&mut self) -> Result<Vec<String>, ClientError> {
+        Ok(self.metadata(Some(Vec::new()))?.brokers.iter().map(address_of).collect())
+    }
+
+    /// A SASL listener disconnects on the first request after ApiVersions without giving a reason.
+    /// Its handshake response lists its mechanisms; that of other listeners lists none.
+    fn missing_login(&self) -> Option<ClientError> {
+        if self.access.login.is_some() || self.correlation_id > 2 {
+            return None;
+        }
+        let request = SaslHandshakeRequest::default().with_mechanism("PLAIN".into());
+        let response = self.elsewhere(&self.address).ok()?.ask(1, &Request::SaslHandshake(request));
+        let Response::SaslHandshake(response) = response.ok()? else { return None };
+        let mechanisms: Vec<&str> = response.mechanisms.iter().map(|name| name.as_str()).collect();
+        let message = format!(
+            "the listener requires SASL ({}): pass --user and --sasl, or --command-config",
+            mechanisms.join(", ")
+        );
+        let source = io::Error::new(io::ErrorKind::PermissionDenied, message);
+        let address = self.address.clone();
+        (!mechanisms.is_empty()).then_some(ClientError::Connect { address, source })
+    }
+}
+
+fn address_of(broker: &MetadataResponseBroker) -> String {
+    match broker.host.as_str() {
+        host if host.contains(':') => format!("[{host}]:{}", broker.port),
+        host => format!("{host}:{}", broker.port),
+    }
+}
+
+/// Whether the whole request was rejected, so that it is safe to send again.
+fn is_not_controller(response: &Response) -> bool {
+    let codes: Vec<i16> = match response {
+        Response::CreateTopics(it) => it.topics.iter().map(|one| one.error_code).collect(),
+        Response::DeleteTopics(it) => it.responses.iter().map(|one| one.error_code).collect(),
+        Response::UpdateFeatures(it) => vec![it.error_code],
+        Response::ElectLeaders(it) => {
+            let partitions = it.topics.iter().flat_map(|topic| &topic.partitions);
+            let whole = Some(it.error).filter(|error| *error != ErrorCode::None);
+            partitions.map(|one| one.error).chain(whole).map(ErrorCode::code).collect()
+        }
+        _ => Vec::new(),
+    };
+    !codes.is_empty() && codes.iter().all(|code| *code == ErrorCode::NotController.code())
+}

@@ -1,0 +1,75 @@
+//! A topic's leaders and their addresses, from one Metadata response.
+
+use std::net::SocketAddr;
+
+use kafka_protocol::messages::MetadataResponse;
+use uuid::Uuid;
+
+use crate::driver::address::resolve;
+use crate::driver::error::DriverError;
+use crate::driver::messages::Versions;
+use crate::types::{BrokerId, PartitionId, ProducerId};
+
+/// Who leads what, as one broker told it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct View {
+    /// The topic's id; zero before version 10.
+    pub topic_id: Uuid,
+    /// The brokers and where they listen.
+    pub brokers: Vec<(BrokerId, SocketAddr)>,
+    /// The leader of each partition, by index.
+    pub leaders: Vec<Option<BrokerId>>,
+    /// The id given to the cell's producer, if it is idempotent.
+    pub producer_id: Option<ProducerId>,
+    /// Partitions whose ISR lacks a replica or that have no leader.
+    pub not_ready: Vec<PartitionId>,
+    /// How the brokers are spoken to.
+    pub versions: Versions,
+}
+
+impl View {
+    /// What `response` says of its one topic, which has so many `partitions`; its leaders are to be
+    /// spoken to in `versions`.
+    ///
+    /// Errors: [`DriverError::Address`].
+    pub fn of(
+        response: &MetadataResponse,
+        partitions: usize,
+        versions: Versions,
+    ) -> Result<View, DriverError> {
+        let brokers = response
+            .brokers
+            .iter()
+            .map(|broker| Ok((BrokerId(broker.node_id.0), resolve(&broker.host, broker.port)?)))
+            .collect::<Result<Vec<_>, DriverError>>()?;
+        let mut view = View {
+            topic_id: response.topics.first().map_or(Uuid::nil(), |topic| topic.topic_id),
+            leaders: vec![None; partitions],
+            not_ready: Vec::new(),
+            producer_id: None,
+            brokers,
+            versions,
+        };
+        let mut ready = vec![false; partitions];
+        for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
+            let Ok(index) = usize::try_from(partition.partition_index) else { continue };
+            let leader = BrokerId(partition.leader_id.0);
+            if index >= ready.len() || view.address_of(leader).is_none() {
+                continue;
+            }
+            view.leaders[index] = Some(leader);
+            ready[index] = partition.isr_nodes.len() == partition.replica_nodes.len();
+        }
+        view.not_ready = (0_i32..)
+            .zip(&ready)
+            .filter(|(_, ready)| !**ready)
+            .map(|(index, _)| PartitionId(index))
+            .collect();
+        Ok(view)
+    }
+
+    /// Where a broker listens.
+    pub fn address_of(&self, broker: BrokerId) -> Option<SocketAddr> {
+        self.brokers.iter().find(|(id, _)| *id == broker).map(|(_, address)| *address)
+    }
+}
