@@ -164,6 +164,8 @@ pub fn settings(result: &RunResult) -> BTreeMap<String, String> {
     });
     entries
         .filter(|(table, key, _)| *table != "load" || !LOAD_FREE.contains(key))
+        // Deprecated copies of factors: cells are matched by the factors themselves.
+        .filter(|(_, key, _)| !workload.matrix.contains_key(*key))
         .map(|(table, key, value)| (format!("{table}.{key}"), shown(value)))
         .collect()
 }

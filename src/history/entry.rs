@@ -9,6 +9,7 @@ use crate::compare::blocks::{BlockError, Blocks, Endpoint, complete_repeats, per
 use crate::compare::comparable;
 use crate::compare::{interval, method};
 use crate::measure::histogram::supported_percentiles;
+use crate::results::added_settings;
 use crate::results::schema::{Cell, RunResult, Samples, Status};
 
 /// Written into every line; a reader skips others and says so.
@@ -16,14 +17,6 @@ pub const HISTORY_VERSION: u32 = 1;
 
 /// Of the draws behind the intervals; the same result always gives the same line.
 const SEED: u64 = 1;
-
-/// Settings that were added after the first histories were written, with their defaults.
-const LATER_DEFAULTS: [(&str, &str); 4] = [
-    ("cluster.segment_preparation", "by-mode"),
-    ("cluster.journal_directory", ""),
-    ("cluster.journal_bytes", "268435456"),
-    ("cluster.retention_bytes", "-1"),
-];
 
 /// One run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -177,9 +170,12 @@ fn rounded(value: f64) -> f64 {
 
 fn settings(result: &RunResult, cell: &Cell) -> String {
     let mut settings = comparable::settings(result);
-    // Keys that older entries lack must not begin a new series unless they are set.
-    settings.retain(|key, value| !LATER_DEFAULTS.contains(&(key.as_str(), value.as_str())));
-    let factors = serde_json::to_value(&cell.factors).unwrap_or(Value::Null);
+    let mut factors = serde_json::to_value(&cell.factors).unwrap_or(Value::Null);
+    let omitted = added_settings::at_default(&result.workload, &cell.factors);
+    settings.retain(|key, _| !omitted.contains(key));
+    if let Value::Object(factors) = &mut factors {
+        factors.retain(|key, _| !omitted.contains(&format!("factors.{key}")));
+    }
     settings.insert("factors".to_owned(), factors.to_string());
     // Entries from before the samples were records have no such key, and are another series.
     if cell.samples == Samples::Records {

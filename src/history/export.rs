@@ -124,10 +124,13 @@ fn prometheus(entry: &Entry) -> String {
             add("ackmark_records_per_second", "Records achieved per second.", labels, figure.value);
             continue;
         };
-        let labels =
-            labels(&[("cell", &cell.name), ("endpoint", endpoint), ("percentile", percentile)]);
-        let help = "Latency from the intended send time, by percentile.";
-        add("ackmark_latency_seconds", help, labels, figure.value / 1e9);
+        let help = "Latency from the intended send time, by percentile; quantile is deprecated.";
+        // Moving the decimal point in the text avoids rounding: 99.9 becomes 0.999.
+        let quantile = format!("0.{}", percentile.replace('.', "").trim_end_matches('0'));
+        for rank in [("percentile", percentile), ("quantile", quantile.as_str())] {
+            let labels = labels(&[("cell", &cell.name), ("endpoint", endpoint), rank]);
+            add("ackmark_latency_seconds", help, labels, figure.value / 1e9);
+        }
     }
     let run = labels(&[
         ("commit", &entry.commit),

@@ -9,6 +9,7 @@ use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::{Registry, Unit};
 
 use crate::driver::Phase;
+use crate::measure::exporter::Untyped;
 use crate::scenario::partitions::Partition;
 
 use super::state::State;
@@ -67,20 +68,20 @@ fn cell(registry: &mut Registry, state: &State) {
     let help = "Produce requests without an answer";
     registry.register("ackmark_driver_in_flight_batches", help, in_flight);
 
-    // `quantile` is a summary's label, and a summary is told whole, with a count and a sum.
     let latency: Family<Labels, Gauge<f64, std::sync::atomic::AtomicU64>> = Family::default();
-    let percentiles = snapshot.map(|now| [("50", now.p50_ns), ("99", now.p99_ns)]);
-    for (percentile, value_ns) in percentiles.into_iter().flatten() {
+    let percentiles = snapshot.map(|now| [("50", "0.5", now.p50_ns), ("99", "0.99", now.p99_ns)]);
+    for (percentile, quantile, value_ns) in percentiles.into_iter().flatten() {
         if let Some(value_ns) = value_ns {
-            let labels = [("percentile", percentile.to_owned())];
-            latency.get_or_create(&labels).set(value_ns as f64 / 1e9);
+            for (label, value) in [("percentile", percentile), ("quantile", quantile)] {
+                latency.get_or_create(&[(label, value.to_owned())]).set(value_ns as f64 / 1e9);
+            }
         }
     }
     registry.register_with_unit(
         "ackmark_driver_acknowledged_latency",
-        "Intended send to acknowledgement, over the cell so far",
+        "Intended send to acknowledgement, over the cell so far; the quantile label is deprecated",
         Unit::Seconds,
-        latency,
+        Untyped(latency),
     );
 }
 
@@ -132,6 +133,7 @@ mod tests {
             "ackmark_driver_phase{phase=\"measuring\"} 1",
             "ackmark_driver_in_flight_batches 3",
             "ackmark_driver_acknowledged_latency_seconds{percentile=\"50\"} 0.000315",
+            "ackmark_driver_acknowledged_latency_seconds{quantile=\"0.5\"} 0.000315",
             "ackmark_driver_partition_isr{partition=\"0\"} 2",
             "ackmark_driver_partition_elr{partition=\"0\"} 1",
             "ackmark_driver_partition_high_watermark{partition=\"0\"} 3001",

@@ -410,6 +410,7 @@ impl IsrTotals {
     }
 }
 
+mod line;
 mod on_clock;
 #[cfg(test)]
 mod tests;

@@ -12,16 +12,19 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::data_directory::LEGACY_ID_FILE;
+use super::json_version;
 use crate::protocol::broker::{
     Damage, FoundLog, LogDirectory, VouchedLog, clean_registration, damages, previous_broker_epoch,
 };
 use crate::storage::{self, StorageError};
 use crate::types::{
-    BrokerEpoch, LeaderEpoch, Offset, PartitionId, StoredFile, TopicId, TopicPartition,
+    BrokerEpoch, Format, LeaderEpoch, Offset, PartitionId, StoredFile, TopicId, TopicPartition,
 };
 
-const FILE_NAME: &str = ".kafka_cleanshutdown";
-const VERSION: i32 = 1;
+pub(super) const FILE_NAME: &str = ".kafka_cleanshutdown";
+const VERSION: u32 = 1;
+const FORMAT: Format = Format { name: "clean shutdown marker", newest: VERSION };
 
 /// Why a data directory cannot be looked at.
 #[derive(Debug, thiserror::Error)]
@@ -50,7 +53,7 @@ pub struct LastStop {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Marker {
-    version: i32,
+    version: u32,
     broker_epoch: i64,
     logs: Vec<MarkedLog>,
 }
@@ -90,21 +93,32 @@ pub fn write_marker(log_dir: &Path, epoch: BrokerEpoch, logs: &[VouchedLog]) -> 
     File::open(log_dir)?.sync_all()
 }
 
+/// Refuses the marker at `path` if a newer release wrote it.
+pub(super) fn check_version(path: &Path) -> io::Result<()> {
+    let version = fs::read(path).ok().and_then(|bytes| json_version(&bytes));
+    Ok(version.map_or(Ok(()), |version| FORMAT.check(version))?)
+}
+
 /// Reads the marker, looks at every log whether it is as the marker says, and deletes the marker:
 /// before any log is loaded, as a crash while loading must not look like a clean stop (KAFKA-10471).
 /// What is not vouched for is not trusted when it is opened either; that is done before the marker
 /// goes, so that a crash in between repeats it.
 ///
 /// # Errors
-/// [`LastStopError`]: the marker cannot be deleted, or a directory or log not be read.
+/// [`LastStopError`]: the marker has a newer version or cannot be deleted, or a directory or log
+/// cannot be read.
 pub fn take_marker(log_dir: &Path) -> Result<LastStop, LastStopError> {
     let path = log_dir.join(FILE_NAME);
+    check_version(&path)?;
+    let directories = log_directories(log_dir)?;
     let marker = match fs::read(&path) {
-        Ok(bytes) => Some(parse(&bytes)),
+        Ok(bytes) => Some(match legacy_epoch(log_dir, &bytes) {
+            Some(epoch) => Ok((epoch, closed_logs(log_dir, &directories)?)),
+            None => parse(&bytes),
+        }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => Some(Err(error.to_string())),
     };
-    let directories = log_directories(log_dir)?;
     let last_stop = match marker {
         Some(Ok((epoch, vouched))) => examine(log_dir, epoch, &vouched, &directories)?,
         unusable => {
@@ -136,12 +150,9 @@ fn examine(
     let mut found = Vec::new();
     for name in directories {
         let directory = log_dir.join(name);
-        let topic = storage::topic_of(&directory);
-        let partition = name.rsplit_once('-').and_then(|(_, index)| index.parse().ok());
-        let id = topic.zip(partition.map(PartitionId));
         found.push(FoundLog {
             directory: name.clone(),
-            id: id.map(|(topic, partition)| TopicPartition { topic, partition }),
+            id: partition_of(log_dir, name),
             files: storage::look_again(&directory, files_of(name))?,
         });
     }
@@ -153,6 +164,41 @@ fn examine(
     let epoch = previous_broker_epoch(&[LogDirectory { online: true, marker: Some(epoch) }]);
     let (previous_epoch, damaged) = clean_registration(epoch, &damages);
     Ok(LastStop { previous_epoch, damaged, damages, unusable_marker: None })
+}
+
+fn partition_of(log_dir: &Path, name: &str) -> Option<TopicPartition> {
+    let partition = PartitionId(name.rsplit_once('-')?.1.parse().ok()?);
+    Some(TopicPartition { topic: storage::topic_of(&log_dir.join(name))?, partition })
+}
+
+/// The broker epoch of a version 0 marker in a directory of release 1722c1f.
+fn legacy_epoch(log_dir: &Path, bytes: &[u8]) -> Option<BrokerEpoch> {
+    if !log_dir.join(LEGACY_ID_FILE).exists() || json_version(bytes) != Some(0) {
+        return None;
+    }
+    let marker: serde_json::Value = serde_json::from_slice(bytes).ok()?;
+    marker["brokerEpoch"].as_i64().map(BrokerEpoch)
+}
+
+/// Rebuilds the list that a version 0 marker lacks, from the logs' own `clean-shutdown` files. A log
+/// without one is left out, and so counts as damaged.
+fn closed_logs(log_dir: &Path, directories: &[String]) -> Result<Vec<VouchedLog>, StorageError> {
+    let mut logs = Vec::new();
+    for name in directories {
+        let directory = log_dir.join(name);
+        let closed = fs::read_to_string(directory.join("clean-shutdown")).unwrap_or_default();
+        let end = closed.strip_prefix("0\n").and_then(|end| end.trim().parse().ok());
+        if let Some((id, end)) = partition_of(log_dir, name).zip(end) {
+            logs.push(VouchedLog {
+                directory: name.clone(),
+                id,
+                log_end_offset: Offset(end),
+                last_epoch: None,
+                files: storage::look_again(&directory, &[])?,
+            });
+        }
+    }
+    Ok(logs)
 }
 
 /// Names of the directories that hold a log.
@@ -168,7 +214,7 @@ fn log_directories(log_dir: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Unknown keys are ignored. A marker of version 0 vouches for no log: it is none.
+/// Parses a version 1 marker. Unknown keys are ignored.
 fn parse(bytes: &[u8]) -> Result<(BrokerEpoch, Vec<VouchedLog>), String> {
     let marker: Marker = serde_json::from_slice(bytes)
         .map_err(|error| format!("{error} (a marker of version {VERSION} is expected)"))?;
@@ -250,8 +296,8 @@ mod tests {
             assert!(said.contains(FILE_NAME), "{said}");
             assert!(!dir.path().join(FILE_NAME).exists());
         }
-        let newer = b"{\"brokerEpoch\":3,\"new\":1,\"version\":9,\"logs\":[]}";
-        fs::write(dir.path().join(FILE_NAME), newer).unwrap();
+        let extended = b"{\"brokerEpoch\":3,\"new\":1,\"version\":1,\"logs\":[]}";
+        fs::write(dir.path().join(FILE_NAME), extended).unwrap();
         assert_eq!(previous_epoch(dir.path()), Some(BrokerEpoch(3)));
     }
 
@@ -275,5 +321,32 @@ mod tests {
         write_marker(dir.path(), BrokerEpoch(58), &[]).unwrap();
         let last_stop = take_marker(dir.path()).unwrap();
         assert_eq!((last_stop.previous_epoch, last_stop.damages.len()), (None, 1));
+    }
+
+    #[test]
+    fn a_newer_marker_is_refused_and_kept() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(FILE_NAME), r#"{"version":2}"#).unwrap();
+        let message = take_marker(dir.path()).unwrap_err().to_string();
+        assert!(message.starts_with("clean shutdown marker version 2 is not"), "{message}");
+        assert!(dir.path().join(FILE_NAME).exists());
+    }
+
+    #[test]
+    fn a_legacy_marker_covers_only_the_logs_that_were_closed() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        for log in ["t-0", "t-1"].map(|name| dir.join(name)) {
+            fs::create_dir(&log).unwrap();
+            let metadata = "version: 0\ntopic_id: AQEBAQEBAQEBAQEBAQEBAQ\n";
+            fs::write(log.join("partition.metadata"), metadata).unwrap();
+        }
+        fs::write(dir.join("t-0/clean-shutdown"), "0\n7\n").unwrap();
+        fs::write(dir.join(LEGACY_ID_FILE), Uuid::max().to_string()).unwrap();
+        fs::write(dir.join(FILE_NAME), r#"{"version":0,"brokerEpoch":3}"#).unwrap();
+        let last_stop = take_marker(dir).unwrap();
+        assert_eq!(last_stop.previous_epoch, Some(BrokerEpoch(3)));
+        let unclosed = TopicPartition { topic: TopicId([1; 16]), partition: PartitionId(1) };
+        assert_eq!(last_stop.damaged, [unclosed]);
     }
 }

@@ -1,6 +1,9 @@
 //! Who owns a data directory: one process at a time (a lock on `.lock`), and one node of one cluster
 //! for good (`meta.properties`, as Kafka writes it, with the node's role beside). The controller finds
 //! a broker's replicas by the directory's id.
+//!
+//! Release 1722c1f wrote no `meta.properties`. Its directories are migrated by adding that file with
+//! one atomic rename, so an interrupted migration is repeated at the next start.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};
@@ -11,12 +14,17 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use uuid::Uuid;
 
+use super::clean_shutdown;
+use super::controller::METADATA_LOG_DIRECTORY;
 use crate::protocol::metadata::DirectoryId;
-use crate::types::BrokerId;
+use crate::types::{BrokerId, Format};
 
 const LOCK_FILE: &str = ".lock";
 const META_FILE: &str = "meta.properties";
 const DIRECTORY_ID: &str = "directory.id";
+/// Where brokers of release 1722c1f kept the directory's id, as a hyphenated UUID.
+pub(super) const LEGACY_ID_FILE: &str = "directory.id";
+const FORMAT: Format = Format { name: "data directory", newest: 1 };
 
 /// Whose a directory is to be.
 #[derive(Clone, Copy, Debug)]
@@ -69,8 +77,8 @@ pub enum DataDirectoryError {
         expected: String,
     },
     /// It holds a log, and nothing says whose.
-    #[error("{}: not there, but {} holds a log: if that is this node's (an earlier version wrote \
-             no such file), put these lines into it: {lines}", path.display(), log.display())]
+    #[error("{}: not there, but {} holds a log: restore the file from a backup or, to \
+             register this directory as a replaced disk, put these lines into it: {lines}", path.display(), log.display())]
     Unowned {
         /// The file that is missing.
         path: PathBuf,
@@ -82,7 +90,7 @@ pub enum DataDirectoryError {
 }
 
 /// Makes `data_dir` if it is not there, locks it, and checks that it is `owner`'s; an empty one
-/// becomes it.
+/// becomes it, and so does one that release 1722c1f wrote for the same role.
 ///
 /// # Errors
 /// [`DataDirectoryError`]; nothing in the directory was changed but the lock.
@@ -95,6 +103,8 @@ pub fn claim(data_dir: &Path, owner: Owner<'_>) -> Result<DataDirectory, DataDir
         Err(TryLockError::WouldBlock) => return Err(DataDirectoryError::InUse { path }),
         Err(TryLockError::Error(source)) => return Err(DataDirectoryError::Io { path, source }),
     }
+    let marker = data_dir.join(clean_shutdown::FILE_NAME);
+    at(&marker, clean_shutdown::check_version(&marker))?;
     let path = data_dir.join(META_FILE);
     let id = match fs::read_to_string(&path) {
         Ok(text) => check(&path, &text, owner)?,
@@ -106,7 +116,7 @@ pub fn claim(data_dir: &Path, owner: Owner<'_>) -> Result<DataDirectory, DataDir
 
 fn wanted(owner: Owner<'_>) -> [(&'static str, String); 4] {
     [
-        ("version", "1".to_owned()),
+        ("version", FORMAT.newest.to_string()),
         ("cluster.id", owner.cluster_id.to_owned()),
         ("node.id", owner.node.to_string()),
         ("role", owner.role.to_owned()),
@@ -126,6 +136,9 @@ fn check(path: &Path, text: &str, owner: Owner<'_>) -> Result<DirectoryId, DataD
         .filter_map(|line| line.split_once('='))
         .map(|(key, value)| (key.trim(), value.trim()))
         .collect();
+    if let Some(version) = found.get("version") {
+        at(path, FORMAT.check(version).map_err(io::Error::from))?;
+    }
     let foreign = |key, found: Option<&&str>, expected: String| DataDirectoryError::Foreign {
         path: path.to_owned(),
         key,
@@ -146,16 +159,20 @@ fn check(path: &Path, text: &str, owner: Owner<'_>) -> Result<DirectoryId, DataD
     }
 }
 
-/// A directory without an owner: it may hold anything but a log.
+/// Writes `meta.properties` into a directory that has none.
 fn found(
     data_dir: &Path,
     path: PathBuf,
     owner: Owner<'_>,
 ) -> Result<DirectoryId, DataDirectoryError> {
-    let id = Uuid::new_v4();
+    let legacy_id = legacy_id(data_dir, owner)?;
+    let id = legacy_id.unwrap_or_else(Uuid::new_v4);
     for entry in at(data_dir, fs::read_dir(data_dir))? {
         let log = at(data_dir, entry)?.path();
-        if is_log(&log) {
+        if log.ends_with(METADATA_LOG_DIRECTORY) {
+            require_role(&log, "controller", owner)?;
+        } else if legacy_id.is_none() && is_log(&log) {
+            require_role(&log, "broker", owner)?;
             return Err(DataDirectoryError::Unowned { path, log, lines: lines(owner, id, ", ") });
         }
     }
@@ -168,6 +185,35 @@ fn found(
     at(&path, fs::rename(&temporary, &path))?;
     at(data_dir, File::open(data_dir).and_then(|directory| directory.sync_all()))?;
     Ok(DirectoryId(id.into_bytes()))
+}
+
+/// The id in [`LEGACY_ID_FILE`]. It has to be kept: the metadata log assigns replicas to it.
+fn legacy_id(data_dir: &Path, owner: Owner<'_>) -> Result<Option<Uuid>, DataDirectoryError> {
+    let path = data_dir.join(LEGACY_ID_FILE);
+    let text = match fs::read_to_string(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        read => at(&path, read)?,
+    };
+    require_role(&path, "broker", owner)?;
+    let text = text.trim();
+    // The file was not written atomically: a crash during the first start left it empty.
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let invalid = |_| {
+        let message = format!("directory id {text:?}: must be a UUID");
+        io::Error::new(io::ErrorKind::InvalidData, message)
+    };
+    at(&path, Uuid::parse_str(text).map(Some).map_err(invalid))
+}
+
+/// Only nodes of `role` create `path`.
+fn require_role(path: &Path, role: &str, owner: Owner<'_>) -> Result<(), DataDirectoryError> {
+    if owner.role == role {
+        return Ok(());
+    }
+    let (found, expected) = (role.to_owned(), owner.role.to_owned());
+    Err(DataDirectoryError::Foreign { path: path.to_owned(), key: "role", found, expected })
 }
 
 /// By its name, `topic-partition`.
@@ -235,5 +281,38 @@ mod tests {
         let text = "version=1\ncluster.id=mine\nnode.id=1\nrole=broker\ndirectory.id=x\n";
         fs::write(dir.path().join(META_FILE), text).unwrap();
         assert!(refusal(dir.path(), OWNER).contains("directory.id"));
+    }
+
+    #[test]
+    fn migration_keeps_the_legacy_id_and_is_repeated_after_a_crash() {
+        let dir = tempfile::tempdir().unwrap();
+        let (dir, id) = (dir.path(), Uuid::from_bytes([7; 16]));
+        fs::create_dir(dir.join("t-0")).unwrap();
+        fs::write(dir.join(LEGACY_ID_FILE), id.to_string()).unwrap();
+        fs::write(dir.join("meta.properties.tmp"), "version=1\nclus").unwrap();
+        for _ in 0..2 {
+            assert_eq!(claim(dir, OWNER).unwrap().id, DirectoryId([7; 16]));
+        }
+        assert!(refusal(dir, Owner { node: BrokerId(2), ..OWNER }).contains("node.id is `1`"));
+    }
+
+    #[test]
+    fn a_legacy_directory_of_the_other_role_or_with_a_corrupt_id_is_not_migrated() {
+        let (id, controller) = (Uuid::max().to_string(), Owner { role: "controller", ..OWNER });
+        for (log, id, owner, expected) in [
+            ("t-0", Some(id.as_str()), controller, "role is `broker`"),
+            (METADATA_LOG_DIRECTORY, None, OWNER, "role is `controller`"),
+            ("t-0", Some("x"), OWNER, "directory.id: directory id \"x\": must be a UUID"),
+            ("t-0", Some(""), OWNER, "holds a log"),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            fs::create_dir(dir.path().join(log)).unwrap();
+            if let Some(id) = id {
+                fs::write(dir.path().join(LEGACY_ID_FILE), id).unwrap();
+            }
+            let message = refusal(dir.path(), owner);
+            assert!(message.contains(expected), "{message}");
+            assert!(!dir.path().join(META_FILE).exists());
+        }
     }
 }

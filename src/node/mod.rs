@@ -32,6 +32,15 @@ fn tell(line: impl fmt::Display) {
     let _ = writeln!(io::stderr(), "{line}");
 }
 
+/// The `version` field of a JSON file, whatever its other fields are.
+fn json_version(bytes: &[u8]) -> Option<u64> {
+    #[derive(serde::Deserialize)]
+    struct Versioned {
+        version: u64,
+    }
+    serde_json::from_slice::<Versioned>(bytes).ok().map(|file| file.version)
+}
+
 /// Gives each line of standard input to `obey`, on a thread of its own; at its end, if
 /// `stops_with_it`, this process stops as at SIGTERM: whoever held the other end is gone, or wants
 /// that.

@@ -14,7 +14,7 @@ use crate::experiment::keys::{Described, Table};
 use crate::experiment::rebalance::varied::Varied;
 use crate::experiment::replication::load::FlushTable;
 
-use super::schema;
+use super::{migration, schema};
 use crate::experiment;
 
 /// The workload as it goes into the result: by the file's own keys, every default spelled out.
@@ -28,7 +28,7 @@ pub fn workload(workload: &Workload) -> schema::Workload {
     let events = group.map_or(&[][..], |group| &group.events);
     let mut varied = described_matrix(matrix);
     varied.extend(group.map(|group| group.varied.described()).unwrap_or_default());
-    schema::Workload {
+    let mut described = schema::Workload {
         name: workload.name.clone(),
         cluster: described_cluster(cluster),
         election: cluster.election.described(),
@@ -39,7 +39,9 @@ pub fn workload(workload: &Workload) -> schema::Workload {
         group: group.map(described_group).unwrap_or_default(),
         offsets_topic: group.map(|_| cluster.offsets_topic.described()).unwrap_or_default(),
         group_event: events.iter().map(|one| object(group_event(one))).collect(),
-    }
+    };
+    migration::add_deprecated_fields(&mut described);
+    described
 }
 
 fn fault(fault: &Fault) -> Value {

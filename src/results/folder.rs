@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::measure::histogram::{HistogramError, LatencyHistogram};
 
 use super::schema::{Cell, Latency, RunResult, SCHEMA_VERSION};
-use super::{migration, packed};
+use super::{migration, packed, percentiles};
 
 /// The file that holds everything. A packed folder has it compressed; see [`packed`].
 pub const RESULT_FILE: &str = "result.json";
@@ -198,7 +198,9 @@ fn fill(folder: &Path, result: &RunResult) -> Result<(), WriteError> {
     let file = folder.join(RESULT_FILE);
     let json = serde_json::to_vec_pretty(result)
         .map_err(|error| failed("serialise", &file)(io::Error::other(error)))?;
-    write_synced(&file, &json)
+    write_synced(&file, &json)?;
+    // Derived from the result, so not synced: `ackmark report --hgrm` writes them again.
+    percentiles::write(folder, result).map(drop)
 }
 
 /// Writes a file that is not there yet.

@@ -9,6 +9,7 @@
 //! (`.hgrm` files), [`omb`] (another benchmark's results), [`migration`] (older versions of the
 //! schema). Knows nothing of the live run.
 
+pub(crate) mod added_settings;
 pub mod clocks;
 pub mod curve;
 pub mod described;

@@ -54,7 +54,7 @@ fn of_cell(result: &RunResult, cell: &Cell) -> Result<Value, HistogramError> {
         "messageSize": cell.factors.record_bytes,
         "topics": 1,
         "partitions": cell.factors.partitions,
-        "producersPerTopic": result.workload.load.get("connections"),
+        "producersPerTopic": cell.factors.connections,
         "consumersPerTopic": 1,
         "publishRate": by_repeat(|repeat| repeat.achieved_per_s),
         "publishErrorRate":

@@ -1,5 +1,5 @@
-//! A result's distributions as `.hgrm` files, HdrHistogram's percentile format: made on demand,
-//! since the result holds every histogram whole.
+//! A result's distributions as `.hgrm` files, HdrHistogram's percentile format. They are derived from
+//! the histograms in the result, so packing a folder removes them.
 
 use std::fs;
 use std::io;
@@ -69,7 +69,6 @@ mod tests {
 
     use super::*;
 
-    /// What runs left beside `result.json` when they still wrote these files.
     #[test]
     fn every_distribution_with_samples_has_a_file() {
         let mut result =

@@ -48,14 +48,19 @@ impl IsrEvents {
 
     fn add(&mut self, file: &Path, bytes: &[u8]) {
         let mut unreadable = 0;
+        let mut unsupported = None;
         // Bytes, not text: one that is not UTF-8 damages its own line only.
         let lines = bytes.split(|&byte| byte == b'\n');
         for line in lines.filter(|line| !line.trim_ascii().is_empty()) {
-            match serde_json::from_slice::<IsrEvent>(line) {
-                Ok(event) => self.by_topic.entry(event.topic.clone()).or_default().push(event),
-                Err(_) => unreadable += 1,
+            match IsrEvent::from_line(line) {
+                Ok(Some(event)) => {
+                    self.by_topic.entry(event.topic.clone()).or_default().push(event)
+                }
+                Ok(None) => unreadable += 1,
+                Err(error) => unsupported = Some(error),
             }
         }
+        self.complaints.extend(unsupported.map(|error| format!("{}: {error}", file.display())));
         if unreadable > 0 {
             self.complaints.push(format!("{}: {unreadable} damaged lines", file.display()));
         }
@@ -99,5 +104,13 @@ mod tests {
         let told = &events.complaints[..];
         let [b, c] = told else { panic!("{told:?}") };
         assert!(b.ends_with("b: 1 damaged lines") && c.ends_with("c: 1 damaged lines"), "{told:?}");
+    }
+
+    #[test]
+    fn newer_events_are_refused_by_name() {
+        let mut events = IsrEvents::default();
+        events.add(Path::new("file"), b"{\"version\":2}\n{\"version\":2}\n");
+        let [complaint] = &events.complaints[..] else { panic!("{events:?}") };
+        assert!(complaint.starts_with("file: ISR event version 2 is not"), "{complaint}");
     }
 }

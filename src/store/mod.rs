@@ -7,6 +7,7 @@
 
 pub mod bucket;
 pub mod faults;
+pub(crate) mod format;
 pub mod object;
 pub mod profile;
 mod s3;

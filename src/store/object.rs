@@ -7,8 +7,8 @@ use crate::types::{
     BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionId, TopicId, TopicPartition,
 };
 
-const MAGIC: &[u8; 4] = b"AKW1";
-const VERSION: u16 = 1;
+pub(super) const MAGIC: &[u8; 4] = b"AKW1";
+pub(super) const VERSION: u16 = 1;
 /// Up to and with the slice count.
 const FIXED_BYTES: usize = 40;
 const SLICE_BYTES: usize = 52;

@@ -8,6 +8,7 @@
 mod bucket_url;
 mod durability;
 mod error_code;
+mod format;
 mod ids;
 mod log_layout;
 mod producer;
@@ -23,6 +24,7 @@ mod traffic;
 pub use bucket_url::{BucketUrl, StorePlace};
 pub use durability::{CommitRoute, DurabilityMode, EngineKind, FilePreparation, Flush, Idle, Sync};
 pub use error_code::ErrorCode;
+pub(crate) use format::{Format, UnsupportedVersion};
 pub use ids::{
     BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionId, ProducerEpoch,
     ProducerId, TopicId, TopicPartition,

@@ -8,10 +8,11 @@ use bytes::Bytes;
 
 use crate::protocol::partition::FollowerFetch;
 use crate::protocol::remote_wal::Location;
+use crate::store::format::check_version;
 use crate::store::object::{Damage, Head, Place};
 use crate::store::tier::is_of_tier;
 use crate::store::{Request, StoreError};
-use crate::types::TopicPartition;
+use crate::types::{TopicPartition, UnsupportedVersion};
 use crate::wire::FetchPartitionResponse;
 
 /// A leader's answer for one partition, and the fetch that it answers.
@@ -44,6 +45,9 @@ pub(super) enum Unread {
     /// It was, and is not what was stored.
     #[error(transparent)]
     Damaged(#[from] Damage),
+    /// A newer release wrote it.
+    #[error(transparent)]
+    Version(#[from] UnsupportedVersion),
 }
 
 impl Reading {
@@ -86,7 +90,10 @@ impl Reading {
     pub(super) fn take(&mut self, number: u64, result: Result<Bytes, StoreError>) -> bool {
         let mut objects = self.objects.iter_mut();
         if let Some(((_, key), read)) = objects.find(|(_, read)| read.number == number) {
-            let mut result = result.map_err(Unread::from);
+            let mut result = result.map_err(Unread::from).and_then(|part| {
+                check_version(key, if read.range.start == 0 { &part[..] } else { &[] })?;
+                Ok(part)
+            });
             if let (Ok(part), 0, false) = (&result, read.range.start, is_of_tier(key))
                 && let Err(damage) = Head::read(key, part)
             {
@@ -304,5 +311,13 @@ mod tests {
             let (_, other) = stored.objects.last_key_value().expect("there are two");
             assert_eq!(read(other.to_vec()), both_refused, "another object");
         }
+    }
+
+    #[test]
+    fn a_newer_object_is_refused_and_not_counted_as_damage() {
+        let stored = Stored::of(200);
+        let mut objects = stored.objects.clone();
+        objects.last_entry().expect("there are two").insert(Bytes::from_static(b"AKW1\0\x02"));
+        assert_eq!(stored.read(&objects), (vec![1, 1, 0], vec![(0, false)]));
     }
 }

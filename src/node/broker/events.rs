@@ -87,8 +87,7 @@ impl EventWriter {
 fn write_all(mut file: File, events: &Receiver<IsrEvent>) {
     let mut failed = false;
     for event in events {
-        let Ok(mut line) = serde_json::to_vec(&event) else { continue };
-        line.push(b'\n');
+        let Ok(line) = event.to_line() else { continue };
         if let (Err(error), false) = (file.write_all(&line), failed) {
             failed = true;
             tell(format_args!("events_file: {error}: later events may be missing"));

@@ -27,7 +27,7 @@ use crate::record::{BatchError, parse_batch};
 use crate::types::{LeaderEpoch, Offset};
 
 /// Directory as Kafka names it.
-const DIRECTORY: &str = "__cluster_metadata-0";
+pub(in crate::node) const DIRECTORY: &str = "__cluster_metadata-0";
 /// Most entries that are handed out at once, in bytes, unless a single one is larger.
 const READ_BYTES_MAX: usize = 1 << 20;
 

@@ -39,6 +39,7 @@ use tokio::task::LocalSet;
 
 use self::connection::Service;
 use self::fetch::MetadataReader;
+pub(super) use self::metadata_log::DIRECTORY as METADATA_LOG_DIRECTORY;
 pub use self::metadata_log::{MetadataLogError, Recovery};
 use self::raft::Quorum;
 pub use self::raft::QuorumError;
@@ -151,6 +152,7 @@ async fn serve(
     let listener = TcpListener::bind(config.listen).await.map_err(listen)?;
     let address = listener.local_addr().map_err(listen)?;
 
+    raft::check_versions(&config.data_dir).map_err(QuorumError::from)?;
     let owner = Owner { role: "controller", node: config.node_id, cluster_id: &config.cluster_id };
     let _data_directory = data_directory::claim(&config.data_dir, owner)?;
     let (quorum, recovery) = Quorum::start(&config).await?;

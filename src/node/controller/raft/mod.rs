@@ -17,6 +17,7 @@ mod quorum;
 mod replay;
 mod snapshot;
 mod store;
+mod versions;
 #[cfg(test)]
 mod view_of;
 mod vote;
@@ -30,6 +31,7 @@ pub(super) use self::quorum::{QuorumView, VoterView};
 #[cfg(test)]
 pub(super) use self::snapshot::load_snapshot;
 pub use self::snapshot::seed_snapshot;
+pub(super) use self::versions::check_versions;
 #[cfg(test)]
 pub(super) use self::view_of::view_of;
 pub(super) use self::voter::{Applied, Voter};

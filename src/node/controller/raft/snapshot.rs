@@ -22,7 +22,7 @@ use crate::record::{BatchBuilder, batches, check_crc, stamp};
 use crate::types::{BrokerId, LeaderEpoch, Offset};
 use crate::wire::encode_metadata_record;
 
-const EXTENSION: &str = "checkpoint";
+pub(super) const EXTENSION: &str = "checkpoint";
 /// A batch is closed once it is this large.
 const BATCH_BYTES: usize = 1 << 20;
 

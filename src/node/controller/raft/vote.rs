@@ -1,22 +1,33 @@
 //! The vote of this voter, in the file where Kafka keeps its own: written aside, synced, renamed.
 
 use std::fs::{self, File};
-use std::io::{ErrorKind, Write};
+use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
 use super::{NodeId, Vote};
 use crate::node::controller::metadata_log::{MetadataLogError, at, sync_directory};
+use crate::node::json_version;
+use crate::types::Format;
 
-const FILE_NAME: &str = "quorum-state";
+pub(super) const FILE_NAME: &str = "quorum-state";
+const FORMAT: Format = Format { name: "quorum state", newest: 1 };
 
 /// For whom this voter voted in which term.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Stored {
+    /// Absent in version 0, which has the same fields otherwise.
+    #[serde(default)]
+    version: u32,
     leader_epoch: u64,
     voted_id: Option<NodeId>,
+}
+
+/// Refuses the contents of a vote file that a newer release wrote.
+pub(super) fn check_version(bytes: &[u8]) -> io::Result<()> {
+    Ok(FORMAT.check(json_version(bytes).unwrap_or(0))?)
 }
 
 /// The vote on disk.
@@ -61,7 +72,8 @@ impl VoteFile {
             return Ok(());
         }
         let (term, voted_id) = (vote.leader_id.term, vote.leader_id.voted_for);
-        let text = serde_json::json!(Stored { leader_epoch: term, voted_id }).to_string();
+        let stored = Stored { version: FORMAT.newest, leader_epoch: term, voted_id };
+        let text = serde_json::json!(stored).to_string();
         let path = self.directory.join(FILE_NAME);
         let aside = path.with_extension("new");
         let written = File::create(&aside).and_then(|mut file| {

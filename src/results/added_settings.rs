@@ -1,0 +1,59 @@
+//! Settings and factors added after release e2c5aed.
+//!
+//! A history identifies a series by a digest of all settings. Added ones stay out of the digest
+//! while they have their default value, so that an upgrade continues the existing series.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::described;
+use super::schema::{Factors, Workload};
+use crate::config::workload;
+
+// The keys of release e2c5aed. These lists never change.
+const CLUSTER: &str = "\
+    alter_partition_batched alter_partition_single_flight brokers buckets commit_route \
+    controller_election_timeout controllers heartbeat_interval memory_bytes memory_bytes_max \
+    message_bytes_max metadata_append_linger min_isr pin replica_fetch_backoff \
+    replica_fetch_bytes_max replica_fetch_wait_max replica_lag_time_max replication_factor \
+    segment_bytes session_timeout shards unclean_recovery undurable_bytes_max upload_bytes_max \
+    upload_eager zones";
+const LOAD: &str = "\
+    arrival batch_bytes compressibility connections duration in_flight_max level_window linger \
+    mode repeats request_timeout retry saturation_probe seed warmup";
+const FLUSH: &str = "interval messages";
+const FACTORS: &str = "\
+    acks commit_delay commit_pipeline_depth commit_route connections durability engine \
+    fetch_pipeline group hwm_gate idempotent idle idle_partitions isr_expand isr_wait load_mode \
+    partitions rate_per_s rate_percent record_bytes replication republish serve_followers shards \
+    store_profile system upload_interval";
+
+/// The added keys that have their default value, as `table.key` or `factors.key`.
+pub(crate) fn at_default(workload: &Workload, factors: &Factors) -> BTreeSet<String> {
+    let Some(defaults) = defaults() else { return BTreeSet::new() };
+    let actual = tables(workload, factors);
+    let mut keys = BTreeSet::new();
+    for (table, released) in
+        [("cluster", CLUSTER), ("load", LOAD), ("flush", FLUSH), ("factors", FACTORS)]
+    {
+        for (key, value) in actual[table].as_object().into_iter().flatten() {
+            if released.split(' ').all(|old| old != key) && defaults[table][key] == *value {
+                keys.insert(format!("{table}.{key}"));
+            }
+        }
+    }
+    keys
+}
+
+fn defaults() -> Option<Value> {
+    let empty = workload::Workload::from_text(Path::new("defaults"), "name = \"defaults\"").ok()?;
+    let factors = described::factors(&empty, empty.cells().first()?);
+    Some(tables(&described::workload(&empty), &factors))
+}
+
+fn tables(workload: &Workload, factors: &Factors) -> Value {
+    let Workload { cluster, load, flush, .. } = workload;
+    serde_json::json!({ "cluster": cluster, "load": load, "flush": flush, "factors": factors })
+}
