@@ -50,6 +50,8 @@ pub struct Shape {
     /// Whether all nodes serve metrics.
     pub metrics: bool,
     pub replication: Replication,
+    /// Whether followers wait for a late object instead of getting its records from the leader.
+    pub waits_for_store: bool,
     /// Whether brokers take orders to fail.
     pub fault_control: bool,
     /// Members that a group may have.
@@ -73,6 +75,7 @@ impl Shape {
             replica_lag_time_max: Duration::from_secs(30),
             metrics: false,
             replication: Replication::Direct,
+            waits_for_store: false,
             fault_control: false,
             group_size_max: 1_000,
             half_frame_idle_max: Duration::from_secs(30),
@@ -498,6 +501,11 @@ fn broker_config(cluster: &Cluster, id: i32) -> BrokerConfig {
     config.replica_lag_time_max = shape.replica_lag_time_max;
     config.metrics_listen = shape.metrics.then(any_port);
     config.replication = shape.replication;
+    if shape.waits_for_store {
+        // Followers wait for four intervals; eager uploads do not wait for the interval.
+        config.upload_interval = Duration::from_secs(15);
+        config.upload_eager = true;
+    }
     config.fault_control = shape.fault_control;
     config.group.size_max = shape.group_size_max;
     config.half_frame_idle_max = shape.half_frame_idle_max;

@@ -11,6 +11,7 @@ use ackmark::driver::spec::CellSpec;
 use ackmark::measure::isr::{IsrEvent, IsrEventKind};
 use ackmark::types::{Acks, DurabilityMode};
 
+use crate::client::{high_watermark, produce};
 use crate::cluster::{Cluster, Shape, small_cell, wait};
 
 const TOPIC: &str = "measured";
@@ -158,6 +159,36 @@ fn figures_move_when_their_causes_happen() {
     without_a_leader(&mut cluster, leader);
 }
 
+/// No timeout can shrink the ISR here, so it never has fewer than two members.
+#[test]
+fn waiting_for_a_follower_at_or_above_min_isr_is_not_a_stall() {
+    let mut cluster =
+        Cluster::start(Shape { metrics: true, ..Shape::steady(DurabilityMode::PageCache) });
+    let create = |cluster: &Cluster, topic: &str, replicas: &str| {
+        let topic = ["topics", "--create", "--topic", topic, "--replica-assignment", replicas];
+        cluster.ask(1, &[&topic[..], &["--config", "min.insync.replicas=2"]].concat());
+    };
+    let value = |cluster: &Cluster, name: &str| {
+        cluster.broker_metrics(1).value(&format!("ackmark_broker_{name}"))
+    };
+    create(&cluster, TOPIC, "1:2:3");
+    let leader = cluster.address(1);
+    wait("the topic", || produce(leader, TOPIC, Acks::All, "first").is_ok());
+    for (follower, replicas) in [(3, 2.0), (2, 3.0)] {
+        cluster.pause_broker(follower, true);
+        let offset = produce(leader, TOPIC, Acks::Leader, "held").unwrap();
+        // One more replica shows that the gauges were published while the record was held.
+        create(&cluster, &format!("marker-{follower}"), "1:2");
+        wait("fresh gauges", || value(&cluster, "replicas") == replicas);
+        assert_eq!(high_watermark(leader, TOPIC), offset);
+        assert_eq!(value(&cluster, "hwm_stalled"), 0.0);
+        assert_eq!(value(&cluster, "hwm_stall_seconds_total"), 0.0);
+        cluster.pause_broker(follower, false);
+        produce(leader, TOPIC, Acks::All, "released").unwrap();
+        cluster.stop_broker(follower);
+    }
+}
+
 fn followers(leader: i32) -> [i32; 2] {
     [leader % 3 + 1, (leader + 1) % 3 + 1]
 }
@@ -168,6 +199,11 @@ fn of_controller(cluster: &Cluster, name: &str) -> f64 {
 
 fn wait_for(cluster: &Cluster, name: &str, expected: f64) {
     wait(&format!("{name} = {expected}"), || of_controller(cluster, name) == expected);
+    if name.starts_with("kafka_") {
+        let deprecated = format!("{}_count", name.replace("brokers", "broker"));
+        let scrape = cluster.controller_metrics(0);
+        assert_eq!(scrape.value(&deprecated), scrape.value(name), "{deprecated}");
+    }
 }
 
 /// A follower comes and goes, then both die. Gives the leader.

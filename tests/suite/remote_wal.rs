@@ -73,7 +73,8 @@ fn wait_until_all_are_deleted(cluster: &Cluster) {
 
 #[test]
 fn followers_read_objects_and_hold_the_leader_s_bytes() {
-    let mut cluster = start_steady(Replication::RemoteWal);
+    let shape = Shape { waits_for_store: true, ..Shape::steady(DurabilityMode::PageCache) };
+    let mut cluster = start_as(shape, Replication::RemoteWal);
     let spec = small_cell(TOPIC, Acks::All);
     let outcome = cluster.run(&spec);
     assert_eq!(outcome.counts.records_failed, 0, "{:?}", outcome.counts);
@@ -89,11 +90,12 @@ fn followers_read_objects_and_hold_the_leader_s_bytes() {
             zone(peer)
         ))
     };
-    // Records that the store is late with are acknowledged before it has them.
-    wait("all to be stored", || bytes(leader, "put", "sent", leader) > sent_bytes);
+    assert!(bytes(leader, "put", "sent", leader) > sent_bytes);
     for follower in (1..=3).filter(|id| *id != leader) {
-        // How much: a slow machine's store is late, and the leader helps out.
-        assert!(bytes(follower, "get", "received", leader) > 0.0);
+        let read = bytes(follower, "get", "received", leader);
+        assert!(read >= sent_bytes, "{follower} read {read} of {sent_bytes} bytes from the store");
+        let direct = bytes(leader, "replication", "sent", follower);
+        assert!(direct < sent_bytes, "{direct} of {sent_bytes} bytes went to {follower} directly");
     }
     wait_until_all_are_deleted(&cluster);
 
@@ -260,7 +262,7 @@ fn without_a_store_followers_fetch_from_the_leader() {
     let outcome = cluster.run(&spec);
     assert_eq!(outcome.counts.records_failed, 0, "{:?}", outcome.counts);
     cluster.assert_nothing_lost(1, &spec, &outcome);
-    cluster.stop_broker(1);
+    cluster.kill_broker(1);
     cluster.restart_broker(1);
     wait("its reason", || cluster.said_by_broker(1).contains("remote_wal.buckets: "));
 }

@@ -202,7 +202,7 @@ fn every_way_to_replicate_acknowledges_and_is_named_in_the_result() {
 }
 
 /// How fast this machine is, and what else runs on it, is not the test's business: a search may
-/// sustain nothing, and then says so. It is given a few more then.
+/// sustain nothing, and then says so. One of five searches must find a rate.
 #[test]
 fn a_sweep_finds_what_is_sustained_and_runs_shares_of_it() {
     for _ in 0..5 {
@@ -226,7 +226,7 @@ fn a_sweep_finds_what_is_sustained_and_runs_shares_of_it() {
             None => assert_not_found(&ended, &result),
         }
     }
-    println!("SKIPPED: this machine sustains no rate, so no share of one was run");
+    panic!("five searches found no sustained rate");
 }
 
 fn assert_shares(ended: &Ended, result: &RunResult, found: u64) {
