@@ -56,3 +56,5 @@ pub mod scenario;
 pub mod live;
 
 pub mod cli;
+
+mod deprecated;

@@ -164,6 +164,12 @@ impl Blocks {
         self.cumulative.is_empty()
     }
 
+    /// Samples of all blocks.
+    #[deprecated(note = "use `event_count` to decide which percentiles are supported")]
+    pub fn sample_count(&self) -> u64 {
+        self.cumulative.iter().filter_map(|block| block.last()).sum()
+    }
+
     /// Independent events that the samples of all blocks come from: they, not the samples, say how
     /// deep a percentile may be judged.
     pub fn event_count(&self) -> u64 {

@@ -6,6 +6,7 @@
 //! [`node`].
 
 pub mod cells;
+pub mod defaults;
 mod election;
 pub mod hosts;
 pub mod member_file;
@@ -17,5 +18,5 @@ pub mod storage;
 mod typed;
 pub mod workload;
 
-pub use crate::experiment::{defaults, units};
+pub use crate::experiment::units;
 pub use read::ConfigError;

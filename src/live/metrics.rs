@@ -9,7 +9,6 @@ use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::{Registry, Unit};
 
 use crate::driver::Phase;
-use crate::measure::exporter::Untyped;
 use crate::scenario::partitions::Partition;
 
 use super::state::State;
@@ -81,7 +80,7 @@ fn cell(registry: &mut Registry, state: &State) {
         "ackmark_driver_acknowledged_latency",
         "Intended send to acknowledgement, over the cell so far; the quantile label is deprecated",
         Unit::Seconds,
-        Untyped(latency),
+        latency,
     );
 }
 

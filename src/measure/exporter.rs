@@ -15,8 +15,6 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
-use prometheus_client::metrics::MetricType;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, LocalSet};
 
@@ -137,33 +135,20 @@ fn answered(status: StatusCode, content_type: &'static str, text: String) -> Res
     response
 }
 
-/// A gauge exposed without a type. Deprecated series need this: among typed families, the `_count`
-/// suffix and the `quantile` label are reserved for summaries and histograms.
-#[derive(Debug)]
-pub(crate) struct Untyped<M>(pub(crate) M);
-
-impl<M: EncodeMetric> EncodeMetric for Untyped<M> {
-    fn encode(&self, encoder: MetricEncoder<'_>) -> fmt::Result {
-        self.0.encode(encoder)
-    }
-
-    fn metric_type(&self) -> MetricType {
-        MetricType::Unknown
-    }
-
-    fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-}
-
 /// OpenMetrics text as Prometheus' text format 0.0.4, the older one: there a counter's family has
 /// its sample's name (`_total`), and units and the end are not told.
+///
+/// Gauges with a deprecated `_count` suffix or `quantile` label become untyped, because this format
+/// reserves both for summaries and histograms.
 fn prometheus(open_metrics: &str) -> String {
     let lines = open_metrics.lines();
     let counters: HashSet<&str> = lines
         .clone()
         .filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter"))
         .collect();
+    let is_reserved = |family: &str| {
+        family.ends_with("_count") || open_metrics.contains(&format!("\n{family}{{quantile="))
+    };
     let mut text = String::with_capacity(open_metrics.len());
     for line in lines.filter(|line| *line != "# EOF" && !line.starts_with("# UNIT ")) {
         let mut words = line.splitn(4, ' ');
@@ -171,7 +156,7 @@ fn prometheus(open_metrics: &str) -> String {
             (Some("#"), Some(kind), Some(family), Some(told)) if counters.contains(family) => {
                 text.push_str(&format!("# {kind} {family}_total {told}\n"));
             }
-            (Some("#"), Some("TYPE"), Some(family), Some("unknown")) => {
+            (Some("#"), Some("TYPE"), Some(family), Some("gauge")) if is_reserved(family) => {
                 text.push_str(&format!("# TYPE {family} untyped\n"));
             }
             _ => text.extend([line, "\n"]),

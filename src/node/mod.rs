@@ -12,6 +12,7 @@ use std::net::SocketAddr;
 use signal_hook::consts::SIGTERM;
 use signal_hook::low_level::raise;
 
+pub use crate::deprecated::node::*;
 use crate::measure::threads;
 
 /// Says on standard output where this node listens, and where it serves metrics if it does: one

@@ -14,7 +14,6 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
-use crate::measure::exporter::Untyped;
 use crate::protocol::metadata::{ClusterMetadata, Record};
 use crate::types::UncleanRecovery;
 
@@ -257,7 +256,7 @@ impl Partitions {
             ),
         ] {
             registry.register(name, help, ConstGauge::new(value as i64));
-            let alias = Untyped(ConstGauge::new(value as i64));
+            let alias = ConstGauge::new(value as i64);
             registry.register(deprecated_name, format!("Deprecated: use {name}"), alias);
         }
     }

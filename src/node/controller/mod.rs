@@ -42,12 +42,13 @@ use self::fetch::MetadataReader;
 pub(super) use self::metadata_log::DIRECTORY as METADATA_LOG_DIRECTORY;
 pub use self::metadata_log::{MetadataLogError, Recovery};
 use self::raft::Quorum;
-pub use self::raft::QuorumError;
+pub use self::raft::{QuorumError, QuorumView, VoterView};
 pub use self::seed::{SeedError, seed};
 use self::shell::Shell;
 use super::announce;
 use super::data_directory::{self, DataDirectoryError, Owner};
 use crate::config::node::ControllerConfig;
+pub use crate::deprecated::{Workbench, WorkbenchError};
 use crate::measure::exporter;
 
 /// Requests queued for the machine; each connection has at most one.
@@ -103,6 +104,19 @@ pub fn run(config: ControllerConfig, stops_with_input: bool) -> Result<(), Contr
         }
         serve(config, say, stop).await
     })
+}
+
+/// The quorum as the controller at `address` sees it. `timeout` applies to each step.
+///
+/// # Errors
+/// The address is unreachable, or is not a controller of this cluster and release.
+#[deprecated(note = "use `client::blocking::Client::quorum`")]
+pub fn describe_quorum(
+    address: SocketAddr,
+    cluster_id: &str,
+    timeout: Duration,
+) -> io::Result<QuorumView> {
+    raft::view_of(address, cluster_id, timeout)
 }
 
 fn on_event_loop(

@@ -9,7 +9,6 @@ use openraft::raft::{
 };
 use serde::{Deserialize, Serialize};
 
-#[cfg(test)]
 use super::quorum::QuorumView;
 use super::{NodeId, TypeConfig};
 
@@ -33,7 +32,6 @@ pub(super) enum Call {
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<NodeId>),
     Snapshot(InstallSnapshotRequest<TypeConfig>),
-    #[cfg(test)]
     View,
 }
 
@@ -42,7 +40,6 @@ pub(super) enum Reply {
     Append(Result<AppendEntriesResponse<NodeId>, RaftError<NodeId>>),
     Vote(Result<VoteResponse<NodeId>, RaftError<NodeId>>),
     Snapshot(Result<InstallSnapshotResponse<NodeId>, RaftError<NodeId, InstallSnapshotError>>),
-    #[cfg(test)]
     View(QuorumView),
 }
 

@@ -18,7 +18,6 @@ mod replay;
 mod snapshot;
 mod store;
 mod versions;
-#[cfg(test)]
 mod view_of;
 mod vote;
 mod voter;
@@ -27,12 +26,11 @@ pub(super) use self::entry::MetadataBatch;
 pub(super) use self::message::is_raft_frame;
 pub(super) use self::quorum::Quorum;
 pub use self::quorum::QuorumError;
-pub(super) use self::quorum::{QuorumView, VoterView};
+pub use self::quorum::{QuorumView, VoterView};
 #[cfg(test)]
 pub(super) use self::snapshot::load_snapshot;
 pub use self::snapshot::seed_snapshot;
 pub(super) use self::versions::check_versions;
-#[cfg(test)]
 pub(super) use self::view_of::view_of;
 pub(super) use self::voter::{Applied, Voter};
 

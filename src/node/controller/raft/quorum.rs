@@ -49,8 +49,7 @@ pub enum QuorumError {
 }
 
 /// A voter as the one asked sees it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(test, derive(serde::Serialize, serde::Deserialize))]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct VoterView {
     /// Its `node.id`.
     pub node_id: i32,
@@ -63,8 +62,7 @@ pub struct VoterView {
 }
 
 /// The quorum as one voter sees it; DescribeQuorum's contents.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(test, derive(serde::Serialize, serde::Deserialize))]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct QuorumView {
     /// Who was asked.
     pub node_id: i32,
@@ -271,7 +269,6 @@ impl Quorum {
             Call::Append(request) => Reply::Append(self.raft.append_entries(request).await),
             Call::Vote(request) => Reply::Vote(self.raft.vote(request).await),
             Call::Snapshot(request) => Reply::Snapshot(self.raft.install_snapshot(request).await),
-            #[cfg(test)]
             Call::View => Reply::View(self.view()),
         };
         encode_reply(&reply).ok()

@@ -1,4 +1,4 @@
-//! For tests: a single voter's own view, which DescribeQuorum, told by the leader, does not show.
+//! A single voter's own view, which DescribeQuorum, told by the leader, does not show.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
