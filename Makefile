@@ -27,9 +27,11 @@ KAFKA ?= target/kafka
 
 CARGO ?= cargo
 ACKMARK = target/release/ackmark
+API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
 
 .DEFAULT_GOAL := help
 .PHONY: help run quick test check report-check fix bench bench-floor bench-controller bench-engines throughput \
+	compat lint-scripts bench-storage \
 	sim model model-check experiments group-experiments ci-demo gate-calibration histogram-check probe kafka peer test-peers compare-kafka deploy-check clean build
 
 # list the targets
@@ -46,10 +48,20 @@ run: build
 quick: build
 	$(ACKMARK) run --quick --data "$(DATA)" --out "$(OUT)"
 
-# run all tests; those that start clusters one at a time: each alone has more processes than CPUs
+# run all tests and list the skipped ones; EXPECTED_SKIPS=FILE fails on a skip that FILE does not list
 test:
-	$(CARGO) test --lib --bins --test hot_path --test strangers --test model
-	$(CARGO) test --test suite -- --test-threads=1
+	CARGO="$(CARGO)" scripts/test.sh
+
+# check the library's public API against every release; docs/upgrading.md
+compat:
+	python3 -m unittest discover --start-directory scripts/compat
+	rm -f "$(API_JSON)"
+	RUSTDOC="$(CURDIR)/scripts/compat/rustdoc_json.sh" $(CARGO) rustdoc --lib
+	scripts/compat/rust_api.py "$(API_JSON)"
+
+# run ruff, mypy and shellcheck on the scripts
+lint-scripts:
+	scripts/lint_scripts.sh
 
 # hold docs/deploy/kubernetes.yaml against the schemas that Kubernetes publishes
 deploy-check:
@@ -90,6 +102,10 @@ bench:
 # set the log writer against fio on the same file pattern; needs fio
 bench-floor: build
 	$(ACKMARK) bench-floor --data "$(DATA)"
+
+# measure the log writer under sustained load
+bench-storage: build
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" KAFKA="$(KAFKA)" scripts/bench_storage.py
 
 # set the controller path against a sync and a round trip alone
 bench-controller: build

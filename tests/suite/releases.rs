@@ -1,0 +1,275 @@
+//! Opens what each release wrote (`fixtures/releases`) and refuses what a newer one might write.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use ackmark::history::{self, entry::Entry};
+use ackmark::record::{self, BatchBuilder};
+use ackmark::results::folder;
+use ackmark::system::child::free_addresses;
+use ackmark::system::kept::{LocalCluster, Plan};
+use ackmark::types::{Acks, Offset, PartitionId};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::client::{ackmark, fetch, produce, try_command_json, wait_for};
+use crate::runs::Run;
+
+const RELEASES: [&str; 2] = ["1722c1f", "e2c5aed"];
+/// Record counts, as in `scripts/compat/record_release.py`.
+const TOPICS: [(&str, i64); 6] = [
+    ("only-1", 300),
+    ("only-2", 300),
+    ("only-3", 300),
+    ("replicated", 20),
+    ("manual", 20),
+    ("empty", 0),
+];
+const METADATA_LOG: &str = "controller-100/__cluster_metadata-0";
+
+fn fixture(release: &str, name: &str) -> PathBuf {
+    Path::new("fixtures/releases").join(release).join(name)
+}
+
+fn children(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path())
+}
+
+fn with_extension(folder: &Path, extension: &str) -> BTreeSet<PathBuf> {
+    children(folder).filter(|file| file.extension().is_some_and(|it| it == extension)).collect()
+}
+
+/// Unpacks a cluster and moves its nodes to free ports.
+fn unpack(release: &str, name: &str) -> TempDir {
+    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let archive = fixture(release, &format!("{name}.tar.gz"));
+    let tar = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status();
+    assert!(tar.unwrap().success());
+    let files = with_extension(folder.path(), "toml");
+    let mut free = free_addresses(Ipv4Addr::LOCALHOST, files.len()).unwrap();
+    let mut moved = BTreeMap::new();
+    for file in files {
+        let mut text = String::new();
+        for piece in fs::read_to_string(&file).unwrap().split_inclusive(['"', ',', '@']) {
+            let (word, separator) = piece.split_at(piece.len() - 1);
+            text += &match word.parse::<SocketAddr>() {
+                Ok(old) => moved.entry(old).or_insert_with(|| free.pop().unwrap()).to_string(),
+                Err(_) => word.to_owned(),
+            };
+            text += separator;
+        }
+        // This setting put snapshots into the fixture. It would purge records that a starting broker
+        // has yet to fetch.
+        fs::write(file, text.replace("snapshot_interval_entries = 8\n", "")).unwrap();
+    }
+    folder
+}
+
+struct Upgraded(LocalCluster);
+
+impl Upgraded {
+    fn start(folder: &TempDir) -> Upgraded {
+        let (executable, folder) = (env!("CARGO_BIN_EXE_ackmark").into(), folder.path().into());
+        let plan = Plan { executable, folder, brokers: 3, controllers: 1, port: 0 };
+        Upgraded(LocalCluster::start(&plan).unwrap())
+    }
+
+    fn broker(&self, id: i64) -> SocketAddr {
+        self.0.nodes().iter().find(|node| node.name() == format!("broker-{id}")).unwrap().address
+    }
+
+    fn ask(&self, command: &str) -> Option<Value> {
+        try_command_json(self.broker(1), &command.split(' ').collect::<Vec<_>>())
+    }
+
+    fn partition(&self, topic: &str) -> Option<Value> {
+        let described = self.ask(&format!("topics --describe --topic {topic}"))?;
+        described["topics"][0]["partitions"].get(0).cloned()
+    }
+
+    /// The leader, once every replica is in the ISR.
+    fn leader(&self, topic: &str) -> Option<SocketAddr> {
+        let partition = self.partition(topic)?;
+        let is_full = partition["isr"].as_array()?.len() == partition["replicas"].as_array()?.len();
+        partition["leader"].as_i64().filter(|_| is_full).map(|id| self.broker(id))
+    }
+
+    /// Appends a record to every topic and reads all records back. Each topic already has
+    /// `appended` more records than the fixture.
+    fn assert_whole(&self, appended: i64) {
+        let value = |offset: i64| format!("{offset:x<4000}");
+        for (topic, count) in TOPICS {
+            let last = count + appended;
+            let append = || produce(self.leader(topic)?, topic, Acks::All, &value(last)).ok();
+            assert_eq!(wait_for(topic, append), Offset(last), "{topic}");
+            let mut next = 0;
+            while next <= last {
+                let bytes = wait_for(topic, || {
+                    let fetched = fetch(self.leader(topic)?, topic, PartitionId(0), Offset(next))?;
+                    Some(fetched.records.concat()).filter(|bytes| !bytes.is_empty())
+                });
+                for (_, range) in record::batches(&bytes).map(Result::unwrap) {
+                    for found in record::records(&bytes[range]).unwrap() {
+                        assert!(
+                            found.unwrap().value == Some(value(next).as_bytes()),
+                            "{topic}: {next}"
+                        );
+                        next += 1;
+                    }
+                }
+            }
+        }
+    }
+
+    fn assert_committed_offset(&self, release: &str) {
+        // That release had no consumer groups.
+        if release != "1722c1f" {
+            let described = wait_for("the group", || self.ask("groups describe readers"));
+            assert_eq!(described["groups"][0]["offsets"]["replicated"]["0"], 20, "{described}");
+        }
+    }
+}
+
+/// The `manual` topic gets a leader only if the old release's stop is recognised as clean.
+#[test]
+fn a_stopped_cluster_of_every_release_serves_every_record() {
+    for release in RELEASES {
+        for (name, starts) in [("stopped-1", 2), ("stopped-3", 1)] {
+            let folder = unpack(release, name);
+            for start in 0..starts {
+                println!("{release} {name}, start {start}");
+                let cluster = Upgraded::start(&folder);
+                cluster.assert_whole(start);
+                cluster.assert_committed_offset(release);
+                assert_eq!(cluster.0.stop(), Vec::<String>::new());
+            }
+        }
+    }
+}
+
+#[test]
+fn a_killed_cluster_of_every_release_serves_every_record() {
+    for release in RELEASES {
+        for name in ["killed-1", "killed-3"] {
+            println!("{release} {name}");
+            let folder = unpack(release, name);
+            let cluster = Upgraded::start(&folder);
+            wait_for("the Manual topic to need an operator", || {
+                let partition = cluster.partition("manual")?;
+                (partition["leader"].is_null() && partition["elr"].as_array()?.is_empty())
+                    .then_some(())
+            });
+            let elect =
+                "elect-leaders --election-type longest-log-balanced --topic manual --partition 0";
+            wait_for("the election", || cluster.ask(elect));
+            cluster.assert_whole(0);
+            cluster.assert_committed_offset(release);
+        }
+    }
+}
+
+/// Every file below `path` with its checksum, except for locks.
+fn checksums(path: &Path) -> BTreeMap<PathBuf, u32> {
+    if path.is_dir() {
+        let children = children(path).filter(|child| !child.ends_with(".lock"));
+        return children.flat_map(|child| checksums(&child)).collect();
+    }
+    BTreeMap::from([(path.to_owned(), crc32c::crc32c(&fs::read(path).unwrap()))])
+}
+
+fn batch(key: Option<&[u8]>, value: &[u8]) -> Vec<u8> {
+    let mut builder = BatchBuilder::default();
+    builder.start(0);
+    builder.push(0, key, value);
+    if key.is_some() { builder.finish_control().to_vec() } else { builder.finish().to_vec() }
+}
+
+#[test]
+fn a_newer_format_is_refused_by_name_and_nothing_is_changed() {
+    let (json, properties) = (&br#"{"version":99}"#[..], &b"version=99\n"[..]);
+    // A control record's key is version and type; a metadata record starts with frame version,
+    // type and version.
+    let (control, record) = (batch(Some(&[0, 99, 3, 234]), &[]), batch(None, &[1, 2, 99]));
+    let segment = "00000000000000009999.log";
+    let cases = [
+        ("broker-1", "meta.properties", properties, "data directory version 99"),
+        ("broker-1", ".kafka_cleanshutdown", json, "clean shutdown marker version 99"),
+        ("controller-100", "meta.properties", properties, "data directory version 99"),
+        (METADATA_LOG, "quorum-state", json, "quorum state version 99"),
+        (METADATA_LOG, "9.checkpoint", &control[..], "control record version 99"),
+        (METADATA_LOG, segment, &control[..], "control record version 99"),
+        (METADATA_LOG, segment, &record[..], "metadata record of type 2, version 99"),
+    ];
+    for release in RELEASES {
+        for (directory, file, bytes, expected) in cases {
+            let folder = unpack(release, "stopped-1");
+            fs::write(folder.path().join(directory).join(file), bytes).unwrap();
+            let before = checksums(folder.path());
+            let node = directory.split('/').next().unwrap();
+            let role = node.split('-').next().unwrap();
+            // A node that accepts the file would run for ever.
+            let output = Command::new("timeout")
+                .args(["60", env!("CARGO_BIN_EXE_ackmark"), role, "--config"])
+                .arg(folder.path().join(format!("{node}.toml")))
+                .output()
+                .unwrap();
+            let message = String::from_utf8_lossy(&output.stderr);
+            assert!(!output.status.success() && output.stdout.is_empty(), "{file}: {output:?}");
+            assert!(message.contains(file), "{message}");
+            assert_eq!(message.matches(expected).count(), 1, "{message}");
+            assert_eq!(checksums(folder.path()), before, "{release}: {file}");
+        }
+    }
+}
+
+#[test]
+fn results_and_histories_of_every_release_are_read() {
+    for release in RELEASES {
+        let file = fixture(release, "result.json.gz");
+        let result = folder::load(&file).unwrap();
+        assert_eq!(result.cells[0].counts.acknowledged_records, 200, "{release}");
+        let history = history::file::load(&fixture(release, "release.jsonl")).unwrap();
+        assert!(history.complaints.is_empty(), "{:?}", history.complaints);
+        let [stored] = &history.entries[..] else { panic!("{release}: one entry") };
+        let again = Entry::new(&result, release).unwrap();
+        assert_eq!((&again.run_id, &again.machine), (&stored.run_id, &stored.machine));
+        assert_eq!(again.cells[0].figures[0].value, stored.cells[0].figures[0].value);
+        let (folder, file) = (file.parent().unwrap().to_str().unwrap(), file.to_str().unwrap());
+        for command in [
+            &["report", file][..],
+            &["compare", file, file],
+            &["trend", "--history", folder, "--json"],
+        ] {
+            let output = ackmark(command);
+            assert!(output.status.success(), "{command:?}: {output:?}");
+            assert!(String::from_utf8_lossy(&output.stdout).contains("page-cache"), "{output:?}");
+        }
+    }
+}
+
+/// Release 1722c1f counted latencies by batch, so its series is not continued.
+#[test]
+fn a_new_run_continues_a_released_history_series() {
+    let workload = fs::read_to_string("fixtures/releases/workload.toml").unwrap();
+    let ended = Run::of(&workload.replace("\"release\"", "\"t\"")).after("stored in", |_| {});
+    let (mut result, released) = (ended.result(), fixture("e2c5aed", "result.json.gz"));
+    assert_eq!(result.cells[0].factors, folder::load(&released).unwrap().cells[0].factors);
+    let history = history::file::load(&fixture("e2c5aed", "release.jsonl")).unwrap();
+    let series = &history.entries[0].cells[0].settings;
+    assert_eq!(&Entry::new(&result, "new").unwrap().cells[0].settings, series);
+    result.workload.load.insert("a_later_setting".to_owned(), true.into());
+    assert_ne!(&Entry::new(&result, "new").unwrap().cells[0].settings, series);
+}
+
+#[test]
+fn every_released_flag_key_metric_and_field_is_still_there() {
+    let arguments = [env!("CARGO_BIN_EXE_ackmark"), "--data", env!("CARGO_TARGET_TMPDIR")];
+    let output =
+        Command::new("python3").arg("scripts/compat/interface.py").args(arguments).output();
+    let Ok(output) = output else { return eprintln!("SKIPPED: python3 is not installed") };
+    println!("{}", String::from_utf8_lossy(&output.stdout));
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
