@@ -212,9 +212,9 @@ impl<'a> CellRun<'a> {
                     consumer::take_in(recorder, tracker, &partition, seed, connection, received);
                 }
             }
-            for partition in fetchers.take_cut_short() {
+            for (partition, log_start) in fetchers.take_out_of_range() {
                 if let Some(tracker) = self.trackers.get_mut(partition.0 as usize) {
-                    tracker.restart();
+                    tracker.resume_at(log_start);
                 }
             }
         }

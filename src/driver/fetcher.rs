@@ -10,6 +10,7 @@ use bytes::BytesMut;
 use kafka_protocol::protocol::StrBytes;
 
 use crate::client::link::Link;
+use crate::driver::log_starts;
 use crate::driver::messages::{self, FETCH};
 use crate::driver::metadata::View;
 use crate::driver::outcome::Failure;
@@ -30,6 +31,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 #[derive(Clone, Copy, Debug)]
 struct Asked {
     correlation_id: i32,
+    /// A ListOffsets, not a fetch.
+    is_for_starts: bool,
     at: MonotonicTime,
 }
 
@@ -42,6 +45,8 @@ struct Fetcher {
     session: Asking<Offset>,
     /// To be named by the next request.
     unnamed: Vec<usize>,
+    /// Out of range: their log start is asked for before the next fetch.
+    out_of_range: Vec<PartitionId>,
     /// The next request begins a session, with all partitions.
     begins_anew: bool,
     asked: Option<Asked>,
@@ -59,8 +64,8 @@ pub struct Fetchers {
     error_count: u64,
     last_failure: Option<Failure>,
     throttle: Throttle,
-    /// Partitions whose log ends before the offset that was asked for.
-    cut_short: Vec<PartitionId>,
+    /// Partitions whose log lacks the offset that was asked for, each with its log start.
+    cut_short: Vec<(PartitionId, Offset)>,
 }
 
 impl Fetchers {
@@ -101,6 +106,7 @@ impl Fetchers {
                     partitions: vec![partition],
                     session: Asking::default(),
                     unnamed: Vec::new(),
+                    out_of_range: Vec::new(),
                     begins_anew: true,
                     asked: None,
                     ask_at: MonotonicTime::ZERO,
@@ -184,6 +190,17 @@ impl Fetchers {
             if fetcher.asked.is_some() || fetcher.ask_at > now || fetcher.partitions.is_empty() {
                 continue;
             }
+            if !fetcher.out_of_range.is_empty() {
+                let correlation_id = fetcher.link.correlation_id();
+                let partitions = std::mem::take(&mut fetcher.out_of_range);
+                if let Some(frame) =
+                    log_starts::request(correlation_id, &self.topic.name, &partitions)
+                {
+                    io.send(connection, frame, &[]);
+                    fetcher.asked = Some(Asked { correlation_id, is_for_starts: true, at: now });
+                    continue;
+                }
+            }
             if std::mem::take(&mut fetcher.begins_anew) {
                 fetcher.session.begin_anew();
                 fetcher.unnamed.clone_from(&fetcher.partitions);
@@ -195,7 +212,7 @@ impl Fetchers {
             let correlation_id = fetcher.link.correlation_id();
             let frame = messages::fetch(correlation_id, self.version, topic, MAX_WAIT, &ask);
             io.send(connection, frame, &[]);
-            fetcher.asked = Some(Asked { correlation_id, at: now });
+            fetcher.asked = Some(Asked { correlation_id, is_for_starts: false, at: now });
         }
     }
 
@@ -222,6 +239,10 @@ impl Fetchers {
         let Some(index) = self.position(connection) else { return Vec::new() };
         let fetcher = &mut self.fetchers[index];
         let asked = fetcher.asked.take();
+        if asked.is_some_and(|asked| asked.is_for_starts) {
+            self.cut_short.extend(log_starts::response(frame));
+            return Vec::new();
+        }
         let answer = messages::read_fetch(self.version, frame, &mut self.throttle).ok();
         let answer =
             answer.filter(|(id, _)| asked.is_some_and(|asked| asked.correlation_id == *id));
@@ -254,14 +275,23 @@ impl Fetchers {
             self.is_stale |= messages::says_leader_moved(error);
             self.fetchers[index].ask_at = received.plus(RETRY_PAUSE);
         }
-        let cut = partitions.iter().filter(|one| one.error == ErrorCode::OffsetOutOfRange);
-        self.cut_short.extend(cut.map(|one| one.partition));
+        for one in partitions.iter().filter(|one| one.error == ErrorCode::OffsetOutOfRange) {
+            match one.log_start_offset {
+                Some(start) => self.cut_short.push((one.partition, start)),
+                None => self.fetchers[index].out_of_range.push(one.partition),
+            }
+        }
         partitions.retain(|partition| partition.error == ErrorCode::None);
         partitions
     }
 
     /// Partitions that no longer hold the offset asked for; each told once.
     pub fn take_cut_short(&mut self) -> Vec<PartitionId> {
+        self.take_out_of_range().into_iter().map(|(partition, _)| partition).collect()
+    }
+
+    /// As [`Fetchers::take_cut_short`], with each partition's log start offset.
+    pub(super) fn take_out_of_range(&mut self) -> Vec<(PartitionId, Offset)> {
         std::mem::take(&mut self.cut_short)
     }
 

@@ -19,6 +19,7 @@ pub mod group;
 pub mod inspect;
 mod leaders;
 pub mod load;
+mod log_starts;
 mod messages;
 mod metadata;
 pub mod outcome;

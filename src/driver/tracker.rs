@@ -38,6 +38,8 @@ pub struct Tracker {
     clock: ClockId,
     /// Whether a leader tells its high watermark's steps on this host's clock.
     is_traced: bool,
+    /// Retention overtook the consumer: what was sent before the next batch will not come.
+    is_overtaken: bool,
 }
 
 /// What is known about a batch when it was received.
@@ -60,6 +62,7 @@ impl Tracker {
             steps: VecDeque::new(),
             clock: clock::clock_id(),
             is_traced: false,
+            is_overtaken: false,
         }
     }
 
@@ -119,6 +122,9 @@ impl Tracker {
             return None;
         }
         self.next_offset = end;
+        if std::mem::take(&mut self.is_overtaken) {
+            self.sent.retain(|sent| sent.first_sequence >= first_sequence);
+        }
         while self.steps.front().is_some_and(|step| step.high_watermark < end) {
             self.steps.pop_front();
         }
@@ -135,6 +141,15 @@ impl Tracker {
         self.next_offset = Offset::ZERO;
         self.acknowledged_end = Offset::ZERO;
         self.steps.clear();
+    }
+
+    /// The position is out of range, below the log or beyond it: reading goes on at its start.
+    pub(super) fn resume_at(&mut self, log_start: Offset) {
+        self.is_overtaken = log_start > self.next_offset;
+        if !self.is_overtaken {
+            self.restart();
+        }
+        self.skip_to(log_start);
     }
 
     /// Moves past bytes that are no batch of this cell.
@@ -213,6 +228,21 @@ mod tests {
         assert!(!tracker.has_all_sent());
         assert_eq!(sent(tracker.received(6, Offset(12))), Some(Some(MonotonicTime(3))));
         assert!(tracker.has_all_sent());
+    }
+
+    #[test]
+    fn a_consumer_that_retention_overtakes_waits_only_for_what_is_left() {
+        let mut tracker = Tracker::new();
+        for sequence in [0, 3, 6] {
+            tracker.sent(sequence, Dues::together(MonotonicTime(1), 3), MonotonicTime(2));
+        }
+        tracker.acknowledged(Offset(9));
+        tracker.resume_at(Offset(6));
+        assert_eq!((tracker.next_offset(), tracker.has_all_acknowledged()), (Offset(6), false));
+        tracker.received(6, Offset(9));
+        assert!(tracker.has_all_acknowledged() && tracker.has_all_sent());
+        tracker.resume_at(Offset(3));
+        assert_eq!(tracker.next_offset(), Offset(3), "the log was truncated");
     }
 
     #[test]

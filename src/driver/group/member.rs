@@ -213,9 +213,9 @@ impl Member {
                 reader.take(partition, &fetched);
             }
         }
-        for partition in self.fetchers.take_cut_short() {
+        for (partition, log_start) in self.fetchers.take_out_of_range() {
             if let Some(reader) = self.readers.get_mut(&partition.0.unsigned_abs()) {
-                reader.restart();
+                reader.resume_at(log_start);
             }
         }
     }

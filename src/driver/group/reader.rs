@@ -38,9 +38,9 @@ impl Reader {
         self.tracker.next_offset()
     }
 
-    /// Its log ends before what was read: it goes on at the log's start.
-    pub(super) fn restart(&mut self) {
-        self.tracker.restart();
+    /// Its position is out of range: it goes on at the log's start.
+    pub(super) fn resume_at(&mut self, log_start: Offset) {
+        self.tracker.resume_at(log_start);
     }
 
     /// Takes the batches of an answer that come next.

@@ -1,0 +1,40 @@
+//! ListOffsets for where logs start: a consumer that is out of range resumes there. This product's
+//! brokers put the offset beside the error; Kafka's have to be asked.
+
+use bytes::{Bytes, BytesMut};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{ListOffsetsRequest, TopicName};
+use kafka_protocol::protocol::StrBytes;
+
+use super::CLIENT_ID;
+use crate::types::{Offset, PartitionId};
+use crate::wire::{self, ApiKey, Request, Response};
+
+/// As old as the oldest Fetch that the driver sends.
+const VERSION: i16 = 2;
+const EARLIEST: i64 = -2;
+
+pub(super) fn request(
+    correlation_id: i32,
+    topic: &StrBytes,
+    partitions: &[PartitionId],
+) -> Option<Bytes> {
+    let earliest = |partition: &PartitionId| {
+        ListOffsetsPartition::default().with_partition_index(partition.0).with_timestamp(EARLIEST)
+    };
+    let topic = ListOffsetsTopic::default()
+        .with_name(TopicName(topic.clone()))
+        .with_partitions(partitions.iter().map(earliest).collect());
+    let request =
+        ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
+    wire::encode_request(correlation_id, CLIENT_ID, VERSION, &Request::ListOffsets(request)).ok()
+}
+
+/// Partitions with an error are left out: their next fetch fails again.
+pub(super) fn response(frame: BytesMut) -> Vec<(PartitionId, Offset)> {
+    let response = wire::parse_response(ApiKey::ListOffsets, VERSION, frame.freeze());
+    let Ok((_, Response::ListOffsets(response))) = response else { return Vec::new() };
+    let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+    let found = partitions.filter(|partition| partition.error_code == 0);
+    found.map(|it| (PartitionId(it.partition_index), Offset(it.offset))).collect()
+}
