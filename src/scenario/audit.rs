@@ -3,12 +3,16 @@
 //!
 //! Replicas are read from their files, past the brokers: nothing a broker says stands in for bytes.
 
+use std::net::SocketAddr;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::checker::divergence::first_divergence;
+use crate::checker::divergence::{Batch, first_divergence_from};
+use crate::checker::expiry;
 use crate::checker::history::History;
+use crate::checker::replica::Replica;
 use crate::checker::verdict::{self, Promise, Replicas, Verdict};
+use crate::client::blocking::Client;
 use crate::client::glance::{PartitionDescription, latest_offset};
 use crate::config::cells::Cell;
 use crate::config::workload::{Fault, FaultKind, Workload};
@@ -17,6 +21,7 @@ use crate::driver::spec::CellSpec;
 use crate::faults::plan::{self, Act};
 use crate::system::embedded::Cluster;
 use crate::types::{Acks, HwmGate, IsrWait, Offset, PartitionId, UncleanRecovery};
+use crate::wire::{self, Request, Response};
 
 use super::injector::replacements::recreated_topic;
 use super::replica_log::{Logs, ReadError};
@@ -27,6 +32,13 @@ const SYNC_PATIENCE: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// How long a leader may take to tell its high watermark.
 const ASK_PATIENCE: Duration = Duration::from_secs(2);
+/// How long files may take to settle: retention unlinks segments, and a journal reaches them late.
+const FILES_TIMEOUT: Duration = Duration::from_secs(10);
+/// The topic settings under which records may expire.
+const RETENTION_KEYS: [&str; 2] = ["retention.bytes", "retention.ms"];
+const LIST_OFFSETS_VERSION: i16 = 7;
+/// ListOffsets' timestamp for the log start offset.
+const EARLIEST: i64 = -2;
 
 /// Why a cell could not be checked.
 #[derive(Debug, thiserror::Error)]
@@ -133,15 +145,57 @@ pub(super) fn audit(
     if logs.cluster.ask(Some(&topic)).is_some_and(|seen| !seen.partitions.is_empty()) {
         await_in_sync(logs.cluster, &CellSpec { topic, partitions: 1, ..spec.clone() })?;
     }
+    let is_limit =
+        |(key, value): &(String, String)| RETENTION_KEYS.contains(&&**key) && value != "-1";
+    let has_retention = spec.topic_configs.iter().any(is_limit);
+    let deadline = Instant::now() + FILES_TIMEOUT;
     let mut replicas = Vec::new();
     for (index, (described, high_watermark)) in settled.iter().enumerate() {
         let partition = PartitionId(index as i32);
         let sent_end = history.partitions.get(index).map_or(0, |history| history.sent_end);
         let inspector = Inspector::new(spec, partition, sent_end);
         let name = format!("{}-{partition}", spec.topic);
-        replicas.push(read(logs, &name, &inspector, (described, *high_watermark))?);
+        let log_start = || {
+            let leader = logs.cluster.broker(described.leader.filter(|_| has_retention)?)?;
+            earliest_offset(leader.address()?, &spec.topic, partition)
+        };
+        let (mut found, start) = loop {
+            let start = log_start();
+            let found = read(logs, &name, &inspector, (described, *high_watermark), start);
+            let is_whole = |(_, replica): &(_, Replica)| {
+                replica.end.max(start.unwrap_or(Offset::ZERO)) >= *high_watermark
+            };
+            let is_settled = found
+                .as_ref()
+                .is_ok_and(|it| it.divergence.is_none() && it.held.iter().all(is_whole))
+                && start.is_some() == has_retention
+                && start == log_start();
+            if is_settled || Instant::now() > deadline {
+                break (found?, start);
+            }
+            thread::sleep(LOOK_AGAIN);
+        };
+        if let (Some(start), Some((_, leader)), Some(seen)) =
+            (start, found.held.first_mut(), history.partitions.get(index))
+        {
+            expiry::restore(leader, seen, start);
+        }
+        replicas.push(found);
     }
     Ok(verdict::judge(history, &replicas, promise))
+}
+
+/// The log start offset of a partition, as its leader reports it.
+fn earliest_offset(leader: SocketAddr, topic: &str, partition: PartitionId) -> Option<Offset> {
+    let Request::ListOffsets(mut request) = wire::latest_offset_request(topic, partition) else {
+        return None;
+    };
+    request.topics.first_mut()?.partitions.first_mut()?.timestamp = EARLIEST;
+    let mut client = Client::connect(&leader.to_string(), ASK_PATIENCE).ok()?;
+    let response = client.ask(LIST_OFFSETS_VERSION, &Request::ListOffsets(request));
+    let Ok(Response::ListOffsets(response)) = response else { return None };
+    let found = response.topics.first()?.partitions.first()?;
+    (found.error_code == 0).then_some(Offset(found.offset))
 }
 
 /// Every partition with its leader's high watermark, once all replicas are in the ISR, all brokers
@@ -183,12 +237,14 @@ fn settled(cluster: &Cluster, spec: &CellSpec) -> Vec<Option<(PartitionDescripti
     (0..spec.partitions as usize).map(settle).collect()
 }
 
-/// Every replica of the partition whose logs are called `name`.
+/// Every replica of the partition whose logs are called `name`. Under retention, `log_start` is the
+/// leader's, and replicas are compared from the highest start of all.
 fn read(
     logs: Logs<'_>,
     name: &str,
     inspector: &Inspector,
     (described, high_watermark): (&PartitionDescription, Offset),
+    log_start: Option<Offset>,
 ) -> Result<Replicas, ReadError> {
     let mut brokers = described.replicas.clone();
     // The leader first: the others are compared with it.
@@ -199,7 +255,11 @@ fn read(
         held.push((*broker, replica));
         batches.push(stored);
     }
-    let found = first_divergence(&mut batches, high_watermark)?;
+    let firsts = held.iter().filter_map(|(_, replica)| Some(replica.found.iter().next()?.offset));
+    let start = log_start.map_or(Offset::ZERO, |start| firsts.fold(start, Offset::max));
+    let is_below = |batch: &Result<Batch, _>| batch.as_ref().is_ok_and(|it| it.end_offset <= start);
+    let mut batches: Vec<_> = batches.into_iter().map(|all| all.skip_while(is_below)).collect();
+    let found = first_divergence_from(&mut batches, start, high_watermark)?;
     let divergence = found.map(|found| (found.offset, brokers[found.replica]));
     Ok(Replicas { high_watermark, held, divergence })
 }
