@@ -14,6 +14,7 @@ use super::io::Address;
 use super::log::SimLog;
 use super::options::Options;
 use super::random::Random;
+use super::retention::Archive;
 use crate::config::node::BrokerConfig;
 use crate::engine::Io;
 use crate::host::{self, ControllerLink, Host, HostError, Message, Opened, Place, ShardId};
@@ -42,6 +43,9 @@ pub struct SimPlace {
     pub misunderstood: Option<String>,
     events: (),
     traffic: Traffic,
+    archive: Archive,
+    /// Virtual time.
+    pub wall_ms: i64,
 }
 
 impl SimPlace {
@@ -56,6 +60,8 @@ impl SimPlace {
             misunderstood: None,
             events: (),
             traffic: Traffic::default(),
+            archive: Archive::default(),
+            wall_ms: 0,
         }
     }
 }
@@ -86,7 +92,7 @@ impl Place for SimPlace {
             });
         }
         let disk = self.disks.remove(&id).unwrap_or_default();
-        Ok(Opened::Log(SimLog::open(disk, &self.config.log)))
+        Ok(Opened::Log(SimLog::open(id, disk, &self.config.log, self.archive.clone())))
     }
 
     fn stored_logs(
@@ -120,7 +126,7 @@ impl Place for SimPlace {
     }
 
     fn wall_ms(&self) -> i64 {
-        0
+        self.wall_ms
     }
 
     fn listening(&mut self, _: SocketAddr) -> Result<(), HostError> {
@@ -163,6 +169,7 @@ pub struct Broker {
     shards: Vec<Host<SimPlace>>,
     /// Process starts so far.
     starts: u32,
+    archive: Archive,
     /// Disk replacements so far.
     replacements: u32,
     early_roles: bool,
@@ -170,7 +177,7 @@ pub struct Broker {
 
 impl Broker {
     /// A broker that never ran.
-    pub fn new(id: BrokerId, options: &Options) -> Broker {
+    pub fn new(id: BrokerId, options: &Options, archive: &Archive) -> Broker {
         let listen = Address::Broker(id).socket();
         let rack = options.broker.replication.has_store().then(|| format!("az{id}"));
         let config = BrokerConfig { node_id: id, listen, rack, ..options.broker.clone() };
@@ -181,6 +188,7 @@ impl Broker {
             mark: None,
             shards: Vec::new(),
             starts: 0,
+            archive: archive.clone(),
             replacements: 0,
             early_roles: options.faults.early_roles,
         }
@@ -249,7 +257,10 @@ impl Broker {
             let (own, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
                 disks.into_iter().partition(|(id, _)| owned(id));
             disks = others;
-            let place = SimPlace::new(self.config.clone(), own);
+            let place = SimPlace {
+                archive: self.archive.clone(),
+                ..SimPlace::new(self.config.clone(), own)
+            };
             let id = ShardId(u8::try_from(shard).unwrap_or(u8::MAX));
             let link = (id == ShardId::FIRST).then(|| self.link(mark));
             self.shards.push(Host::new(id, self.config.clone(), ClockId(0), place, link));

@@ -18,6 +18,7 @@ use super::disk;
 use super::io::{Address, SimIo};
 use super::options::ClientOptions;
 use super::random::{Random, Streams};
+use super::retention::Archive;
 use crate::engine::{ConnectionId, Event, Io};
 use crate::record::{self, BatchBuilder};
 use crate::types::{
@@ -66,6 +67,7 @@ pub struct Clients {
     consumers: BTreeMap<TopicPartition, Consumer>,
     producers: Vec<Idempotent>,
     links: BTreeMap<BrokerId, Link>,
+    archive: Archive,
     /// `acks=all` produces that were answered with success.
     pub acknowledged: u64,
     /// Batches of idempotent producers that were acknowledged.
@@ -148,6 +150,7 @@ impl Clients {
     pub fn new(
         options: ClientOptions,
         partitions: impl Iterator<Item = TopicPartition>,
+        archive: Archive,
     ) -> Clients {
         let consumers: BTreeMap<_, _> = partitions.map(|id| (id, Consumer::new())).collect();
         let partitions = consumers.keys().copied().cycle();
@@ -161,6 +164,7 @@ impl Clients {
             producers: producers.collect(),
             consumers,
             links: BTreeMap::new(),
+            archive,
             acknowledged: 0,
             idempotent: 0,
         }
@@ -169,8 +173,8 @@ impl Clients {
     /// New clients for a new topic, with the counts so far.
     pub fn start_over(&mut self, partitions: impl Iterator<Item = TopicPartition>) {
         let Clients { records, acknowledged, idempotent, .. } = *self;
-        *self =
-            Clients { records, acknowledged, idempotent, ..Clients::new(self.options, partitions) };
+        let new = Clients::new(self.options, partitions, self.archive.clone());
+        *self = Clients { records, acknowledged, idempotent, ..new };
     }
 
     /// Everything below this has been read from `partition`.
@@ -381,6 +385,11 @@ impl Clients {
             *consumer = Consumer::new();
         }
         let before = consumer.position;
+        let start = answer.log_start_offset.filter(|_| answer.error == ErrorCode::OffsetOutOfRange);
+        if let Some(start) = start.filter(|start| *start > before) {
+            consumer.digest = self.archive.digest_at(partition, start).unwrap_or_default();
+            consumer.position = start;
+        }
         for chunk in &answer.records {
             for batch in record::batches(chunk) {
                 let (header, range) = batch.ok()?;

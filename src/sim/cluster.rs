@@ -3,6 +3,7 @@
 use super::agenda::Node;
 use super::broker::Broker;
 use super::controller::Controllers;
+use super::disk::{self, Disk};
 use super::invariants::MachineView;
 use super::io::Address;
 use super::log::SimLog;
@@ -68,9 +69,16 @@ impl Cluster {
         let all = partition.replicas.len();
         let replicas = self.brokers.iter().filter(|it| partition.replicas.contains(&it.id()));
         let replicas: Vec<_> = replicas.filter_map(|it| it.replica(id)).collect();
+        // After a lossy election, replicas may differ in what has expired.
+        let starts = replicas.iter().map(|(machine, _)| machine.log_start_offset());
+        let start = starts.max().unwrap_or(Offset::ZERO);
+        let digest = |disk: &Disk, end| match start {
+            Offset::ZERO => disk.digest_at(end),
+            _ => Some(disk.batches(start, end).fold(0, |sum, it| disk::digest(sum, &it.bytes))),
+        };
         let state = |(machine, log): &(&Partition, &SimLog)| {
             let (end, committed) = (machine.log_end_offset(), machine.high_watermark());
-            (end == committed, machine.leader_epoch(), log.disk().digest_at(end), end)
+            (end == committed, machine.leader_epoch(), digest(log.disk(), end), end)
         };
         let leader = replicas.iter().find(|(machine, _)| machine.is_leader());
         let is_online = |&replica: &BrokerId| {

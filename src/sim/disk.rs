@@ -23,6 +23,10 @@ pub struct Disk {
     batches: Vec<Stored>,
     /// Batches that survive a power failure, from the first.
     flushed_count: usize,
+    /// The log start offset as stored. Batches below it have expired: only properties see them.
+    pub(super) log_start: Offset,
+    /// Its broker knows nothing of the producers of batches below.
+    pub(super) restarted_at: Offset,
 }
 
 /// A batch and a digest of the log up to and with it, so that two logs are compared at one offset
@@ -35,7 +39,13 @@ struct Stored {
 
 impl Default for Disk {
     fn default() -> Disk {
-        Disk { start: Offset::ZERO, batches: Vec::new(), flushed_count: 0 }
+        Disk {
+            start: Offset::ZERO,
+            batches: Vec::new(),
+            flushed_count: 0,
+            log_start: Offset::ZERO,
+            restarted_at: Offset::ZERO,
+        }
     }
 }
 
@@ -93,7 +103,7 @@ impl Disk {
 
     /// Drops everything and begins at `at`.
     pub fn restart(&mut self, at: Offset) {
-        *self = Disk { start: at, ..Disk::default() };
+        *self = Disk { start: at, log_start: at, restarted_at: at, ..Disk::default() };
     }
 
     /// Everything up to `end` survives a power failure from now on.

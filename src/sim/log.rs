@@ -1,18 +1,20 @@
 //! A replica's log as a simulated broker has it open: a [`Disk`] behind the operations that
 //! `storage` has. Flushes and old records take their time, as operations of the event loop.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use bytes::{Bytes, BytesMut};
 
 use super::disk::{Batch, Disk};
+use super::retention::Archive;
 use crate::config::node::LogConfig;
 use crate::engine::{FileId, Io, OperationId, Route, Write};
 use crate::host::{Log, Reading, Wanted};
 use crate::protocol::partition::BatchSpan;
 use crate::record;
-use crate::storage::{Contents, StorageError};
-use crate::types::{DurabilityMode, LeaderEpoch, Offset, Sync};
+use crate::storage::{Contents, SegmentSummary, StorageError};
+use crate::types::{DurabilityMode, LeaderEpoch, Offset, Sync, TopicPartition};
 
 /// The file of every operation: the world needs to know only whose it is.
 const FILE: FileId = FileId(0);
@@ -30,22 +32,48 @@ pub struct SimLog {
     /// End and digest of the log as it was when the flush under way began.
     flush: Option<(Offset, u64)>,
     cuts: u64,
+    /// Reaches the disk with the next flush.
+    start: Offset,
+    /// When the log reached each end, in milliseconds: records carry no time here.
+    written_ms: BTreeMap<Offset, i64>,
+    id: TopicPartition,
+    archive: Archive,
 }
 
 impl SimLog {
     /// What a process finds on the disk. With synced logs, what it finds is synced before it counts.
-    pub fn open(mut disk: Disk, config: &LogConfig) -> SimLog {
+    pub fn open(
+        id: TopicPartition,
+        mut disk: Disk,
+        config: &LogConfig,
+        archive: Archive,
+    ) -> SimLog {
         if config.durability == DurabilityMode::Fsync {
             disk.flush(disk.end());
         }
-        let mut contents = Contents::starting_at(disk.start());
-        for Batch { span, bytes } in disk.batches(disk.start(), disk.end()) {
+        let mut contents = Contents::starting_at(disk.restarted_at);
+        for Batch { span, bytes } in disk.batches(disk.restarted_at, disk.end()) {
             if let Ok(header) = record::parse_batch(bytes) {
                 contents.append(&header, span.end_offset, span.leader_epoch);
             }
         }
-        let durable_offset = disk.end();
-        SimLog { disk, config: *config, durable_offset, contents, flush: None, cuts: 0 }
+        let (start, durable_offset) = (disk.log_start, disk.end());
+        // Epochs are recovered from the batches that are left.
+        let left = disk.batches(start, disk.end()).map(|batch| batch.span);
+        contents.epochs = left.map(|span| (span.leader_epoch, span.base_offset)).collect();
+        contents.epochs.dedup_by_key(|(epoch, _)| *epoch);
+        SimLog {
+            disk,
+            config: *config,
+            durable_offset,
+            contents,
+            flush: None,
+            cuts: 0,
+            start,
+            written_ms: BTreeMap::new(),
+            id,
+            archive,
+        }
     }
 
     /// What lies on the disk.
@@ -112,7 +140,7 @@ impl Log for SimLog {
         wanted: Wanted,
         out: &mut Vec<Bytes>,
     ) -> Result<Reading<Self::DiskRead>, StorageError> {
-        let (log_start_offset, log_end_offset) = (self.disk.start(), self.disk.end());
+        let (log_start_offset, log_end_offset) = (self.start, self.disk.end());
         if wanted.from < log_start_offset || wanted.from > log_end_offset {
             let offset = wanted.from;
             return Err(StorageError::OffsetOutOfRange {
@@ -147,6 +175,7 @@ impl Log for SimLog {
         next_operation: &mut u64,
     ) -> Result<Option<Offset>, StorageError> {
         let end = self.disk.end();
+        self.written_ms.entry(end).or_insert((io.now().0 / 1_000_000) as i64);
         if self.flush.is_none()
             && self.disk.unflushed_count() > 0
             && let Some(digest) = self.disk.digest_at(end)
@@ -174,6 +203,7 @@ impl Log for SimLog {
             return Ok(None);
         }
         self.disk.flush(end);
+        self.disk.log_start = self.start.min(self.disk.flushed_end());
         Ok(self.reached(end, DurabilityMode::Fsync))
     }
 
@@ -189,10 +219,38 @@ impl Log for SimLog {
     }
 
     fn restart(&mut self, _: &mut dyn Io, at: Offset) -> Result<(), StorageError> {
-        self.disk.restart(at);
+        self.disk = self.archive.restarted(self.id, at);
+        self.start = at;
         self.cuts += 1;
         self.contents = Contents::starting_at(at);
         self.durable_offset = at;
+        Ok(())
+    }
+
+    fn segments(&self) -> Vec<SegmentSummary> {
+        let expired = self.disk.batches_from(Offset::ZERO) - self.disk.batches_from(self.start);
+        let kept: Vec<_> =
+            (expired..).zip(self.disk.batches(self.start, self.disk.end())).collect();
+        let segments = kept.chunk_by(|_, (index, _)| index % SEGMENT_BATCHES > 0);
+        let summaries = segments.map(|batches| {
+            let end_offset = batches[batches.len() - 1].1.span.end_offset;
+            SegmentSummary {
+                base_offset: batches[0].1.span.base_offset,
+                end_offset,
+                bytes: batches.iter().map(|(_, batch)| batch.bytes.len() as u64).sum(),
+                largest_timestamp_ms: self
+                    .written_ms
+                    .range(end_offset..)
+                    .next()
+                    .map_or(0, |(_, ms)| *ms),
+            }
+        });
+        summaries.collect()
+    }
+
+    fn advance_log_start(&mut self, _: &mut dyn Io, to: Offset) -> Result<(), StorageError> {
+        self.start = self.start.max(to.min(self.durable_offset));
+        self.archive.keep(self.id, &self.disk, self.start);
         Ok(())
     }
 
@@ -205,12 +263,12 @@ impl Log for SimLog {
     }
 
     fn log_start_offset(&self) -> Offset {
-        self.disk.start()
+        self.start
     }
 
     /// A few batches make a segment.
     fn active_segment_start(&self) -> Offset {
-        self.disk.active_segment_start(SEGMENT_BATCHES)
+        self.disk.active_segment_start(SEGMENT_BATCHES).max(self.start)
     }
 
     fn durable_offset(&self) -> Offset {

@@ -31,6 +31,7 @@ mod options;
 mod overheard;
 mod queue;
 mod random;
+mod retention;
 mod stats;
 mod trace;
 mod witness;

@@ -7,7 +7,9 @@ use crate::protocol::controller::{
     AlterConfigs, CreateTopics, ElectLeaders, ElectionKind, NewTopic, PartitionName, Reassignment,
     Request, ResourceChanges, UpdateFeatures,
 };
-use crate::protocol::metadata::{ClusterMetadata, ConfigResource, ELR_FEATURE, topic_config};
+use crate::protocol::metadata::{
+    ClusterMetadata, ConfigResource, ELR_FEATURE, log_policy, topic_config,
+};
 use crate::types::{BrokerId, PartitionId, Republish, TopicId, TopicPartition};
 
 /// The one topic, with a replica of every partition on each of `brokers`.
@@ -44,6 +46,8 @@ fn topic_configs(options: &Options) -> Vec<(String, Option<String>)> {
         (topic_config::HWM_GATE, options.hwm_gate.map(|gate| gate.name().to_owned())),
         (topic_config::UNCLEAN_RECOVERY, options.unclean_recovery.map(|it| it.to_string())),
         (topic_config::REPUBLISH, republish.map(|it| it.name().to_owned())),
+        (log_policy::RETENTION_BYTES, options.clients.retention.bytes.map(|it| it.to_string())),
+        (log_policy::RETENTION_MS, options.clients.retention.ms.map(|it| it.to_string())),
     ];
     let given = values.into_iter().filter(|(_, value)| value.is_some());
     given.map(|(key, value)| (key.to_owned(), value)).collect()

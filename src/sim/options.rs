@@ -8,6 +8,7 @@ use super::faults::{CHANGES, CUTS, Fault};
 use super::invariants::Promises;
 use super::io::Address;
 use super::random::Random;
+use super::retention::Limits;
 use crate::config::node::{BrokerConfig, LogConfig};
 use crate::protocol::controller::{Compat, Quirks, Settings as ControllerSettings};
 use crate::types::{
@@ -167,6 +168,8 @@ pub struct ClientOptions {
     pub idempotent_producers: usize,
     /// Longest pause between two batches of theirs.
     pub retry_pause_max: Duration,
+    /// How much of what they write is kept.
+    pub retention: Limits,
 }
 
 const MS: fn(u64) -> Duration = Duration::from_millis;
@@ -229,6 +232,9 @@ impl Options {
         }
         if matches!(profile, Profile::Kip966 | Profile::Anything) {
             options.add_replacements(random);
+        }
+        if matches!(profile, Profile::Kip966 | Profile::Anything | Profile::RemoteWal) {
+            options.clients.retention = Limits::draw(random);
         }
         options
     }
@@ -394,5 +400,6 @@ fn client_options(random: &mut Random) -> ClientOptions {
         consume_pause_max: random.between(MS(5), MS(60)),
         idempotent_producers: 0,
         retry_pause_max: Duration::ZERO,
+        retention: Limits::default(),
     }
 }

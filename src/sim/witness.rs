@@ -18,6 +18,7 @@ use super::io::Action;
 use super::overheard::Overheard;
 use super::stats::Stats;
 use crate::engine::ConnectionId;
+use crate::host::Log;
 use crate::record::{self, BatchHeader};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition};
 
@@ -35,6 +36,11 @@ pub struct Witness<'t> {
     seen_ends: BTreeMap<(BrokerId, TopicPartition), Offset>,
     /// Leader epochs that began with an unclean election.
     unclean_epochs: BTreeSet<(TopicPartition, LeaderEpoch)>,
+    /// Partitions where a leader took a batch out of sequence, as Kafka's would: it had restarted its
+    /// log behind the producer's last one.
+    pub forgot_producers: BTreeSet<TopicPartition>,
+    /// Where logs were restarted.
+    restarts: BTreeSet<(BrokerId, TopicPartition, Offset)>,
 }
 
 /// All that can make one present of a partition another.
@@ -70,6 +76,8 @@ impl<'t> Witness<'t> {
             overheard: Overheard::default(),
             seen_ends: BTreeMap::new(),
             unclean_epochs: BTreeSet::new(),
+            forgot_producers: BTreeSet::new(),
+            restarts: BTreeSet::new(),
         }
     }
 
@@ -99,6 +107,7 @@ impl<'t> Witness<'t> {
             let lost = "partitions with more lost than is promised to survive";
             stats.add(lost, history.is_excused.into());
         }
+        stats.add("logs restarted behind expired records", self.restarts.len() as u64);
         stats.add("unclean elections", self.unclean_epochs.len() as u64);
         stats
     }
@@ -193,13 +202,27 @@ impl<'t> Witness<'t> {
                 let (broker, partition) = (broker.id(), id.partition);
                 format!("broker {broker}: partition {partition}: machine at {own}, log at {stored}")
             })?;
+            let own = machine.log_start_offset().min(machine.durable_offset());
+            expect(own == log.log_start_offset(), "log_start_follows_machine", || {
+                format!(
+                    "broker {}: machine from {own}, log from {}",
+                    broker.id(),
+                    log.log_start_offset()
+                )
+            })?;
+            if disk.restarted_at > Offset::ZERO {
+                self.restarts.insert((broker.id(), id, disk.restarted_at));
+            }
             let seen = self.seen_ends.insert((broker.id(), id), disk.end());
             let Some(seen) = seen.filter(|&seen| machine.is_leader() && seen < disk.end()) else {
                 continue;
             };
             for batch in disk.batches(seen, disk.end()) {
                 let end = batch.span.end_offset;
-                check_sequence(disk, batch)?;
+                match check_sequence(disk, batch) {
+                    Err(_) if is_forgotten(disk, batch) => _ = self.forgot_producers.insert(id),
+                    checked => checked?,
+                }
                 if let Some(number) = clients::name_of(&batch.bytes)
                     && Some(batch.span.leader_epoch) == machine.leader_epoch()
                     && !history.is_excused
@@ -276,6 +299,13 @@ fn check_sequence(disk: &Disk, batch: &Batch) -> Result<(), Violation> {
     expect(base_sequence == expected, "no_duplicate_under_idempotence", || {
         format!("at {at} producer {producer_id} has sequence {base_sequence}, not {expected}")
     })
+}
+
+/// Whether this is its producer's first batch since the log was restarted.
+fn is_forgotten(disk: &Disk, batch: &Batch) -> bool {
+    let producer = |batch| sequenced(batch).map(|header| header.producer_id);
+    let mut known = disk.batches(disk.restarted_at, batch.span.base_offset);
+    disk.restarted_at > Offset::ZERO && known.all(|other| producer(other) != producer(batch))
 }
 
 /// The header of an idempotent producer's batch.

@@ -23,6 +23,7 @@ impl World<'_> {
         let Some(index) = self.cluster.index_of(id) else { return Ok(()) };
         let broker = &mut self.cluster.brokers[index];
         let Some(host) = broker.running(node) else { return Ok(()) };
+        host.place_mut().wall_ms = (self.agenda.now().0 / 1_000_000) as i64;
         let mut io = self.agenda.io();
         act(host, &mut io);
         host.on_batch_end(&mut io);

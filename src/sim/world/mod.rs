@@ -26,6 +26,7 @@ use super::io::{Action, Address, SimIo};
 use super::operator;
 use super::options::Options;
 use super::random::Streams;
+use super::retention::Archive;
 use super::stats::Stats;
 use super::trace::Trace;
 use super::witness::Witness;
@@ -62,15 +63,17 @@ impl<'t> World<'t> {
         trace: &'t mut Trace,
     ) -> World<'t> {
         trace.event(MonotonicTime::ZERO, || format!("{options:?}"));
-        let brokers =
-            (1..).take(options.broker_count).map(|id| Broker::new(BrokerId(id), &options));
+        let archive = Archive::default();
+        let brokers = (1..)
+            .take(options.broker_count)
+            .map(|id| Broker::new(BrokerId(id), &options, &archive));
         let brokers = brokers.collect();
         let partitions = || operator::partitions(&options);
         World {
             agenda: Agenda::new(options.network),
             faults: Faults::new(options.faults.clone()),
             cluster: Cluster { controllers: Controllers::new(options.controller.clone()), brokers },
-            clients: Clients::new(options.clients, partitions()),
+            clients: Clients::new(options.clients, partitions(), archive),
             witness: Witness::new(partitions(), options.promises, only),
             store: store::Buckets::default(),
             has_storm: false,

@@ -18,6 +18,8 @@ const RETRY_WITHIN: Duration = Duration::from_secs(20);
 const WRITE_WITHIN: Duration = Duration::from_secs(2);
 /// Time until all that was stored is deleted. The last leader may first store its whole log again.
 const DELETE_WITHIN: Duration = Duration::from_secs(20);
+/// Time until retention has caught up with the last write.
+const EXPIRE_WITHIN: Duration = Duration::from_secs(4);
 /// How often it is tried.
 const WRITE_ATTEMPTS: usize = 3;
 
@@ -36,8 +38,18 @@ impl World<'_> {
         }
         self.finish_retries()?;
         self.write_everywhere()?;
+        self.run_until("retention_bounds_logs", EXPIRE_WITHIN, Self::are_logs_bounded)?;
         let all_go = self.comes_to(DELETE_WITHIN, |world| world.store.is_empty())?;
         expect(all_go, "no_object_stays", || self.store.names())
+    }
+
+    fn are_logs_bounded(&self) -> bool {
+        self.witness.partitions().into_iter().all(|id| {
+            let assigned = self.cluster.metadata().partition(id).map_or(&[][..], |it| &it.replicas);
+            let brokers = self.cluster.brokers.iter().filter(|it| assigned.contains(&it.id()));
+            let mut replicas = brokers.filter_map(|broker| broker.replica(id));
+            replicas.all(|(_, log)| self.options.clients.retention.are_met(log))
+        })
     }
 
     fn heals(&mut self) -> Result<bool, Violation> {
@@ -78,7 +90,9 @@ impl World<'_> {
     /// Source: KIP-98 ("Idempotent Producer Guarantees").
     fn finish_retries(&mut self) -> Outcome {
         self.run_until("retries_succeed", RETRY_WITHIN, |world| !world.clients.is_retrying())?;
-        let bereaved = self.clients.bereaved().find(|&id| self.witness.is_promised(id));
+        let bereaved = self.clients.bereaved().find(|&id| {
+            self.witness.is_promised(id) && !self.witness.forgot_producers.contains(&id)
+        });
         expect(bereaved.is_none(), "retries_succeed", || {
             format!("{bereaved:?} refuses the batch after the last one")
         })

@@ -1,0 +1,78 @@
+//! Retention in a run.
+//!
+//! Properties compare logs by a digest from offset 0. So a [`Disk`] keeps expired batches, out of its
+//! broker's reach, and whoever skips to a log start gets what lay before it from the [`Archive`].
+//!
+//! | property | what must hold |
+//! |---|---|
+//! | `log_start_follows_machine` | a log starts where its machine says, as far as it is durable |
+//! | `retention_bounds_logs` | at peace no replica has a segment that the topic's limits let go |
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use super::disk::Disk;
+use super::log::SimLog;
+use super::random::Random;
+use crate::host::Log;
+use crate::types::{Offset, TopicPartition};
+
+/// The topic's `retention.bytes` and `retention.ms`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Limits {
+    pub bytes: Option<u64>,
+    pub ms: Option<u64>,
+}
+
+impl Limits {
+    /// A third of the runs have any.
+    pub fn draw(random: &mut Random) -> Limits {
+        if !random.chance(333) {
+            return Limits::default();
+        }
+        let (bytes, ms) = (Some(random.pick(&[0, 500, 4_000])), Some(random.pick(&[0, 700])));
+        let (bytes, ms) = random.pick(&[(bytes, None), (None, ms), (bytes, ms)]);
+        Limits { bytes, ms }
+    }
+
+    /// Whether a log that has been idle for long keeps no more than it should; without limits, all.
+    pub fn are_met(self, log: &SimLog) -> bool {
+        let segments = log.segments();
+        let without_oldest: u64 = segments.iter().skip(1).map(|segment| segment.bytes).sum();
+        match (self.ms, self.bytes) {
+            (Some(_), _) | (_, Some(0)) => segments.is_empty(),
+            (None, Some(limit)) => without_oldest < limit,
+            (None, None) => log.log_start_offset() == Offset::ZERO,
+        }
+    }
+}
+
+/// Of each partition, a log with all that has expired anywhere. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct Archive(Rc<RefCell<BTreeMap<TopicPartition, Disk>>>);
+
+impl Archive {
+    /// What `disk` holds before `start` has expired.
+    pub fn keep(&self, id: TopicPartition, disk: &Disk, start: Offset) {
+        if self.digest_at(id, start) != disk.digest_at(start) {
+            self.0.borrow_mut().insert(id, disk.clone());
+        }
+    }
+
+    /// The digest of what expired before `start`.
+    pub fn digest_at(&self, id: TopicPartition, start: Offset) -> Option<u64> {
+        self.0.borrow().get(&id)?.digest_at(start)
+    }
+
+    /// The disk of a log that restarts at `start`. After a lossy election its past may be unknown.
+    pub fn restarted(&self, id: TopicPartition, start: Offset) -> Disk {
+        let mut disk = self.0.borrow().get(&id).cloned().unwrap_or_default();
+        if disk.truncate(start) != start {
+            disk.restart(start);
+        }
+        disk.flush(start);
+        (disk.log_start, disk.restarted_at) = (start, start);
+        disk
+    }
+}
