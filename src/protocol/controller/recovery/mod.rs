@@ -25,7 +25,7 @@ use super::election::Election;
 use super::partition_change::Targets;
 use super::{Output, ReplicaLogs, ReplicaLogsAnswer};
 use crate::protocol::metadata::ClusterMetadata;
-use crate::types::{BrokerId, MonotonicTime, TopicPartition};
+use crate::types::{BrokerId, Compat, MonotonicTime, TopicPartition};
 
 /// A broker that does not answer is asked again after this, or when it is next heard of.
 const RETRY_SILENT: Duration = Duration::from_millis(500);
@@ -200,8 +200,9 @@ impl Recovery {
         let leaderless = metadata.partition(id).filter(|partition| partition.leader.is_none());
         let is_orphan =
             cluster.settings.unclean_recovery_manager && leaderless.is_some_and(has_no_candidate);
-        let rules =
-            cluster.topic_rules(id.topic).filter(|rules| rules.recovery_manager || is_orphan);
+        let rules = cluster.topic_rules(id.topic).filter(|rules| {
+            rules.recovery_manager || (is_orphan && rules.config.compat != Some(Compat::Kafka42))
+        });
         let (Some(partition), Some(rules)) = (leaderless, rules) else { return self.end(id) };
         let strategy = by_strategy(partition, rules.config.unclean_recovery);
         let requested = self.tasks.get(&id).is_some_and(|task| task.by_request.is_some());

@@ -55,7 +55,8 @@ pub(super) fn by_strategy(
 }
 
 /// Whether the metadata names nobody who could lead, as after the last leader's disk was replaced.
-/// Feature levels 0 and 1 have no rule for that, so there too the logs decide.
+/// Feature levels 0 and 1 have no rule for that, so there too the logs decide, except under
+/// `compat = kafka-4.2`, which never inspects logs.
 pub(super) fn has_no_candidate(partition: &PartitionRegistration) -> bool {
     partition.isr.is_empty() && partition.elr.is_empty() && partition.last_known_elr.is_empty()
 }
