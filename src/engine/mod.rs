@@ -10,6 +10,7 @@ mod error;
 pub mod framing;
 pub mod glommio;
 pub mod helper;
+mod helper_pool;
 mod socket;
 pub mod tls;
 pub mod uring;
@@ -54,7 +55,7 @@ pub struct OperationId(pub u64);
 pub enum Route {
     /// The engine's asynchronous I/O.
     Async,
-    /// The shard's helper thread (one per shard, started at first use).
+    /// One of the shard's helper threads, started at first use. Writes to one file keep their order.
     Helper,
     /// The shard's own thread, before `submit_write` returns.
     Inline,

@@ -16,7 +16,8 @@ use ::glommio::timer::Timer;
 use bytes::Bytes;
 use futures_io::AsyncRead;
 
-use super::super::helper::{self, Helper};
+use super::super::helper;
+use super::super::helper_pool::HelperPool;
 use super::super::tls::Tls;
 use super::super::watchdog::TURN_INTERVAL_MAX;
 use super::super::{
@@ -49,9 +50,9 @@ pub(super) struct Shard {
     /// Tasks that run until the shard ends: accepting, watching wake-ups.
     services: RefCell<Vec<Task<()>>>,
     waker: Waker,
-    helper: RefCell<Option<Helper>>,
-    /// The files of the writes handed to the helper thread, which ends them in order.
-    helper_files: RefCell<VecDeque<Rc<File>>>,
+    helper: RefCell<Option<HelperPool>>,
+    /// The files of the writes handed to the helper threads.
+    helper_files: RefCell<VecDeque<(FileId, Rc<File>)>>,
 }
 
 impl Shard {
@@ -195,15 +196,16 @@ impl Shard {
                 Ok(pair) => pair,
                 Err(error) => return self.written(write.operation, Err(error)),
             };
-            match Helper::start(waker) {
+            match HelperPool::start(waker) {
                 Ok(helper) => *self.helper.borrow_mut() = Some(helper),
                 Err(error) => return self.written(write.operation, Err(error)),
             }
             self.serve(watch(Rc::clone(self), watched, Shard::take_completions));
         }
         if let Some(helper) = self.helper.borrow_mut().as_mut() {
-            helper.submit(write, file.fd.as_raw_fd());
-            self.helper_files.borrow_mut().push_back(file);
+            let (id, fd) = (write.file, file.fd.as_raw_fd());
+            self.helper_files.borrow_mut().push_back((id, file));
+            helper.submit(write, fd);
         }
     }
 
@@ -214,7 +216,8 @@ impl Shard {
         }
         for completion in done {
             self.written(completion.operation, completion.result);
-            if let Some(file) = self.helper_files.borrow_mut().pop_front() {
+            let at = self.helper_files.borrow().iter().position(|(id, _)| *id == completion.file);
+            if let Some((_, file)) = at.and_then(|at| self.helper_files.borrow_mut().remove(at)) {
                 self.spawn(File::release(file));
             }
         }

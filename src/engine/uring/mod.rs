@@ -5,6 +5,7 @@
 //! in the kernel whenever there is nothing to do, after a moment of looking on if it is told to spin.
 
 mod connections;
+mod files;
 mod operation;
 mod ring;
 
@@ -18,9 +19,11 @@ use bytes::Bytes;
 use io_uring::{opcode, types};
 
 use self::connections::{Connection, slot_of};
+use self::files::Files;
 use self::operation::{Operation, Operations};
 use self::ring::Ring;
-use super::helper::{self, Helper};
+use super::helper;
+use super::helper_pool::HelperPool;
 use super::tls::Tls;
 use super::{
     App, CloseReason, ConnectionId, EngineError, Event, FileId, Io, Limits, Manner, OperationId,
@@ -74,13 +77,6 @@ fn failed(operation: &'static str, source: io::Error) -> EngineError {
     EngineError::Io { engine: "uring", operation, source }
 }
 
-struct File {
-    file: OwnedFd,
-    in_flight: usize,
-    closes_when_idle: bool,
-    is_direct: bool,
-}
-
 struct Uring {
     ring: Ring,
     limits: Limits,
@@ -90,8 +86,8 @@ struct Uring {
     tls: Option<Tls>,
     /// Before `files`, since fields are dropped in order: its drop waits for the writes handed over,
     /// and their descriptors must stay open until then.
-    helper: Option<Helper>,
-    files: Vec<Option<File>>,
+    helper: Option<HelperPool>,
+    files: Files,
     events: VecDeque<Event>,
     waker: Waker,
     completions: Vec<(u64, i32)>,
@@ -110,7 +106,7 @@ impl Uring {
             connections: Vec::new(),
             connections_opened: 0,
             tls: None,
-            files: Vec::new(),
+            files: Files::default(),
             events: VecDeque::with_capacity(256),
             waker,
             helper: None,
@@ -167,20 +163,20 @@ impl Uring {
             Operation::Writable { connection } => self.writable(connection, now),
             Operation::Woken => self.woken(),
             Operation::Write { operation, file, data } => {
-                self.release_file(file);
+                self.files.release(file);
                 self.written(operation, outcome(result, data.len()), now);
             }
             Operation::LinkedWrite { sync, data } => {
                 self.operations.linked_write_done(sync, outcome(result, data.len()));
             }
             Operation::LinkedSync { operation, file, write } => {
-                self.release_file(file);
+                self.files.release(file);
                 // A failed write cancels its sync: the write's error is the cause, the sync's the echo.
                 let result = write.unwrap_or(Ok(())).and_then(|()| outcome(result, 0));
                 self.written(operation, result, now);
             }
             Operation::Read { operation, file, mut buffer, pad } => {
-                self.release_file(file);
+                self.files.release(file);
                 let result = usize::try_from(result)
                     .map_err(|_| io::Error::from_raw_os_error(-result))
                     .map(|length| {
@@ -204,7 +200,7 @@ impl Uring {
             helper.drain(&mut done);
         }
         for completion in done {
-            self.release_file(completion.file);
+            self.files.release(completion.file);
             self.written(completion.operation, completion.result, completion.completed);
         }
         self.events.push_back(Event::Woken);
@@ -216,25 +212,6 @@ impl Uring {
             opcode::PollAdd::new(types::Fd(self.waker.as_raw_fd()), libc::POLLIN as u32).build();
         let key = self.operations.start(Operation::Woken);
         self.ring.push(poll, key);
-    }
-
-    fn use_file(&mut self, file: FileId) -> Option<RawFd> {
-        let entry = self.files.get_mut(file.0 as usize)?.as_mut()?;
-        if entry.closes_when_idle {
-            return None;
-        }
-        entry.in_flight += 1;
-        Some(entry.file.as_raw_fd())
-    }
-
-    fn release_file(&mut self, file: FileId) {
-        let slot = &mut self.files[file.0 as usize];
-        if let Some(entry) = slot {
-            entry.in_flight -= 1;
-            if entry.closes_when_idle && entry.in_flight == 0 {
-                *slot = None;
-            }
-        }
     }
 
     fn write_async(&mut self, fd: RawFd, write: Write) {
@@ -356,26 +333,15 @@ impl Io for Uring {
     }
 
     fn register_file(&mut self, file: OwnedFd, direct: bool) -> FileId {
-        self.files.push(Some(File {
-            file,
-            in_flight: 0,
-            closes_when_idle: false,
-            is_direct: direct,
-        }));
-        FileId(self.files.len() as u64 - 1)
+        self.files.register(file, direct)
     }
 
     fn close_file(&mut self, file: FileId) {
-        if let Some(slot) = self.files.get_mut(file.0 as usize) {
-            match slot {
-                Some(entry) if entry.in_flight > 0 => entry.closes_when_idle = true,
-                _ => *slot = None,
-            }
-        }
+        self.files.close(file);
     }
 
     fn submit_write(&mut self, write: Write) -> Option<io::Result<()>> {
-        let Some(fd) = self.use_file(write.file) else {
+        let Some(fd) = self.files.acquire(write.file) else {
             let error = Err(io::Error::from_raw_os_error(libc::EBADF));
             if write.route == Route::Inline {
                 return Some(error);
@@ -386,18 +352,18 @@ impl Io for Uring {
         match write.route {
             Route::Inline => {
                 let result = helper::perform(&write, fd);
-                self.release_file(write.file);
+                self.files.release(write.file);
                 return Some(result);
             }
             Route::Helper => {
                 let helper = match self.helper.take() {
                     Some(helper) => Ok(helper),
-                    None => Helper::start(self.waker.clone()),
+                    None => HelperPool::start(self.waker.clone()),
                 };
                 match helper {
                     Ok(helper) => self.helper.insert(helper).submit(write, fd),
                     Err(error) => {
-                        self.release_file(write.file);
+                        self.files.release(write.file);
                         self.written(write.operation, Err(error), clock::now());
                     }
                 }
@@ -412,9 +378,8 @@ impl Io for Uring {
     }
 
     fn submit_read(&mut self, operation: OperationId, file: FileId, position: u64, length: usize) {
-        let is_direct =
-            self.files.get(file.0 as usize).and_then(Option::as_ref).is_some_and(|f| f.is_direct);
-        let Some(fd) = self.use_file(file) else {
+        let is_direct = self.files.is_direct(file);
+        let Some(fd) = self.files.acquire(file) else {
             let result = Err(io::Error::from_raw_os_error(libc::EBADF));
             self.events.push_back(Event::Read { operation, result });
             return;
