@@ -66,6 +66,47 @@ pub trait Place {
         Ok(())
     }
 
+    /// [`Log::start_writes`], for a place whose logs are committed together.
+    ///
+    /// # Errors
+    /// See [`Log`].
+    fn start_writes(
+        &mut self,
+        _id: TopicPartition,
+        log: &mut Self::Log,
+        io: &mut dyn Io,
+        next_operation: &mut u64,
+    ) -> Result<Option<Offset>, StorageError> {
+        log.start_writes(io, next_operation)
+    }
+
+    /// Commits what the logs have queued, and pushes those that need [`Place::start_writes`] again
+    /// to `ready`.
+    ///
+    /// # Errors
+    /// See [`Log`].
+    fn commit(
+        &mut self,
+        _io: &mut dyn Io,
+        _ready: &mut Vec<TopicPartition>,
+    ) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    /// A replica is deleted, and a log of the same name may be opened from now on.
+    /// [`Log::delete`] follows once nothing is in flight.
+    ///
+    /// # Errors
+    /// See [`Log`].
+    fn begin_delete(
+        &mut self,
+        _id: TopicPartition,
+        _log: &mut Self::Log,
+        _io: &mut dyn Io,
+    ) -> Result<(), StorageError> {
+        Ok(())
+    }
+
     /// Closes logs for good, so that the next start scans nothing. Gives what may be vouched for of
     /// each, in their order.
     fn close_logs(

@@ -116,6 +116,8 @@ pub(super) struct Replicas<L: Log> {
     by_partition: BTreeMap<TopicPartition, Slot>,
     pub(super) followed: Followed,
     dirty: Vec<Slot>,
+    /// Scratch space for [`super::Place::commit`].
+    ready: Vec<TopicPartition>,
     outputs: Vec<Output>,
     pub(super) overview: Overview,
     /// When logs are told that another hour has passed, with whatever is due then.
@@ -130,6 +132,7 @@ impl<L: Log> Default for Replicas<L> {
             by_partition: BTreeMap::new(),
             followed: Followed::default(),
             dirty: Vec::new(),
+            ready: Vec::new(),
             outputs: Vec::new(),
             overview: Overview::default(),
             hour_ends: MonotonicTime::ZERO,

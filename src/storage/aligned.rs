@@ -9,23 +9,83 @@
 //! `Arc::get_mut`, an acquiring load) that no view is alive. Slices are made for exactly the range
 //! that is read or written, so a writer's `&mut [u8]` and a reader's `&[u8]` never overlap, on
 //! whatever threads they live. The allocation is zeroed at birth, so every byte is initialised.
+//! [`Chunk::edit`] needs the same proof as `recycle`. Memory from a [`Pool`] is a run of a slab's
+//! units, whose bits are set (acquiring) when it is taken and cleared (releasing) by its last owner,
+//! so no two chunks share a byte.
 
 use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
 use std::ops::Range;
 use std::ptr::NonNull;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 
 /// Alignment of every chunk's memory: a page, and at least any block size met in practice.
 pub(super) const MEMORY_ALIGNMENT_BYTES: usize = 4096;
 
-/// One allocation; freed with its last owner.
+/// A pool hands out multiples of this, aligned to it.
+const UNIT_BYTES: usize = 64 << 10;
+/// One bit of a word for each unit.
+const SLAB_BYTES: usize = UNIT_BYTES * u64::BITS as usize;
+
+/// Initialised bytes; given back with their last owner.
 #[derive(Debug)]
 struct Memory {
-    /// Start of `layout.size()` initialised bytes.
     start: NonNull<u8>,
-    layout: Layout,
+    source: Source,
+}
+
+#[derive(Debug)]
+enum Source {
+    Heap(Layout),
+    /// The units whose bits are set.
+    Slab(Arc<Slab>, u64),
+}
+
+#[derive(Debug)]
+struct Slab {
+    memory: Memory,
+    taken: AtomicU64,
+}
+
+/// Memory for the recent batches of a shard's logs, touched in advance. A first touch is a page
+/// fault, and in a virtual machine one can take tens of milliseconds.
+#[derive(Debug)]
+pub(super) struct Pool {
+    slabs: Vec<Arc<Slab>>,
+}
+
+impl Pool {
+    pub(super) fn new(bytes: usize) -> Pool {
+        let slab = |_| {
+            let memory = Memory::allocate(SLAB_BYTES, UNIT_BYTES);
+            for page in (0..SLAB_BYTES).step_by(MEMORY_ALIGNMENT_BYTES) {
+                // SAFETY: within the allocation, which nobody else has seen yet.
+                unsafe { memory.start.add(page).write_volatile(0) };
+            }
+            Arc::new(Slab { memory, taken: AtomicU64::new(0) })
+        };
+        Pool { slabs: (0..bytes.div_ceil(SLAB_BYTES)).map(slab).collect() }
+    }
+
+    /// The first free run that holds `bytes`.
+    fn take(&self, bytes: usize) -> Option<Memory> {
+        let units = u32::try_from(bytes.div_ceil(UNIT_BYTES)).ok()?;
+        let run = u64::MAX.checked_shr(u64::BITS.checked_sub(units)?)?;
+        self.slabs.iter().find_map(|slab| {
+            let mut first = 0;
+            let claim = |taken: u64| {
+                first = (taken.trailing_ones()..=u64::BITS - units)
+                    .find(|at| taken & (run << at) == 0)?;
+                Some(taken | (run << first))
+            };
+            slab.taken.fetch_update(Ordering::Acquire, Ordering::Relaxed, claim).ok()?;
+            // SAFETY: `first + units` is at most the slab's number of units.
+            let start = unsafe { slab.memory.start.add(first as usize * UNIT_BYTES) };
+            Some(Memory { start, source: Source::Slab(Arc::clone(slab), run << first) })
+        })
+    }
 }
 
 // SAFETY: the allocation belongs to no thread, and the module's rule keeps readers and the one
@@ -42,7 +102,7 @@ impl Memory {
         // SAFETY: the layout's size is not zero, as asserted.
         let start = unsafe { alloc_zeroed(layout) };
         match NonNull::new(start) {
-            Some(start) => Memory { start, layout },
+            Some(start) => Memory { start, source: Source::Heap(layout) },
             None => handle_alloc_error(layout),
         }
     }
@@ -50,8 +110,13 @@ impl Memory {
 
 impl Drop for Memory {
     fn drop(&mut self) {
-        // SAFETY: `start` came from `alloc_zeroed` with this layout, and the last owner is here.
-        unsafe { dealloc(self.start.as_ptr(), self.layout) }
+        match &self.source {
+            // SAFETY: `start` came from `alloc_zeroed` with this layout, and the last owner is here.
+            Source::Heap(layout) => unsafe { dealloc(self.start.as_ptr(), *layout) },
+            Source::Slab(slab, units) => {
+                slab.taken.fetch_and(!units, Ordering::Release);
+            }
+        }
     }
 }
 
@@ -82,12 +147,43 @@ pub(super) struct Chunk {
     capacity: usize,
     alignment: usize,
     filled: usize,
+    pool: Option<Arc<Pool>>,
 }
 
 impl Chunk {
     /// An empty chunk. `alignment` is a power of two; it holds for the memory's start.
     pub(super) fn new(capacity: usize, alignment: usize) -> Chunk {
-        Chunk { memory: None, capacity, alignment, filled: 0 }
+        Chunk { memory: None, capacity, alignment, filled: 0, pool: None }
+    }
+
+    /// As [`Chunk::new`], with memory from `pool` while that has some.
+    pub(super) fn pooled(capacity: usize, alignment: usize, pool: Option<&Arc<Pool>>) -> Chunk {
+        let pool = pool.filter(|_| alignment <= UNIT_BYTES).cloned();
+        let unit = if pool.is_some() { UNIT_BYTES } else { 1 };
+        Chunk { pool, ..Chunk::new(capacity.next_multiple_of(unit), alignment) }
+    }
+
+    /// The filled `range`.
+    ///
+    /// # Panics
+    /// If the range is not filled.
+    pub(super) fn bytes(&self, range: Range<usize>) -> &[u8] {
+        let filled = self.memory.as_ref().map_or(&[][..], |memory| {
+            // SAFETY: bytes below `filled` are written only through `&mut self`.
+            unsafe { std::slice::from_raw_parts(memory.start.as_ptr(), self.filled) }
+        });
+        &filled[range]
+    }
+
+    /// All that is filled, to be changed.
+    ///
+    /// # Panics
+    /// If a view is alive.
+    pub(super) fn edit(&mut self) -> &mut [u8] {
+        let Some(memory) = &mut self.memory else { return &mut [] };
+        let memory = Arc::get_mut(memory).unwrap_or_else(|| panic!("edit of a shared chunk"));
+        // SAFETY: no view is alive, and `&mut self` lets none be made while the slice lives.
+        unsafe { std::slice::from_raw_parts_mut(memory.start.as_ptr(), self.filled) }
     }
 
     /// Bytes it can hold.
@@ -149,8 +245,10 @@ impl Chunk {
     /// The next `length` bytes above `filled`.
     fn unfilled(&mut self, length: usize) -> &mut [u8] {
         assert!(length <= self.capacity() - self.filled, "{length} bytes do not fit the chunk");
-        let allocate = || Arc::new(Memory::allocate(self.capacity, self.alignment));
-        let memory = self.memory.get_or_insert_with(allocate);
+        let memory = self.memory.get_or_insert_with(|| {
+            let pooled = self.pool.as_ref().and_then(|pool| pool.take(self.capacity));
+            Arc::new(pooled.unwrap_or_else(|| Memory::allocate(self.capacity, self.alignment)))
+        });
         // SAFETY: the range lies in the allocation, as asserted. It is above `filled`, so no view
         // covers it, and `&mut self` keeps the only writer busy while the slice lives.
         unsafe {
@@ -173,6 +271,22 @@ mod tests {
         chunk.append(&[7; 4000], |_| ());
         assert_eq!(reader.join().expect("reader"), u64::from(b'x') + 98 + 99);
         assert_eq!(&chunk.view(0..4)[..], b"xbc\x07");
+    }
+
+    #[test]
+    fn pooled_memory_is_reused_only_after_its_last_view() {
+        let pool = Arc::new(Pool::new(SLAB_BYTES));
+        let take = |byte: u8| {
+            let mut chunk = Chunk::pooled(SLAB_BYTES / 2, MEMORY_ALIGNMENT_BYTES, Some(&pool));
+            let range = chunk.append(&vec![byte; SLAB_BYTES / 2], |_| ());
+            chunk.view(range)
+        };
+        let (first, second, from_heap) = (take(1), take(2), take(3));
+        assert_eq!(first.as_ptr_range().end, second.as_ptr());
+        let address = first.as_ptr();
+        drop(first);
+        assert_eq!(take(4).as_ptr(), address);
+        assert!(second == vec![2; SLAB_BYTES / 2] && from_heap == vec![3; SLAB_BYTES / 2]);
     }
 
     #[test]

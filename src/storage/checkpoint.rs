@@ -16,12 +16,12 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crate::types::{LeaderEpoch, Offset, TopicId};
 
 use super::StorageError;
-use super::device::sync_directory;
+use super::device::{sync_all, sync_directory};
 use super::segment::remove_if_there;
 
 pub(super) const METADATA_FILE: &str = "partition.metadata";
-const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
-const RECOVERY_POINT_FILE: &str = "recovery-point";
+pub(super) const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
+pub(super) const RECOVERY_POINT_FILE: &str = "recovery-point";
 /// Suffix of a file that is not yet whole; removed when a log is opened.
 pub(super) const TEMPORARY_SUFFIX: &str = ".tmp";
 
@@ -33,7 +33,7 @@ pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
     let temporary = PathBuf::from(name);
     let written = File::create(&temporary).and_then(|mut file| {
         file.write_all(bytes)?;
-        file.sync_all()
+        sync_all(&file)
     });
     written.map_err(StorageError::io("write the checkpoint", &temporary))?;
     fs::rename(&temporary, path).map_err(StorageError::io("replace the checkpoint", path))
@@ -122,7 +122,7 @@ pub(super) fn remove_recovery_point(directory: &Path) -> Result<(), StorageError
     remove_if_there(&directory.join(RECOVERY_POINT_FILE))
 }
 
-fn read(path: &Path) -> Result<Option<String>, StorageError> {
+pub(super) fn read(path: &Path) -> Result<Option<String>, StorageError> {
     match fs::read_to_string(path) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -131,12 +131,12 @@ fn read(path: &Path) -> Result<Option<String>, StorageError> {
 }
 
 /// A number that is not negative.
-fn number<T: FromStr + PartialOrd + From<u8>>(text: &str) -> Option<T> {
+pub(super) fn number<T: FromStr + PartialOrd + From<u8>>(text: &str) -> Option<T> {
     text.parse().ok().filter(|number| *number >= T::from(0))
 }
 
 /// The lines of a checkpoint, with errors that name the line.
-struct Lines<'a> {
+pub(super) struct Lines<'a> {
     path: &'a Path,
     lines: std::str::Lines<'a>,
     /// Number of the line last taken, from 1.
@@ -144,15 +144,15 @@ struct Lines<'a> {
 }
 
 impl<'a> Lines<'a> {
-    fn new(path: &'a Path, text: &'a str) -> Lines<'a> {
+    pub(super) fn new(path: &'a Path, text: &'a str) -> Lines<'a> {
         Lines { path, lines: text.lines(), line: 0 }
     }
 
-    fn literal(&mut self, expected: &str) -> Result<(), StorageError> {
+    pub(super) fn literal(&mut self, expected: &str) -> Result<(), StorageError> {
         self.next_with(&format!("`{expected}`"), |line| (line == expected).then_some(()))
     }
 
-    fn next_with<T>(
+    pub(super) fn next_with<T>(
         &mut self,
         expected: &str,
         parse: impl FnOnce(&str) -> Option<T>,

@@ -1,13 +1,15 @@
 //! The orderly end of a log's run.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::thread;
 
 use crate::engine::Io;
 use crate::measure::threads;
-use crate::types::StoredFile;
+use crate::types::{Preparation, StoredFile};
 
-use super::{PartitionLog, StorageError, checkpoint, device};
+use super::{
+    DiskFaults, PartitionLog, StorageError, checkpoint, device, producer_state, stored_files,
+};
 
 /// Holds the offset a log was closed at. Present only while nothing was written since: removed
 /// before the first write of the next run.
@@ -36,7 +38,7 @@ impl PartitionLog {
             let directory = self.directory().to_path_buf();
             return Err(StorageError::Busy { directory, undurable_bytes });
         }
-        self.check_seals()
+        Ok(())
     }
 
     /// What of [`PartitionLog::close`] waits for the disk.
@@ -45,14 +47,44 @@ impl PartitionLog {
             self.health.close();
             return Ok(Vec::new());
         }
-        let fence = Arc::clone(&self.segments.fence);
-        let mut state = fence.void_seals();
-        let durable_offset = self.writes.durable_offset;
-        let stored = self.segments.checkpoint(&mut state, &self.contents, durable_offset, true);
+        let stored = self.finish_background().and_then(|()| self.checkpoint(true));
         let settled = stored.and_then(|()| self.mark_clean());
         self.health.close();
         settled?;
-        self.segments.take_down()
+        let ends = self.segments.list.iter().map(|it| (it.base_offset, it.end_position));
+        stored_files::take_down(self.directory(), &ends.collect())
+    }
+
+    /// Syncs and indexes everything, and moves the recovery point to the log's end. Blocks; all
+    /// batches must be written. `is_closing` says that the active segment gets no more appends.
+    pub(super) fn checkpoint(&self, is_closing: bool) -> Result<(), StorageError> {
+        let (segments, end) = (&self.segments, self.log_end_offset());
+        let mut files = segments.background.queue.drain();
+        for (at, segment) in segments.list.iter().enumerate() {
+            let (path, end_offset) = (&segment.path, segments.end_offset(at, end));
+            let is_active = at + 1 == segments.list.len();
+            if end_offset <= files.recovery_point && !is_active {
+                continue;
+            }
+            // A segment gets its file with its first write.
+            let is_new = segment.end_position == 0 && !path.exists();
+            let file = device::open_segment(path, is_new, false)?;
+            if !is_active || (is_closing && segments.spec.preparation != Preparation::ZeroFill) {
+                let trimmed = segments.spec.trim(&file, segment.end_position);
+                trimmed.map_err(StorageError::io("trim the segment", path))?;
+            }
+            let refusal = segments.faults().and_then(DiskFaults::sync_refusal);
+            let synced = refusal.map_or_else(|| device::sync_data(&file), Err);
+            synced.map_err(StorageError::io("sync the segment", path))?;
+            drop(file);
+            if is_closing || !is_active {
+                segment.store_index(end_offset)?;
+            }
+        }
+        checkpoint::store_epochs(self.directory(), &self.contents.epochs)?;
+        producer_state::store(self.directory(), &self.contents.producers)?;
+        files.sync_names()?;
+        files.store_recovery_point(end)
     }
 
     /// Has the next start trust what lies here.

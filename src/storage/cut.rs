@@ -1,18 +1,19 @@
 //! Shortening a log: truncation after a leader change, and a restart at another offset.
 //!
-//! Rare, so the shard makes the blocking calls itself. What readers see changes at once; the disk
-//! follows when the writes in flight are done, and new writes are held until then. The recovery
-//! point is lowered before anything is cut and raised after, so a crash in between leaves a log
-//! that is longer than asked for, never one with a hole.
+//! What readers see changes at once. The files follow in the background, once the writes in flight
+//! are done or the journal holds the change, and no later batch reaches them before that.
 
 use std::sync::Arc;
 
+use super::background::Gate;
+use super::contents::Contents;
+use super::journal::Change;
+use super::segment::{Handle, Sealing, Segment, find_batch};
+use super::tail_chunk::LogPosition;
+use super::tasks::{Task, Truncation};
+use super::{PartitionLog, StorageError};
 use crate::engine::Io;
 use crate::types::Offset;
-
-use super::contents::Contents;
-use super::tail::Place;
-use super::{PartitionLog, StorageError, producer_state, unwritten};
 
 impl PartitionLog {
     /// Drops the batches with offsets at or above `to` and gives the new log end offset: `to`, or
@@ -21,89 +22,111 @@ impl PartitionLog {
     ///
     /// Errors: any takes the log offline.
     pub fn truncate(&mut self, io: &mut dyn Io, to: Offset) -> Result<Offset, StorageError> {
-        self.health.check()?;
-        if to >= self.log_end_offset() {
-            return Ok(self.log_end_offset());
-        }
-        if to < self.log_start_offset() {
-            self.restart(io, to)?;
-            return Ok(to);
-        }
-        let place = self.boundary(to).map_err(|error| self.health.fail(error))?;
-        self.cut_at(io, place).map_err(|error| self.health.fail(error))?;
-        Ok(place.offset)
+        self.truncate_to(to)?;
+        self.segments.close_unused(io);
+        Ok(self.log_end_offset())
     }
 
     /// Drops everything; the log starts and ends at `at`.
     ///
     /// Errors: any takes the log offline.
     pub fn restart(&mut self, io: &mut dyn Io, at: Offset) -> Result<(), StorageError> {
+        self.restart_at(at)?;
+        self.segments.close_unused(io);
+        Ok(())
+    }
+
+    pub(super) fn truncate_to(&mut self, to: Offset) -> Result<(), StorageError> {
         self.health.check()?;
-        if !self.has_files() {
-            unwritten::restart(self, at);
+        if to >= self.log_end_offset() {
             return Ok(());
         }
-        self.restart_at(io, at).map_err(|error| self.health.fail(error))
-    }
-
-    fn boundary(&mut self, to: Offset) -> Result<Place, StorageError> {
-        if let Some(place) = self.writes.tail.boundary(to) {
-            return Ok(place);
+        if to < self.log_start_offset() {
+            return self.restart_at(to);
         }
-        // A seal that trims the file under the walk would look like damage. What is cut voids them
-        // anyway.
-        let fence = Arc::clone(&self.segments.fence);
-        drop(self.segments.void_seals(&fence));
-        let at = self.segments.holding(to);
-        self.segments.list[at].boundary(to)
-    }
-
-    fn cut_at(&mut self, io: &mut dyn Io, place: Place) -> Result<(), StorageError> {
-        let fence = Arc::clone(&self.segments.fence);
-        let mut state = self.segments.void_seals(&fence);
+        self.write_behind();
+        let found = self.boundary(to).map_err(|error| self.health.fail(error))?;
+        // With the position unknown, appends go on in a new segment.
+        let place = found.unwrap_or(LogPosition { segment: to, position: 0, offset: to });
         self.cuts += 1;
-        self.segments.lower_recovery_point(&mut state, place.offset)?;
         self.writes.cut(place, self.segments.spec.block_bytes);
         self.contents.truncate(place.offset);
-        self.segments.seals.retain(|seal| seal.end_offset <= place.segment);
-        let is_before =
-            |earlier: &Place| (earlier.segment, earlier.position) < (place.segment, place.position);
-        let earlier = self.pending_cut.filter(is_before);
-        if earlier.is_none() {
-            // What came after an earlier cut is not on the disk, which holds other batches there.
-            producer_state::store(self.directory(), &self.contents.producers)?;
+        self.start_offset = self.start_offset.min(place.offset);
+
+        let segments = &mut self.segments;
+        let removed = segments.remove(segments.holding(place.offset) + 1..);
+        let (allocated_bytes, active) =
+            (segments.spec.allocation(place.position), segments.active_mut());
+        let (base_offset, written_end) = (active.base_offset, active.issued_end);
+        if found.is_some() {
+            active.sealing = Sealing::No;
+            active.end_position = place.position;
+            active.issued_end = written_end.min(place.position);
+            active.allocated_bytes = allocated_bytes;
+        } else {
+            active.sealing = Sealing::Locating(to);
+            active.end_position = active.index.ceiling(to).unwrap_or(active.end_position);
         }
-        self.segments.cut_behind(io, place)?;
-        self.pending_cut = Some(earlier.unwrap_or(place));
-        drop(state);
-        if self.writes.in_flight() == 0 { self.finish_cut() } else { Ok(()) }
+        Arc::make_mut(&mut active.index).truncate(place.offset);
+        segments.seals.retain(|seal| seal.end_offset <= base_offset);
+        let kept = segments.seal_of_active(&self.contents);
+        if found.is_none() {
+            segments.begin(to);
+        }
+        let cut = Truncation { kept, is_position_known: found.is_some(), written_end, removed };
+        self.change_files(Change::Truncate(place.offset), Task::Truncate(Box::new(cut)))
     }
 
-    /// The disk part of a truncation, once nothing is in flight.
-    pub(super) fn finish_cut(&mut self) -> Result<(), StorageError> {
-        let Some(place) = self.pending_cut.take() else { return Ok(()) };
-        let fence = Arc::clone(&self.segments.fence);
-        let mut state = self.segments.void_seals(&fence);
-        self.cuts += 1;
-        let preparation = self.segments.spec.preparation;
-        if let Some(segment) = self.segments.starting_at(place.segment) {
-            segment.cut(place.position, preparation)?;
+    /// Where the batch that holds `to` begins. `None` if finding out would block a shard.
+    fn boundary(&mut self, to: Offset) -> Result<Option<LogPosition>, StorageError> {
+        if let Some(place) = self.writes.tail.boundary(to) {
+            return Ok(Some(place));
         }
-        let durable_offset = self.writes.durable_offset;
-        self.segments.checkpoint(&mut state, &self.contents, durable_offset, false)
+        let Segment { base_offset, path, index, .. } =
+            &self.segments.list[self.segments.holding(to)];
+        let (offset, position) = if to == *base_offset {
+            (to, 0)
+        } else if self.segments.background.is_standalone() {
+            // A seal that trims the file under the walk would look like damage.
+            drop(self.segments.background.queue.drain());
+            find_batch(path, index, to)?
+        } else {
+            return Ok(None);
+        };
+        Ok(Some(LogPosition { segment: *base_offset, position, offset }))
     }
 
-    fn restart_at(&mut self, io: &mut dyn Io, at: Offset) -> Result<(), StorageError> {
-        let prepared = self.segments.prepare()?;
-        let fence = Arc::clone(&self.segments.fence);
-        let mut state = self.segments.void_seals(&fence);
+    pub(super) fn restart_at(&mut self, at: Offset) -> Result<(), StorageError> {
+        self.health.check()?;
+        if self.journaled.is_some() {
+            // Replay must find the new start after a checkpoint has dropped its entry.
+            self.make_files()?;
+            self.write_behind();
+        }
         self.cuts += 1;
-        self.segments.lower_recovery_point(&mut state, at)?;
         self.contents = Contents::starting_at(at);
+        self.start_offset = at;
         self.writes.restart(at);
-        self.segments.replace_all(io, at, prepared)?;
+        self.segments.remove(..);
         self.segments.seals.clear();
-        self.pending_cut = None;
-        self.segments.checkpoint(&mut state, &self.contents, at, false)
+        if !self.has_files() {
+            self.segments.list.push(Segment::new(&self.segments.directory, at, Handle::Closed));
+            return Ok(());
+        }
+        self.segments.begin(at);
+        self.change_files(Change::Restart(at), Task::Restart(at))
+    }
+
+    fn change_files(&mut self, change: Change, task: Task) -> Result<(), StorageError> {
+        let gate = match &mut self.journaled {
+            Some(journaled) => {
+                journaled.record(change, &self.writes.tail);
+                Gate::JournalEntry
+            }
+            None => Gate::Writes,
+        };
+        self.segments.background.push_barrier(gate, task);
+        self.segments.background.wake();
+        self.poll_background()
     }
 }

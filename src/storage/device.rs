@@ -8,7 +8,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
-use rustix::fs::{AtFlags, OFlags, StatxAttributes, StatxFlags};
+use rustix::fs::{Advice, AtFlags, OFlags, StatxAttributes, StatxFlags};
 
 use crate::engine::passes_page_cache;
 use crate::types::DurabilityMode;
@@ -30,7 +30,8 @@ pub struct DirectIo {
     /// Memory addresses must be multiples of this.
     pub memory_align: usize,
     /// What writes should be multiples of, so that neither the file system nor the device reads
-    /// before it writes: the larger of the alignments and the device's physical block.
+    /// before it writes: the largest of the alignments, the device's physical block and the file
+    /// system's block.
     pub block_bytes: usize,
 }
 
@@ -42,7 +43,9 @@ pub(super) fn block_bytes(directory: &Path, mode: DurabilityMode) -> Result<usiz
     if !mode.is_direct() {
         return Ok(1);
     }
-    let direct = direct_io(&directory.join("direct-check.tmp"))?;
+    // Shards may check the same directory at the same time.
+    let trial = format!("direct-check-{}.tmp", uuid::Uuid::new_v4().simple());
+    let direct = direct_io(&directory.join(trial))?;
     direct.map(|direct| direct.block_bytes).map_err(|reason| StorageError::DirectUnavailable {
         directory: directory.to_path_buf(),
         mode,
@@ -82,10 +85,52 @@ pub(super) fn open_segment(path: &Path, create: bool, direct: bool) -> Result<Fi
     Ok(file)
 }
 
+/// fsync(2). Every blocking sync of this module goes through here or [`sync_data`], where the crash
+/// tests' simulated disk sees it.
+pub(super) fn sync_all(file: &File) -> io::Result<()> {
+    sync(file, File::sync_all)
+}
+
+/// fdatasync(2).
+pub(super) fn sync_data(file: &File) -> io::Result<()> {
+    sync(file, File::sync_data)
+}
+
+fn sync(file: &File, call: fn(&File) -> io::Result<()>) -> io::Result<()> {
+    #[cfg(test)]
+    if super::tests::power::intercept_sync(file) {
+        return Ok(());
+    }
+    call(file)
+}
+
+/// Starts write-back of a range that was just written, so that the next sync has little left to
+/// do. A hint; Linux drops no page for it that is still dirty.
+pub(super) fn start_writeback(file: &File, position: u64, length: usize) {
+    let length = std::num::NonZeroU64::new(length as u64);
+    let _ = rustix::fs::fadvise(file, position, length, Advice::DontNeed);
+}
+
+/// A hint.
+pub(super) fn drop_clean_pages(file: &File) {
+    let _ = rustix::fs::fadvise(file, 0, None, Advice::DontNeed);
+}
+
+/// Block size of the file system at `path`. ext4 and XFS serialise direct writes that are not
+/// aligned to it, and io_uring hands them to a kernel worker.
+pub(super) fn file_system_block_bytes(path: &Path) -> usize {
+    let stated = rustix::fs::statvfs(path).map_or(0, |status| status.f_frsize as usize);
+    // Network file systems and ZFS state a transfer size instead.
+    match stated.is_power_of_two() && (512..=64 << 10).contains(&stated) {
+        true => stated,
+        false => PHYSICAL_BLOCK_BYTES_ASSUMED,
+    }
+}
+
 /// Makes the names in `directory` durable.
 pub(super) fn sync_directory(directory: &Path) -> Result<(), StorageError> {
     File::open(directory)
-        .and_then(|file| file.sync_all())
+        .and_then(|file| sync_all(&file))
         .map_err(StorageError::io("sync the directory", directory))
 }
 
@@ -121,6 +166,7 @@ fn check_direct(path: &Path) -> Result<Result<DirectIo, String>, StorageError> {
     let physical = path.parent().and_then(physical_block_bytes);
     let block_bytes = alignment
         .max(super::scan::PADDING_UNIT_BYTES)
+        .max(file_system_block_bytes(path))
         .max(physical.unwrap_or(PHYSICAL_BLOCK_BYTES_ASSUMED));
     // Memory that is the medium itself has no page cache to be past of.
     if !status.stx_attributes.contains(StatxAttributes::DAX) {

@@ -109,7 +109,7 @@ pub enum StorageError {
         log_end_offset: Offset,
     },
     /// What came back from disk is not the batch that was written there.
-    #[error("{}: no batch with offset {expected} at byte {position}", path.display())]
+    #[error("{}: no batch with offset {expected} at byte {position}: the segment is corrupt", path.display())]
     CorruptRead {
         /// The segment.
         path: PathBuf,

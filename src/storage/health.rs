@@ -39,12 +39,6 @@ impl Health {
         error
     }
 
-    /// Takes the log offline because the background thread failed it for `reason`.
-    pub(super) fn fail_for(&mut self, reason: String) -> StorageError {
-        let error = self.offline(reason.into());
-        self.fail(error)
-    }
-
     /// Takes the log offline if an operation on `path` failed.
     pub(super) fn require(
         &mut self,

@@ -1,9 +1,10 @@
 //! Where batches are in one segment: one entry per few KiB of log, in memory and on disk.
 //!
 //! The file (`%020d.index`) is written when nothing more is appended to the segment: at the roll,
-//! at a clean close, after recovery. It is a hint that saves a scan: entries of relative offset and
-//! position (4 + 4 bytes, big-endian, as in Kafka's offset index), then a footer of end offset (8),
-//! end position (8) and CRC-32C of all before (4). One that does not check out is ignored.
+//! at a clean close, after recovery. It is a hint that saves a scan: `AKIX` and the version (4),
+//! entries of relative offset and position (4 + 4, as in Kafka's offset index), then end offset (8),
+//! end position (8), largest timestamp (8) and CRC-32C of all before (4); big-endian. Version 0 has
+//! neither the first eight bytes nor the timestamp. A file that does not check out is ignored.
 
 use std::fs;
 use std::path::Path;
@@ -16,7 +17,13 @@ use super::{StorageError, checkpoint};
 const INTERVAL_BYTES: u64 = 4096;
 
 const ENTRY_BYTES: usize = 8;
-const FOOTER_BYTES: usize = 20;
+const MAGIC: [u8; 4] = *b"AKIX";
+pub(super) const VERSION: u32 = 1;
+
+/// The version that the front of an index file states.
+pub(super) fn version(bytes: &[u8]) -> Option<u32> {
+    bytes.strip_prefix(&MAGIC)?.first_chunk().copied().map(u32::from_be_bytes)
+}
 
 /// A batch's start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +49,8 @@ pub(super) struct StoredIndex {
     pub(super) end_offset: Offset,
     /// Byte after it.
     pub(super) end_position: u64,
+    /// `None` in version 0.
+    pub(super) largest_timestamp_ms: Option<i64>,
 }
 
 impl Index {
@@ -93,14 +102,16 @@ impl Index {
         path: &Path,
         end_offset: Offset,
         end_position: u64,
+        largest_timestamp_ms: i64,
     ) -> Result<(), StorageError> {
-        let mut bytes = Vec::with_capacity(self.entries.len() * ENTRY_BYTES + FOOTER_BYTES);
+        let mut bytes = [MAGIC, VERSION.to_be_bytes()].concat();
         for entry in &self.entries {
             bytes.extend_from_slice(&entry.relative_offset.to_be_bytes());
             bytes.extend_from_slice(&entry.position.to_be_bytes());
         }
         bytes.extend_from_slice(&end_offset.0.to_be_bytes());
         bytes.extend_from_slice(&end_position.to_be_bytes());
+        bytes.extend_from_slice(&largest_timestamp_ms.to_be_bytes());
         let crc = crc32c::crc32c(&bytes);
         bytes.extend_from_slice(&crc.to_be_bytes());
         checkpoint::replace(path, &bytes)
@@ -113,6 +124,13 @@ impl Index {
         if crc32c::crc32c(body) != u32::from_be_bytes(*crc) {
             return None;
         }
+        let (body, largest_timestamp_ms) = match version(body) {
+            None => (body, None),
+            Some(_) => {
+                let (rest, timestamp) = body[8..].split_last_chunk::<8>()?;
+                (rest, Some(i64::from_be_bytes(*timestamp)))
+            }
+        };
         let (rest, end_position) = body.split_last_chunk::<8>()?;
         let (rest, end_offset) = rest.split_last_chunk::<8>()?;
         let (entries, []) = rest.as_chunks::<ENTRY_BYTES>() else { return None };
@@ -124,6 +142,7 @@ impl Index {
             index: Index { base_offset, entries: entries.collect() },
             end_offset: Offset(i64::from_be_bytes(*end_offset)),
             end_position: u64::from_be_bytes(*end_position),
+            largest_timestamp_ms,
         })
     }
 
@@ -168,8 +187,13 @@ mod tests {
         let mut index = index();
         index.truncate(Offset(120));
         assert_eq!(index.entries.len(), 2);
-        index.store(&path, Offset(120), 12_000).expect("stored");
-        let stored = StoredIndex { index, end_offset: Offset(120), end_position: 12_000 };
+        index.store(&path, Offset(120), 12_000, 7).expect("stored");
+        let stored = StoredIndex {
+            index,
+            end_offset: Offset(120),
+            end_position: 12_000,
+            largest_timestamp_ms: Some(7),
+        };
         assert_eq!(Index::load(&path, Offset(100)), Some(stored));
 
         let mut bytes = fs::read(&path).expect("bytes");

@@ -2,14 +2,16 @@
 
 use std::path::Path;
 
+use crate::measure::clock;
 use crate::record;
-use crate::types::{LeaderEpoch, Offset};
+use crate::types::{LeaderEpoch, Offset, TopicId};
 
+use super::allocation::SegmentSpec;
 use super::contents::Contents;
 use super::health::Health;
-use super::preparer::SegmentSpec;
+use super::journaled::Journaled;
 use super::segments::Segments;
-use super::tail::Place;
+use super::tail_chunk::LogPosition;
 use super::write::Writes;
 use super::{StorageError, device};
 
@@ -26,7 +28,7 @@ pub struct LogStats {
     pub syncs: u64,
     /// Buffered writes that kept the shard longer than 1 ms: the kernel made the writer wait.
     pub writeback_stalls: u64,
-    /// Segments that were not ready at the roll and were prepared by the shard itself.
+    /// Segments whose file was not ready for their first write.
     pub preparation_stalls: u64,
     /// Segments begun, the first included.
     pub segments: u64,
@@ -47,8 +49,13 @@ pub struct PartitionLog {
     pub(super) contents: Contents,
     pub(super) segments: Segments,
     pub(super) writes: Writes,
-    /// A truncation whose disk part waits for the writes in flight.
-    pub(super) pending_cut: Option<Place>,
+    /// Set under the journal layout.
+    pub(super) journaled: Option<Box<Journaled>>,
+    pub(super) topic_id: TopicId,
+    pub(super) start_offset: Offset,
+    pub(super) has_files: bool,
+    /// The shard's storage removes its directory.
+    pub(super) is_deleted: bool,
     /// Truncations and restarts so far: a disk read from before one is stale.
     pub(super) cuts: u64,
 }
@@ -64,8 +71,8 @@ impl PartitionLog {
     /// Errors: none of the first four changes the log.
     /// [`StorageError::NotContiguous`], [`StorageError::OlderEpoch`],
     /// [`StorageError::BadBatch`] or [`StorageError::BadSpan`] (a batch that is not what the caller
-    /// says), [`StorageError::BatchTooLarge`]; [`StorageError::Io`] if a new segment was needed
-    /// and could not be had; those of [`PartitionLog::make_files`]; [`StorageError::Failed`].
+    /// says), [`StorageError::BatchTooLarge`]; those of [`PartitionLog::make_files`];
+    /// [`StorageError::Failed`].
     pub fn append(
         &mut self,
         batch: &[u8],
@@ -78,20 +85,24 @@ impl PartitionLog {
         let header = self.contents.check(batch, base_offset, end_offset, leader_epoch, stamp)?;
         self.make_files()?;
         self.make_room(batch.len())?;
-        let position = self.writes.append(batch, base_offset, end_offset, |copy| {
+        let position = self.writes.tail.append_position();
+        self.writes.tail.append(batch, base_offset, end_offset, |copy| {
             if stamp {
                 record::stamp(copy, base_offset, leader_epoch);
             }
         });
-        self.segments.active_mut().note(base_offset, position, batch.len());
+        self.segments.active_mut().note(base_offset, position, &header, clock::wall_ms);
         self.contents.append(&header, end_offset, leader_epoch);
-        self.segments.order_next();
+        match &mut self.journaled {
+            Some(journaled) => journaled.appended(batch.len()),
+            None => self.writes.appended(batch.len()),
+        }
         Ok(())
     }
 
     /// First offset kept.
     pub fn log_start_offset(&self) -> Offset {
-        self.segments.list[0].base_offset
+        self.start_offset
     }
 
     /// Offset the next record gets.
@@ -116,12 +127,13 @@ impl PartitionLog {
 
     /// Bytes appended that are not durable yet.
     pub fn undurable_bytes(&self) -> usize {
-        self.writes.undurable_bytes()
+        self.journaled.as_ref().map_or(self.writes.undurable_bytes(), |log| log.undurable_bytes)
     }
 
     /// Commit groups in flight.
     pub fn in_flight(&self) -> usize {
-        self.writes.in_flight()
+        // A held task waits for a journal group, if not for one of these.
+        self.writes.in_flight().max(usize::from(self.segments.background.holds_tasks()))
     }
 
     /// What it did so far.
@@ -153,22 +165,42 @@ impl PartitionLog {
         let segments = &self.segments.list;
         assert!(segments.is_sorted_by(|a, b| a.base_offset < b.base_offset), "segment order");
         assert!(epochs.is_sorted_by(|a, b| a.0 < b.0 && a.1 < b.1), "epoch order");
-        writes.check_invariants();
+        assert!(writes.tail.start_offset() <= self.evictable_offset(), "evicted too early");
+        writes.tail.check_invariants();
+        if self.journaled.is_none() {
+            writes.check_invariants();
+        }
+    }
+
+    /// Batches below are durable and can be read from the files.
+    pub(super) fn evictable_offset(&self) -> Offset {
+        let durable = self.writes.durable_offset;
+        self.journaled.as_ref().map_or(durable, |log| log.written_offset.min(durable))
     }
 
     /// Rolls the segment or begins a chunk so that `batch_bytes` fit.
     fn make_room(&mut self, batch_bytes: usize) -> Result<(), StorageError> {
-        let tail = &mut self.writes.tail;
-        let fits_chunk = tail.has_room(batch_bytes);
-        let position = if fits_chunk { tail.append_position() } else { tail.next_chunk_position() };
-        let active = self.segments.active();
-        if !active.has_room(position, batch_bytes, self.segments.spec.block_bytes) {
-            return self.roll(batch_bytes);
+        let SegmentSpec { capacity_bytes: segment_bytes, block_bytes, .. } = self.segments.spec;
+        let fits = |position| {
+            device::align_up(position + batch_bytes as u64, block_bytes) <= segment_bytes
+        };
+        let tail = &self.writes.tail;
+        let position = match tail.has_room(batch_bytes) {
+            true => tail.append_position(),
+            false => tail.next_chunk_position(),
+        };
+        if !fits(position) {
+            // A broker's topic may have segments smaller than its batches: each gets its own.
+            if !fits(0) && self.segments.background.is_standalone() && self.journaled.is_none() {
+                return Err(StorageError::BatchTooLarge { batch_bytes, segment_bytes });
+            }
+            self.roll();
         }
-        if !fits_chunk {
-            let place = Place {
-                segment: active.base_offset,
-                position,
+        let tail = &mut self.writes.tail;
+        if !tail.has_room(batch_bytes) {
+            let place = LogPosition {
+                segment: self.segments.active().base_offset,
+                position: tail.next_chunk_position(),
                 offset: self.contents.log_end_offset,
             };
             tail.start_chunk(place, batch_bytes);
@@ -176,17 +208,16 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Ends the active segment and begins the next, which takes `batch_bytes` at least.
-    fn roll(&mut self, batch_bytes: usize) -> Result<(), StorageError> {
-        let SegmentSpec { capacity_bytes: segment_bytes, block_bytes, .. } = self.segments.spec;
-        if device::align_up(batch_bytes as u64, block_bytes) > segment_bytes {
-            return Err(StorageError::BatchTooLarge { batch_bytes, segment_bytes });
-        }
-        self.segments.roll(&self.contents)?;
+    /// Begins a new segment, unless the active one is empty.
+    pub(crate) fn roll(&mut self) {
         let end = self.contents.log_end_offset;
-        let place = Place { segment: end, position: 0, offset: end };
-        self.writes.tail.start_chunk(place, batch_bytes);
-        Ok(())
+        if self.segments.active().base_offset == end {
+            return;
+        }
+        self.segments.roll(&self.contents);
+        self.write_behind();
+        self.segments.send_seals(self.writes.durable_offset);
+        self.writes.tail.start_chunk(LogPosition { segment: end, position: 0, offset: end }, 0);
     }
 }
 
@@ -203,11 +234,16 @@ pub fn memory_bytes(log: &PartitionLog) -> usize {
 /// Gives memory back: the oldest batches there, if they are durable, are read from disk from now on. Gives
 /// whether there were any.
 pub fn forget_oldest(log: &mut PartitionLog) -> bool {
-    log.writes.tail.forget_oldest(log.writes.durable_offset)
+    if log.writes.tail.is_held_by_unissued() && !log.is_deleted {
+        log.write_behind();
+    }
+    log.writes.tail.forget_oldest(log.evictable_offset())
 }
 
 impl Drop for PartitionLog {
     fn drop(&mut self) {
-        self.segments.abandon();
+        if !self.is_deleted {
+            self.segments.abandon();
+        }
     }
 }

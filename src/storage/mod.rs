@@ -4,14 +4,24 @@
 //! the log in memory, and recovers what a disk holds. It knows the log format and the durability
 //! modes; it knows no engine, no replication rule and no Kafka request.
 //!
-//! In reading order: `log` (the append), `contents` (what batches add up to), `write` (memory, commit
-//! groups out, completions in), `segments` (files, rolls, checkpoints), `read`, `cut` (truncate,
-//! restart), `close`, `open` and `recovery`, `unwritten` (no record yet, no files). Below them: `tail`
-//! (memory), `commit` (the durable prefix), `health`, `submit`, `segment`, `index`, `checkpoint`,
-//! `producer_state`, `scan`, `rest`, `stored` (for those who only look), `preparer` (the background
-//! thread), `device` (O_DIRECT), `disk_faults` (on demand), `mode`, `aligned` (the unsafe).
+//! A broker opens its logs through `shard`, which owns what they share: the memory pool, the
+//! `journal`, and deletions. Such a log never waits for the file system on the event loop. A log
+//! from [`PartitionLog::open`] is standalone: it runs the same code, and blocks where the other
+//! would be woken.
+//!
+//! | part | modules |
+//! |---|---|
+//! | append and read | `log`, `contents`, `tail`, `aligned`, `read` |
+//! | `segments` layout | `write`, `commit`, `flushing`, `submit`, `mode` |
+//! | `journal` layout | `journaled`, `journal`, `shard` |
+//! | rolling and shortening | `segments`, `segment`, `cut`, `retention`, `delete`, `unwritten` |
+//! | background threads | `background`, `queue`, `tasks`, `preparer`, `allocation` |
+//! | start and stop | `open`, `recovery`, `scan`, `rest`, `close`, `stored_files`, `versions` |
+//! | small files | `index`, `checkpoint`, `log_start`, `producer_state` |
 
 mod aligned;
+mod allocation;
+mod background;
 mod checkpoint;
 mod close;
 mod commit;
@@ -21,13 +31,18 @@ mod delete;
 mod device;
 mod disk_faults;
 mod error;
+mod flushing;
 mod health;
 mod index;
+mod journal;
+mod journaled;
 mod log;
+mod log_start;
 mod mode;
 mod open;
 mod preparer;
 mod producer_state;
+mod queue;
 mod read;
 mod recovery;
 mod rest;
@@ -35,12 +50,15 @@ mod retention;
 mod scan;
 mod segment;
 mod segments;
+mod shard;
 mod stored;
 mod stored_files;
 mod submit;
 mod tail;
 mod tail_chunk;
+mod tasks;
 mod unwritten;
+mod versions;
 mod write;
 
 #[cfg(test)]
@@ -48,6 +66,7 @@ mod tests;
 
 pub use close::close_all;
 pub use contents::Contents;
+pub(crate) use delete::remove_log;
 pub use device::{DirectIo, direct_io};
 pub use disk_faults::{DiskFault, DiskFaults};
 pub use error::StorageError;
@@ -57,5 +76,7 @@ pub use preparer::Preparer;
 pub use read::{DiskRead, Read};
 pub use recovery::Recovery;
 pub use retention::SegmentSummary;
+pub(crate) use shard::{ShardStorage, StorageOptions};
 pub use stored::{StoredBatch, StoredBatches};
 pub use stored_files::{distrust, forget_close, is_log, look_again, topic_of};
+pub(crate) use versions::check_versions;

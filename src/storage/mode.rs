@@ -8,7 +8,7 @@ use crate::types::{CommitRoute, DurabilityMode, Sync};
 use super::StorageError;
 
 /// Kafka's `segment.bytes` is a 32-bit number; positions in the index are too.
-const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
+pub(super) const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
 
 /// Room for the largest batch must be left when a segment's size is rounded down to the block.
 const BLOCK_BYTES_ASSUMED: u64 = 4096;

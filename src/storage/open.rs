@@ -4,21 +4,40 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::config::node::LogConfig;
-use crate::engine::Io;
-use crate::types::TopicId;
-
+use super::aligned::Pool;
+use super::allocation::SegmentSpec;
+use super::background::Background;
 use super::close::CLEAN_SHUTDOWN_FILE;
 use super::contents::Contents;
 use super::health::Health;
+use super::journaled::Journaled;
 use super::mode::{Plan, validate};
-use super::preparer::{Preparer, SegmentSpec};
+use super::preparer::Preparer;
+use super::queue::Notifier;
 use super::recovery::{Recovered, Recovery, recover};
-use super::segment::remove_if_there;
+use super::segment::{Handle, Sealing, remove_if_there};
 use super::segments::Segments;
-use super::tail::{Place, Tail};
+use super::tail::Tail;
+use super::tail_chunk::LogPosition;
+use super::tasks::{LogFiles, name_segment};
 use super::write::Writes;
 use super::{PartitionLog, StorageError, checkpoint, device};
+use crate::config::node::LogConfig;
+use crate::engine::Io;
+use crate::types::{Preparation, TopicId};
+
+/// Everything a log is opened with.
+pub(super) struct LogOptions<'a> {
+    pub(super) directory: &'a Path,
+    pub(super) topic_id: TopicId,
+    pub(super) config: &'a LogConfig,
+    pub(super) spec: SegmentSpec,
+    pub(super) preparer: &'a Preparer,
+    /// `None` for a standalone log.
+    pub(super) notifier: Option<Notifier>,
+    pub(super) pool: Option<Arc<Pool>>,
+    pub(super) is_journaled: bool,
+}
 
 impl PartitionLog {
     /// Opens the log in `directory`. If that is not there it is made, or only once there is a record:
@@ -37,87 +56,155 @@ impl PartitionLog {
         preparer: &Preparer,
         io: &mut dyn Io,
     ) -> Result<(PartitionLog, Recovery), StorageError> {
-        validate(config)?;
-        let is_there = directory.try_exists();
-        if !is_there.map_err(StorageError::io("look for the directory", directory))?
-            && let Some(log) = PartitionLog::unwritten(directory, topic_id, config, preparer)
-        {
-            return Ok((log, Recovery::of_nothing()));
-        }
-        make_directory(directory)?;
-        checkpoint::claim(directory, topic_id)?;
-        let spec = segment_spec(directory, config)?;
-        let recovered = recover(directory, spec)?;
-        let (report, is_clean) = (recovered.report, recovered.is_clean);
-        let mut log = PartitionLog::assemble(directory, config, spec, preparer, recovered);
-        log.ready_active_segment(is_clean)?;
-        for segment in &mut log.segments.list {
-            segment.file(io);
-        }
-        Ok((log, report))
+        let preparation = config.durability.preparation().into();
+        PartitionLog::open_prepared(directory, topic_id, config, preparation, preparer, io)
     }
 
-    pub(super) fn assemble(
+    /// [`PartitionLog::open`] with a preparation of choice.
+    pub(crate) fn open_prepared(
         directory: &Path,
+        topic_id: TopicId,
         config: &LogConfig,
-        spec: SegmentSpec,
+        preparation: Preparation,
         preparer: &Preparer,
-        recovered: Recovered,
-    ) -> PartitionLog {
-        let Recovered { segments, epochs, producers, report, recovery_point, .. } = recovered;
-        let end = report.log_end_offset;
-        let start = Place { segment: end, position: 0, offset: end };
-        let tail = Tail::new(config, spec.block_bytes, start);
-        let directory = directory.to_path_buf();
-        let preparer = preparer.clone();
-        PartitionLog {
-            health: Health::good(directory.clone()),
-            contents: Contents { log_end_offset: end, epochs, producers },
-            segments: Segments::new(directory, spec, segments, recovery_point, preparer),
-            writes: Writes::new(Plan::new(config), config.commit_pipeline_depth, tail, end),
-            pending_cut: None,
-            cuts: 0,
+        io: &mut dyn Io,
+    ) -> Result<(PartitionLog, Recovery), StorageError> {
+        validate(config)?;
+        if config.durability.is_direct() {
+            make_directory(directory)?;
         }
+        let block_bytes = device::block_bytes(directory, config.durability)?;
+        let spec = segment_spec(config, preparation, block_bytes);
+        let (notifier, pool, is_journaled) = (None, None, false);
+        let options = LogOptions {
+            directory,
+            topic_id,
+            config,
+            spec,
+            preparer,
+            notifier,
+            pool,
+            is_journaled,
+        };
+        let (mut log, recovery) = options.open()?;
+        if log.has_files() {
+            for segment in &mut log.segments.list {
+                segment.open(io, spec.direct)?;
+            }
+        }
+        Ok((log, recovery))
     }
 
-    /// Syncs what recovery found, goes on in the last segment if it is prepared as the mode needs
-    /// it, else begins one; and unmarks the clean shutdown before anything is written.
+    /// Syncs what recovery found, and removes the clean shutdown mark before anything is written.
     fn ready_active_segment(&mut self, is_clean: bool) -> Result<(), StorageError> {
-        let PartitionLog { segments, contents, .. } = self;
-        let end = contents.log_end_offset;
-        let fence = Arc::clone(&segments.fence);
-        let mut state = segments.void_seals(&fence);
-        if !is_clean && !segments.list.is_empty() {
-            segments.checkpoint(&mut state, contents, end, false)?;
+        let end = self.log_end_offset();
+        if !is_clean {
+            device::sync_parent(self.directory())?;
+            self.checkpoint(false)?;
         }
+        let segments = &mut self.segments;
         remove_if_there(&segments.directory.join(CLEAN_SHUTDOWN_FILE))?;
         device::sync_directory(&segments.directory)?;
-        if !segments.is_last_ready()? {
-            segments.replace_last(end)?;
+        let is_ready = segments.list.last().is_some_and(|last| {
+            segments.spec.preparation != Preparation::ZeroFill
+                || last.allocated_bytes >= segments.spec.capacity_bytes
+        });
+        if !is_ready {
+            let prepared = segments.prepare_now()?;
+            segments.list.pop_if(|last| last.base_offset == end);
+            if let Some(last) = segments.list.last() {
+                // It gets no more appends and is synced: as good as sealed.
+                last.store_index(end)?;
+            }
+            segments.begin(end);
+            let active = segments.active_mut();
+            (active.handle, active.allocated_bytes) = (Handle::Closed, prepared.allocated_bytes);
+            name_segment(&prepared.path, &active.path)?;
+            device::sync_directory(&segments.directory)?;
         }
+        segments.active_mut().sealing = Sealing::No;
         let active = segments.active();
         let position = device::align_up(active.end_position, segments.spec.block_bytes);
-        self.writes.begin_at(Place { segment: active.base_offset, position, offset: end });
+        self.writes.begin_at(LogPosition { segment: active.base_offset, position, offset: end });
         Ok(())
     }
 }
 
+impl LogOptions<'_> {
+    /// Opens the log without registering a file. Blocks unless the log is new and not zero-filled.
+    pub(super) fn open(self) -> Result<(PartitionLog, Recovery), StorageError> {
+        let directory = self.directory;
+        let is_there = directory.try_exists();
+        if !is_there.map_err(StorageError::io("look for the directory", directory))?
+            && self.spec.preparation != Preparation::ZeroFill
+        {
+            return Ok((self.without_files(), Recovery::of_nothing()));
+        }
+        make_directory(directory)?;
+        checkpoint::claim(directory, self.topic_id)?;
+        let recovered = recover(directory, self.spec)?;
+        let (report, is_clean) = (recovered.report, recovered.is_clean);
+        let mut log = self.assemble(recovered, true);
+        log.ready_active_segment(is_clean)?;
+        Ok((log, report))
+    }
+
+    /// An empty log; the disk is not looked at.
+    pub(super) fn without_files(self) -> PartitionLog {
+        let nothing = Recovered::empty(self.directory);
+        self.assemble(nothing, false)
+    }
+
+    fn assemble(self, recovered: Recovered, has_files: bool) -> PartitionLog {
+        let LogOptions { topic_id, config, spec, preparer, notifier, pool, .. } = self;
+        let Recovered { segments, epochs, producers, report, start_offset, .. } = recovered;
+        let end = report.log_end_offset;
+        let start = LogPosition { segment: end, position: 0, offset: end };
+        let tail = Tail::new(config, spec.block_bytes, pool, start);
+        let directory = self.directory.to_path_buf();
+        let files = LogFiles::new(directory.clone(), spec, recovered.recovery_point);
+        let background = Background::new(preparer.queue(files, notifier));
+        PartitionLog {
+            topic_id,
+            health: Health::good(directory.clone()),
+            contents: Contents { log_end_offset: end, epochs, producers },
+            start_offset,
+            journaled: self.is_journaled.then(|| Box::new(Journaled::new(&directory, end))),
+            segments: Segments::new(directory, spec, segments, background, preparer.clone()),
+            writes: Writes::new(Plan::new(config), config.commit_pipeline_depth, tail, end),
+            cuts: 0,
+            has_files,
+            is_deleted: false,
+        }
+    }
+}
+
 /// Makes the directory and its name durable.
-fn make_directory(directory: &Path) -> Result<(), StorageError> {
+pub(super) fn make_directory(directory: &Path) -> Result<(), StorageError> {
     if directory.is_dir() {
         return Ok(());
+    }
+    if let Some(parent) = directory.parent().filter(|parent| !parent.as_os_str().is_empty()) {
+        make_directory(parent)?;
     }
     fs::create_dir_all(directory).map_err(StorageError::io("make the directory", directory))?;
     device::sync_parent(directory)
 }
 
-fn segment_spec(directory: &Path, config: &LogConfig) -> Result<SegmentSpec, StorageError> {
-    let block_bytes = device::block_bytes(directory, config.durability)?;
-    let block = block_bytes as u64;
-    Ok(SegmentSpec {
-        capacity_bytes: config.segment_bytes - config.segment_bytes % block,
-        preparation: config.durability.preparation(),
-        direct: config.durability.is_direct(),
+/// With each segment allocated whole.
+pub(super) fn segment_spec(
+    config: &LogConfig,
+    preparation: Preparation,
+    block_bytes: usize,
+) -> SegmentSpec {
+    let mode = config.durability;
+    let capacity_bytes = config.segment_bytes - config.segment_bytes % block_bytes as u64;
+    SegmentSpec {
+        capacity_bytes,
+        allocation_bytes_min: capacity_bytes,
+        preparation,
+        keeps_size: preparation == Preparation::Growing || !(mode.is_synced() || mode.is_direct()),
+        direct: mode.is_direct(),
         block_bytes,
-    })
+    }
 }

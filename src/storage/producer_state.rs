@@ -15,7 +15,7 @@ use crate::types::{LastBatches, Offset, ProducerEpoch, ProducerId, SequencedBatc
 use super::segment::remove_if_there;
 use super::{StorageError, checkpoint};
 
-const FILE: &str = "producer-state";
+pub(super) const FILE: &str = "producer-state";
 const VERSION: &str = "0";
 
 /// Writes the file; durable once the directory is.

@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 
-use crate::engine::FileId;
-use crate::types::Offset;
+use crate::engine::{FileId, Io, OperationId};
+use crate::record::{BatchHeader, check_crc};
+use crate::types::{LeaderEpoch, Offset};
 
 use super::scan::{Step, step};
 use super::segments::Segments;
@@ -18,6 +19,9 @@ const DISK_READ_BYTES_MAX: usize = 1 << 20;
 
 /// Read beyond what is asked for, as the index does not name every batch.
 const DISK_READ_SLACK_BYTES: usize = 8 << 10;
+
+/// Stands for a segment that is not open. Engines fail a read from it.
+const CLOSED_FILE: FileId = FileId(u64::MAX);
 
 /// Where the batches asked for are.
 #[derive(Debug)]
@@ -84,6 +88,31 @@ impl PartitionLog {
         Ok(Read::Disk(DiskRead { cuts: self.cuts, ..read }))
     }
 
+    /// Starts a disk read. A sealed segment is open only while it is read; at the limit on open
+    /// files nothing is started and this gives `false`.
+    pub(crate) fn submit_read(
+        &self,
+        io: &mut dyn Io,
+        operation: OperationId,
+        read: &DiskRead,
+    ) -> bool {
+        let direct = self.segments.spec.direct;
+        let opened = match (read.file == CLOSED_FILE)
+            .then(|| device::open_segment(&read.path, false, direct))
+        {
+            Some(Ok(file)) => Some(io.register_file(file.into(), direct)),
+            Some(Err(StorageError::Io { source, .. }))
+                if matches!(source.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)) =>
+            {
+                return false;
+            }
+            Some(Err(_)) | None => None,
+        };
+        io.submit_read(operation, opened.unwrap_or(read.file), read.position, read.length);
+        opened.into_iter().for_each(|file| io.close_file(file));
+        true
+    }
+
     /// Whether [`PartitionLog::read`] finds what is there from this offset on in memory.
     pub fn is_in_memory(&self, from: Offset) -> bool {
         from >= self.writes.tail.start_offset()
@@ -92,9 +121,9 @@ impl PartitionLog {
     /// Pushes the batches of a finished disk read, sliced out of `bytes`; gives the offset after
     /// the last. Nothing is pushed, and the read's start given, if the log was cut meanwhile.
     ///
-    /// Checks offsets and lengths; CRCs are left to whoever reads the records.
+    /// Checks the offset, length, leader epoch and CRC of every batch, and stops before a bad one.
     ///
-    /// Errors: [`StorageError::CorruptRead`] if the first batch wanted is not there.
+    /// Errors: [`StorageError::CorruptRead`] if the first batch wanted is missing or corrupt.
     pub fn complete_disk_read(
         &self,
         read: &DiskRead,
@@ -102,17 +131,18 @@ impl PartitionLog {
         out: &mut Vec<Bytes>,
     ) -> Result<Offset, StorageError> {
         self.health.check()?;
-        if read.cuts != self.cuts {
+        if read.cuts != self.cuts || read.from < self.start_offset {
             return Ok(read.from);
         }
-        read.take_batches(&bytes, out)
+        read.take_batches(&bytes, &self.contents.epochs, out)
     }
 }
 
 impl Segments {
     /// Batches that are in memory no more, of which `tail` is what is.
     fn plan_read(&self, tail: &Tail, from: Offset, until: Offset, bytes_max: usize) -> DiskRead {
-        let segment = &self.list[self.holding(from)];
+        let at = self.holding(from);
+        let (segment, until) = (&self.list[at], until.min(self.end_offset(at, until)));
         let (batch_offset, batch_position) = segment.index.floor(from);
         // Memory takes over at its start; below that, all is written.
         let end_position = match tail.start_place() {
@@ -125,7 +155,7 @@ impl Segments {
         let block_bytes = self.spec.block_bytes;
         let position = batch_position - batch_position % block_bytes as u64;
         DiskRead {
-            file: segment.registered_file(),
+            file: segment.registered_file().unwrap_or(CLOSED_FILE),
             position,
             length: (device::align_up(end, block_bytes) - position) as usize,
             path: segment.path.clone(),
@@ -140,15 +170,21 @@ impl Segments {
 }
 
 impl DiskRead {
-    fn take_batches(&self, bytes: &Bytes, out: &mut Vec<Bytes>) -> Result<Offset, StorageError> {
+    fn take_batches(
+        &self,
+        bytes: &Bytes,
+        epochs: &[(LeaderEpoch, Offset)],
+        out: &mut Vec<Bytes>,
+    ) -> Result<Offset, StorageError> {
         let mut at = (self.batch_position - self.position) as usize;
         let mut expected = self.batch_offset;
         let mut run = 0..0;
         let mut total = 0;
-        while let Some(rest) = bytes.get(at..).filter(|rest| !rest.is_empty()) {
+        while expected < self.until {
+            let rest = bytes.get(at..).unwrap_or_default();
             match step(rest, self.position + at as u64, expected) {
                 Step::Padding(length) => at += length,
-                Step::Batch(header) => {
+                Step::Batch(header) if is_intact(rest, &header, epochs) => {
                     let is_wanted = header.end_offset() > self.from;
                     let is_over = total > 0 && total + header.size_bytes > self.bytes_max;
                     if header.end_offset() > self.until || (is_wanted && is_over) {
@@ -165,8 +201,8 @@ impl DiskRead {
                     at += header.size_bytes;
                     expected = header.end_offset();
                 }
-                Step::Short(_) | Step::Bad if expected > self.from => break,
-                Step::Short(_) | Step::Bad => return Err(self.corrupt(at, expected)),
+                _ if expected > self.from => break,
+                _ => return Err(self.corrupt(at, expected)),
             }
         }
         push_run(bytes, &mut run, out);
@@ -177,6 +213,13 @@ impl DiskRead {
         let position = self.position + at as u64;
         StorageError::CorruptRead { path: self.path.clone(), position, expected }
     }
+}
+
+/// The CRC does not cover the leader epoch, so that is compared with the log's own record.
+fn is_intact(bytes: &[u8], header: &BatchHeader, epochs: &[(LeaderEpoch, Offset)]) -> bool {
+    let begun = &epochs[..epochs.partition_point(|(_, start)| *start <= header.base_offset)];
+    begun.last().is_none_or(|(epoch, _)| *epoch == header.leader_epoch)
+        && check_crc(bytes, header).is_ok()
 }
 
 fn push_run(bytes: &Bytes, run: &mut std::ops::Range<usize>, out: &mut Vec<Bytes>) {

@@ -12,16 +12,19 @@ use std::path::{Path, PathBuf};
 use crate::record::{Producers, check_crc};
 use crate::types::{LeaderEpoch, Offset};
 
+use super::allocation::{PIECE_BYTES, SegmentSpec};
 use super::checkpoint::{self, TEMPORARY_SUFFIX};
 use super::close::CLEAN_SHUTDOWN_FILE;
 use super::index::{Index, StoredIndex};
-use super::preparer::{PREPARED_SUFFIX, SegmentSpec};
+use super::log_start::{self, LogStart};
+use super::preparer::PREPARED_SUFFIX;
 use super::rest::examine_rest;
 use super::scan::{Step, Window, step};
 use super::segment::{
-    PIECE_BYTES, Segment, base_offset_of, index_path, remove_if_there, segment_path,
+    Handle, Sealing, Segment, base_offset_of, index_path, list_names, remove_if_there,
+    remove_segment, segment_path,
 };
-use super::{StorageError, device, producer_state};
+use super::{StorageError, device, producer_state, versions};
 
 /// What opening a log found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,13 +66,60 @@ pub(super) struct Recovered {
     pub(super) recovery_point: Offset,
     /// Whether the log was closed cleanly and everything is as the checkpoints say.
     pub(super) is_clean: bool,
+    pub(super) start_offset: Offset,
     pub(super) report: Recovery,
+}
+
+impl Recovered {
+    /// Of a log that has no files yet.
+    pub(super) fn empty(directory: &Path) -> Recovered {
+        Recovered {
+            segments: vec![Segment::new(directory, Offset::ZERO, Handle::Closed)],
+            epochs: Vec::new(),
+            producers: Producers::starting_at(Offset::ZERO),
+            recovery_point: Offset::ZERO,
+            is_clean: true,
+            start_offset: Offset::ZERO,
+            report: Recovery::of_nothing(),
+        }
+    }
 }
 
 /// Reads the log in `directory`.
 pub(super) fn recover(directory: &Path, spec: SegmentSpec) -> Result<Recovered, StorageError> {
-    let files = Files::list(directory)?;
-    let start_offset = files.base_offsets.first().copied().unwrap_or(Offset::ZERO);
+    versions::check_log(directory)?;
+    let start = log_start::load(directory)?;
+    let first_segment = match start {
+        None => Offset::ZERO,
+        Some(LogStart { first_segment: Some(first), .. }) => {
+            // After a killed process the file may not be durable, and segments go on its word.
+            device::sync_directory(directory)?;
+            first
+        }
+        Some(LogStart { offset, first_segment: None }) => {
+            log_start::restart(directory, offset)?;
+            offset
+        }
+    };
+    let mut recovered = recover_from(directory, spec, first_segment)?;
+    let Some(LogStart { offset, .. }) = start else { return Ok(recovered) };
+    if offset > recovered.report.log_end_offset {
+        // Only expired records have survived.
+        log_start::restart(directory, offset)?;
+        let report = Recovery { log_end_offset: offset, ..recovered.report };
+        recovered = Recovered { report, ..recover_from(directory, spec, offset)? };
+    }
+    Ok(Recovered { start_offset: recovered.start_offset.max(offset), ..recovered })
+}
+
+/// Segments below `first_segment` have expired.
+fn recover_from(
+    directory: &Path,
+    spec: SegmentSpec,
+    first_segment: Offset,
+) -> Result<Recovered, StorageError> {
+    let files = Files::list(directory, first_segment)?;
+    let start_offset = files.base_offsets.first().copied().unwrap_or(first_segment);
     let mut recoverer = Recoverer {
         directory,
         spec,
@@ -105,23 +155,18 @@ struct Files {
 
 impl Files {
     /// Lists them and removes what a crash left half done.
-    fn list(directory: &Path) -> Result<Files, StorageError> {
-        let fault = |error| StorageError::io("list the directory", directory)(error);
+    fn list(directory: &Path, first_segment: Offset) -> Result<Files, StorageError> {
         let mut files = Files::default();
-        for entry in fs::read_dir(directory).map_err(fault)? {
-            let entry = entry.map_err(fault)?;
-            let name = entry.file_name();
-            let name = name.to_string_lossy();
-            if let Some(base_offset) = base_offset_of(&name) {
-                files.base_offsets.push(base_offset);
-            } else if name.ends_with(PREPARED_SUFFIX) {
-                files.prepared.push(entry.path());
-            } else if name.ends_with(TEMPORARY_SUFFIX) {
-                remove_if_there(&entry.path())?;
+        for name in list_names(directory)? {
+            let path = directory.join(&name);
+            match base_offset_of(&name) {
+                Some(base_offset) if base_offset < first_segment => remove_segment(&path)?,
+                Some(base_offset) => files.base_offsets.push(base_offset),
+                None if name.ends_with(PREPARED_SUFFIX) => files.prepared.push(path),
+                None if name.ends_with(TEMPORARY_SUFFIX) => remove_if_there(&path)?,
+                None => files.was_closed |= name == CLEAN_SHUTDOWN_FILE,
             }
-            files.was_closed |= name == CLEAN_SHUTDOWN_FILE;
         }
-        files.base_offsets.sort_unstable();
         Ok(files)
     }
 }
@@ -155,21 +200,17 @@ impl Recoverer<'_> {
             self.is_torn = true;
             return self.discard(&path);
         }
-        let file = device::open_segment(&path, false, self.spec.direct)?;
-        let maintenance = device::open_segment(&path, false, false)?;
-        let capacity_bytes = self.spec.capacity_bytes;
-        let mut segment = Segment::new(
-            base_offset,
-            path,
-            file,
-            self.spec.direct,
-            Some(maintenance),
-            capacity_bytes,
-        );
-        let stored = Index::load(&segment.index_path(), base_offset);
+        let metadata = fs::metadata(&path).map_err(StorageError::io("open the segment", &path))?;
+        let modified_ms = metadata.mtime() * 1000 + metadata.mtime_nsec() / 1_000_000;
+        let mut segment = Segment::new(self.directory, base_offset, Handle::Closed);
+        (segment.sealing, segment.allocated_bytes) = (Sealing::Done, metadata.len());
+        let stored = Index::load(&index_path(&path), base_offset);
         match stored.filter(|stored| self.is_trusted(stored, next)) {
-            Some(stored) => self.trust(&mut segment, stored)?,
-            None => self.scan(&mut segment)?,
+            Some(stored) => {
+                segment.largest_timestamp_ms = stored.largest_timestamp_ms.unwrap_or(modified_ms);
+                self.trust(&mut segment, stored)?;
+            }
+            None => self.scan(&mut segment, modified_ms)?,
         }
         self.segments.push(segment);
         Ok(())
@@ -196,7 +237,8 @@ impl Recoverer<'_> {
     /// Takes the producers of a segment's batches in, whose bytes need no check.
     fn read_producers(&mut self, segment: &mut Segment, end: u64) -> Result<(), StorageError> {
         let (path, mut offset) = (segment.path.clone(), segment.base_offset);
-        let mut window = Window::new(segment.maintenance()?, &path)?;
+        let file = device::open_segment(&path, false, false)?;
+        let mut window = Window::new(&file, &path)?;
         let mut position = 0;
         while let Some(header) = window.next_batch(&mut position, offset)?
             && position < end
@@ -208,19 +250,21 @@ impl Recoverer<'_> {
         Ok(())
     }
 
-    fn scan(&mut self, segment: &mut Segment) -> Result<(), StorageError> {
+    fn scan(&mut self, segment: &mut Segment, modified_ms: i64) -> Result<(), StorageError> {
         if !self.has_scanned {
             let start = self.end_offset;
             self.epochs.retain(|(_, epoch_start)| *epoch_start < start);
+            // Later segments are scanned too: their epochs were just dropped.
+            self.recovery_point = self.recovery_point.min(start);
             self.has_scanned = true;
         }
         let path = segment.path.clone();
-        let file = segment.take_maintenance()?;
+        let file = device::open_segment(&path, false, false)?;
         // Pages whose write or sync failed are clean to the kernel and still there: what is judged
         // must come from the device. A hint: dirty pages stay, and are synced before they count.
-        let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
+        device::drop_clean_pages(&file);
         let mut window = Window::new(&file, &path)?;
-        let end_position = self.scan_batches(&mut window, segment)?;
+        let end_position = self.scan_batches(&mut window, segment, modified_ms)?;
         let rest = examine_rest(&mut window, end_position, self.end_offset)?;
         self.report.scanned_bytes += window.length();
         segment.end_position = end_position;
@@ -229,10 +273,12 @@ impl Recoverer<'_> {
             self.is_torn = true;
             self.report.truncated_bytes += rest.nonzero_end - end_position;
             self.report.hole |= rest.has_batch;
-            segment.issued_end = rest.nonzero_end;
-            segment.cut(end_position, self.spec.preparation)?;
+            let erased = self.spec.erase(&file, end_position, rest.nonzero_end);
+            erased.map_err(StorageError::io("cut the segment", &path))?;
+            segment.allocated_bytes =
+                segment.allocated_bytes.min(self.spec.allocation(end_position));
         }
-        remove_if_there(&segment.index_path())
+        remove_if_there(&index_path(&path))
     }
 
     /// Takes batches as long as they are good; gives the byte after the last.
@@ -240,6 +286,7 @@ impl Recoverer<'_> {
         &mut self,
         window: &mut Window<'_>,
         segment: &mut Segment,
+        modified_ms: i64,
     ) -> Result<u64, StorageError> {
         let (mut position, mut end_position) = (0, 0);
         while let Some(header) = window.next_batch(&mut position, self.end_offset)? {
@@ -252,7 +299,7 @@ impl Recoverer<'_> {
             if latest != Some(header.leader_epoch) {
                 self.epochs.push((header.leader_epoch, header.base_offset));
             }
-            segment.note(header.base_offset, position, header.size_bytes);
+            segment.note(header.base_offset, position, &header, || modified_ms);
             self.producers.append(&header, header.base_offset);
             self.report.batches += 1;
             self.end_offset = header.end_offset();
@@ -306,8 +353,7 @@ impl Recoverer<'_> {
         let rest = examine_rest(&mut window, 0, self.end_offset)?;
         self.report.truncated_bytes += rest.nonzero_end;
         self.report.hole |= rest.has_batch;
-        remove_if_there(&index_path(path))?;
-        fs::remove_file(path).map_err(StorageError::io("remove the segment", path))
+        remove_segment(path)
     }
 
     fn finish(mut self) -> Result<Recovered, StorageError> {
@@ -319,7 +365,16 @@ impl Recoverer<'_> {
         let is_clean = self.was_closed && !self.has_scanned && !self.is_torn;
         let recovery_point = self.recovery_point.min(end_offset);
         let Recoverer { segments, epochs, producers, report, .. } = self;
-        Ok(Recovered { segments, epochs, producers, recovery_point, is_clean, report })
+        let start_offset = segments.first().map_or(end_offset, |first| first.base_offset);
+        Ok(Recovered {
+            segments,
+            epochs,
+            producers,
+            recovery_point,
+            is_clean,
+            start_offset,
+            report,
+        })
     }
 }
 

@@ -4,8 +4,8 @@ use crate::record::{BatchHeader, HEADER_BYTES, check_crc, parse_batch};
 use crate::types::Offset;
 
 use super::StorageError;
+use super::allocation::PIECE_BYTES;
 use super::scan::Window;
-use super::segment::PIECE_BYTES;
 
 /// Where a batch header keeps its magic, and the one magic there is: what candidates are found by.
 const MAGIC_AT: usize = 16;

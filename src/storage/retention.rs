@@ -1,5 +1,12 @@
 //! Deleting the front of a log.
 
+use super::journal::Change;
+use super::log_start::LogStart;
+use super::mode::SEGMENT_BYTES_MAX;
+use super::segment::{Sealing, Segment};
+use super::tasks::Task;
+use super::{PartitionLog, StorageError};
+use crate::engine::Io;
 use crate::types::Offset;
 
 /// What retention needs to know of a segment.
@@ -14,4 +21,65 @@ pub struct SegmentSummary {
     pub bytes: u64,
     /// The largest record timestamp, or the time of the last write if the records have none.
     pub largest_timestamp_ms: i64,
+}
+
+impl PartitionLog {
+    /// Its segments, oldest first.
+    pub(crate) fn segment_summaries(&self) -> Vec<SegmentSummary> {
+        let summary = |(at, segment): (usize, &Segment)| SegmentSummary {
+            base_offset: segment.base_offset,
+            end_offset: self.segments.end_offset(at, self.log_end_offset()),
+            bytes: segment.end_position,
+            largest_timestamp_ms: segment.largest_timestamp_ms,
+        };
+        self.segments.list.iter().enumerate().map(summary).collect()
+    }
+
+    /// Sets the size at which segments roll, the active one included.
+    pub(crate) fn set_segment_bytes(&mut self, bytes: u64) {
+        let spec = &mut self.segments.spec;
+        let bytes = bytes.clamp(spec.block_bytes as u64, SEGMENT_BYTES_MAX);
+        spec.capacity_bytes = bytes - bytes % spec.block_bytes as u64;
+    }
+
+    /// Raises the log start offset to `to`, at most to the durable offset. It is stored, and the
+    /// segments wholly below it are removed, in the background.
+    ///
+    /// Errors: [`StorageError::Failed`].
+    pub(crate) fn advance_log_start(
+        &mut self,
+        io: &mut dyn Io,
+        to: Offset,
+    ) -> Result<(), StorageError> {
+        self.health.check()?;
+        self.expire_below(to.min(self.durable_offset()));
+        self.segments.close_unused(io);
+        Ok(())
+    }
+
+    pub(super) fn expire_below(&mut self, to: Offset) {
+        if to <= self.start_offset {
+            return;
+        }
+        if to == self.log_end_offset() {
+            self.roll();
+        }
+        self.write_behind();
+        self.start_offset = to;
+        let segments = &mut self.segments;
+        let expired = segments.remove(..segments.holding(to));
+        let first_segment = segments.list[0].base_offset;
+        // The epoch that covers the first batch stays.
+        let epochs = &mut self.contents.epochs;
+        let started = epochs.partition_point(|(_, start)| *start <= first_segment);
+        epochs.drain(..started.saturating_sub(1));
+        let unsealed = segments.list.iter().rev().take_while(|it| it.sealing == Sealing::No);
+        let unsealed = unsealed.filter(|it| it.issued_end > 0).map(|it| it.base_offset).collect();
+        let start = LogStart { offset: to, first_segment: Some(first_segment) };
+        segments.background.push(Task::AdvanceStart { start, unsealed, expired });
+        if let Some(journaled) = &mut self.journaled {
+            journaled.record(Change::LogStart(to), &self.writes.tail);
+            segments.background.wake();
+        }
+    }
 }

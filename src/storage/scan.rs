@@ -17,7 +17,7 @@ use crate::record::{BatchError, BatchHeader, HEADER_BYTES, parse_batch};
 use crate::types::Offset;
 
 use super::StorageError;
-use super::segment::PIECE_BYTES;
+use super::allocation::PIECE_BYTES;
 
 /// Smallest block any device writes, and the grid padding is skipped on.
 pub(super) const PADDING_UNIT_BYTES: usize = 512;

@@ -2,8 +2,7 @@
 //! changed, nothing is trusted but the bytes.
 
 use std::collections::VecDeque;
-use std::fs::{self, File};
-use std::io::ErrorKind;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -13,7 +12,7 @@ use crate::types::Offset;
 
 use super::StorageError;
 use super::scan::FileWindow;
-use super::segment::base_offset_of;
+use super::segment::{list_segments, segment_path};
 
 /// The batches of a directory, in order, from its first segment to the first bytes that are not the
 /// batch that must come next. CRCs are not checked: that is for the reader to judge.
@@ -42,19 +41,8 @@ impl StoredBatches {
     /// # Errors
     /// [`StorageError::Io`].
     pub fn open(directory: &Path) -> Result<StoredBatches, StorageError> {
-        let fault = |error| StorageError::io("list the directory", directory)(error);
-        let mut segments = Vec::new();
-        let entries = match fs::read_dir(directory) {
-            Err(error) if error.kind() == ErrorKind::NotFound => None,
-            entries => Some(entries.map_err(fault)?),
-        };
-        for entry in entries.into_iter().flatten() {
-            let entry = entry.map_err(fault)?;
-            if let Some(base_offset) = base_offset_of(&entry.file_name().to_string_lossy()) {
-                segments.push((base_offset, entry.path()));
-            }
-        }
-        segments.sort_unstable();
+        let with_path = |base_offset| (base_offset, segment_path(directory, base_offset));
+        let segments: Vec<_> = list_segments(directory)?.into_iter().map(with_path).collect();
         let next = segments.first().map_or(Offset::ZERO, |(base_offset, _)| *base_offset);
         Ok(StoredBatches { segments: segments.into(), window: None, position: 0, next })
     }

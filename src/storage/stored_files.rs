@@ -15,7 +15,7 @@ use crate::types::{Offset, StoredFile, TopicId};
 use super::checkpoint::{self, TEMPORARY_SUFFIX};
 use super::close::CLEAN_SHUTDOWN_FILE;
 use super::preparer::PREPARED_SUFFIX;
-use super::segment::{base_offset_of, remove_if_there};
+use super::segment::{base_offset_of, list_segments, remove_if_there};
 use super::{StorageError, device, producer_state};
 
 /// Of what was appended to a segment, so much is in its check sum.
@@ -81,7 +81,7 @@ pub fn distrust(directory: &Path, before: &[StoredFile]) -> Result<(), StorageEr
     if !directory.is_dir() {
         return Ok(());
     }
-    let there: BTreeSet<Offset> = segments(directory)?.into_iter().collect();
+    let there: BTreeSet<Offset> = list_segments(directory)?.into_iter().collect();
     let wanted: BTreeSet<Offset> =
         before.iter().filter_map(|file| base_offset_of(&file.name)).collect();
     if let Some(hole) = wanted.difference(&there).next() {
@@ -95,15 +95,6 @@ pub fn distrust(directory: &Path, before: &[StoredFile]) -> Result<(), StorageEr
     checkpoint::remove_recovery_point(directory)?;
     producer_state::remove(directory)?;
     forget_close(directory)
-}
-
-fn segments(directory: &Path) -> Result<Vec<Offset>, StorageError> {
-    let fault = |error| StorageError::io("list the directory", directory)(error);
-    let mut found = Vec::new();
-    for entry in fs::read_dir(directory).map_err(fault)? {
-        found.extend(base_offset_of(&entry.map_err(fault)?.file_name().to_string_lossy()));
-    }
-    Ok(found)
 }
 
 fn read_all(

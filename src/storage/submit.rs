@@ -21,30 +21,34 @@ impl Engine<'_> {
         *self.next += 1;
         operation
     }
+
+    /// [`submit`] for a write to one of `segments`.
+    pub(super) fn submit(
+        &mut self,
+        segments: &Segments,
+        write: Write,
+        action: &'static str,
+    ) -> Result<Option<OperationId>, StorageError> {
+        let submitted = submit(self.io, segments.faults(), write);
+        submitted.map_err(|source| StorageError::io(action, &segments.active().path)(source))
+    }
 }
 
 /// Gives the operation to wait for; `None` if it was done inline.
 pub(super) fn submit(
-    engine: &mut Engine<'_>,
-    segments: &Segments,
+    io: &mut dyn Io,
+    faults: Option<&DiskFaults>,
     write: Write,
-    action: &'static str,
-) -> Result<Option<OperationId>, StorageError> {
+) -> std::io::Result<Option<OperationId>> {
     let (operation, is_synced) = (write.operation, write.sync != Sync::None);
-    let faults = segments.faults();
     if let Some(refusal) = faults.and_then(|faults| faults.refusal(&write)) {
-        return Err(StorageError::io(action, &segments.active().path)(refusal));
+        return Err(refusal);
     }
-    match engine.io.submit_write(write) {
-        None => Ok(Some(operation)),
-        Some(Ok(())) => {
-            // On this route a slow device keeps the shard; on the others the shard holds the
-            // completion back.
-            if let Some(delay) = faults.and_then(DiskFaults::sync_delay).filter(|_| is_synced) {
-                thread::sleep(delay);
-            }
-            Ok(None)
-        }
-        Some(Err(source)) => Err(StorageError::io(action, &segments.active().path)(source)),
+    let Some(result) = io.submit_write(write) else { return Ok(Some(operation)) };
+    result?;
+    // On this route a slow device keeps the shard; on the others the shard holds the completion back.
+    if let Some(delay) = faults.and_then(DiskFaults::sync_delay).filter(|_| is_synced) {
+        thread::sleep(delay);
     }
+    Ok(None)
 }

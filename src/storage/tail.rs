@@ -9,15 +9,16 @@
 //! is alive.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::config::node::LogConfig;
 use crate::types::Offset;
 
-use super::aligned::Chunk;
+use super::aligned::{Chunk, Pool};
 use super::device::{align_up, memory_alignment};
-use super::tail_chunk::{Batch, TailChunk};
+use super::tail_chunk::{Batch, GroupBytes, LogPosition, TailChunk};
 
 /// Large enough that cutting a commit group at a chunk's end costs nothing (a 1 MiB write takes
 /// over twice as long as a 64 KiB one, spec/io.md section 2).
@@ -26,21 +27,6 @@ const CHUNK_BYTES_MIN: usize = 64 << 10;
 
 /// Dropped chunks kept for reuse: views outlive the drop by one socket write or so.
 const RETIRED_CHUNKS_MAX: usize = 2;
-
-/// One commit group: a contiguous range of one chunk, ready to be written.
-#[derive(Debug)]
-pub(super) struct GroupBytes {
-    /// Base offset of the segment it belongs to.
-    pub(super) segment: Offset,
-    /// Where it goes in the segment.
-    pub(super) position: u64,
-    /// The batches and, in the direct modes, the padding.
-    pub(super) data: Bytes,
-    /// Bytes of batches in `data`.
-    pub(super) payload_bytes: usize,
-    /// Offset after the group's last batch.
-    pub(super) end_offset: Offset,
-}
 
 /// Where the next commit group begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,11 +49,17 @@ pub(super) struct Tail {
     chunk_bytes: usize,
     memory_bytes_max: usize,
     block_bytes: usize,
+    pool: Option<Arc<Pool>>,
 }
 
 impl Tail {
     /// An empty tail; the first append goes to `position`, a multiple of `block_bytes`.
-    pub(super) fn new(config: &LogConfig, block_bytes: usize, start: Place) -> Tail {
+    pub(super) fn new(
+        config: &LogConfig,
+        block_bytes: usize,
+        pool: Option<Arc<Pool>>,
+        start: LogPosition,
+    ) -> Tail {
         let chunk_bytes = (config.memory_bytes / 4).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
         let mut tail = Tail {
             chunks: VecDeque::new(),
@@ -78,6 +70,7 @@ impl Tail {
             chunk_bytes: chunk_bytes.next_multiple_of(memory_alignment(block_bytes)),
             memory_bytes_max: config.memory_bytes,
             block_bytes,
+            pool,
         };
         tail.start_chunk(start, 0);
         tail
@@ -117,7 +110,7 @@ impl Tail {
 
     /// Ends the present chunk; batches go to `place` from now on. The chunk holds at least
     /// `length` bytes.
-    pub(super) fn start_chunk(&mut self, place: Place, length: usize) {
+    pub(super) fn start_chunk(&mut self, place: LogPosition, length: usize) {
         let mut chunk = self.take_chunk(length);
         chunk.segment = place.segment;
         chunk.file_position = place.position;
@@ -161,7 +154,9 @@ impl Tail {
         let payload_end = chunk.memory.filled();
         let end = payload_end.next_multiple_of(block_bytes);
         chunk.memory.pad_to(end);
+        let batches = chunk.batches.iter().rev().take_while(|batch| batch.end() > start);
         let group = GroupBytes {
+            records: batches.map(|batch| batch.end_offset.0.abs_diff(batch.base_offset.0)).sum(),
             segment: chunk.segment,
             position: chunk.file_position + start as u64,
             data: chunk.memory.view(start..end),
@@ -170,6 +165,27 @@ impl Tail {
         };
         self.unissued.byte = end;
         Some(group)
+    }
+
+    /// The segment that the next commit group belongs to.
+    pub(super) fn unissued_segment(&self) -> Option<Offset> {
+        let number = self.skips_to_unissued()?;
+        Some(self.chunks[(number - self.first_chunk) as usize].segment)
+    }
+
+    /// Whether [`Tail::forget_oldest`] is held up by batches that are in no commit group yet.
+    pub(super) fn is_held_by_unissued(&self) -> bool {
+        self.held_bytes > CHUNK_BYTES_MIN && !self.is_issued(self.first_chunk)
+    }
+
+    /// The batches from offset `from` on, each with its end offset.
+    pub(super) fn batches_from(&self, from: Offset) -> impl Iterator<Item = (&[u8], Offset)> {
+        let first = self.chunks.partition_point(|chunk| chunk.end_offset() <= from);
+        self.chunks.range(first..).flat_map(move |chunk| {
+            let first = chunk.batches.partition_point(|batch| batch.end_offset <= from);
+            let batches = chunk.batches[first..].iter();
+            batches.map(|it| (chunk.memory.bytes(it.start as usize..it.end()), it.end_offset))
+        })
     }
 
     /// Everything below was cut into commit groups.
@@ -202,7 +218,10 @@ impl Tail {
         }
         if self.chunks.len() == 1 {
             let (segment, offset) = (self.active().segment, self.active().end_offset());
-            self.start_chunk(Place { segment, position: self.next_chunk_position(), offset }, 0);
+            self.start_chunk(
+                LogPosition { segment, position: self.next_chunk_position(), offset },
+                0,
+            );
         }
         self.take_oldest().is_some()
     }
@@ -263,11 +282,11 @@ impl Tail {
 
     /// The batch boundary at or before `to` and where it is on disk. `None` if memory does not
     /// reach back to it.
-    pub(super) fn boundary(&self, to: Offset) -> Option<Place> {
+    pub(super) fn boundary(&self, to: Offset) -> Option<LogPosition> {
         let at = self.chunks.partition_point(|chunk| chunk.end_offset() <= to);
         let chunk = self.chunks.get(at)?;
         let batch = chunk.batches.get(chunk.batches.partition_point(|b| b.end_offset <= to))?;
-        (self.start_offset() <= to).then_some(Place {
+        (self.start_offset() <= to).then_some(LogPosition {
             segment: chunk.segment,
             position: chunk.file_position + u64::from(batch.start),
             offset: batch.base_offset,
@@ -275,7 +294,7 @@ impl Tail {
     }
 
     /// Forgets the batches from `boundary` on, as found by [`Tail::boundary`].
-    pub(super) fn truncate(&mut self, boundary: Place) {
+    pub(super) fn truncate(&mut self, boundary: LogPosition) {
         while self.chunks.len() > 1 && self.active().base_offset > boundary.offset {
             self.take_newest();
         }
@@ -287,7 +306,7 @@ impl Tail {
 
     /// Begins a new chunk behind the batches kept in the last one. What of them is not issued yet
     /// is copied there: in the old place it would be padded with the batches cut off.
-    fn restart_after_kept(&mut self, boundary: Place) {
+    fn restart_after_kept(&mut self, boundary: LogPosition) {
         let number = self.first_chunk + self.chunks.len() as u64 - 1;
         let kept_end = self.active().batches_end();
         let issued = match self.unissued.chunk.cmp(&number) {
@@ -310,7 +329,7 @@ impl Tail {
             self.held_bytes += old.held_bytes();
             self.chunks.push_back(old);
         }
-        self.start_chunk(Place { segment, position, offset }, bytes.len());
+        self.start_chunk(LogPosition { segment, position, offset }, bytes.len());
         for batch in moved {
             let start = batch.start as usize - issued;
             let copy = &bytes[start..start + batch.length as usize];
@@ -323,7 +342,7 @@ impl Tail {
     }
 
     /// Forgets everything; the next append goes to `start`.
-    pub(super) fn reset(&mut self, start: Place) {
+    pub(super) fn reset(&mut self, start: LogPosition) {
         self.first_chunk += self.chunks.len() as u64;
         while let Some(chunk) = self.take_newest() {
             self.retire(chunk);
@@ -392,7 +411,7 @@ impl Tail {
         let grown = (self.held_bytes / 2).clamp(CHUNK_BYTES_MIN, self.chunk_bytes);
         let capacity = length.max(grown).next_multiple_of(alignment);
         TailChunk {
-            memory: Chunk::new(capacity, alignment),
+            memory: Chunk::pooled(capacity, alignment, self.pool.as_ref()),
             segment: Offset::ZERO,
             file_position: 0,
             base_offset: Offset::ZERO,
@@ -406,15 +425,4 @@ impl Tail {
             self.retired.push(chunk);
         }
     }
-}
-
-/// A point of a log: an offset and where its batch starts on disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
-    /// Base offset of the segment.
-    pub(super) segment: Offset,
-    /// Byte in the segment.
-    pub(super) position: u64,
-    /// Base offset of the batch there, or the log end offset.
-    pub(super) offset: Offset,
 }

@@ -58,3 +58,30 @@ impl TailChunk {
         *run = 0..0;
     }
 }
+
+/// One commit group: a contiguous range of one chunk, ready to be written.
+#[derive(Debug)]
+pub(super) struct GroupBytes {
+    /// Base offset of the segment it belongs to.
+    pub(super) segment: Offset,
+    /// Where it goes in the segment.
+    pub(super) position: u64,
+    /// The batches and, in the direct modes, the padding.
+    pub(super) data: Bytes,
+    /// Bytes of batches in `data`.
+    pub(super) payload_bytes: usize,
+    pub(super) records: u64,
+    /// Offset after the group's last batch.
+    pub(super) end_offset: Offset,
+}
+
+/// A point of a log: an offset and where its batch starts on disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct LogPosition {
+    /// Base offset of the segment.
+    pub(super) segment: Offset,
+    /// Byte in the segment.
+    pub(super) position: u64,
+    /// Base offset of the batch there, or the log end offset.
+    pub(super) offset: Offset,
+}

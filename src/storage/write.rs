@@ -11,54 +11,24 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::engine::{FileId, Io, OperationId, Route, Write};
+use crate::measure::storage::{Counter, StorageCounters};
 use crate::types::{DurabilityMode, Flush, MonotonicTime, Offset, Sync};
 
+use super::background::Gate;
 use super::commit::{Commits, Progress};
+use super::flushing::Flushing;
 use super::log::LogStats;
 use super::mode::Plan;
 use super::segments::Segments;
-use super::submit::{Engine, submit};
-use super::tail::{GroupBytes, Place, Tail};
+use super::submit::Engine;
+use super::tail::Tail;
+use super::tail_chunk::{GroupBytes, LogPosition};
+use super::tasks::Task;
 use super::{PartitionLog, StorageError, device};
+use crate::config::node::LogConfig;
 
 /// A buffered write that takes longer has been made to wait for writeback (spec/io.md section 4).
 const WRITEBACK_STALL: Duration = Duration::from_millis(1);
-
-/// Progress of the syncs of `page-cache-flush`.
-#[derive(Debug)]
-struct Flushing {
-    /// Everything below was covered by a sync that was issued.
-    sync_issued_offset: Offset,
-    /// Segment that the data since then is in.
-    segment: Offset,
-    /// When the oldest data since then was written.
-    unsynced_since: Option<MonotonicTime>,
-    /// The `flush.ms` sync in flight; nobody waits for it.
-    background: Option<OperationId>,
-}
-
-impl Flushing {
-    fn new(segment: Offset, synced_offset: Offset) -> Flushing {
-        Flushing {
-            sync_issued_offset: synced_offset,
-            segment,
-            unsynced_since: None,
-            background: None,
-        }
-    }
-
-    /// The log was cut or restarted: what is left is synced.
-    fn cut(&mut self, segment: Offset, synced_offset: Offset) {
-        self.sync_issued_offset = synced_offset;
-        self.segment = segment;
-        self.unsynced_since = None;
-    }
-
-    fn issued(&mut self, offset: Offset) {
-        self.sync_issued_offset = offset;
-        self.unsynced_since = None;
-    }
-}
 
 /// The recent end of a log in memory, and its way to the disk.
 #[derive(Debug)]
@@ -99,37 +69,46 @@ impl Writes {
     }
 
     pub(super) fn check_invariants(&self) {
-        assert!(self.tail.start_offset() <= self.durable_offset, "undurable data not in memory");
         let undurable = self.commits.payload_bytes() + self.tail.unissued_bytes();
         assert_eq!(self.undurable_bytes, undurable, "undurable bytes");
-        self.tail.check_invariants();
     }
 
-    /// Takes a batch into memory; `edit` may change the copy. Gives where in its segment it goes.
-    pub(super) fn append(
-        &mut self,
-        batch: &[u8],
-        base_offset: Offset,
-        end_offset: Offset,
-        edit: impl FnOnce(&mut [u8]),
-    ) -> u64 {
-        let position = self.tail.append_position();
-        self.tail.append(batch, base_offset, end_offset, edit);
-        self.undurable_bytes += batch.len();
-        position
+    pub(super) fn appended(&mut self, bytes: usize) {
+        self.undurable_bytes += bytes;
+    }
+
+    /// Whether the mode ever puts records on the device before they are acknowledged.
+    pub(super) fn reaches_device(&self) -> bool {
+        self.plan.mode != DurabilityMode::PageCache
+    }
+
+    /// Counts a group that goes to its segment.
+    pub(super) fn count(&mut self, group: &GroupBytes) {
+        let payload_bytes = group.payload_bytes as u64;
+        let padding_bytes = group.data.len() as u64 - payload_bytes;
+        self.stats.groups += 1;
+        self.stats.payload_bytes += payload_bytes;
+        self.stats.padding_bytes += padding_bytes;
+        StorageCounters::global().add(Counter::PayloadBytes, payload_bytes);
+        StorageCounters::global().add(Counter::PaddingBytes, padding_bytes);
+    }
+
+    fn count_sync(&mut self) {
+        self.stats.syncs += 1;
+        StorageCounters::global().add(Counter::Syncs, 1);
     }
 
     /// The next append goes to `place`; what lies before is synced.
-    pub(super) fn begin_at(&mut self, place: Place) {
+    pub(super) fn begin_at(&mut self, place: LogPosition) {
         self.tail.reset(place);
         self.flushing.cut(place.segment, place.offset);
     }
 
     /// Forgets the batches from `place` on.
-    pub(super) fn cut(&mut self, place: Place, block_bytes: usize) {
+    pub(super) fn cut(&mut self, place: LogPosition, block_bytes: usize) {
         if place.offset < self.tail.start_offset() {
             let position = device::align_up(place.position, block_bytes);
-            self.tail.reset(Place { position, ..place });
+            self.tail.reset(LogPosition { position, ..place });
         } else {
             self.tail.truncate(place);
         }
@@ -141,7 +120,7 @@ impl Writes {
 
     /// Forgets everything; the log starts and ends at `at`.
     pub(super) fn restart(&mut self, at: Offset) {
-        self.begin_at(Place { segment: at, position: 0, offset: at });
+        self.begin_at(LogPosition { segment: at, position: 0, offset: at });
         self.durable_offset = at;
         self.commits.restart(at);
         self.undurable_bytes = self.commits.payload_bytes();
@@ -153,9 +132,12 @@ impl Writes {
         engine: &mut Engine<'_>,
         segments: &mut Segments,
     ) -> Result<(), StorageError> {
-        while self.commits.in_flight() < self.groups_max {
-            let Some(group) = self.tail.next_group() else { break };
-            self.issue(engine, segments, group)?;
+        while self.commits.in_flight() < self.groups_max
+            && let Some(segment) = self.tail.unissued_segment()
+            && let Some(file) = segments.file_to_write(engine.io, segment)?
+            && let Some(group) = self.tail.next_group()
+        {
+            self.issue(engine, segments, file, group)?;
         }
         Ok(())
     }
@@ -164,14 +146,12 @@ impl Writes {
         &mut self,
         engine: &mut Engine<'_>,
         segments: &mut Segments,
+        file: FileId,
         group: GroupBytes,
     ) -> Result<(), StorageError> {
-        let file = segments.file(engine.io, group.segment);
-        let end = group.position + group.data.len() as u64;
-        segments.issued(group.segment, end)?;
-        self.stats.groups += 1;
-        self.stats.payload_bytes += group.payload_bytes as u64;
-        self.stats.padding_bytes += (group.data.len() - group.payload_bytes) as u64;
+        segments.issued(group.segment, group.position + group.data.len() as u64);
+        self.count(&group);
+        StorageCounters::global().add(Counter::Records, group.records);
         let (end_offset, payload_bytes) = (group.end_offset, group.payload_bytes);
         let waits_for = if self.plan.mode.is_direct() {
             self.write_direct(engine, segments, file, group)?
@@ -193,11 +173,13 @@ impl Writes {
         group: GroupBytes,
     ) -> Result<Option<OperationId>, StorageError> {
         let (sync, route) = (self.plan.sync, self.plan.route);
-        self.stats.syncs += u64::from(sync != Sync::None);
+        if sync != Sync::None {
+            self.count_sync();
+        }
         let GroupBytes { position, data, .. } = group;
         let operation = engine.next_operation();
         let write = Write { operation, file, position, data, sync, route };
-        submit(engine, segments, write, "write the log")
+        engine.submit(segments, write, "write the log")
     }
 
     /// Copies the group to the page cache, on the shard's thread.
@@ -217,7 +199,7 @@ impl Writes {
             sync: Sync::None,
             route: Route::Inline,
         };
-        submit(engine, segments, write, "write the log")?;
+        engine.submit(segments, write, "write the log")?;
         let ended = engine.io.now();
         self.stats.writeback_stalls += u64::from(ended.since(started) > WRITEBACK_STALL);
         if self.flush().is_some() {
@@ -260,12 +242,23 @@ impl Writes {
         if self.flushing.unsynced_since.is_none() || self.flushing.segment == segment {
             return Ok(());
         }
-        let file = segments.file(engine.io, self.flushing.segment);
         self.flushing.issued(segment);
-        let waits_for = self.submit_sync(engine, segments, file)?;
+        let waits_for = self.sync_flushing(engine, segments)?;
         let progress = self.commits.push(waits_for, segment, 0);
         self.advance(progress);
         Ok(())
+    }
+
+    /// Syncs the segment with unsynced records, unless it has been sealed or deleted meanwhile.
+    fn sync_flushing(
+        &mut self,
+        engine: &mut Engine<'_>,
+        segments: &mut Segments,
+    ) -> Result<Option<OperationId>, StorageError> {
+        match segments.starting_at(self.flushing.segment).and_then(|it| it.registered_file()) {
+            Some(file) => self.submit_sync(engine, segments, file),
+            None => Ok(None),
+        }
     }
 
     fn submit_sync(
@@ -274,7 +267,7 @@ impl Writes {
         segments: &Segments,
         file: FileId,
     ) -> Result<Option<OperationId>, StorageError> {
-        self.stats.syncs += 1;
+        self.count_sync();
         let write = Write {
             operation: engine.next_operation(),
             file,
@@ -283,12 +276,12 @@ impl Writes {
             sync: Sync::Fdatasync,
             route: self.plan.route,
         };
-        submit(engine, segments, write, "sync the log")
+        engine.submit(segments, write, "sync the log")
     }
 
     /// When the sync of `flush.ms` is due.
     fn deadline(&self) -> Option<MonotonicTime> {
-        let flush = self.flush()?;
+        let flush = self.flush().filter(|flush| flush.interval < Duration::MAX)?;
         if self.flushing.background.is_some() {
             return None;
         }
@@ -301,9 +294,8 @@ impl Writes {
         engine: &mut Engine<'_>,
         segments: &mut Segments,
     ) -> Result<(), StorageError> {
-        let file = segments.file(engine.io, self.flushing.segment);
         self.flushing.issued(self.tail.issued_offset());
-        self.flushing.background = self.submit_sync(engine, segments, file)?;
+        self.flushing.background = self.sync_flushing(engine, segments)?;
         Ok(())
     }
 
@@ -339,8 +331,9 @@ impl PartitionLog {
         next_operation: &mut u64,
     ) -> Result<Option<Offset>, StorageError> {
         self.health.check()?;
-        self.check_seals()?;
-        if self.pending_cut.is_some() {
+        self.poll_background()?;
+        self.segments.close_unused(io);
+        if self.segments.background.blocks_writes() {
             return Ok(None);
         }
         let before = self.writes.durable_offset;
@@ -370,10 +363,10 @@ impl PartitionLog {
         let progress = progress.ok_or(StorageError::UnknownOperation(operation.0))?;
         self.health.require(result, "write the log", path)?;
         writes.advance(progress);
-        if writes.in_flight() == 0 && self.pending_cut.is_some() {
-            self.finish_cut().map_err(|error| self.health.fail(error))?;
+        if !self.is_deleted {
+            self.poll_background()?;
+            self.after_progress();
         }
-        self.after_progress();
         Ok(self.writes.moved_since(before))
     }
 
@@ -405,11 +398,18 @@ impl PartitionLog {
         self.segments.send_seals(durable_offset);
     }
 
-    /// A failed background sync means acknowledged records may be lost: the log stops.
-    pub(super) fn check_seals(&mut self) -> Result<(), StorageError> {
-        match self.segments.fence.failure() {
-            Some(reason) => Err(self.health.fail_for(reason)),
-            None => Ok(()),
+    /// Switches between `page-cache` and `page-cache-flush`, for a topic's flush settings. Gives
+    /// `false`, and changes nothing, if the log or `config` is of another mode.
+    pub(crate) fn set_buffered_mode(&mut self, config: &LogConfig) -> bool {
+        let modes = [self.writes.plan.mode, config.durability];
+        if modes.iter().any(|mode| mode.is_synced() || mode.is_direct()) {
+            return false;
         }
+        let was_unsynced = !self.writes.reaches_device();
+        self.writes.plan = Plan::new(config);
+        if was_unsynced && self.writes.reaches_device() && self.has_files() {
+            self.segments.background.push_barrier(Gate::Open, Task::SyncNames);
+        }
+        true
     }
 }

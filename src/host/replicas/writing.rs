@@ -42,17 +42,35 @@ impl<L: Log> Replicas<L> {
         &mut self,
         at: &mut Surroundings<'_, P>,
     ) {
+        loop {
+            self.queue_writes(at);
+            check(at.shard, at.place.commit(at.io, &mut self.ready));
+            while let Some(id) = self.ready.pop() {
+                self.slot(id).into_iter().for_each(|slot| self.mark_dirty(slot));
+            }
+            if self.dirty.is_empty() {
+                break;
+            }
+        }
+        self.overview.limit_memory(&mut self.slots, at.shard.config.memory_bytes_max);
+    }
+
+    fn queue_writes<P: Place<Log = L>>(&mut self, at: &mut Surroundings<'_, P>) {
         while let Some(slot) = self.dirty.pop() {
             let Some(replica) = self.slots.get_mut(slot) else { continue };
             replica.is_dirty = false;
-            let started = replica.log.start_writes(at.io, &mut replica.next_operation);
+            let started = at.place.start_writes(
+                replica.id,
+                &mut replica.log,
+                at.io,
+                &mut replica.next_operation,
+            );
             self.overview.update(slot, self.slots.get_mut(slot));
             if let Some(Some(offset)) = check(at.shard, started) {
                 let now = at.io.now();
                 self.durable(at, slot, offset, now);
             }
         }
-        self.overview.limit_memory(&mut self.slots, at.shard.config.memory_bytes_max);
     }
 
     /// A write or sync is done.
@@ -133,6 +151,7 @@ impl<L: Log> Replicas<L> {
         self.follow(slot, None);
         if let Some(replica) = self.slots.get_mut(slot) {
             replica.is_doomed = true;
+            check(at.shard, at.place.begin_delete(id, &mut replica.log, at.io));
             replica.isr_watch.end(at.place.events());
         }
         self.bury(at, slot);

@@ -1,13 +1,14 @@
 //! A broker's process: shards that share nothing, one thread each, and their start and stop. What a
 //! shard does is in [`crate::host`].
 //!
-//! In reading order: `shard` (the loop), `process` (what it gives to the host), `mailbox` (between
-//! shards), `room` (what the broker can hold), `events` and `gauges` (for results and scrapers),
+//! In reading order: `shard` (the loop), `process` and `log` (what it gives to the host), `mailbox`
+//! (between shards), `room` (what the broker can hold), `events` and `gauges` (for results and scrapers),
 //! `fault_control` and `slow_disk` (faults on demand).
 
 mod events;
 mod fault_control;
 mod gauges;
+mod log;
 mod mailbox;
 mod process;
 mod room;
@@ -45,7 +46,7 @@ use crate::node::clean_shutdown::{self, LastStop, LastStopError};
 use crate::node::data_directory::{self, DataDirectoryError, Owner};
 use crate::protocol::controller::Registration;
 use crate::protocol::metadata::{DirectoryId, IncarnationId};
-use crate::storage::{self, Preparer, StorageError};
+use crate::storage::{self, Preparer, ShardStorage, StorageError, StorageOptions};
 use crate::store::bucket::Bucket;
 use crate::store::service::{Buckets, Service, wait_for};
 use crate::types::EngineKind;
@@ -53,6 +54,9 @@ use crate::types::EngineKind;
 /// A controller that says nothing for so long, though asked, is given up: Kafka's
 /// `controller.quorum.request.timeout.ms`. The metadata log's long poll is answered more often.
 const CONTROLLER_SILENCE_MAX: Duration = Duration::from_secs(2);
+
+/// Memory that a broker touches at its start, over all shards. More is taken as it is needed.
+const POOL_BYTES_MAX: usize = 2 << 30;
 
 /// Why a broker ended other than by being asked to.
 #[derive(Debug, thiserror::Error)]
@@ -110,6 +114,7 @@ pub enum BrokerError {
 /// `stops_with_input`. Prints one JSON line with its address once it listens.
 pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerError> {
     storage::validate(&config.log)?;
+    storage::check_versions(&config.data_dir)?;
     let owner = Owner { role: "broker", node: config.node_id, cluster_id: &config.cluster_id };
     let data_directory = data_directory::claim(&config.data_dir, owner)?;
     let cpus = cpus(&config)?;
@@ -157,7 +162,8 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
     let events = config.events_file.as_deref().map(EventWriter::start).transpose()?;
     let open_replicas = OpenReplicas::new(&config);
     let (ended, ends) = mpsc::channel();
-    for (index, inbox) in inboxes.into_iter().enumerate() {
+    let storages = open_storage(&config, &preparer)?;
+    for (index, (inbox, storage)) in inboxes.into_iter().zip(storages).enumerate() {
         let id = ShardId(index as u8);
         let (link, metrics) = match id {
             ShardId::FIRST => {
@@ -168,8 +174,8 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
             _ => (None, None),
         };
         let sink = events.as_ref().map_or_else(EventSink::nowhere, EventWriter::sink);
-        let (config, preparer, open) = (config.clone(), preparer.clone(), open_replicas.clone());
-        let process = Process::new(config.clone(), mailboxes.clone(), preparer, open)
+        let (config, open) = (config.clone(), open_replicas.clone());
+        let process = Process::new(config.clone(), mailboxes.clone(), storage, open)
             .with_metrics(metrics)
             .with_traffic(traffic.clone())
             .with_store(store.clone(), mailboxes[index].clone())
@@ -194,6 +200,24 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
     ends.into_iter().collect::<Result<(), BrokerError>>()?;
     events.into_iter().for_each(EventWriter::finish);
     Ok(())
+}
+
+/// Replays the journals of the last start, and gives each shard its storage.
+fn open_storage(
+    config: &BrokerConfig,
+    preparer: &Preparer,
+) -> Result<Vec<ShardStorage>, StorageError> {
+    let options = StorageOptions {
+        data_directory: &config.data_dir,
+        log: &config.log,
+        storage: &config.storage,
+        shards: config.shards,
+        pool_bytes: config.memory_bytes_max.min(POOL_BYTES_MAX / config.shards),
+        preparer,
+    };
+    let (storages, damages) = options.open()?;
+    damages.iter().for_each(|damage| tell(format_args!("{damage}")));
+    Ok(storages)
 }
 
 /// Says what is wrong with the own bucket, if anything: followers do without it meanwhile.

@@ -10,27 +10,24 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use self::stored_logs::StoredLogs;
 use super::events::EventSink;
+use super::log::Log;
 use super::mailbox::Mailbox;
-use super::room::{self, OpenReplica, OpenReplicas};
+use super::room::{self, OpenReplicas};
 use crate::config::node::BrokerConfig;
-use crate::engine::{Io, OperationId};
-use crate::host::{self, HostError, Message, Opened, Place, Reading, ShardId, Wanted};
+use crate::engine::Io;
+use crate::host::{HostError, Message, Opened, Place, ShardId};
 use crate::measure::clock;
 use crate::measure::traffic::Traffic;
 use crate::node::{announce, clean_shutdown, tell};
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::controller::Resources;
 use crate::protocol::group::coordinator::OFFSETS_TOPIC;
-use crate::storage::{
-    self, Contents, DiskRead, PartitionLog, Preparer, Read, Recovery, StorageError,
-};
+use crate::storage::{self, Recovery, ShardStorage, StorageError};
 use crate::store;
 use crate::store::service::{Reply, Service};
-use crate::types::{BrokerEpoch, LeaderEpoch, MonotonicTime, Offset, TopicPartition};
+use crate::types::{BrokerEpoch, MonotonicTime, Offset, TopicPartition};
 
 /// Connections closed for what they sent of which a shard tells.
 const MISUNDERSTOOD_TOLD_MAX: u32 = 10;
@@ -39,7 +36,7 @@ const MISUNDERSTOOD_TOLD_MAX: u32 = 10;
 pub(super) struct Process {
     config: Arc<BrokerConfig>,
     mailboxes: Vec<Mailbox>,
-    preparer: Preparer,
+    pub(super) storage: ShardStorage,
     /// Where metrics are served; told together with the broker's own address.
     metrics: Option<SocketAddr>,
     events: EventSink,
@@ -57,36 +54,18 @@ pub(super) struct Process {
     misunderstood: u32,
 }
 
-/// A log, counted while it has files open.
-pub(super) struct Log {
-    log: PartitionLog,
-    open: OpenReplicas,
-    counted: Option<OpenReplica>,
-    has_refused: bool,
-}
-
-impl Log {
-    /// Says once why there are no files for it.
-    fn refuse(&mut self, why: &dyn fmt::Display) {
-        if !std::mem::replace(&mut self.has_refused, true) {
-            let directory = self.log.directory().display();
-            tell(format_args!("{directory}: takes no records: {why}"));
-        }
-    }
-}
-
 impl Process {
     pub(super) fn new(
         config: Arc<BrokerConfig>,
         mailboxes: Vec<Mailbox>,
-        preparer: Preparer,
+        storage: ShardStorage,
         open: OpenReplicas,
     ) -> Process {
         Process {
             stored: StoredLogs::new(&config.data_dir),
             config,
             mailboxes,
-            preparer,
+            storage,
             metrics: None,
             events: EventSink::nowhere(),
             traffic: Arc::default(),
@@ -178,20 +157,46 @@ impl Place for Process {
         io: &mut dyn Io,
     ) -> Result<Opened<Log>, StorageError> {
         let directory = self.config.data_dir.join(format!("{name}-{}", id.partition));
-        let log = match name {
+        let config = match name {
             OFFSETS_TOPIC => self.config.offsets_log(),
             _ => self.config.log,
         };
         self.stored.claim(id, &directory)?;
-        let opened = PartitionLog::open(&directory, id.topic, &log, &self.preparer, io);
+        let opened = self.storage.open_log(id, &directory, &config, io);
         let (log, recovery) = match opened {
             Ok(opened) => opened,
             Err(error) => return self.not_served(id, &directory, error),
         };
         self.unopened.remove(&id);
         tell_of_cut(&directory, &recovery);
-        let counted = log.has_files().then(|| self.open.one());
-        Ok(Opened::Log(Log { log, open: self.open.clone(), counted, has_refused: false }))
+        Ok(Opened::Log(Log::new(log, config, self.open.clone())))
+    }
+
+    fn start_writes(
+        &mut self,
+        id: TopicPartition,
+        log: &mut Log,
+        io: &mut dyn Io,
+        next_operation: &mut u64,
+    ) -> Result<Option<Offset>, StorageError> {
+        self.storage.start_writes(id, &mut log.log, io, next_operation)
+    }
+
+    fn commit(
+        &mut self,
+        io: &mut dyn Io,
+        ready: &mut Vec<TopicPartition>,
+    ) -> Result<(), StorageError> {
+        self.storage.commit(io, ready)
+    }
+
+    fn begin_delete(
+        &mut self,
+        id: TopicPartition,
+        log: &mut Log,
+        io: &mut dyn Io,
+    ) -> Result<(), StorageError> {
+        self.storage.delete_log(id, &mut log.log, io)
     }
 
     fn stored_logs(
@@ -224,7 +229,12 @@ impl Place for Process {
                 files: closed?,
             })
         });
-        vouched.collect()
+        let mut vouched: Vec<_> = vouched.collect();
+        // After any failure the journal keeps its entries for the next start.
+        if vouched.iter().all(Result::is_ok) {
+            vouched.extend(self.storage.close(io).err().map(Err));
+        }
+        vouched
     }
 
     fn wall_ms(&self) -> i64 {
@@ -261,7 +271,7 @@ impl Place for Process {
         &self.traffic
     }
 
-    fn storage_report(&self, since: crate::types::MonotonicTime) -> Option<Vec<u8>> {
+    fn storage_report(&self, since: MonotonicTime) -> Option<Vec<u8>> {
         super::gauges::storage_report(&self.config, since)
     }
 
@@ -295,151 +305,5 @@ impl Place for Process {
             self.misunderstood += 1;
             tell(format_args!("closed a connection for what it sent: {what}"));
         }
-    }
-}
-
-impl host::Log for Log {
-    type DiskRead = DiskRead;
-
-    fn make_files(&mut self) -> Result<bool, StorageError> {
-        if self.counted.is_some() {
-            return Ok(true);
-        }
-        if !self.open.have_room() {
-            self.refuse(&room::too_few_files());
-            return Ok(false);
-        }
-        if let Err(error) = self.log.make_files() {
-            let StorageError::Io { source, .. } = &error else { return Err(error) };
-            let Some(remedy) = room::remedy(source) else { return Err(error) };
-            self.refuse(&format_args!("{error}: {remedy}"));
-            return Ok(false);
-        }
-        self.counted = Some(self.open.one());
-        Ok(true)
-    }
-
-    fn append(
-        &mut self,
-        batch: &Bytes,
-        base_offset: Offset,
-        end_offset: Offset,
-        leader_epoch: LeaderEpoch,
-        stamp: bool,
-    ) -> Result<(), StorageError> {
-        self.log.append(batch, base_offset, end_offset, leader_epoch, stamp)
-    }
-
-    fn read(
-        &self,
-        io: &mut dyn Io,
-        operation: OperationId,
-        wanted: Wanted,
-        out: &mut Vec<Bytes>,
-    ) -> Result<Reading<DiskRead>, StorageError> {
-        Ok(match self.log.read(wanted.from, wanted.until, wanted.bytes_max, out)? {
-            Read::Memory { end_offset, .. } => Reading::Done(end_offset),
-            Read::Disk(read) => {
-                io.submit_read(operation, read.file, read.position, read.length);
-                Reading::Started(read)
-            }
-        })
-    }
-
-    fn active_segment_start(&self) -> Offset {
-        storage::active_segment_start(&self.log)
-    }
-
-    fn is_in_memory(&self, from: Offset) -> bool {
-        self.log.is_in_memory(from)
-    }
-
-    fn finish_read(
-        &self,
-        read: &DiskRead,
-        bytes: Bytes,
-        out: &mut Vec<Bytes>,
-    ) -> Result<Offset, StorageError> {
-        self.log.complete_disk_read(read, bytes, out)
-    }
-
-    fn start_writes(
-        &mut self,
-        io: &mut dyn Io,
-        next_operation: &mut u64,
-    ) -> Result<Option<Offset>, StorageError> {
-        self.log.start_writes(io, next_operation)
-    }
-
-    fn written(
-        &mut self,
-        operation: OperationId,
-        result: io::Result<()>,
-    ) -> Result<Option<Offset>, StorageError> {
-        self.log.written(operation, result)
-    }
-
-    fn deadline(&self) -> Option<MonotonicTime> {
-        self.log.deadline()
-    }
-
-    fn on_deadline(
-        &mut self,
-        io: &mut dyn Io,
-        next_operation: &mut u64,
-    ) -> Result<(), StorageError> {
-        self.log.on_deadline(io, next_operation)
-    }
-
-    fn truncate(&mut self, io: &mut dyn Io, to: Offset) -> Result<Offset, StorageError> {
-        self.log.truncate(io, to)
-    }
-
-    fn restart(&mut self, io: &mut dyn Io, at: Offset) -> Result<(), StorageError> {
-        self.log.restart(io, at)
-    }
-
-    fn delete(self, io: &mut dyn Io) -> Result<(), StorageError> {
-        self.log.delete(io)
-    }
-
-    fn contents(&self) -> &Contents {
-        self.log.contents()
-    }
-
-    fn log_start_offset(&self) -> Offset {
-        self.log.log_start_offset()
-    }
-
-    fn durable_offset(&self) -> Offset {
-        self.log.durable_offset()
-    }
-
-    fn age_producers(&mut self) {
-        self.log.age_producers();
-    }
-
-    fn undurable_bytes(&self) -> usize {
-        self.log.undurable_bytes()
-    }
-
-    fn memory_bytes(&self) -> usize {
-        storage::memory_bytes(&self.log)
-    }
-
-    fn forget_oldest(&mut self) -> bool {
-        storage::forget_oldest(&mut self.log)
-    }
-
-    fn stored_bytes(&self) -> u64 {
-        self.log.stored_bytes()
-    }
-
-    fn in_flight(&self) -> usize {
-        self.log.in_flight()
-    }
-
-    fn name(&self) -> String {
-        self.log.directory().display().to_string()
     }
 }

@@ -13,7 +13,10 @@ use crate::config::node::BrokerConfig;
 use crate::protocol::controller::{
     FILES_PER_REPLICA, Resources, connections_max, limit_beside, replicas_max,
 };
-use crate::types::{EngineKind, FilePreparation};
+use crate::types::{EngineKind, Preparation};
+
+/// Directory, metadata and segment: an inode and a block each.
+const NEW_LOG_FILES: u64 = 3;
 
 /// What connections take of the files that this process may have open.
 #[derive(Clone, Copy, Debug)]
@@ -124,10 +127,10 @@ pub(super) fn resources(config: &BrokerConfig, open: &OpenReplicas) -> Option<Re
         open_files_max: open.connections.limit_beside(),
         disk: disk.finish(),
         free_bytes: space.f_bavail.saturating_mul(space.f_frsize),
-        replica_bytes: match config.log.durability.preparation() {
+        replica_bytes: match config.storage.segment_preparation(config.log.durability) {
             // There is no file before the first record.
-            FilePreparation::Reserved => 0,
-            FilePreparation::ZeroFilled => config.log.segment_bytes,
+            Preparation::Fallocate | Preparation::Growing => 0,
+            Preparation::ZeroFill => config.log.segment_bytes,
         },
         replicas,
     })
@@ -157,4 +160,13 @@ pub(super) fn remedy(error: &io::Error) -> Option<String> {
         ),
         _ => None,
     }
+}
+
+/// What to do about it, if the file system of `directory` has no space for a new log.
+pub(super) fn full_disk(directory: &std::path::Path) -> Option<String> {
+    let space = statvfs(directory).ok()?;
+    // File systems without a limit state a size of zero.
+    let is_full = (space.f_blocks > 0 && space.f_bavail < NEW_LOG_FILES)
+        || (space.f_files > 0 && space.f_favail < NEW_LOG_FILES);
+    remedy(&io::Error::from_raw_os_error(libc::ENOSPC)).filter(|_| is_full)
 }

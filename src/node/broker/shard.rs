@@ -11,6 +11,7 @@ use crate::engine::{App, Event, Io};
 use crate::host::{Host, HostError, Message};
 use crate::measure::storage::StorageCounters;
 use crate::measure::storage::stalls::StallDetector;
+use crate::storage::ShardStorage;
 use crate::types::MonotonicTime;
 
 /// See the module.
@@ -53,6 +54,9 @@ impl Shard {
 
     fn write_done(&mut self, io: &mut dyn Io, completion: Completion) {
         let Completion { operation, result, completed } = completion;
+        if ShardStorage::owns(operation) {
+            return self.host.place_mut().storage.written(operation, result);
+        }
         self.host.on_event(io, Event::Written { operation, result, completed });
     }
 }
@@ -109,7 +113,8 @@ impl App for Shard {
     fn deadline(&self) -> Option<MonotonicTime> {
         let publisher = self.publisher.as_ref().map(Publisher::due);
         let slow_disk = self.slow_disk.as_ref().and_then(SlowDisk::deadline);
-        [self.host.deadline(), publisher, slow_disk].into_iter().flatten().min()
+        let storage = self.host.place().storage.deadline();
+        [self.host.deadline(), storage, publisher, slow_disk].into_iter().flatten().min()
     }
 
     fn is_finished(&self) -> bool {

@@ -148,6 +148,7 @@ impl Broker {
     fn start(data_dir: &Path, shards: usize) -> Broker {
         let text = format!(
             "node_id = 2\ncluster_id = \"c\"\nlisten = \"127.0.0.1:9094\"\nshards = {shards}\n\
+             memory_bytes_max = \"1MiB\"\n\
              data_dir = \"{}\"\ncontrollers = \"{CONTROLLER}\"\n[log]\ndurability = \"page-cache\"\nsegment_bytes = \"2MiB\"\n",
             data_dir.display()
         );
@@ -161,7 +162,8 @@ impl Broker {
         let inbox = inboxes.next().expect("a shard");
         let preparer = Preparer::start().expect("a thread");
         let mailbox = mailboxes[0].clone();
-        let process = Process::new(config.clone(), mailboxes, preparer, OpenReplicas::new(&config));
+        let storage = super::open_storage(&config, &preparer).expect("storage").remove(0);
+        let process = Process::new(config.clone(), mailboxes, storage, OpenReplicas::new(&config));
         let host = Host::new(ShardId::FIRST, config, ClockId(1), process, Some(link));
         let shard = Shard::new(host, mailbox, inbox);
         let io = Sockets {

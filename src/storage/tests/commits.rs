@@ -183,7 +183,7 @@ fn unsynced_records_of_a_segment_that_was_left_are_synced_before_the_next_counts
     assert_eq!(bench.start(), None);
     assert_eq!(bench.disk.pending.len(), 1);
     let (file, sync) = (bench.disk.pending[0].file, bench.disk.pending[0].sync);
-    assert_eq!((file, sync), (bench.log.segments.list[0].registered_file(), Sync::Fdatasync));
+    assert_eq!((Some(file), sync), (bench.log.segments.list[0].registered_file(), Sync::Fdatasync));
     assert_eq!(bench.complete(0), Some(Offset(5)));
     assert_eq!(bench.log.stats().syncs, 1);
     bench.check_content();

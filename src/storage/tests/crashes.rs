@@ -43,7 +43,7 @@ fn step() -> impl Strategy<Value = Step> {
 /// Crashes, recovers, and compares with the model.
 fn crash(bench: &mut Bench, uncut: &mut Vec<Batch>) {
     let durable = bench.log.durable_offset();
-    if bench.log.pending_cut.is_some() {
+    if bench.log.segments.background.blocks_writes() {
         // The disk still holds what a truncation dropped, and nothing that came after it.
         bench.batches = std::mem::take(uncut);
     }
@@ -89,7 +89,7 @@ fn run(bench: &mut Bench, steps: &[Step]) {
 
 /// `uncut` becomes what the disk may hold until the cut reaches it.
 fn truncate(bench: &mut Bench, back: usize, uncut: &mut Vec<Batch>) {
-    if bench.log.pending_cut.is_none() {
+    if !bench.log.segments.background.blocks_writes() {
         uncut.clone_from(&bench.batches);
     }
     let at = bench.batches.len().checked_sub(back + 1);

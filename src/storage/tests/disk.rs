@@ -53,6 +53,10 @@ impl Disk {
         (write.operation, self.execute(&write))
     }
 
+    pub(super) fn open_files(&self) -> usize {
+        self.files.len()
+    }
+
     /// The result of a read that was submitted.
     pub(super) fn take_read(&mut self, operation: OperationId) -> Bytes {
         let at = self.reads.iter().position(|(read, _)| *read == operation).expect("submitted");
@@ -106,6 +110,9 @@ impl Disk {
         }
         let file = self.files.get_mut(&write.file).expect("registered");
         file.file.write_all_at(&write.data, write.position)?;
+        if write.sync != Sync::None {
+            super::power::intercept_sync(&file.file);
+        }
         match write.sync {
             Sync::None => {}
             Sync::Fdatasync => {
@@ -229,6 +236,6 @@ impl Io for Disk {
     }
 
     fn waker(&self) -> Waker {
-        unreachable!("a log wakes nobody")
+        Waker::new().expect("an eventfd")
     }
 }

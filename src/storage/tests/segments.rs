@@ -24,7 +24,7 @@ fn fill(bench: &mut Bench, segments: usize) {
 
 fn wait_sealed(bench: &Bench) {
     let last = bench.log.segments.list.last().expect("one at least").base_offset;
-    bench.preparer.wait_until(&bench.log.segments.fence, |state| state.recovery_point >= last);
+    assert!(bench.log.segments.background.queue.drain().recovery_point >= last);
 }
 
 #[test]
@@ -98,7 +98,10 @@ fn the_next_segment_is_prepared_ahead_and_full_of_zeros() {
     }
     let used = bench.log.segments.active().end_position;
     assert!((SEGMENT_BYTES / 2..SEGMENT_BYTES * 3 / 4).contains(&used), "ordered at half: {used}");
-    order.expect("ordered").wait_ready();
+    let order = order.expect("ordered");
+    while order.is_pending() {
+        thread::sleep(Duration::from_millis(1));
+    }
     fill(&mut bench, 2);
     assert_eq!(bench.log.stats().preparation_stalls, 0);
     let paths = bench.segment_paths();
@@ -239,9 +242,9 @@ fn a_failed_seal_takes_the_log_offline() {
     fs::create_dir(&index).expect("made");
     while bench.log.stats().segments < 2 {
         bench.append_some(5);
-        bench.start();
     }
-    bench.preparer.wait_until(&bench.log.segments.fence, |state| state.has_failed());
+    bench.start();
+    drop(bench.log.segments.background.queue.drain());
     let error = bench.log.start_writes(&mut bench.disk, &mut 0).expect_err("seal failed");
     assert!(error.to_string().contains("cannot replace the checkpoint"), "{error}");
 }

@@ -13,8 +13,6 @@ use crate::types::{PartitionId, TopicPartition};
 
 /// Holds the logs of topics that the controllers do not know, by topic id and partition.
 const STRAY_DIRECTORY: &str = "stray";
-/// Of a directory that is being deleted. No log has it: their names end in a number.
-const DELETE_SUFFIX: &str = "-delete";
 
 /// One shard's list of them.
 pub(super) struct StoredLogs {
@@ -24,15 +22,7 @@ pub(super) struct StoredLogs {
 }
 
 impl StoredLogs {
-    /// Also completes deletions that a crash interrupted.
     pub(super) fn new(data_dir: &Path) -> StoredLogs {
-        for entry in fs::read_dir(data_dir).into_iter().flatten().flatten() {
-            let name = entry.file_name();
-            if name.to_string_lossy().strip_suffix(DELETE_SUFFIX).and_then(split_name).is_some() {
-                // What stays only takes space, and is tried again at the next start.
-                let _ = fs::remove_dir_all(entry.path());
-            }
-        }
         let has_strays = data_dir.join(STRAY_DIRECTORY).is_dir();
         StoredLogs { data_dir: data_dir.to_owned(), directories: BTreeMap::new(), has_strays }
     }
@@ -77,13 +67,9 @@ impl StoredLogs {
         }
     }
 
-    /// Renames first: segments that a crash left without their topic id would pass for those of the
-    /// next topic with this name.
     pub(super) fn delete(&mut self, id: TopicPartition) -> Result<(), HostError> {
         let Some(directory) = self.directories.remove(&id) else { return Ok(()) };
-        let doomed = self.data_dir.join(unique_name(id) + DELETE_SUFFIX);
-        let deleted = rename(&directory, &doomed).and_then(|()| fs::remove_dir_all(&doomed));
-        deleted.map_err(failed("delete", &directory))?;
+        storage::remove_log(&directory)?;
         tell(format_args!("{}: removed, as topic {} was deleted", directory.display(), id.topic));
         Ok(())
     }

@@ -1,0 +1,212 @@
+//! A partition log as the host sees it, within the broker's limit on open files.
+
+use std::{fmt, io};
+
+use bytes::Bytes;
+
+use super::room::{self, OpenReplica, OpenReplicas};
+use crate::config::node::LogConfig;
+use crate::engine::{Io, OperationId};
+use crate::host::{self, Reading, Wanted};
+use crate::node::tell;
+use crate::storage::{self, Contents, DiskRead, PartitionLog, Read, SegmentSummary, StorageError};
+use crate::types::{DurabilityMode, Flush, LeaderEpoch, MonotonicTime, Offset};
+
+/// A log, counted while it has files open.
+pub(super) struct Log {
+    pub(super) log: PartitionLog,
+    /// Without the topic's overrides.
+    config: LogConfig,
+    open: OpenReplicas,
+    counted: Option<OpenReplica>,
+    has_refused: bool,
+}
+
+impl Log {
+    pub(super) fn new(log: PartitionLog, config: LogConfig, open: OpenReplicas) -> Log {
+        let counted = log.has_files().then(|| open.one());
+        Log { log, config, open, counted, has_refused: false }
+    }
+
+    /// Says once why there are no files for it.
+    fn refuse(&mut self, why: &dyn fmt::Display) {
+        if !std::mem::replace(&mut self.has_refused, true) {
+            let directory = self.log.directory().display();
+            tell(format_args!("{directory}: takes no records: {why}"));
+        }
+    }
+}
+
+impl host::Log for Log {
+    type DiskRead = DiskRead;
+
+    fn make_files(&mut self) -> Result<bool, StorageError> {
+        if self.counted.is_some() {
+            return Ok(true);
+        }
+        if !self.open.have_room() {
+            self.refuse(&room::too_few_files());
+            return Ok(false);
+        }
+        // The files are created in the background, where a failure ends the broker.
+        if let Some(remedy) = self.log.directory().parent().and_then(room::full_disk) {
+            self.refuse(&remedy);
+            return Ok(false);
+        }
+        self.log.make_files()?;
+        self.counted = Some(self.open.one());
+        Ok(true)
+    }
+
+    fn append(
+        &mut self,
+        batch: &Bytes,
+        base_offset: Offset,
+        end_offset: Offset,
+        leader_epoch: LeaderEpoch,
+        stamp: bool,
+    ) -> Result<(), StorageError> {
+        self.log.append(batch, base_offset, end_offset, leader_epoch, stamp)
+    }
+
+    fn read(
+        &self,
+        io: &mut dyn Io,
+        operation: OperationId,
+        wanted: Wanted,
+        out: &mut Vec<Bytes>,
+    ) -> Result<Reading<DiskRead>, StorageError> {
+        Ok(match self.log.read(wanted.from, wanted.until, wanted.bytes_max, out)? {
+            Read::Memory { end_offset, .. } => Reading::Done(end_offset),
+            Read::Disk(read) if self.log.submit_read(io, operation, &read) => {
+                Reading::Started(read)
+            }
+            // No descriptor is left: the fetcher asks again.
+            Read::Disk(_) => Reading::Done(wanted.from),
+        })
+    }
+
+    fn active_segment_start(&self) -> Offset {
+        storage::active_segment_start(&self.log)
+    }
+
+    fn is_in_memory(&self, from: Offset) -> bool {
+        self.log.is_in_memory(from)
+    }
+
+    fn finish_read(
+        &self,
+        read: &DiskRead,
+        bytes: Bytes,
+        out: &mut Vec<Bytes>,
+    ) -> Result<Offset, StorageError> {
+        self.log.complete_disk_read(read, bytes, out)
+    }
+
+    fn start_writes(
+        &mut self,
+        io: &mut dyn Io,
+        next_operation: &mut u64,
+    ) -> Result<Option<Offset>, StorageError> {
+        self.log.start_writes(io, next_operation)
+    }
+
+    fn written(
+        &mut self,
+        operation: OperationId,
+        result: io::Result<()>,
+    ) -> Result<Option<Offset>, StorageError> {
+        self.log.written(operation, result)
+    }
+
+    fn deadline(&self) -> Option<MonotonicTime> {
+        self.log.deadline()
+    }
+
+    fn on_deadline(
+        &mut self,
+        io: &mut dyn Io,
+        next_operation: &mut u64,
+    ) -> Result<(), StorageError> {
+        self.log.on_deadline(io, next_operation)
+    }
+
+    fn truncate(&mut self, io: &mut dyn Io, to: Offset) -> Result<Offset, StorageError> {
+        self.log.truncate(io, to)
+    }
+
+    fn restart(&mut self, io: &mut dyn Io, at: Offset) -> Result<(), StorageError> {
+        self.log.restart(io, at)
+    }
+
+    fn segments(&self) -> Vec<SegmentSummary> {
+        self.log.segment_summaries()
+    }
+
+    fn advance_log_start(&mut self, io: &mut dyn Io, to: Offset) -> Result<(), StorageError> {
+        self.log.advance_log_start(io, to)
+    }
+
+    fn roll(&mut self) {
+        self.log.roll();
+    }
+
+    fn set_segment_bytes(&mut self, bytes: Option<u64>) {
+        self.log.set_segment_bytes(bytes.unwrap_or(self.config.segment_bytes));
+    }
+
+    fn set_flush(&mut self, flush: Option<Flush>) -> bool {
+        let mut config = self.config;
+        if let Some(flush) = flush {
+            config.durability = DurabilityMode::PageCacheFlush(flush);
+            if self.config.durability == DurabilityMode::PageCache {
+                config.commit_route = storage::default_route(config.durability);
+            }
+        }
+        self.log.set_buffered_mode(&config) || flush.is_none()
+    }
+
+    fn delete(self, io: &mut dyn Io) -> Result<(), StorageError> {
+        self.log.delete(io)
+    }
+
+    fn contents(&self) -> &Contents {
+        self.log.contents()
+    }
+
+    fn log_start_offset(&self) -> Offset {
+        self.log.log_start_offset()
+    }
+
+    fn durable_offset(&self) -> Offset {
+        self.log.durable_offset()
+    }
+
+    fn age_producers(&mut self) {
+        self.log.age_producers();
+    }
+
+    fn undurable_bytes(&self) -> usize {
+        self.log.undurable_bytes()
+    }
+
+    fn memory_bytes(&self) -> usize {
+        storage::memory_bytes(&self.log)
+    }
+
+    fn forget_oldest(&mut self) -> bool {
+        storage::forget_oldest(&mut self.log)
+    }
+
+    fn stored_bytes(&self) -> u64 {
+        self.log.stored_bytes()
+    }
+
+    fn in_flight(&self) -> usize {
+        self.log.in_flight()
+    }
+
+    fn name(&self) -> String {
+        self.log.directory().display().to_string()
+    }
+}

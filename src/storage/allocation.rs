@@ -1,0 +1,137 @@
+//! Disk space of a segment file under each [`Preparation`]: creating, extending, truncating.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use bytes::Bytes;
+use rustix::fs::FallocateFlags;
+use rustix::io::Errno;
+
+use super::aligned::Chunk;
+use super::{StorageError, device};
+use crate::measure::storage::{Counter, StorageCounters};
+use crate::types::Preparation;
+
+/// Files are filled and scanned in pieces of this size: the largest write whose latency is still
+/// near that of a small one (spec/io.md section 2, "Group commit").
+pub(super) const PIECE_BYTES: usize = 1 << 20;
+
+/// How the segment files of a log are made.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SegmentSpec {
+    pub(super) capacity_bytes: u64,
+    /// The least that fallocate reserves; more follows as the log is written.
+    pub(super) allocation_bytes_min: u64,
+    pub(super) preparation: Preparation,
+    /// Whether fallocate leaves the file size alone. Where appends are synced it does not, so that
+    /// a sync carries no size change.
+    pub(super) keeps_size: bool,
+    pub(super) direct: bool,
+    pub(super) block_bytes: usize,
+}
+
+impl SegmentSpec {
+    /// Space to allocate for a segment that is expected to take `wanted_bytes`.
+    pub(super) fn allocation(&self, wanted_bytes: u64) -> u64 {
+        match self.preparation {
+            Preparation::Growing => 0,
+            Preparation::ZeroFill => self.capacity_bytes,
+            Preparation::Fallocate => {
+                let bytes = wanted_bytes.max(self.allocation_bytes_min);
+                device::align_up(bytes, PIECE_BYTES).min(self.capacity_bytes)
+            }
+        }
+    }
+
+    /// Creates the file at `path` with `bytes` allocated. Its name is not durable yet.
+    pub(super) fn create(
+        &self,
+        path: &Path,
+        bytes: u64,
+        pause: impl FnMut() -> io::Result<()>,
+    ) -> Result<File, StorageError> {
+        let file = device::open_segment(path, true, self.direct)?;
+        let mut prepared = self.allocate(&file, bytes);
+        if self.preparation == Preparation::ZeroFill {
+            prepared = prepared.and_then(|()| self.fill(&file, bytes, pause));
+        }
+        if !self.keeps_size {
+            prepared = prepared.and_then(|()| device::sync_all(&file));
+        }
+        prepared.map_err(StorageError::io("prepare the segment", path))?;
+        Ok(file)
+    }
+
+    /// Reserves the first `bytes`. A file system without fallocate, or too full for it, may still
+    /// take the appends.
+    pub(super) fn allocate(&self, file: &File, bytes: u64) -> io::Result<()> {
+        if bytes == 0 {
+            return Ok(());
+        }
+        // The size of a zero-filled file shows how far the fill came.
+        let flags = match self.keeps_size || self.preparation == Preparation::ZeroFill {
+            true => FallocateFlags::KEEP_SIZE,
+            false => FallocateFlags::empty(),
+        };
+        match rustix::fs::fallocate(file, flags, 0, bytes) {
+            Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSPC) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn fill(
+        &self,
+        file: &File,
+        bytes: u64,
+        mut pause: impl FnMut() -> io::Result<()>,
+    ) -> io::Result<()> {
+        let zeros = zeros(bytes.min(PIECE_BYTES as u64) as usize, self.block_bytes);
+        for at in (0..bytes).step_by(PIECE_BYTES) {
+            if at > 0 {
+                pause()?;
+            }
+            let length = (bytes - at).min(PIECE_BYTES as u64);
+            file.write_all_at(&zeros[..length as usize], at)?;
+            if !self.direct {
+                // One sync at the end would send all of it to the device at once.
+                device::sync_data(file)?;
+            }
+            StorageCounters::global().add(Counter::ZeroFillBytes, length);
+        }
+        Ok(())
+    }
+
+    /// Durably erases the bytes from `position` on, none of which lie past `written_end`. `file` is
+    /// buffered.
+    ///
+    /// The block that holds `position` is rewritten with its kept bytes unchanged. A device that
+    /// tears a sector could damage them: accepted for truncation, never for an append.
+    pub(super) fn erase(&self, file: &File, position: u64, written_end: u64) -> io::Result<()> {
+        if self.preparation == Preparation::ZeroFill {
+            let length = |at| written_end.saturating_sub(at).min(PIECE_BYTES as u64) as usize;
+            let zeros = vec![0; length(position)];
+            for at in (position..written_end).step_by(PIECE_BYTES) {
+                file.write_all_at(&zeros[..length(at)], at)?;
+            }
+        } else {
+            file.set_len(position.min(file.metadata()?.len()))?;
+            self.allocate(file, self.allocation(position))?;
+        }
+        device::sync_all(file)
+    }
+
+    /// Frees what a rolled segment has beyond its last batch. Readers such as `kafka-dump-log` take
+    /// trailing zeros for damage; direct files keep their last block whole.
+    pub(super) fn trim(&self, file: &File, end_position: u64) -> io::Result<()> {
+        file.set_len(device::align_up(end_position, self.block_bytes))
+    }
+}
+
+/// Zeros in memory that is aligned for O_DIRECT.
+pub(super) fn zeros(length: usize, block_bytes: usize) -> Bytes {
+    let mut chunk = Chunk::new(length, device::memory_alignment(block_bytes));
+    chunk.pad_to(length);
+    chunk.view(0..length)
+}

@@ -1,0 +1,40 @@
+//! What `page-cache-flush` has written and not synced.
+
+use crate::engine::OperationId;
+use crate::types::{MonotonicTime, Offset};
+
+/// Progress of the syncs of `page-cache-flush`.
+#[derive(Debug)]
+pub(super) struct Flushing {
+    /// Everything below was covered by a sync that was issued.
+    pub(super) sync_issued_offset: Offset,
+    /// Segment that the data since then is in.
+    pub(super) segment: Offset,
+    /// When the oldest data since then was written.
+    pub(super) unsynced_since: Option<MonotonicTime>,
+    /// The `flush.ms` sync in flight; nobody waits for it.
+    pub(super) background: Option<OperationId>,
+}
+
+impl Flushing {
+    pub(super) fn new(segment: Offset, synced_offset: Offset) -> Flushing {
+        Flushing {
+            sync_issued_offset: synced_offset,
+            segment,
+            unsynced_since: None,
+            background: None,
+        }
+    }
+
+    /// The log was cut or restarted: what is left is synced.
+    pub(super) fn cut(&mut self, segment: Offset, synced_offset: Offset) {
+        self.sync_issued_offset = synced_offset;
+        self.segment = segment;
+        self.unsynced_since = None;
+    }
+
+    pub(super) fn issued(&mut self, offset: Offset) {
+        self.sync_issued_offset = offset;
+        self.unsynced_since = None;
+    }
+}

@@ -1,0 +1,101 @@
+//! When the journal is checkpointed, and which log syncs next. Does no I/O.
+//!
+//! A checkpoint notes the journal's durable end, has every log written before it sync its files,
+//! and then stores the mark. The syncs are spread over a part of the ring, so that they do not
+//! reach the device in a burst. An idle shard finishes them at once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::storage::journal::Mark;
+use crate::types::TopicPartition;
+
+/// Journal usage at which a checkpoint begins, and by which all its syncs are to be started.
+const BEGIN_USAGE: f64 = 0.4;
+const END_USAGE: f64 = 0.75;
+/// Logs that sync at the same time once the checkpoint is behind its pace.
+const SYNCS_MAX: usize = 4;
+
+#[derive(Debug, Default)]
+pub(super) struct Checkpoints {
+    /// Logs with entries that no begun checkpoint covers, with their last group.
+    dirty: BTreeMap<TopicPartition, u64>,
+    running: Option<Running>,
+    /// The mark of the last checkpoint begun.
+    begun: Mark,
+}
+
+#[derive(Debug)]
+struct Running {
+    log_count: usize,
+    waiting: BTreeSet<TopicPartition>,
+    /// `true` once the log has queued its sync.
+    syncing: BTreeMap<TopicPartition, bool>,
+}
+
+/// The state of the journal that a decision rests on.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Progress {
+    pub(super) stored: Mark,
+    pub(super) durable: Mark,
+    /// From 0 to 1; 1 also for an idle shard.
+    pub(super) usage: f64,
+    /// Group of the oldest deletion whose directory is still there.
+    pub(super) oldest_deletion: Option<u64>,
+}
+
+impl Checkpoints {
+    pub(super) fn journaled(&mut self, log: TopicPartition, sequence: u64) {
+        self.dirty.insert(log, sequence);
+    }
+
+    /// Whether `log` must queue its sync now. Also notes a sync that has finished.
+    pub(super) fn wants_sync(&mut self, log: TopicPartition, is_syncing: bool) -> bool {
+        let Some(running) = &mut self.running else { return false };
+        let Some(is_queued) = running.syncing.get_mut(&log) else { return false };
+        let was_queued = std::mem::replace(is_queued, true);
+        if was_queued && !is_syncing {
+            running.syncing.remove(&log);
+        }
+        !was_queued
+    }
+
+    pub(super) fn deleted(&mut self, log: TopicPartition) {
+        self.dirty.remove(&log);
+        if let Some(running) = &mut self.running {
+            running.waiting.remove(&log);
+            running.syncing.remove(&log);
+        }
+    }
+
+    /// Pushes the logs whose turn has come to `ready`; gives a mark that can be stored.
+    pub(super) fn advance(
+        &mut self,
+        now: Progress,
+        ready: &mut Vec<TopicPartition>,
+    ) -> Option<Mark> {
+        if now.stored == self.begun && now.durable != self.begun && now.usage >= BEGIN_USAGE {
+            self.begun = now.durable;
+            let waiting: BTreeSet<_> = self.dirty.keys().copied().collect();
+            self.dirty.retain(|_, last| *last >= now.durable.sequence);
+            let syncing = BTreeMap::new();
+            self.running = Some(Running { log_count: waiting.len(), waiting, syncing });
+        }
+        let running = self.running.as_mut()?;
+        // A log that reuses the directory cannot write before it is gone.
+        if now.oldest_deletion.is_some_and(|sequence| sequence < self.begun.sequence) {
+            return None;
+        }
+        let share_left = (END_USAGE - now.usage) / (END_USAGE - BEGIN_USAGE);
+        let syncs_max = if share_left > 0.0 { 1 } else { SYNCS_MAX };
+        while running.waiting.len() as f64 >= share_left * running.log_count as f64
+            && running.syncing.len() < syncs_max
+            && let Some(log) = running.waiting.pop_first()
+        {
+            running.syncing.insert(log, false);
+            ready.push(log);
+        }
+        let is_done =
+            |running: &mut Running| running.waiting.is_empty() && running.syncing.is_empty();
+        self.running.take_if(is_done).map(|_| self.begun)
+    }
+}

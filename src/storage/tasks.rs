@@ -1,0 +1,318 @@
+//! The blocking file operations of an open log. They run in order on a background thread, and each
+//! is arranged so that a crash at any point leaves a directory that recovery can open.
+
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::allocation::SegmentSpec;
+use super::index::Index;
+use super::log_start::{self, LogStart};
+use super::queue::Executor;
+use super::segment::{find_batch, index_path, remove_if_there, remove_segment, segment_path};
+use super::{StorageError, checkpoint, delete, device, producer_state};
+use crate::measure::storage::{Counter, StorageCounters};
+use crate::record::Producers;
+use crate::types::{LeaderEpoch, Offset, TopicId};
+
+/// Segments are named by their base offsets.
+#[derive(Debug)]
+pub(super) enum Task {
+    /// Creates the directory and its first segment.
+    Create {
+        topic_id: TopicId,
+        segment: Offset,
+        spec: SegmentSpec,
+        syncs_names: bool,
+    },
+    /// Gives a prepared file its segment's name.
+    Rename {
+        from: PathBuf,
+        segment: Offset,
+    },
+    /// Extends the space reserved for a segment.
+    Allocate {
+        segment: Offset,
+        bytes: u64,
+    },
+    /// Journal layout: writes batches to their segment, without a sync.
+    Write {
+        segment: Offset,
+        position: u64,
+        data: Bytes,
+    },
+    /// Journal layout: makes the writes so far durable.
+    Sync,
+    /// Makes the directory durable, for a log that begins to sync its appends.
+    SyncNames,
+    Seal(Box<Seal>),
+    Truncate(Box<Truncation>),
+    /// Removes all segments; the log starts at this offset.
+    Restart(Offset),
+    /// Syncs `unsealed`, stores the log start offset, and removes `expired`.
+    AdvanceStart {
+        start: LogStart,
+        unsealed: Vec<Offset>,
+        expired: Vec<Offset>,
+    },
+    /// Removes the directory.
+    Delete,
+}
+
+/// A rolled segment to be synced and indexed, so that recovery need not scan it.
+#[derive(Debug)]
+pub(super) struct Seal {
+    pub(super) segment: Offset,
+    pub(super) index: Arc<Index>,
+    pub(super) end_offset: Offset,
+    pub(super) end_position: u64,
+    pub(super) largest_timestamp_ms: i64,
+    /// As of `end_offset`.
+    pub(super) epochs: Vec<(LeaderEpoch, Offset)>,
+    /// As of `end_offset`.
+    pub(super) producers: Producers,
+}
+
+#[derive(Debug)]
+pub(super) struct Truncation {
+    /// The segment that is cut, as it is afterwards.
+    pub(super) kept: Seal,
+    /// If not, the position is looked up on disk and the segment is sealed there.
+    pub(super) is_position_known: bool,
+    /// No write went past this byte.
+    pub(super) written_end: u64,
+    pub(super) removed: Vec<Offset>,
+}
+
+/// What a log learns from a finished task.
+#[derive(Debug)]
+pub(super) enum Done {
+    Nothing,
+    /// Files are as the log expects them: writes may go on.
+    Unblocked,
+    /// As `Unblocked`, after a truncation to `end_offset` that looked its position up.
+    Located {
+        segment: Offset,
+        end_offset: Offset,
+        end_position: u64,
+    },
+    Sealed(Offset),
+    Written,
+    Synced,
+    Deleted,
+}
+
+/// The background side of one log.
+#[derive(Debug)]
+pub(super) struct LogFiles {
+    directory: PathBuf,
+    spec: SegmentSpec,
+    /// As stored.
+    pub(super) recovery_point: Offset,
+    /// The segment that [`Task::Write`] wrote last.
+    writing: Option<(Offset, File)>,
+    has_unsynced_names: bool,
+    has_unsynced_directory: bool,
+}
+
+impl Executor for LogFiles {
+    type Task = Task;
+    type Done = Done;
+
+    fn execute(&mut self, task: Task) -> Result<Done, StorageError> {
+        match task {
+            Task::Create { topic_id, segment, spec, syncs_names } => {
+                self.create(topic_id, segment, spec, syncs_names).map(|()| Done::Unblocked)
+            }
+            Task::Rename { from, segment } => {
+                name_segment(&from, &self.path(segment))?;
+                self.sync_names().map(|()| Done::Nothing)
+            }
+            Task::Allocate { segment, bytes } => {
+                let path = self.path(segment);
+                let allocated = self.spec.allocate(&open(&path)?, bytes);
+                allocated.map_err(StorageError::io("reserve the segment", &path))?;
+                Ok(Done::Nothing)
+            }
+            Task::Write { segment, position, data } => {
+                self.write(segment, position, &data).map(|()| Done::Written)
+            }
+            Task::Sync => self.sync_written().map(|()| Done::Synced),
+            Task::SyncNames => self.sync_names().map(|()| Done::Unblocked),
+            Task::Seal(seal) => self.seal(&seal).map(|()| Done::Sealed(seal.segment)),
+            Task::Truncate(truncation) => self.truncate(*truncation),
+            Task::Restart(at) => {
+                self.writing = None;
+                self.recovery_point = Offset::ZERO;
+                log_start::restart(&self.directory, at)?;
+                self.sync_names().map(|()| Done::Unblocked)
+            }
+            Task::AdvanceStart { start, unsealed, expired } => {
+                self.advance_start(start, &unsealed, &expired).map(|()| Done::Nothing)
+            }
+            Task::Delete => {
+                self.writing = None;
+                delete::remove_log(&self.directory).map(|()| Done::Deleted)
+            }
+        }
+    }
+}
+
+impl LogFiles {
+    pub(super) fn new(directory: PathBuf, spec: SegmentSpec, recovery_point: Offset) -> LogFiles {
+        LogFiles {
+            directory,
+            spec,
+            recovery_point,
+            writing: None,
+            has_unsynced_names: false,
+            has_unsynced_directory: false,
+        }
+    }
+
+    fn path(&self, segment: Offset) -> PathBuf {
+        segment_path(&self.directory, segment)
+    }
+
+    /// The topic id is stored first: after a crash nothing else says whose records these are.
+    fn create(
+        &mut self,
+        topic_id: TopicId,
+        segment: Offset,
+        spec: SegmentSpec,
+        syncs_names: bool,
+    ) -> Result<(), StorageError> {
+        let directory = &self.directory;
+        fs::create_dir_all(directory).map_err(StorageError::io("make the directory", directory))?;
+        checkpoint::store_topic(directory, topic_id)?;
+        spec.create(&self.path(segment), spec.allocation(0), || Ok(()))?;
+        (self.has_unsynced_names, self.has_unsynced_directory) = (true, true);
+        if syncs_names { self.sync_names() } else { Ok(()) }
+    }
+
+    /// Makes the directory's entries durable, and its own name.
+    pub(super) fn sync_names(&mut self) -> Result<(), StorageError> {
+        device::sync_directory(&self.directory)?;
+        self.has_unsynced_names = false;
+        if std::mem::take(&mut self.has_unsynced_directory) {
+            device::sync_parent(&self.directory)?;
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, segment: Offset, position: u64, data: &[u8]) -> Result<(), StorageError> {
+        let path = self.path(segment);
+        let file = match self.writing.take() {
+            Some((open, file)) if open == segment => file,
+            _ => {
+                let is_new = !path.exists();
+                self.has_unsynced_names |= is_new;
+                device::open_segment(&path, is_new, self.spec.direct)?
+            }
+        };
+        file.write_all_at(data, position).map_err(StorageError::io("write the log", &path))?;
+        if !self.spec.direct {
+            device::start_writeback(&file, position, data.len());
+        }
+        self.writing = Some((segment, file));
+        Ok(())
+    }
+
+    /// Earlier segments were sealed before this one was written.
+    fn sync_written(&mut self) -> Result<(), StorageError> {
+        if let Some((segment, file)) = self.writing.take() {
+            sync(&file, &self.path(segment))?;
+        }
+        if self.has_unsynced_names { self.sync_names() } else { Ok(()) }
+    }
+
+    /// The recovery point moves last: only over what is on the device.
+    fn seal(&mut self, seal: &Seal) -> Result<(), StorageError> {
+        let path = self.path(seal.segment);
+        let file = open(&path)?;
+        let trimmed = self.spec.trim(&file, seal.end_position);
+        trimmed.map_err(StorageError::io("trim the segment", &path))?;
+        sync(&file, &path)?;
+        self.writing.take_if(|(open, _)| *open == seal.segment);
+        let Seal { end_offset, end_position, largest_timestamp_ms, .. } = *seal;
+        seal.index.store(&index_path(&path), end_offset, end_position, largest_timestamp_ms)?;
+        checkpoint::store_epochs(&self.directory, &seal.epochs)?;
+        producer_state::store(&self.directory, &seal.producers)?;
+        self.sync_names()?;
+        self.store_recovery_point(end_offset)
+    }
+
+    pub(super) fn store_recovery_point(&mut self, offset: Offset) -> Result<(), StorageError> {
+        checkpoint::store_recovery_point(&self.directory, offset)?;
+        self.recovery_point = offset;
+        self.sync_names()
+    }
+
+    /// The recovery point is lowered first, so a crash leaves a log that is longer than asked for,
+    /// never one with a hole.
+    fn truncate(&mut self, truncation: Truncation) -> Result<Done, StorageError> {
+        let Truncation { mut kept, is_position_known, written_end, removed } = truncation;
+        let (segment, end_offset, path) = (kept.segment, kept.end_offset, self.path(kept.segment));
+        producer_state::store(&self.directory, &kept.producers)?;
+        self.store_recovery_point(self.recovery_point.min(segment))?;
+        for &later in removed.iter().rev() {
+            remove_segment(&self.path(later))?;
+        }
+        remove_if_there(&index_path(&path))?;
+        self.sync_names()?;
+        if !is_position_known {
+            let (found, position) = find_batch(&path, &kept.index, end_offset)?;
+            if found != end_offset {
+                return Err(StorageError::CorruptRead { path, position, expected: end_offset });
+            }
+            kept.end_position = position;
+        }
+        if written_end > 0 {
+            let erased = self.spec.erase(&open(&path)?, kept.end_position, written_end);
+            erased.map_err(StorageError::io("cut the segment", &path))?;
+        }
+        self.writing = None;
+        if is_position_known {
+            return Ok(Done::Unblocked);
+        }
+        self.seal(&kept)?;
+        Ok(Done::Located { segment, end_offset, end_position: kept.end_position })
+    }
+
+    /// Newer records are synced before older ones go, in every mode: a compacted topic has copied
+    /// its live keys there. The seals before this task have stored the producer state.
+    fn advance_start(
+        &mut self,
+        start: LogStart,
+        unsealed: &[Offset],
+        expired: &[Offset],
+    ) -> Result<(), StorageError> {
+        for path in unsealed.iter().map(|segment| self.path(*segment)) {
+            sync(&open(&path)?, &path)?;
+        }
+        if self.has_unsynced_names {
+            self.sync_names()?;
+        }
+        log_start::store(&self.directory, start)?;
+        for &segment in expired {
+            remove_segment(&self.path(segment))?;
+            StorageCounters::global().mark(Counter::Deletions);
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn name_segment(from: &Path, to: &Path) -> Result<(), StorageError> {
+    fs::rename(from, to).map_err(StorageError::io("name the segment", to))
+}
+
+fn open(path: &Path) -> Result<File, StorageError> {
+    device::open_segment(path, false, false)
+}
+
+fn sync(file: &File, path: &Path) -> Result<(), StorageError> {
+    device::sync_data(file).map_err(StorageError::io("sync the segment", path))
+}

@@ -1,0 +1,67 @@
+//! Refusing files that a newer release wrote, before anything is changed.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use super::checkpoint::{EPOCHS_FILE, METADATA_FILE, RECOVERY_POINT_FILE};
+use super::close::CLEAN_SHUTDOWN_FILE;
+use super::journal::location;
+use super::segment::list_names;
+use super::{StorageError, index, is_log, log_start, producer_state};
+use crate::types::Format;
+
+/// Each begins with a line that holds its version, 0.
+const TEXT_FILES: [&str; 6] = [
+    METADATA_FILE,
+    EPOCHS_FILE,
+    RECOVERY_POINT_FILE,
+    CLEAN_SHUTDOWN_FILE,
+    producer_state::FILE,
+    log_start::FILE,
+];
+
+/// Checks every log and journal of a broker. Only reads.
+pub(crate) fn check_versions(data_directory: &Path) -> Result<(), StorageError> {
+    // Whoever claims the directory reports what is wrong with it.
+    let Ok(names) = list_names(data_directory) else { return Ok(()) };
+    let logs = names.iter().map(|name| data_directory.join(name));
+    logs.filter(|directory| is_log(directory)).try_for_each(|log| check_log(&log))?;
+    location::check_versions(data_directory)
+}
+
+pub(super) fn check_log(directory: &Path) -> Result<(), StorageError> {
+    for name in list_names(directory)? {
+        let path = directory.join(&name);
+        if TEXT_FILES.contains(&name.as_str()) {
+            check_text(&path)?;
+        } else if name.ends_with(".index") {
+            check(&path, "offset index", index::version(&head(&path)), index::VERSION)?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn check_text(path: &Path) -> Result<(), StorageError> {
+    let head = head(path);
+    let head = String::from_utf8_lossy(&head);
+    let line = head.split_once('\n').map(|(line, _)| line.trim_start_matches("version: "));
+    check(path, "checkpoint", line.and_then(|line| line.parse().ok()), 0)
+}
+
+/// A file without a readable version is damaged, which is for its reader to handle.
+pub(super) fn check(
+    path: &Path,
+    name: &'static str,
+    found: Option<u32>,
+    newest: u32,
+) -> Result<(), StorageError> {
+    let checked = found.map_or(Ok(()), |found| Format { name, newest }.check(found));
+    checked.map_err(|error| StorageError::Config(format!("{}: {error}", path.display())))
+}
+
+fn head(path: &Path) -> Vec<u8> {
+    let mut head = Vec::new();
+    let _ = File::open(path).and_then(|file| file.take(32).read_to_end(&mut head));
+    head
+}
