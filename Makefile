@@ -30,7 +30,7 @@ ACKMARK = target/release/ackmark
 API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
 
 .DEFAULT_GOAL := help
-.PHONY: help run quick test check report-check fix bench bench-floor bench-controller bench-engines throughput \
+.PHONY: help run quick test check report-check fix bench bench-floor bench-journal bench-controller bench-engines throughput \
 	compat lint-scripts bench-storage \
 	sim model model-check experiments group-experiments ci-demo gate-calibration histogram-check probe kafka peer test-peers compare-kafka deploy-check clean build
 
@@ -106,6 +106,11 @@ bench-floor: build
 # measure the log writer under sustained load
 bench-storage: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" KAFKA="$(KAFKA)" scripts/bench_storage.py
+
+# compare the journal alone with raft-engine, which is built for this
+bench-journal: build
+	ACKMARK="$(abspath $(ACKMARK))" DATA="$(abspath $(DATA))" $(CARGO) bench \
+		--manifest-path benches/raft_engine/Cargo.toml --target-dir target/raft-engine
 
 # set the controller path against a sync and a round trip alone
 bench-controller: build

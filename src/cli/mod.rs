@@ -6,6 +6,7 @@ mod access;
 mod admin;
 mod bench_controller;
 mod bench_floor;
+mod bench_journal;
 mod cluster;
 mod compare;
 mod completions;
@@ -83,6 +84,8 @@ enum Command {
     Links(links::LinksArguments),
     #[command(hide = true)]
     ReadLog(read_log::ReadLogArguments),
+    #[command(hide = true)]
+    BenchJournal(bench_journal::BenchJournalArguments),
     BenchFloor(bench_floor::BenchFloorArguments),
     Cluster(cluster::ClusterArguments),
     Peer(peer::PeerArguments),
@@ -141,6 +144,7 @@ pub fn main() -> ExitCode {
         Command::Cluster(arguments) => cluster::run(&arguments),
         Command::Peer(arguments) => peer::run(&arguments),
         Command::BenchFloor(arguments) => bench_floor::run(&arguments),
+        Command::BenchJournal(arguments) => bench_journal::run(&arguments),
         Command::Topics(arguments) => admin::run_topics(&arguments),
         Command::ElectLeaders(arguments) => admin::run_elect_leaders(&arguments),
         Command::Brokers(arguments) => admin::run_brokers(&arguments),

@@ -16,6 +16,7 @@
 mod audit;
 pub mod bench_controller;
 pub mod bench_floor;
+pub(crate) mod bench_journal;
 mod block;
 mod book;
 pub mod cell;
