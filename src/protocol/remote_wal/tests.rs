@@ -78,8 +78,18 @@ fn publisher_vectors_hold() {
     check_remote_wal("publisher", |vector| {
         let given = &vector["given"];
         refuse_unknown(given, &["order", "objects", "stored"]);
-        assert_eq!(given["order"], "shard");
         let mut publisher = Publisher::default();
+        if given["order"] != "shard" {
+            assert_eq!(given["order"], "partition");
+            for (sequence, object) in (0..).zip(given["objects"].as_array().expect("a list")) {
+                let partitions = object[1]
+                    .as_array()
+                    .expect("a list")
+                    .iter()
+                    .map(|name| partition(name.as_str().expect("a name")));
+                publisher.declare(sequence, partitions.collect());
+            }
+        }
         let published = given["stored"].as_array().expect("a list").iter().map(|name| {
             let sequence = name.as_str().and_then(|name| name.parse().ok()).expect("a number");
             json!([name, publisher.ended(sequence, Some(name.clone()))])

@@ -90,8 +90,11 @@ impl Lease {
         }
     }
 
-    pub(super) fn commit_answered(&mut self, sent: MonotonicTime) {
-        self.alive = self.alive.max(Some(sent));
+    /// A refused commit is no sign of life.
+    pub(super) fn commit_answered(&mut self, sent: MonotonicTime, error: ErrorCode) {
+        if error == ErrorCode::None {
+            self.alive = self.alive.max(Some(sent));
+        }
     }
 
     /// A heartbeat of a group without rounds, which was sent at `sent`, was answered. While the

@@ -126,11 +126,10 @@ impl Member {
         let answers: BTreeMap<GroupPartition, ErrorCode> = answers.into_iter().collect();
         let mut failed = None;
         for (partition, offset) in commit.offsets {
-            match answers.get(&partition).copied().unwrap_or(ErrorCode::UnknownServerError) {
-                ErrorCode::None => {
-                    self.lease.commit_answered(commit.sent);
-                    self.work.committed(&partition, offset, out);
-                }
+            let error = answers.get(&partition).copied().unwrap_or(ErrorCode::UnknownServerError);
+            self.lease.commit_answered(commit.sent, error);
+            match error {
+                ErrorCode::None => self.work.committed(&partition, offset, out),
                 error => failed = Some(error),
             }
         }

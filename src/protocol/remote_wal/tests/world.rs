@@ -102,6 +102,9 @@ struct World {
     tier_end: Offset,
     /// Who took in a record that the leader does not have.
     diverged: BTreeSet<String>,
+    /// Removed from the ISR by the controller. The high watermark would wait for an unfenced replica
+    /// that was caught up within the lag limit.
+    fenced: Vec<BrokerId>,
     now: MonotonicTime,
     brokers: BTreeMap<BrokerId, Broker>,
     metadata: PartitionMetadata,
@@ -173,6 +176,7 @@ impl World {
             local_start,
             tier_end,
             diverged: BTreeSet::new(),
+            fenced: Vec::new(),
             now,
             brokers,
             metadata,
@@ -227,7 +231,7 @@ impl World {
         let peer = |&id: &BrokerId| Peer {
             id,
             epoch: Some(BrokerEpoch(1)),
-            fenced: false,
+            fenced: self.fenced.contains(&id),
             in_controlled_shutdown: false,
         };
         let peers = self.metadata.replicas.iter().map(peer).collect();
@@ -419,7 +423,8 @@ impl World {
             }
             ("isr", _) => {
                 refuse(&["members"]);
-                self.metadata.isr = ids(&step["members"]);
+                self.fenced = std::mem::replace(&mut self.metadata.isr, ids(&step["members"]));
+                self.fenced.retain(|id| !self.metadata.isr.contains(id));
                 self.metadata.partition_epoch.0 += 1;
                 self.step(by, Input::Metadata(self.metadata.clone()), &[]);
                 json!({"high_watermark": self.brokers[&by].machine.high_watermark().0})
@@ -519,8 +524,11 @@ impl World {
         let ranges = catalogue.plan(self.now, ID, self.republish, &outlook);
         for range in &ranges {
             let mut step = json!({"frm": range.start.0, "to": range.end.0});
-            step["key"] = self.put(leader, &step)["key"].take();
-            self.publish(leader, &step);
+            let mut put = self.put(leader, &step);
+            if put["result"] == "stored" {
+                step["key"] = put["key"].take();
+                self.publish(leader, &step);
+            }
         }
         ranges.into_iter().map(|range| [range.start.0, range.end.0]).collect()
     }

@@ -131,12 +131,21 @@ fn alter_partition(world: &mut World, step: &Value) -> ErrorCode {
 }
 
 fn register(world: &mut World, step: &Value) -> ErrorCode {
-    refuse_unknown(step, &["type", "b", "previous_epoch", "version", "new_incarnation"]);
+    refuse_unknown(
+        step,
+        &["type", "b", "previous_epoch", "version", "new_incarnation", "session_alive"],
+    );
     // Versions below 3 have no field for the previous epoch.
     let knows_previous = int(&step["version"]).is_none_or(|version| version >= 3);
     let previous = int(&step["previous_epoch"]).filter(|&e| e >= 0 && knows_previous);
     let broker = BrokerId(int32(&step["b"]).unwrap());
-    error_of(world.register(broker, previous, flag(&step["new_incarnation"], true)))
+    let is_new = flag(&step["new_incarnation"], true);
+    if flag(&step["session_alive"], false) {
+        world.keep_alive();
+        let registration = world.registration(broker, previous, is_new);
+        return error_of(world.ask(Request::RegisterBroker(registration)));
+    }
+    error_of(world.register(broker, previous, is_new))
 }
 
 /// The kinds of the wire, by name or number; another one is refused before it is an election.

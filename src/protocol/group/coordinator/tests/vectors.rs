@@ -93,7 +93,7 @@ impl World {
             "sync" => &["assignments", "generation", "id", "instance"],
             "heartbeat" => &["generation", "id", "instance"],
             "leave" => &["ids"],
-            "commit" => &["generation", "id", "offsets"],
+            "commit" => &["generation", "id", "instance", "offsets"],
             "fetch" | "unload" | "load_begin" => &[],
             "appended" => &["error", "n"],
             "load_end" => &["stored"],

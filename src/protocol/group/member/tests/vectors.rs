@@ -74,7 +74,7 @@ fn stop_at_ms(given: &Value) -> Option<u64> {
                 lease.heartbeat_answered(*heartbeat.expect("it was sent"), code(error), joined);
             }
             ("OffsetCommit", Event::Sent) => {}
-            ("OffsetCommit", Event::Answered("NONE", _)) => lease.commit_answered(sent),
+            ("OffsetCommit", Event::Answered(error, _)) => lease.commit_answered(sent, code(error)),
             (api, _) => panic!("unknown exchange of {api}: {exchange}"),
         }
         if owns && !lease.holds(at_ms(now)) {

@@ -61,7 +61,7 @@ fn histories_come_to_the_reference_models_figures() {
         played.set(played.get() + 1);
         play(vector)
     });
-    assert_eq!(played.get(), 51, "of the vectors are plain");
+    assert_eq!(played.get(), 52, "of the vectors are plain");
 }
 
 fn play(vector: &Value) -> Result<(), String> {
@@ -77,6 +77,12 @@ fn play(vector: &Value) -> Result<(), String> {
             if event_at == Some(now) {
                 history.happen(now, events.next().expect("it was seen"));
             }
+        }
+        // An empty group has no round until a member joins.
+        while history.members.is_empty() {
+            let event = events.next().ok_or("a round without members")?;
+            now = int(&event["t_ms"]).expect("a time");
+            history.happen(now, event);
         }
         if int(&round["t_ms"]) != Some(now) {
             return Err(format!("round {} at {now}", round["n"]));
