@@ -1,5 +1,7 @@
 //! Where the replicas of new partitions go. Follows from the metadata alone.
 
+use std::collections::BTreeMap;
+
 use super::{NewTopic, Refusal};
 use crate::protocol::metadata::{
     BrokerRegistration, ClusterMetadata, DirectoryId, PartitionRegistration,
@@ -56,11 +58,7 @@ fn place(
     partition_count: Option<i32>,
     replication_factor: Option<i16>,
 ) -> Result<Assignment, Refusal> {
-    let active: Vec<BrokerId> = metadata
-        .brokers()
-        .filter(|broker| broker.is_active())
-        .map(|broker: &BrokerRegistration| broker.id)
-        .collect();
+    let active = alternating_racks(metadata);
     let partition_count = partition_count.unwrap_or(1);
     if !(1..=PARTITION_COUNT_MAX).contains(&partition_count) {
         let message = format!("partitions = {partition_count}: must be 1 to {PARTITION_COUNT_MAX}");
@@ -77,10 +75,35 @@ fn place(
         return Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message));
     }
     let start = metadata.partitions().count();
-    let replicas_of = |partition: usize| {
-        (0..replicas).map(|index| active[(start + partition + index) % active.len()]).collect()
-    };
+    let replicas_of = |partition: usize| spread(&active, start + partition, replicas);
     Ok((0..usize::try_from(partition_count).unwrap_or(0)).map(replicas_of).collect())
+}
+
+/// Active brokers: the first of each rack, then the second of each, and so on. Brokers without a rack
+/// count as one rack, as in Kafka.
+fn alternating_racks(metadata: &ClusterMetadata) -> Vec<&BrokerRegistration> {
+    let mut sizes: BTreeMap<Option<&str>, usize> = BTreeMap::new();
+    let mut ranked = BTreeMap::new();
+    for broker in metadata.brokers().filter(|broker| broker.is_active()) {
+        let rank = sizes.entry(broker.rack.as_deref()).or_default();
+        ranked.insert((*rank, broker.id), broker);
+        *rank += 1;
+    }
+    ranked.into_values().collect()
+}
+
+/// `count` brokers from position `first` on, each the next one in a rack with the fewest so far.
+fn spread(brokers: &[&BrokerRegistration], first: usize, count: usize) -> Vec<BrokerId> {
+    let mut left = brokers.to_vec();
+    left.rotate_left(first % brokers.len());
+    let mut used: BTreeMap<Option<&str>, usize> = BTreeMap::new();
+    let next = || {
+        let index = (0..left.len()).min_by_key(|&index| used.get(&left[index].rack.as_deref()))?;
+        let broker = left.remove(index);
+        *used.entry(broker.rack.as_deref()).or_default() += 1;
+        Some(broker.id)
+    };
+    std::iter::from_fn(next).take(count).collect()
 }
 
 fn check_assignment(
@@ -128,4 +151,54 @@ pub(super) fn check_replicas(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::protocol::metadata::{IncarnationId, Record, RegisterBroker};
+    use crate::types::{BrokerEpoch, Offset};
+
+    /// A partition for each broker. Broker `i` is in the rack that letter `i` names; `-` is none.
+    fn placed(racks: &str, factor: i16) -> Assignment {
+        let mut metadata = ClusterMetadata::default();
+        for (id, rack) in (0..).zip(racks.chars()) {
+            let broker = RegisterBroker {
+                rack: (rack != '-').then(|| rack.to_string()),
+                fenced: false,
+                ..RegisterBroker::new(BrokerId(id), IncarnationId([0; 16]), BrokerEpoch(1))
+            };
+            metadata.apply(Offset(id.into()), &Record::RegisterBroker(broker)).unwrap();
+        }
+        place(&metadata, Some(racks.len() as i32), Some(factor)).unwrap()
+    }
+
+    #[test]
+    fn replicas_span_as_many_racks_as_possible_and_every_broker_leads() {
+        for (racks, factor, spanned) in
+            [("aabbcc", 3, 3), ("aaaabc", 3, 3), ("aaab", 3, 2), ("aabbcc", 5, 3), ("--aa", 2, 2)]
+        {
+            let placed = placed(racks, factor);
+            for replicas in &placed {
+                let used =
+                    BTreeSet::from_iter(replicas.iter().map(|id| racks.as_bytes()[id.0 as usize]));
+                assert_eq!(used.len(), spanned, "{racks}: {replicas:?}");
+                assert_eq!(BTreeSet::from_iter(replicas).len(), factor as usize);
+            }
+            assert_eq!(BTreeSet::from_iter(placed.iter().map(|it| it[0])).len(), racks.len());
+        }
+    }
+
+    #[test]
+    fn equal_racks_get_equal_loads() {
+        for racks in ["aabbcc", "abcabc", "------"] {
+            let replicas = placed(racks, 3).concat();
+            assert!(
+                (0..6).all(|id| replicas.iter().filter(|it| it.0 == id).count() == 3),
+                "{racks}"
+            );
+        }
+    }
 }
