@@ -1,5 +1,7 @@
 //! Questions about the cluster, answered from the metadata this shard knows.
 
+use std::collections::BTreeSet;
+
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
@@ -14,6 +16,7 @@ use kafka_protocol::messages::{
 use uuid::Uuid;
 
 use super::shard::Shard;
+use crate::protocol::controller::NewTopic;
 use crate::protocol::group::coordinator::OFFSETS_TOPIC;
 use crate::protocol::metadata::{BrokerRegistration, PartitionRegistration, TopicMetadata};
 use crate::protocol::remote_wal::event::METADATA_TOPIC;
@@ -22,6 +25,17 @@ use crate::wire::RequestHead;
 
 /// "Not computed", in Kafka's authorized-operations fields.
 pub(super) const OPERATIONS_UNKNOWN: i32 = i32::MIN;
+/// Without authorization everything is allowed: a bit for each ACL operation that the resource has.
+pub(super) const TOPIC_OPERATIONS: i32 = 0b1101_1111_1000;
+pub(super) const GROUP_OPERATIONS: i32 = 0b1101_0100_1000;
+
+/// The error for a name that no topic has. Clients retry unless the name is illegal.
+pub(super) fn absent_topic(name: &str) -> ErrorCode {
+    match NewTopic::is_legal_name(name) {
+        true => ErrorCode::UnknownTopicOrPartition,
+        false => ErrorCode::InvalidTopic,
+    }
+}
 
 /// Whether only brokers write to a topic of this name.
 pub(super) fn is_internal(topic: &str) -> bool {
@@ -54,13 +68,15 @@ impl Shard {
             let rack = broker.rack.clone().filter(|_| head.version >= 1);
             Some(described.with_rack(rack.map(Into::into)))
         });
-        let topics = match &request.topics {
+        let mut seen = BTreeSet::new();
+        let mut topics: Vec<_> = match &request.topics {
             None => self.metadata.topics().map(|topic| self.describe_topic(topic)).collect(),
             Some(asked) if asked.is_empty() && head.version == 0 => {
                 self.metadata.topics().map(|topic| self.describe_topic(topic)).collect()
             }
             Some(asked) => asked
                 .iter()
+                .filter(|asked| seen.insert((asked.name.clone(), asked.topic_id)))
                 .map(|asked| {
                     // Java's clients ask by id with an empty name, others without one.
                     let id = TopicId(asked.topic_id.into_bytes());
@@ -70,15 +86,23 @@ impl Shard {
                         Some(topic) => self.describe_topic(topic),
                         None => MetadataResponseTopic::default()
                             .with_error_code(match name {
-                                Some(_) => ErrorCode::UnknownTopicOrPartition.code(),
+                                Some(name) => absent_topic(name).code(),
                                 None => ErrorCode::UnknownTopicId.code(),
                             })
-                            .with_name(asked.name.clone())
+                            // The name is nullable from version 12 on.
+                            .with_name(
+                                name.cloned().or((head.version < 12).then(TopicName::default)),
+                            )
                             .with_topic_id(asked.topic_id),
                     }
                 })
                 .collect(),
         };
+        if request.include_topic_authorized_operations {
+            topics
+                .iter_mut()
+                .for_each(|topic| topic.topic_authorized_operations = TOPIC_OPERATIONS);
+        }
         MetadataResponse::default()
             .with_brokers(brokers.collect())
             .with_cluster_id(Some(self.config.cluster_id.clone().into()))

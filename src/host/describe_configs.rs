@@ -7,6 +7,7 @@ use kafka_protocol::messages::describe_configs_response::{
 };
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 
+use super::describe::absent_topic;
 use super::shard::Shard;
 use crate::protocol::metadata::{ConfigSource, DescribedConfig, log_policy, topic_config};
 use crate::types::{DurabilityMode, ErrorCode};
@@ -36,7 +37,9 @@ impl Shard {
                 .with_resource_name(resource.resource_name.clone());
             match self.configs_of(resource) {
                 Ok(mut configs) => {
-                    if let Some(keys) = &resource.configuration_keys {
+                    if let Some(keys) = &resource.configuration_keys
+                        && !keys.is_empty()
+                    {
                         configs.retain(|config| keys.contains(&config.name));
                     }
                     if !request.include_synonyms {
@@ -60,7 +63,7 @@ impl Shard {
         let topic = match (resource.resource_type, resource.resource_name.as_str()) {
             (TOPIC, name) if self.metadata.topic_id(name).is_none() => {
                 let message = format!("there is no topic {name:?}");
-                return Err((ErrorCode::UnknownTopicOrPartition, message));
+                return Err((absent_topic(name), message));
             }
             (TOPIC, name) => Some(name),
             (BROKER, name) if name.is_empty() || name == own => None,

@@ -1,8 +1,13 @@
 //! Fetch: what is wanted of each partition, and what there was.
 
+mod min_bytes;
+
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+
+pub(super) use self::min_bytes::Accumulator;
 use super::message::{Allowance, FetchPart, Fetched, Question};
 use super::scatter::{Gathering, Scatter, Spot};
 use crate::protocol::metadata::ClusterMetadata;
@@ -21,8 +26,12 @@ pub(super) const TOPIC_IDS_FROM: i16 = 13;
 /// An answer being put together.
 pub(super) struct FetchedAnswer {
     response: FetchResponse,
-    /// What it answers, if a session is to go on from there.
-    opening: Option<FetchRequest>,
+    request: FetchRequest,
+    /// A session is to go on from this response.
+    opens: bool,
+    accumulator: Option<Accumulator<Spot>>,
+    allowance: Arc<Allowance>,
+    received: MonotonicTime,
 }
 
 /// The parts of a fetch.
@@ -57,13 +66,26 @@ pub(super) fn split(
     }
     // A partition that is refused is news.
     let is_finishing = questions.len() < count;
+    if is_finishing {
+        for (_, question) in &mut questions {
+            if let Question::Fetch(part) = question {
+                part.deadline = MonotonicTime::ZERO;
+            }
+        }
+    }
+    let accumulator = Accumulator::of(&request).filter(|_| !is_finishing);
     let response = FetchResponse { error: ErrorCode::None, session_id: 0, topics };
-    let gathering = Gathering::Fetch(FetchedAnswer { response, opening: opens.then_some(request) });
+    let answer = FetchedAnswer { response, request, opens, accumulator, allowance, received };
+    let gathering = Gathering::Fetch(answer);
     Scatter { gathering, questions, is_finishing }
 }
 
 pub(super) fn bytes(told: i32) -> usize {
     told.max(0).unsigned_abs() as usize
+}
+
+fn size(records: &[Bytes]) -> usize {
+    records.iter().map(Bytes::len).sum()
 }
 
 /// Until when a request may wait for news.
@@ -126,17 +148,53 @@ fn resolve(
 }
 
 impl FetchedAnswer {
-    /// Whether it is news.
+    /// Whether the other parts need not wait any longer.
     pub(super) fn fill(&mut self, spot: Spot, fetched: Fetched, clock: ClockId) -> bool {
+        if let Some(accumulator) = &mut self.accumulator {
+            accumulator.add(spot, fetched);
+            return accumulator.is_complete();
+        }
         let has_news = fetched.has_news();
         let response = &mut self.response.topics[spot.topic].partitions[spot.partition];
         *response = told(response.partition, fetched, clock);
         has_news
     }
 
+    /// The question for more records of a partition, while `min_bytes` are not reached.
+    pub(super) fn read_on(&mut self, spot: Spot, id: TopicPartition) -> Option<FetchPart> {
+        let accumulator = self.accumulator.as_mut().filter(|it| !it.is_complete())?;
+        let asked = &self.request.topics[spot.topic].partitions[spot.partition];
+        let mut part = part(&self.request, id, asked, &self.allowance, self.received);
+        accumulator.resume(&spot, &mut part);
+        Some(part)
+    }
+
     /// The answer, and what a session may go on from.
-    pub(super) fn into_parts(self) -> (FetchResponse, Option<FetchRequest>) {
-        (self.response, self.opening)
+    pub(super) fn into_parts(mut self, clock: ClockId) -> (FetchResponse, Option<FetchRequest>) {
+        for (spot, fetched) in
+            self.accumulator.take().into_iter().flat_map(Accumulator::into_fetched)
+        {
+            self.fill(spot, fetched, clock);
+        }
+        if self.request.replica.is_none() {
+            self.enforce_limits();
+        }
+        (self.response, self.opens.then_some(self.request))
+    }
+
+    /// Every read returns at least one batch, but only the response's first may exceed the limits
+    /// (KIP-74).
+    fn enforce_limits(&mut self) {
+        let asked = self.request.topics.iter().flat_map(|topic| &topic.partitions);
+        let answers = self.response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+        let mut total = 0;
+        for (asked, answer) in asked.zip(answers) {
+            let room = bytes(self.request.max_bytes).saturating_sub(total);
+            if total > 0 && size(&answer.records) > room.min(bytes(asked.partition_max_bytes)) {
+                answer.records.clear();
+            }
+            total += size(&answer.records);
+        }
     }
 }
 

@@ -8,11 +8,12 @@ use std::sync::Arc;
 use super::answers::Answer;
 use super::clients::{Asker, Clients};
 use super::dues::Dues;
-use super::fetch;
+use super::fetch::{self, Accumulator};
 use super::message::{
     Allowance, FetchPart, Fetched, Message, Part, Question, Standing, StandingPart, next_ticket,
 };
 use super::place::Place;
+use super::scatter::refine;
 use super::shard::{Shard, Surroundings};
 use crate::engine::ConnectionId;
 use crate::protocol::fetch_session::{Cache, Claim, Found, Marks, NO_SESSION, Reading, Told};
@@ -51,6 +52,35 @@ struct Waiting {
     until: MonotonicTime,
     /// Questions that it waits for even if there is news: it does not wait for any.
     awaited: BTreeSet<u64>,
+    accumulator: Option<Accumulator<TopicPartition>>,
+}
+
+impl Waiting {
+    /// Whether there is enough for a response. Under `min_bytes` the news moves to the accumulator.
+    fn is_satisfied(&mut self, reading: &mut Reading<FetchPartition, Fetched>) -> bool {
+        let Some(accumulator) = &mut self.accumulator else { return reading.has_news() };
+        accumulate(accumulator, reading);
+        accumulator.is_complete()
+    }
+}
+
+fn accumulate(
+    accumulator: &mut Accumulator<TopicPartition>,
+    reading: &mut Reading<FetchPartition, Fetched>,
+) {
+    for Told { partition, marks, news } in reading.answer() {
+        let mut fetched = news.unwrap_or_else(|| Fetched::failed(ErrorCode::None));
+        fetched.answer.high_watermark = marks.high_watermark;
+        fetched.answer.log_start_offset = marks.log_start_offset;
+        accumulator.add(partition, fetched);
+    }
+}
+
+fn marks_of(fetched: &Fetched) -> Marks {
+    Marks {
+        high_watermark: fetched.answer.high_watermark,
+        log_start_offset: fetched.answer.log_start_offset,
+    }
 }
 
 impl FetchSessions {
@@ -160,7 +190,8 @@ impl FetchSessions {
         }
         let until = fetch::waits_until(&ask, received);
         session.allowance.renew(fetch::bytes(ask.max_bytes).max(1));
-        let waiting = Waiting { asker, ask, received, until, awaited: BTreeSet::new() };
+        let (awaited, accumulator) = (BTreeSet::new(), Accumulator::of(&ask));
+        let waiting = Waiting { asker, ask, received, until, awaited, accumulator };
         if session.reading.is_empty() {
             // Kafka ends a session that reads nothing.
             self.sessions.end(connection);
@@ -187,16 +218,19 @@ impl FetchSessions {
         let Some((_, Session { reading, waiting: Some(waiting), allowance, .. })) = session else {
             return;
         };
-        let Waiting { ask, received, until, awaited, .. } = waiting;
+        let Waiting { ask, received, until, awaited, accumulator, .. } = waiting;
         reading.ask(|question| {
             *tickets = next_ticket(*tickets);
             let (id, is_repeated) = (question.partition, question.is_repeated);
             let asked = fetch::part(ask, id, question.asked, allowance, *received);
-            let asked = FetchPart {
+            let mut asked = FetchPart {
                 standing: Some(Standing { connection, told: question.told, is_repeated }),
                 follower_stamps: asked.follower_stamps.filter(|_| !is_repeated),
                 ..asked
             };
+            if let Some(accumulator) = accumulator.as_mut() {
+                accumulator.resume(&id, &mut asked);
+            }
             if until <= received {
                 awaited.insert(*tickets);
             }
@@ -213,10 +247,7 @@ impl FetchSessions {
     pub(super) fn found(&mut self, part: StandingPart, fetched: Fetched) {
         let StandingPart { connection, partition, ticket } = part;
         let Some((_, session)) = self.sessions.get_mut(connection) else { return };
-        let marks = Marks {
-            high_watermark: fetched.answer.high_watermark,
-            log_start_offset: fetched.answer.log_start_offset,
-        };
+        let marks = marks_of(&fetched);
         let found = match fetched.has_news() {
             true if fetched.answer.has_failed() => Found::Failed(fetched),
             true => Found::News(fetched),
@@ -287,7 +318,7 @@ impl FetchSessions {
             if !waiting.awaited.is_empty() {
                 continue;
             }
-            if reading.has_news() || waiting.until <= at.io.now() {
+            if waiting.is_satisfied(reading) || waiting.until <= at.io.now() {
                 self.answer_waiting(at, clients, connection);
             } else if !allowance.is_spent() {
                 // What has stood long enough must not miss the next record.
@@ -304,10 +335,20 @@ impl FetchSessions {
         connection: ConnectionId,
     ) {
         let Some((id, session)) = self.sessions.get_mut(connection) else { return };
-        if let Some(waiting) = session.waiting.take() {
-            let told = session.reading.answer();
-            answer(at, clients, waiting, id, told);
+        let Some(mut waiting) = session.waiting.take() else { return };
+        let Some(mut accumulator) = waiting.accumulator.take() else {
+            return answer(at, clients, waiting, id, session.reading.answer());
+        };
+        accumulate(&mut accumulator, &mut session.reading);
+        let mut told = Vec::new();
+        for (partition, fetched) in accumulator.into_fetched() {
+            // The question for what follows these records is not the client's own.
+            if let Some(question) = session.reading.withdraw(partition) {
+                void(at.shard, partition, question);
+            }
+            told.push(Told { partition, marks: marks_of(&fetched), news: Some(fetched) });
         }
+        answer(at, clients, waiting, id, told);
     }
 }
 
@@ -330,8 +371,9 @@ fn answer<P: Place>(
 ) {
     let mut topics: Vec<FetchTopicResponse> = Vec::new();
     for told in told {
-        let id = told.partition.topic;
-        let partition = response(told, at.shard.clock);
+        let (asked, id) = (told.partition, told.partition.topic);
+        let mut partition = response(told, at.shard.clock);
+        refine(&mut partition.error, &at.shard.metadata, asked);
         // As Kafka: a topic may be named again.
         match topics.last_mut().filter(|topic| topic.topic.id == id) {
             Some(topic) => topic.partitions.push(partition),

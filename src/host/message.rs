@@ -286,7 +286,7 @@ pub enum Question {
     /// How much of this replica is on disk?
     StoredBytes(TopicPartition),
     /// A request for the group of this name, which belongs to this partition of the offsets topic.
-    Group(TopicPartition, Box<(String, group::Request)>),
+    Group(TopicPartition, Box<(String, group::Request, group::Details)>),
     /// Which groups belong to this partition of the offsets topic?
     Groups(TopicPartition),
     /// Delete the records before an offset; answered with the low watermark.

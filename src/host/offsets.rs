@@ -1,6 +1,8 @@
 //! ListOffsets, OffsetForLeaderEpoch and DeleteRecords: requests that each partition's owner answers
 //! with an offset.
 
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kafka_protocol::messages::delete_records_response::{
@@ -21,7 +23,9 @@ use super::describe::is_internal;
 use super::message::{Moment, OffsetFound, OffsetQuery, Question};
 use super::scatter::{Gathering, Scatter, Spot};
 use crate::protocol::metadata::ClusterMetadata;
-use crate::types::{ErrorCode, LeaderEpoch, MonotonicTime, Offset, PartitionId, TopicPartition};
+use crate::types::{
+    ErrorCode, LeaderEpoch, MonotonicTime, Offset, PartitionId, TopicId, TopicPartition,
+};
 use crate::wire::Response;
 
 /// ListOffsets' timestamps with a meaning of their own.
@@ -30,6 +34,8 @@ const EARLIEST: i64 = -2;
 const NEWEST: i64 = -3;
 /// The earliest that is not in remote storage: there is none.
 const EARLIEST_LOCAL: i64 = -4;
+/// The latest that is in remote storage.
+const LATEST_TIERED: i64 = -5;
 /// First version of ListOffsets whose answer names the leader epoch.
 const LEADER_EPOCH_FROM: i16 = 4;
 
@@ -90,6 +96,12 @@ pub(super) fn split_list(
     request: &ListOffsetsRequest,
 ) -> Scatter {
     let is_replica = request.replica_id.0 >= 0;
+    let mut mentions: BTreeMap<(&str, i32), usize> = BTreeMap::new();
+    for topic in &request.topics {
+        for asked in &topic.partitions {
+            *mentions.entry((topic.name.as_str(), asked.partition_index)).or_default() += 1;
+        }
+    }
     let (mut questions, mut topics) = (Vec::new(), Vec::new());
     for topic in &request.topics {
         let id = metadata.topic_id(&topic.name);
@@ -97,22 +109,14 @@ pub(super) fn split_list(
         for asked in &topic.partitions {
             let mut answer =
                 ListOffsetsPartitionResponse::default().with_partition_index(asked.partition_index);
-            let partition = PartitionId(asked.partition_index);
-            let question = id.map(|topic| {
-                let id = TopicPartition { topic, partition };
-                Some(match asked.timestamp {
-                    LATEST if is_replica => Question::Offset(id, OffsetQuery::LogEnd),
-                    LATEST => Question::Offset(id, OffsetQuery::Latest),
-                    EARLIEST | EARLIEST_LOCAL => Question::Offset(id, OffsetQuery::Earliest),
-                    NEWEST => Question::Moment(id, Moment::Newest),
-                    time @ 0.. => Question::Moment(id, Moment::Since(time)),
-                    _ => return None,
-                })
-            });
-            match question {
-                None => answer.error_code = ErrorCode::UnknownTopicOrPartition.code(),
-                Some(None) => answer.error_code = ErrorCode::InvalidRequest.code(),
-                Some(Some(question)) => {
+            let located = match mentions[&(topic.name.as_str(), asked.partition_index)] {
+                1 => locate(metadata, id, asked.partition_index, asked.current_leader_epoch),
+                _ => Err(ErrorCode::InvalidRequest),
+            };
+            match located.and_then(|id| list_question(id, asked.timestamp, version, is_replica)) {
+                Err(error) => answer.error_code = error.code(),
+                Ok(None) => {}
+                Ok(Some(question)) => {
                     let spot = Spot { topic: topics.len(), partition: partitions.len() };
                     questions.push((spot, question));
                 }
@@ -130,6 +134,40 @@ pub(super) fn split_list(
     Scatter { gathering: Gathering::Offsets(answer), questions, is_finishing: false }
 }
 
+/// `None` if the answer is "no such offset" for every log.
+fn list_question(
+    id: TopicPartition,
+    timestamp: i64,
+    version: i16,
+    is_replica: bool,
+) -> Result<Option<Question>, ErrorCode> {
+    Ok(Some(match (timestamp, version) {
+        (LATEST, _) if is_replica => Question::Offset(id, OffsetQuery::LogEnd),
+        (LATEST, _) => Question::Offset(id, OffsetQuery::Latest),
+        (EARLIEST | EARLIEST_LOCAL, _) => Question::Offset(id, OffsetQuery::Earliest),
+        (NEWEST, _) => Question::Moment(id, Moment::Newest),
+        (LATEST_TIERED, 9..) => return Ok(None),
+        (0.., _) => Question::Moment(id, Moment::Since(timestamp)),
+        _ => return Err(ErrorCode::UnsupportedVersion),
+    }))
+}
+
+/// The partition, if it exists and has the leader epoch that the client believes current (KIP-320).
+fn locate(
+    metadata: &ClusterMetadata,
+    topic: Option<TopicId>,
+    index: i32,
+    leader_epoch: i32,
+) -> Result<TopicPartition, ErrorCode> {
+    let unknown = ErrorCode::UnknownTopicOrPartition;
+    let id = TopicPartition { topic: topic.ok_or(unknown)?, partition: PartitionId(index) };
+    match leader_epoch.cmp(&metadata.partition(id).ok_or(unknown)?.leader_epoch.0) {
+        Ordering::Less if leader_epoch >= 0 => Err(ErrorCode::FencedLeaderEpoch),
+        Ordering::Greater => Err(ErrorCode::UnknownLeaderEpoch),
+        _ => Ok(id),
+    }
+}
+
 /// The parts of an OffsetForLeaderEpoch request.
 pub(super) fn split_epoch_ends(
     metadata: &ClusterMetadata,
@@ -141,11 +179,12 @@ pub(super) fn split_epoch_ends(
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for asked in &topic.partitions {
             let mut answer = EpochEndOffset::default().with_partition(asked.partition);
-            match id {
-                None => answer.error_code = ErrorCode::UnknownTopicOrPartition.code(),
-                Some(topic) => {
+            match locate(metadata, id, asked.partition, asked.current_leader_epoch) {
+                Err(error) => answer.error_code = error.code(),
+                // An undefined epoch has an undefined end.
+                Ok(_) if asked.leader_epoch < 0 => {}
+                Ok(id) => {
                     let spot = Spot { topic: topics.len(), partition: partitions.len() };
-                    let id = TopicPartition { topic, partition: PartitionId(asked.partition) };
                     let query = OffsetQuery::EpochEnd(LeaderEpoch(asked.leader_epoch));
                     questions.push((spot, Question::Offset(id, query)));
                 }

@@ -22,6 +22,10 @@ pub(super) struct ProducerIds {
 }
 
 impl ProducerIds {
+    pub(super) fn discard_below(&mut self, id: i64) {
+        self.block.start = self.block.start.max(id);
+    }
+
     /// An answer with the next id, if there is one.
     pub(super) fn next(&mut self) -> Option<Response> {
         let id = self.block.next()?;

@@ -46,6 +46,7 @@ impl Roles {
         records: &[(Offset, Record)],
     ) {
         for (offset, record) in records {
+            at.shard.deleted_topics.observe(&at.shard.metadata, record);
             let applied = self.touched.apply(&mut at.shard.metadata, *offset, record);
             if let Err(error) = applied {
                 return at.shard.fail(error.into());

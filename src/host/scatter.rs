@@ -19,11 +19,12 @@ use super::producer_ids::{self, ProducerIds};
 use super::shard::{Shard, Surroundings};
 use crate::engine::ConnectionId;
 use crate::protocol::fetch_session::{Claim, NO_SESSION};
-use crate::types::MonotonicTime;
+use crate::protocol::metadata::ClusterMetadata;
+use crate::types::{ErrorCode, MonotonicTime, TopicPartition};
 use crate::wire::{self, FetchRequest, FetchResponse, Response};
 
 /// Where a part's answer goes in the response.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Spot {
     pub(super) topic: usize,
     pub(super) partition: usize,
@@ -73,6 +74,7 @@ struct Gather {
 #[derive(Clone, Copy)]
 struct PartState {
     spot: Spot,
+    id: TopicPartition,
     owner: ShardId,
     is_answered: bool,
 }
@@ -129,6 +131,7 @@ impl Requests {
         clients: &mut Clients,
         asker: Asker,
     ) {
+        self.producer_ids.discard_below(at.shard.deleted_topics.first_new_id());
         if let Some(response) = self.producer_ids.next() {
             return clients.answer(at.io, &asker, &response);
         }
@@ -184,10 +187,11 @@ impl Requests {
         let Scatter { gathering, questions, is_finishing } = scatter;
         let ticket = self.next_ticket();
         let ask = |(index, (spot, question)): (u32, (Spot, Question))| {
-            let owner = at.shard.owner_of(question.partition());
+            let id = question.partition();
+            let owner = at.shard.owner_of(id);
             let part = Part { origin: at.shard.id, index, ticket };
             at.shard.post(owner, Message::Ask(part, question));
-            PartState { spot, owner, is_answered: false }
+            PartState { spot, id, owner, is_answered: false }
         };
         let parts: Vec<PartState> = (0..).zip(questions).map(ask).collect();
         let waiting = parts.len();
@@ -205,7 +209,7 @@ impl Requests {
         at: &mut Surroundings<'_, P>,
         clients: &mut Clients,
         part: Part,
-        answered: Answered,
+        mut answered: Answered,
     ) {
         let Some(Pending { work: Work::Gather(gather), .. }) = self.pending.get_mut(&part.ticket)
         else {
@@ -215,8 +219,26 @@ impl Requests {
         else {
             return;
         };
-        state.is_answered = true;
+        let mut has_records = false;
+        match &mut answered {
+            Answered::Produced(Err(error), _) | Answered::Offset(Err(error)) => {
+                refine(error, &at.shard.metadata, state.id)
+            }
+            Answered::Fetched(fetched) => {
+                refine(&mut fetched.answer.error, &at.shard.metadata, state.id);
+                has_records = !fetched.records.is_empty();
+            }
+            _ => {}
+        }
         let has_news = gather.gathering.fill(state.spot, answered, at.shard);
+        if has_records
+            && let Gathering::Fetch(fetch) = &mut gather.gathering
+            && let Some(next) = fetch.read_on(state.spot, state.id)
+            && next.deadline > at.io.now()
+        {
+            return at.shard.post(state.owner, Message::Ask(part, Question::Fetch(next)));
+        }
+        state.is_answered = true;
         gather.waiting -= 1;
         if gather.waiting == 0 {
             return self.complete(at, clients, part.ticket);
@@ -252,7 +274,7 @@ impl Requests {
                 None => clients.end(at.io, asker.connection),
             },
             Gathering::Fetch(fetch) => {
-                let (mut response, opening) = fetch.into_parts();
+                let (mut response, opening) = fetch.into_parts(at.shard.clock);
                 if let Some(asked) = opening {
                     let told = (asked, &response);
                     let (sessions, connection) = (&mut self.fetch_sessions, asker.connection);
@@ -313,6 +335,19 @@ impl Requests {
                 at.shard.post(gather.parts[0].owner, Message::Abandoned(part));
             }
         }
+    }
+}
+
+/// A shard without a replica reports an unknown topic. If the partition exists on other brokers, the
+/// client has to look for its leader instead.
+pub(super) fn refine(error: &mut ErrorCode, metadata: &ClusterMetadata, id: TopicPartition) {
+    if matches!(error, ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition)
+        && let Some(topic) = metadata.topic(id.topic)
+    {
+        *error = match topic.partitions.contains_key(&id.partition) {
+            true => ErrorCode::NotLeaderOrFollower,
+            false => ErrorCode::UnknownTopicOrPartition,
+        };
     }
 }
 

@@ -11,6 +11,7 @@ use crate::config::node::BrokerConfig;
 use crate::engine::Io;
 use crate::protocol::broker::DamagedLogs;
 use crate::protocol::metadata::ClusterMetadata;
+use crate::protocol::partition::DeletedTopics;
 use crate::types::{BrokerEpoch, BrokerId, ClockId, PartitionId, TopicPartition};
 
 /// What a part may touch beside itself, while it handles one event.
@@ -38,6 +39,7 @@ pub struct Shard {
     /// How this broker calls itself towards leaders and the controller.
     pub(super) client_id: String,
     pub(super) metadata: ClusterMetadata,
+    pub(super) deleted_topics: DeletedTopics,
     /// This broker's epoch; `None` until it is registered.
     pub(super) epoch: Option<BrokerEpoch>,
     pub(super) failure: Option<HostError>,
@@ -55,6 +57,7 @@ impl Shard {
             damaged: DamagedLogs::new(config.node_id),
             config,
             metadata: ClusterMetadata::default(),
+            deleted_topics: DeletedTopics::default(),
             epoch: None,
             failure: None,
             own_mail: VecDeque::new(),

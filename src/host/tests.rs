@@ -1,5 +1,7 @@
 //! Fetch sessions as fetchers see them, frame by frame, on logs that count how often they are looked at.
 
+mod kafka_parity;
+
 use std::cell::Cell;
 use std::fmt;
 use std::io;

@@ -10,7 +10,7 @@ use kafka_protocol::messages::{
 };
 use uuid::Uuid;
 
-use super::describe::{OPERATIONS_UNKNOWN, is_internal, leader_id, wire_ids};
+use super::describe::{OPERATIONS_UNKNOWN, TOPIC_OPERATIONS, is_internal, leader_id, wire_ids};
 use super::shard::Shard;
 use crate::protocol::metadata::{PageRequest, PageTopic, PartitionRegistration};
 use crate::types::ErrorCode;
@@ -35,7 +35,8 @@ impl Shard {
         };
         let described = page.topics.into_iter().map(|(name, found)| {
             let Some(PageTopic { topic, partitions }) = found else {
-                return refused_topic(name, ErrorCode::UnknownTopicOrPartition);
+                return refused_topic(name, ErrorCode::UnknownTopicOrPartition)
+                    .with_topic_authorized_operations(TOPIC_OPERATIONS);
             };
             let partitions = partitions
                 .into_iter()
@@ -44,7 +45,7 @@ impl Shard {
                 .with_name(Some(TopicName(name.into())))
                 .with_topic_id(Uuid::from_bytes(topic.id.0))
                 .with_is_internal(is_internal(&topic.name))
-                .with_topic_authorized_operations(OPERATIONS_UNKNOWN)
+                .with_topic_authorized_operations(TOPIC_OPERATIONS)
                 .with_partitions(partitions.collect())
         });
         DescribeTopicPartitionsResponse::default()

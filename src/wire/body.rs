@@ -35,7 +35,7 @@ impl<'a> Body<'a> {
     ) -> Result<T, WireError> {
         let result = codec(&mut self.reader);
         result
-            .and_then(|message| self.reader.finish().map(|()| message))
+            .and_then(|message| self.finish().map(|()| message))
             .map_err(|problem| self.malformed(problem))
     }
 
@@ -43,7 +43,8 @@ impl<'a> Body<'a> {
     pub(super) fn decode<T: Decodable>(&mut self, shape: &'static Shape) -> Result<T, WireError> {
         let Body { api, direction, version, .. } = *self;
         let mut body = self.reader.rest();
-        bounds::check(&mut self.reader, shape, version)
+        bounds::walk(&mut self.reader, shape, version)
+            .and_then(|()| self.finish())
             .map_err(|problem| self.malformed(problem))?;
         T::decode(&mut body, version).map_err(|source| WireError::Undecodable {
             api,
@@ -51,6 +52,15 @@ impl<'a> Body<'a> {
             version,
             source: source.into(),
         })
+    }
+
+    /// Kafka ignores bytes after the end of a request, and librdkafka relies on it: its Metadata request
+    /// for all topics has three.
+    fn finish(&self) -> Result<(), Problem> {
+        match self.direction {
+            Direction::Request => Ok(()),
+            Direction::Response => self.reader.finish(),
+        }
     }
 
     pub(super) fn starts_with(&self, bytes: &[u8]) -> bool {

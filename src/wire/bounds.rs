@@ -34,18 +34,12 @@ pub(super) struct Field(pub(super) i16, pub(super) i16, pub(super) Shape);
 #[derive(Debug)]
 pub(super) struct Tag(pub(super) u32, pub(super) i16, pub(super) Shape);
 
-/// Checks that `reader` holds exactly one value of `shape` as of `version`, from its position to
-/// its end.
-pub(super) fn check(
+/// Checks that `reader` holds a value of `shape` as of `version`, and moves past it.
+pub(super) fn walk(
     reader: &mut Reader<'_>,
     shape: &'static Shape,
     version: i16,
 ) -> Result<(), Problem> {
-    walk(reader, shape, version)?;
-    reader.finish()
-}
-
-fn walk(reader: &mut Reader<'_>, shape: &'static Shape, version: i16) -> Result<(), Problem> {
     match shape {
         Shape::Fixed(size) => reader.skip(*size),
         Shape::String => reader.skip_string(),

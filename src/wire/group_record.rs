@@ -2,7 +2,8 @@
 //!
 //! Keys and values start with their version (int16) and are not flexible. Offsets: key 1, value 3.
 //! Groups: key 2, value 3 (spec/rebalancing.md 4.2). Groups without rounds have a key of this product:
-//! 10 000, value 0.
+//! 10 000, value 0. Brokers write two newer values: offset value 4, which is flexible and has the
+//! topic id, and value 1 of key 10 000, which ends with the members' subscriptions.
 
 use std::time::Duration;
 
@@ -10,10 +11,11 @@ use bytes::{BufMut, Bytes};
 use thiserror::Error;
 
 use crate::protocol::group::coordinator::{
-    Change, ClientIdentity, CommittedOffset, MemberIdentity, Record, StoredGroup, StoredMember,
+    Annotation, Change, ClientIdentity, CommittedOffset, MemberIdentity, Record, StoredGroup,
+    StoredMember,
 };
 use crate::protocol::group::{Generation, GroupPartition, MemberId, reconcile};
-use crate::types::{Offset, PartitionId};
+use crate::types::{Offset, PartitionId, TopicId};
 
 use super::error::Problem;
 use super::fields::millis;
@@ -25,6 +27,9 @@ const GROUP_KEY: i16 = 2;
 const VALUE: i16 = 3;
 const RECONCILED_KEY: i16 = 10_000;
 const RECONCILED_VALUE: i16 = 0;
+const TOPIC_ID_VALUE: i16 = 4;
+const TOPIC_ID_TAG: u32 = 0;
+const SUBSCRIPTIONS_VALUE: i16 = 1;
 
 /// Why bytes are no record of the offsets topic.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -33,9 +38,7 @@ pub enum GroupRecordError {
     #[error("a key of version {0}: {OFFSET_KEY}, {GROUP_KEY} and {RECONCILED_KEY} are known")]
     Key(i16),
     /// Written by another version of Kafka, or of this program.
-    #[error(
-        "a value of version {0}: only {VALUE} is known, {RECONCILED_VALUE} of groups without rounds"
-    )]
+    #[error("a value of version {0}: offsets have 3 or 4, classic groups 3, KIP-848 groups 0 or 1")]
     Value(i16),
     /// The bytes break the format.
     #[error("{0}")]
@@ -47,35 +50,58 @@ pub enum GroupRecordError {
 /// # Panics
 /// If a string is longer than 32 767 bytes: the coordinator lets none in.
 pub fn encode_group_record(record: &Record, timestamp_ms: i64) -> (Bytes, Option<Bytes>) {
-    let (mut key, mut value) = (Writer::new(false, 64, 0), Writer::new(false, 256, 0));
-    let has_value = match &record.change {
-        Change::Offset(partition, committed) => {
-            key.i16(OFFSET_KEY);
-            key.string(&record.group);
-            key.string(&partition.topic);
-            key.i32(partition.partition.0);
-            committed.as_ref().map(|committed| write_offset(&mut value, committed, timestamp_ms))
-        }
-        Change::Members(group) => {
-            key.i16(GROUP_KEY);
-            key.string(&record.group);
-            group.as_ref().map(|group| write_group(&mut value, group, timestamp_ms))
-        }
-        Change::Reconciled(group) => {
-            key.i16(RECONCILED_KEY);
-            key.string(&record.group);
-            group.as_ref().map(|group| write_reconciled(&mut value, group))
-        }
-    };
-    (key.into_bytes(), has_value.map(|()| value.into_bytes()))
+    Record::encode_annotated_record(record, &Annotation::None, timestamp_ms)
 }
 
-fn write_offset(value: &mut Writer, committed: &CommittedOffset, timestamp_ms: i64) {
-    value.i16(VALUE);
+impl Record {
+    /// As [`encode_group_record`], in the value version that holds the annotation.
+    pub(crate) fn encode_annotated_record(
+        record: &Record,
+        annotation: &Annotation,
+        timestamp_ms: i64,
+    ) -> (Bytes, Option<Bytes>) {
+        let (mut key, mut value) = (Writer::new(false, 64, 0), Writer::new(false, 256, 0));
+        let has_value = match &record.change {
+            Change::Offset(partition, committed) => {
+                key.i16(OFFSET_KEY);
+                key.string(&record.group);
+                key.string(&partition.topic);
+                key.i32(partition.partition.0);
+                committed.as_ref().map(|it| write_offset(&mut value, it, annotation, timestamp_ms))
+            }
+            Change::Members(group) => {
+                key.i16(GROUP_KEY);
+                key.string(&record.group);
+                group.as_ref().map(|group| write_group(&mut value, group, timestamp_ms))
+            }
+            Change::Reconciled(group) => {
+                key.i16(RECONCILED_KEY);
+                key.string(&record.group);
+                group.as_ref().map(|group| write_reconciled(&mut value, group, annotation))
+            }
+        };
+        (key.into_bytes(), has_value.map(|()| value.into_bytes()))
+    }
+}
+
+fn write_offset(
+    value: &mut Writer,
+    committed: &CommittedOffset,
+    annotation: &Annotation,
+    timestamp_ms: i64,
+) {
+    let has_id = matches!(annotation, Annotation::Topic(_));
+    value.i16(if has_id { TOPIC_ID_VALUE } else { VALUE });
+    value.set_flexible(has_id);
     value.i64(committed.offset.0);
     value.i32(committed.leader_epoch);
     value.string(&committed.metadata);
     value.i64(timestamp_ms);
+    if let Annotation::Topic(id) = annotation {
+        value.tag_count(1);
+        value.tag(TOPIC_ID_TAG, id.0.len());
+        value.uuid(&id.0);
+    }
 }
 
 fn write_group(value: &mut Writer, group: &StoredGroup, timestamp_ms: i64) {
@@ -100,8 +126,9 @@ fn write_group(value: &mut Writer, group: &StoredGroup, timestamp_ms: i64) {
     }
 }
 
-fn write_reconciled(value: &mut Writer, group: &reconcile::StoredGroup) {
-    value.i16(RECONCILED_VALUE);
+fn write_reconciled(value: &mut Writer, group: &reconcile::StoredGroup, annotation: &Annotation) {
+    let has_subscriptions = matches!(annotation, Annotation::Subscriptions(_));
+    value.i16(if has_subscriptions { SUBSCRIPTIONS_VALUE } else { RECONCILED_VALUE });
     value.i32(group.epoch);
     value.count(group.members.len());
     for member in &group.members {
@@ -120,6 +147,18 @@ fn write_reconciled(value: &mut Writer, group: &reconcile::StoredGroup) {
         value.i32(position(one.holder));
         value.bool(one.is_revoked);
     }
+    if let Annotation::Subscriptions(subscriptions) = annotation {
+        // Compact strings hold any length that a request can carry.
+        value.set_flexible(true);
+        value.count(subscriptions.len());
+        for one in subscriptions {
+            value.nullable_count(one.names.as_ref().map(|names| names.len()));
+            one.names.iter().flatten().for_each(|name| value.string(name));
+            value.nullable_string(one.pattern.as_deref());
+            value.nullable_string(one.assignor.map(reconcile::Assignor::name));
+            value.nullable_string(one.instance.as_deref());
+        }
+    }
 }
 
 /// What a record says.
@@ -127,50 +166,77 @@ fn write_reconciled(value: &mut Writer, group: &reconcile::StoredGroup) {
 /// # Errors
 /// See [`GroupRecordError`].
 pub fn decode_group_record(key: &Bytes, value: Option<&Bytes>) -> Result<Record, GroupRecordError> {
-    let mut reader = Reader::new(key);
-    let kind = reader.i16()?;
-    if ![OFFSET_KEY, GROUP_KEY, RECONCILED_KEY].contains(&kind) {
-        return Err(GroupRecordError::Key(kind));
+    Record::decode_annotated_record(key, value).map(|(record, _)| record)
+}
+
+impl Record {
+    /// As [`decode_group_record`], with what newer value versions add.
+    pub(crate) fn decode_annotated_record(
+        key: &Bytes,
+        value: Option<&Bytes>,
+    ) -> Result<(Record, Annotation), GroupRecordError> {
+        let mut reader = Reader::new(key);
+        let kind = reader.i16()?;
+        if ![OFFSET_KEY, GROUP_KEY, RECONCILED_KEY].contains(&kind) {
+            return Err(GroupRecordError::Key(kind));
+        }
+        let group = reader.string()?.to_string();
+        let (change, annotation) = if kind == OFFSET_KEY {
+            let topic = reader.string()?.as_str().into();
+            let partition = GroupPartition { topic, partition: PartitionId(reader.i32()?) };
+            let (offset, annotation) = read_value(value, &[VALUE, TOPIC_ID_VALUE], read_offset)?;
+            (Change::Offset(partition, offset), annotation)
+        } else if kind == GROUP_KEY {
+            let (group, annotation) =
+                read_value(value, &[VALUE], |value, _| Ok((read_group(value)?, Annotation::None)))?;
+            (Change::Members(group), annotation)
+        } else {
+            let known = [RECONCILED_VALUE, SUBSCRIPTIONS_VALUE];
+            let (group, annotation) = read_value(value, &known, |value, version| {
+                Ok((read_reconciled(value)?, read_subscriptions(value, version)?))
+            })?;
+            (Change::Reconciled(group), annotation)
+        };
+        reader.finish()?;
+        Ok((Record { group, change }, annotation))
     }
-    let group = reader.string()?.to_string();
-    let change = if kind == OFFSET_KEY {
-        let topic = reader.string()?.as_str().into();
-        let partition = GroupPartition { topic, partition: PartitionId(reader.i32()?) };
-        let offset = value.map(|value| read_value(value, VALUE, read_offset));
-        Change::Offset(partition, offset.transpose()?)
-    } else if kind == GROUP_KEY {
-        Change::Members(value.map(|value| read_value(value, VALUE, read_group)).transpose()?)
-    } else {
-        let group = value.map(|value| read_value(value, RECONCILED_VALUE, read_reconciled));
-        Change::Reconciled(group.transpose()?)
-    };
-    reader.finish()?;
-    Ok(Record { group, change })
 }
 
 fn read_value<T>(
-    value: &Bytes,
-    known: i16,
-    read: impl FnOnce(&mut Reader<'_>) -> Result<T, Problem>,
-) -> Result<T, GroupRecordError> {
+    value: Option<&Bytes>,
+    known: &[i16],
+    read: impl FnOnce(&mut Reader<'_>, i16) -> Result<(T, Annotation), Problem>,
+) -> Result<(Option<T>, Annotation), GroupRecordError> {
+    let Some(value) = value else { return Ok((None, Annotation::None)) };
     let mut reader = Reader::new(value);
     let version = reader.i16()?;
-    if version != known {
+    if !known.contains(&version) {
         return Err(GroupRecordError::Value(version));
     }
-    let read = read(&mut reader)?;
+    let (read, annotation) = read(&mut reader, version)?;
     reader.finish()?;
-    Ok(read)
+    Ok((Some(read), annotation))
 }
 
-fn read_offset(value: &mut Reader<'_>) -> Result<CommittedOffset, Problem> {
+fn read_offset(
+    value: &mut Reader<'_>,
+    version: i16,
+) -> Result<(CommittedOffset, Annotation), Problem> {
+    value.set_flexible(version >= TOPIC_ID_VALUE);
     let committed = CommittedOffset {
         offset: Offset(value.i64()?),
         leader_epoch: value.i32()?,
         metadata: value.string()?.to_string(),
     };
     let _timestamp_ms = value.i64()?;
-    Ok(committed)
+    let mut id = TopicId::ZERO;
+    value.tags(|tag, field| {
+        if tag == TOPIC_ID_TAG {
+            id = field.topic_id()?;
+        }
+        Ok(tag == TOPIC_ID_TAG)
+    })?;
+    Ok((committed, if id == TopicId::ZERO { Annotation::None } else { Annotation::Topic(id) }))
 }
 
 fn read_group(value: &mut Reader<'_>) -> Result<StoredGroup, Problem> {
@@ -233,4 +299,24 @@ fn read_reconciled(value: &mut Reader<'_>) -> Result<reconcile::StoredGroup, Pro
         Ok(reconcile::StoredPartition { partition, target, holder, is_revoked })
     })?;
     Ok(reconcile::StoredGroup { epoch, members, partitions })
+}
+
+/// Four compact lengths.
+const SUBSCRIPTION_BYTES_MIN: usize = 4;
+
+fn read_subscriptions(value: &mut Reader<'_>, version: i16) -> Result<Annotation, Problem> {
+    if version < SUBSCRIPTIONS_VALUE {
+        return Ok(Annotation::None);
+    }
+    value.set_flexible(true);
+    let subscriptions = value.array_of(SUBSCRIPTION_BYTES_MIN, |value| {
+        let names = value.nullable_array_of(1, |value| value.string())?;
+        Ok(reconcile::Subscription {
+            names: names.map(|names| names.iter().map(|name| name.as_str().into()).collect()),
+            pattern: value.nullable_string()?.map(|pattern| pattern.as_str().into()),
+            assignor: value.nullable_string()?.and_then(|name| reconcile::Assignor::named(&name)),
+            instance: value.nullable_string()?.map(|instance| instance.as_str().into()),
+        })
+    });
+    subscriptions.map(Annotation::Subscriptions)
 }

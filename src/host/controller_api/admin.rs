@@ -5,11 +5,12 @@ use kafka_protocol::messages::alter_partition_reassignments_request::Reassignabl
 use kafka_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
+use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
-    IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, DeleteTopicsRequest,
+    DeleteTopicsResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -53,6 +54,25 @@ pub(super) fn elect_leaders(
         (_, _) => return Err(invalid_election()),
     };
     Ok(ElectLeaders { kind, partitions: request.topics.map(|_| names) })
+}
+
+/// The response if a topic has both a name and an id, or neither. Nothing is deleted then: the name
+/// may belong to a newer topic than the id.
+pub(super) fn ambiguous_deletion(request: &DeleteTopicsRequest) -> Option<DeleteTopicsResponse> {
+    let results = request.topics.iter().map(|topic| {
+        let error = match topic.name.is_some() == topic.topic_id.is_nil() {
+            true => ErrorCode::OperationNotAttempted,
+            false => ErrorCode::InvalidRequest,
+        };
+        DeletableTopicResult::default()
+            .with_name(topic.name.clone())
+            .with_topic_id(topic.topic_id)
+            .with_error_code(error.code())
+            .with_error_message(Some("every topic must have either a name or an id".into()))
+    });
+    let results: Vec<_> = results.collect();
+    let is_refused = results.iter().any(|it| it.error_code == ErrorCode::InvalidRequest.code());
+    is_refused.then(|| DeleteTopicsResponse::default().with_responses(results))
 }
 
 fn invalid_election() -> ElectLeadersResponse {

@@ -83,7 +83,10 @@ pub fn request(version: i16, request: wire::Request) -> Option<Asked> {
             Request::AlterPartition(alter_partition(version, request))
         }
         wire::Request::CreateTopics(request) => Request::CreateTopics(create_topics(request)),
-        wire::Request::DeleteTopics(request) => Request::DeleteTopics(delete_topics(request)),
+        wire::Request::DeleteTopics(request) => match admin::ambiguous_deletion(&request) {
+            None => Request::DeleteTopics(delete_topics(request)),
+            Some(refused) => return Some(Asked::Refused(wire::Response::DeleteTopics(refused))),
+        },
         wire::Request::ElectLeaders(request) => match admin::elect_leaders(request) {
             Ok(request) => Request::ElectLeaders(request),
             Err(refused) => return Some(Asked::Refused(wire::Response::ElectLeaders(refused))),

@@ -20,7 +20,6 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::super::describe::OPERATIONS_UNKNOWN;
 use super::super::scatter::Spot;
 use crate::protocol::group::coordinator::{
     Answer, ByPartition, CommittedOffset, Description, Joined, ListedGroup, MemberIdentity, Synced,
@@ -28,7 +27,7 @@ use crate::protocol::group::coordinator::{
 use crate::protocol::group::reconcile::Told;
 use crate::protocol::group::{GroupPartition, MemberId};
 use crate::protocol::metadata::ClusterMetadata;
-use crate::types::{ErrorCode, TopicId};
+use crate::types::ErrorCode;
 use crate::wire::{self, Response};
 
 /// First versions with a field of their own.
@@ -40,7 +39,6 @@ const FETCH_ERROR_FROM: i16 = 2;
 const FETCH_EPOCH_FROM: i16 = 5;
 const FETCH_GROUPS_FROM: i16 = 8;
 const DESCRIBE_INSTANCE_FROM: i16 = 4;
-const DESCRIBE_OPERATIONS_FROM: i16 = 3;
 const DESCRIBE_NOT_FOUND_FROM: i16 = 6;
 const LIST_STATE_FROM: i16 = 4;
 const LIST_TYPE_FROM: i16 = 5;
@@ -182,22 +180,32 @@ fn reconcile(
     response: &mut ConsumerGroupHeartbeatResponse,
     result: Result<Told, ErrorCode>,
 ) {
+    // This shard may not have read of a topic that the coordinator's shard has assigned. The member
+    // retries with a full heartbeat.
+    let is_known = |one: &GroupPartition| metadata.topic_id(&one.topic).is_some();
+    let result = result.and_then(|told| match told.assignment.iter().flatten().all(is_known) {
+        true => Ok(told),
+        false => Err(ErrorCode::CoordinatorLoadInProgress),
+    });
     let told = match result {
         Ok(told) => told,
         Err(error) => {
             response.error_code = error.code();
+            response.member_id = None;
             return;
         }
     };
     response.member_epoch = told.epoch;
-    response.heartbeat_interval_ms = RECONCILED_HEARTBEAT_INTERVAL_MS;
+    if told.epoch >= 0 {
+        response.heartbeat_interval_ms = RECONCILED_HEARTBEAT_INTERVAL_MS;
+    }
     response.assignment = told.assignment.map(|assigned| {
-        let topics = assigned.chunk_by(|one, other| one.topic == other.topic).map(|partitions| {
-            let id = metadata.topic_id(&partitions[0].topic).unwrap_or(TopicId::ZERO);
-            TopicPartitions::default()
-                .with_topic_id(Uuid::from_bytes(id.0))
-                .with_partitions(partitions.iter().map(|one| one.partition.0).collect())
-        });
+        let topics =
+            assigned.chunk_by(|one, other| one.topic == other.topic).filter_map(|partitions| {
+                let id = metadata.topic_id(&partitions[0].topic)?;
+                let topic = TopicPartitions::default().with_topic_id(Uuid::from_bytes(id.0));
+                Some(topic.with_partitions(partitions.iter().map(|one| one.partition.0).collect()))
+            });
         Assignment::default().with_topic_partitions(topics.collect())
     });
 }
@@ -250,6 +258,16 @@ fn no_offset() -> CommittedOffset {
     CommittedOffset { offset: crate::types::Offset(-1), leader_epoch: -1, metadata: String::new() }
 }
 
+/// Version 1 reports errors only by partition, so its response lists the partitions from the start.
+pub(super) fn unfetched(version: i16, partitions: &[GroupPartition]) -> OffsetFetchResponse {
+    let mut response = OffsetFetchResponse::default();
+    if version < FETCH_ERROR_FROM {
+        let unknown = partitions.iter().map(|partition| (partition.clone(), None));
+        fetch(version, &mut response, 0, Ok(unknown.collect()));
+    }
+    response
+}
+
 fn fetch(
     version: i16,
     response: &mut OffsetFetchResponse,
@@ -258,6 +276,10 @@ fn fetch(
 ) {
     let (found, error) = match result {
         Ok(found) => (found, ErrorCode::None.code()),
+        Err(error) if version < FETCH_ERROR_FROM => {
+            let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+            return partitions.for_each(|partition| partition.error_code = error.code());
+        }
         Err(error) => (Vec::new(), error.code()),
     };
     let topics = by_topic(found).into_iter();
@@ -323,9 +345,6 @@ fn describe(
     place: &mut DescribedGroup,
     result: Result<Option<Description>, ErrorCode>,
 ) {
-    if version >= DESCRIBE_OPERATIONS_FROM {
-        place.authorized_operations = OPERATIONS_UNKNOWN;
-    }
     let described = match result {
         Ok(Some(described)) => described,
         Ok(None) => {

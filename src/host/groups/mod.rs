@@ -7,19 +7,21 @@
 
 mod answers;
 mod compacting;
+mod consumer_heartbeat;
 mod loading;
 mod requests;
 mod topic;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 pub(super) use self::answers::GroupAnswer;
 use self::compacting::Compacting;
+pub(super) use self::consumer_heartbeat::reconcile;
 use self::loading::Load;
 pub(super) use self::requests::{
-    MemberIds, commit, delete, delete_offsets, describe, fetch, heartbeat, join, leave, list,
-    reconcile, sync,
+    MemberIds, commit, delete, delete_offsets, describe, fetch, heartbeat, join, leave, list, sync,
 };
 pub(super) use self::topic::OffsetsTopic;
 use self::topic::offsets_topic;
@@ -28,12 +30,12 @@ use super::place::Place;
 use super::replicas::Replicas;
 use super::shard::{Shard, Surroundings};
 use crate::protocol::group::coordinator::{
-    Answer, AppendId, Coordinator, Input, Output, Record, Request, Settings,
+    Answer, AppendId, Coordinator, Details, Input, Output, Record, Request, Settings,
 };
+use crate::protocol::group::topics::Topics;
 use crate::protocol::partition::RequestId;
 use crate::record::BatchBuilder;
 use crate::types::{Acks, ErrorCode, LeaderEpoch, MonotonicTime, Offset, TopicPartition};
-use crate::wire;
 
 /// `offsets.commit.timeout.ms`: whoever waits for an append that is not committed by then is told so.
 const APPEND_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -63,6 +65,8 @@ pub(super) struct Groups {
     seats: BTreeMap<TopicPartition, Seat>,
     /// Whose question it was, and under which leader epoch.
     asked: BTreeMap<RequestId, (TopicPartition, LeaderEpoch, Asked)>,
+    /// As the coordinators know them.
+    topics: Arc<Topics>,
     tickets: u64,
     batch: BatchBuilder,
 }
@@ -94,6 +98,10 @@ impl Groups {
         });
         let owned = partitions.filter(|id| at.shard.owner_of(*id) == at.shard.id);
         let all: BTreeSet<TopicPartition> = self.seats.keys().copied().chain(owned).collect();
+        if !all.is_empty() && !self.topics.is_current(&at.shard.metadata) {
+            self.topics = Arc::new(Topics::of(&at.shard.metadata));
+            all.iter().for_each(|&id| self.pass_topics(at, id));
+        }
         for id in all {
             let replica = replicas.slot(id).and_then(|slot| replicas.get(slot));
             let machine = replica.map(|replica| &replica.machine).filter(|it| it.is_leader());
@@ -102,6 +110,11 @@ impl Groups {
             });
             self.take_seat(at, id, led);
         }
+    }
+
+    fn pass_topics<P: Place>(&mut self, at: &mut Surroundings<'_, P>, id: TopicPartition) {
+        let topics = Arc::clone(&self.topics);
+        self.drive(at, id, |machine, now, out| machine.set_topics(now, &topics, out));
     }
 
     fn take_seat<P: Place>(
@@ -128,6 +141,7 @@ impl Groups {
             self.step(at, id, Input::Unload);
         }
         if epoch.is_some() {
+            self.pass_topics(at, id);
             self.step(at, id, Input::BeginLoad);
             self.read_on(at, id);
         }
@@ -141,12 +155,14 @@ impl Groups {
         at: &mut Surroundings<'_, P>,
         part: Part,
         id: TopicPartition,
-        (group, request): (String, Request),
+        (group, request, details): (String, Request, Details),
     ) {
         if !self.seats.contains_key(&id) {
             return answer(at.shard, part, request.refused(ErrorCode::NotCoordinator));
         }
-        self.step(at, id, Input::Ask(part.into(), group, request));
+        self.drive(at, id, |machine, now, out| {
+            machine.ask(now, part.into(), group, request, details, out);
+        });
     }
 
     /// A part of a request for all groups.
@@ -170,9 +186,19 @@ impl Groups {
     }
 
     fn step<P: Place>(&mut self, at: &mut Surroundings<'_, P>, id: TopicPartition, input: Input) {
+        self.drive(at, id, |machine, now, out| machine.step(now, input, out));
+    }
+
+    /// Calls a coordinator and carries out what it outputs.
+    fn drive<P: Place>(
+        &mut self,
+        at: &mut Surroundings<'_, P>,
+        id: TopicPartition,
+        call: impl FnOnce(&mut Coordinator, MonotonicTime, &mut Vec<Output>),
+    ) {
         let Some(seat) = self.seats.get_mut(&id) else { return };
         let mut outputs = Vec::new();
-        seat.machine.step(at.io.now(), input, &mut outputs);
+        call(&mut seat.machine, at.io.now(), &mut outputs);
         for output in outputs {
             match output {
                 Output::Answer(request, told) => answer(at.shard, request.into(), told),
@@ -191,9 +217,11 @@ impl Groups {
         records: &[Record],
     ) {
         let wall_ms = at.place.wall_ms();
+        let Some(seat) = self.seats.get(&id) else { return };
         self.batch.start(wall_ms);
         for record in records {
-            let (key, value) = wire::encode_group_record(record, wall_ms);
+            let annotation = seat.machine.annotation(record);
+            let (key, value) = Record::encode_annotated_record(record, &annotation, wall_ms);
             self.batch.push_nullable(0, Some(&key), value.as_deref());
         }
         self.append_batch(at, id, Asked::Append(append));

@@ -1,9 +1,9 @@
 //! Requests for groups: each group's part goes to the shard that owns its partition of the offsets
 //! topic.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::DescribedGroup;
 use kafka_protocol::messages::offset_commit_response::{
@@ -11,27 +11,26 @@ use kafka_protocol::messages::offset_commit_response::{
 };
 use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use kafka_protocol::messages::{
-    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, DeleteGroupsRequest,
-    DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse, GroupId, HeartbeatRequest,
-    JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, OffsetCommitRequest,
-    OffsetCommitResponse, OffsetDeleteRequest, OffsetFetchRequest, OffsetFetchResponse,
-    SyncGroupRequest,
+    DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse,
+    GroupId, HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest,
+    OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetFetchRequest,
+    OffsetFetchResponse, SyncGroupRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 
+use super::super::describe::{GROUP_OPERATIONS, OPERATIONS_UNKNOWN};
 use super::super::message::Question;
 use super::super::scatter::{Gathering, Scatter, Spot};
 use super::super::shard::Shard;
-use super::answers::GroupAnswer;
+use super::answers::{GroupAnswer, unfetched};
 use super::topic::{offsets_topic, partition};
 use crate::protocol::group::coordinator::{
-    ClientIdentity, CommitOffsets, CommittedOffset, Join, MemberIdentity, Reconcile, Request, Sync,
+    ClientIdentity, CommitOffsets, CommittedOffset, Details, Join, MemberIdentity, Request, Sync,
 };
-use crate::protocol::group::reconcile::{Heartbeat, Patience};
+use crate::protocol::group::subscription::Subscription;
 use crate::protocol::group::{Generation, GroupPartition, MemberId};
-use crate::protocol::metadata::TopicMetadata;
-use crate::types::{ErrorCode, Offset, PartitionId, TopicId, TopicPartition};
-use crate::wire::{self, RequestHead, Response};
+use crate::types::{ErrorCode, Offset, PartitionId, TopicPartition};
+use crate::wire::{RequestHead, Response};
 
 /// First version of JoinGroup that is told its id before it joins, and that can be told to assign
 /// nothing.
@@ -41,8 +40,6 @@ const SKIPS_ASSIGNMENT_FROM: i16 = 9;
 const SEVERAL_LEAVE_FROM: i16 = 3;
 /// First version of OffsetFetch with several groups.
 const SEVERAL_FETCH_FROM: i16 = 8;
-/// `group.consumer.session.timeout.ms`, of members that do not ask for another.
-const RECONCILED_SESSION_TIMEOUT: Duration = Duration::from_secs(45);
 /// As much of a client's own name as goes into its members' ids.
 const CLIENT_ID_CHARS_MAX: usize = 100;
 
@@ -52,7 +49,7 @@ const CLIENT_ID_CHARS_MAX: usize = 100;
 pub(in crate::host) struct MemberIds(u64);
 
 impl MemberIds {
-    fn next(&mut self, shard: &Shard, client: &str) -> MemberId {
+    pub(super) fn next(&mut self, shard: &Shard, client: &str) -> MemberId {
         self.0 += 1;
         let client: String = client.chars().take(CLIENT_ID_CHARS_MAX).collect();
         let epoch = shard.epoch.map_or(0, |epoch| epoch.0);
@@ -68,13 +65,28 @@ fn split(
     response: Response,
     asked: impl IntoIterator<Item = (GroupId, Request)>,
 ) -> Scatter {
+    let asked = asked.into_iter().map(|(group, request)| (group, request, Details::default()));
+    split_detailed(shard, version, response, asked)
+}
+
+/// A response that needs no coordinator.
+pub(super) fn respond(shard: &Shard, version: i16, response: Response) -> Scatter {
+    split(shard, version, response, [])
+}
+
+pub(super) fn split_detailed(
+    shard: &Shard,
+    version: i16,
+    response: Response,
+    asked: impl IntoIterator<Item = (GroupId, Request, Details)>,
+) -> Scatter {
     let mut answer = GroupAnswer::new(version, response);
     let mut questions = Vec::new();
-    for (index, (group, request)) in asked.into_iter().enumerate() {
+    for (index, (group, request, details)) in asked.into_iter().enumerate() {
         let spot = Spot { topic: index, partition: 0 };
         match partition(&shard.metadata, &group) {
             Some(id) => {
-                let asked = Box::new((group.to_string(), request));
+                let asked = Box::new((group.to_string(), request, details));
                 questions.push((spot, Question::Group(id, asked)));
             }
             None => {
@@ -97,11 +109,11 @@ fn partition_named(topic: &str, partition: i32) -> GroupPartition {
     GroupPartition { topic: topic.into(), partition: PartitionId(partition) }
 }
 
-fn named(topic: &str, partitions: &[i32]) -> Vec<GroupPartition> {
+pub(super) fn named(topic: &str, partitions: &[i32]) -> Vec<GroupPartition> {
     partitions.iter().map(|&partition| partition_named(topic, partition)).collect()
 }
 
-fn millis(millis: i32) -> Duration {
+pub(super) fn millis(millis: i32) -> Duration {
     Duration::from_millis(millis.max(0).unsigned_abs().into())
 }
 
@@ -129,50 +141,6 @@ pub(in crate::host) fn join(
         may_skip_assignment: version >= SKIPS_ASSIGNMENT_FROM,
     });
     split(shard, version, Response::JoinGroup(Default::default()), [(ask.group_id, join)])
-}
-
-/// ConsumerGroupHeartbeat. Partitions of topics that are no more are not the member's any more.
-pub(in crate::host) fn reconcile(
-    shard: &Shard,
-    ids: &mut MemberIds,
-    head: &RequestHead,
-    ask: ConsumerGroupHeartbeatRequest,
-) -> Scatter {
-    let metadata = &shard.metadata;
-    let all =
-        |topic: &TopicMetadata| -> Vec<i32> { topic.partitions.keys().map(|id| id.0).collect() };
-    let partitions = ask.subscribed_topic_names.as_ref().map(|names| {
-        let topics = names.iter().filter_map(|name| metadata.topic(metadata.topic_id(name)?));
-        let mut partitions: Vec<GroupPartition> =
-            topics.flat_map(|topic| named(&topic.name, &all(topic))).collect();
-        partitions.sort_unstable();
-        partitions.dedup();
-        partitions
-    });
-    let owned = ask.topic_partitions.as_ref().map(|owned| {
-        let known = |it: &TopicPartitions| metadata.topic(TopicId(it.topic_id.into_bytes()));
-        let owned = owned.iter().filter_map(|it| Some((known(it)?, &it.partitions)));
-        owned.flat_map(|(topic, partitions)| named(&topic.name, partitions)).collect()
-    });
-    let session_timeout = wire::session_timeout(&ask).unwrap_or(RECONCILED_SESSION_TIMEOUT);
-    let patience = (ask.rebalance_timeout_ms >= 0)
-        .then(|| Patience { session_timeout, rebalance_timeout: millis(ask.rebalance_timeout_ms) });
-    let member = match ask.member_id.is_empty() {
-        // Version 0 lets the coordinator choose.
-        true => ids.next(shard, head.client_id.as_deref().unwrap_or_default()),
-        false => MemberId(ask.member_id.as_str().into()),
-    };
-    let response = ConsumerGroupHeartbeatResponse::default()
-        .with_member_id(Some(StrBytes::from_string(member.to_string())));
-    let heartbeat = Heartbeat {
-        member,
-        epoch: ask.member_epoch,
-        owned,
-        is_full: ask.rebalance_timeout_ms >= 0 && partitions.is_some(),
-        patience,
-    };
-    let asked = Request::Reconcile(Reconcile { heartbeat, partitions });
-    split(shard, head.version, Response::ConsumerGroupHeartbeat(response), [(ask.group_id, asked)])
 }
 
 pub(in crate::host) fn sync(shard: &Shard, version: i16, ask: SyncGroupRequest) -> Scatter {
@@ -241,11 +209,12 @@ pub(in crate::host) fn commit(shard: &Shard, version: i16, ask: OffsetCommitRequ
 
 pub(in crate::host) fn fetch(shard: &Shard, version: i16, ask: OffsetFetchRequest) -> Scatter {
     if version < SEVERAL_FETCH_FROM {
-        let topics = ask.topics.map(|topics| {
+        let topics: Option<Vec<GroupPartition>> = ask.topics.map(|topics| {
             let named = topics.iter().flat_map(|it| named(&it.name, &it.partition_indexes));
             named.collect()
         });
-        let response = Response::OffsetFetch(Default::default());
+        let response =
+            Response::OffsetFetch(unfetched(version, topics.as_deref().unwrap_or_default()));
         return split(shard, version, response, [(ask.group_id, Request::Fetch(topics))]);
     }
     let asked = ask.groups.iter().map(|group| {
@@ -253,13 +222,16 @@ pub(in crate::host) fn fetch(shard: &Shard, version: i16, ask: OffsetFetchReques
             let named = topics.iter().flat_map(|it| named(&it.name, &it.partition_indexes));
             named.collect()
         });
-        (group.group_id.clone(), Request::Fetch(topics))
+        let is_member = group.member_id.is_some() || group.member_epoch >= 0;
+        let id = MemberId(group.member_id.as_deref().unwrap_or_default().into());
+        let member = is_member.then_some((id, Generation(group.member_epoch)));
+        (group.group_id.clone(), Request::Fetch(topics), Details { member, ..Details::default() })
     });
     let answers = ask.groups.iter();
     let answers = answers
         .map(|group| OffsetFetchResponseGroup::default().with_group_id(group.group_id.clone()));
     let response = OffsetFetchResponse::default().with_groups(answers.collect());
-    split(shard, version, Response::OffsetFetch(response), asked)
+    split_detailed(shard, version, Response::OffsetFetch(response), asked)
 }
 
 pub(in crate::host) fn delete_offsets(
@@ -271,7 +243,10 @@ pub(in crate::host) fn delete_offsets(
         topic.partitions.iter().map(|it| partition_named(&topic.name, it.partition_index))
     });
     let delete = Request::DeleteOffsets(partitions.collect());
-    split(shard, version, Response::OffsetDelete(Default::default()), [(ask.group_id, delete)])
+    let details =
+        Details { subscribed_topics: Some(Subscription::subscribed_topics), ..Details::default() };
+    let response = Response::OffsetDelete(Default::default());
+    split_detailed(shard, version, response, [(ask.group_id, delete, details)])
 }
 
 pub(in crate::host) fn describe(
@@ -279,13 +254,25 @@ pub(in crate::host) fn describe(
     version: i16,
     ask: DescribeGroupsRequest,
 ) -> Scatter {
-    let described = |group: &GroupId| DescribedGroup::default().with_group_id(group.clone());
+    let operations =
+        if ask.include_authorized_operations { GROUP_OPERATIONS } else { OPERATIONS_UNKNOWN };
+    let described = |group: &GroupId| {
+        DescribedGroup::default()
+            .with_authorized_operations(operations)
+            .with_group_id(group.clone())
+    };
     let groups = ask.groups.iter().map(described).collect();
     let response = Response::DescribeGroups(DescribeGroupsResponse::default().with_groups(groups));
     split(shard, version, response, ask.groups.into_iter().map(|group| (group, Request::Describe)))
 }
 
-pub(in crate::host) fn delete(shard: &Shard, version: i16, ask: DeleteGroupsRequest) -> Scatter {
+pub(in crate::host) fn delete(
+    shard: &Shard,
+    version: i16,
+    mut ask: DeleteGroupsRequest,
+) -> Scatter {
+    let mut seen = BTreeSet::new();
+    ask.groups_names.retain(|group| seen.insert(group.clone()));
     let result = |group: &GroupId| DeletableGroupResult::default().with_group_id(group.clone());
     let results = ask.groups_names.iter().map(result).collect();
     let response = Response::DeleteGroups(DeleteGroupsResponse::default().with_results(results));

@@ -160,9 +160,10 @@ fn go_on<L: Log, P: Place<Log = L>>(
             Some(Reading::Done(_)) => break,
         }
     }
-    let leader_epoch = replicas.get(search.slot).and_then(|it| it.machine.leader_epoch());
+    let epochs = replicas.get(search.slot).map(|it| it.machine.leader_epochs());
     let found = match search.found {
         Some((offset, timestamp_ms)) => {
+            let leader_epoch = epochs.and_then(|epochs| epochs.of_last_record(offset.plus(1)));
             OffsetFound { offset, leader_epoch, timestamp_ms: Some(timestamp_ms) }
         }
         None => OffsetFound { offset: Offset(-1), leader_epoch: None, timestamp_ms: None },

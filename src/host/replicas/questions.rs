@@ -7,11 +7,13 @@ use crate::host::message::{
     Answered, Message, OffsetFound, OffsetQuery, Part, ProducePart, Question,
 };
 use crate::host::place::{Log, Place};
-use crate::host::shard::Surroundings;
+use crate::host::shard::{Shard, Surroundings};
 use crate::protocol::group::coordinator as group;
 use crate::protocol::partition::{Input, Partition, Sequence};
 use crate::record::{self, BatchHeader};
-use crate::types::{ErrorCode, Offset, ProducerEpoch, ProducerId, TopicPartition};
+use crate::types::{
+    ErrorCode, KnownProducer, Offset, ProducerEpoch, ProducerId, TopicId, TopicPartition,
+};
 
 impl<L: Log> Replicas<L> {
     /// A part of a request, for a partition this shard owns.
@@ -69,7 +71,8 @@ impl<L: Log> Replicas<L> {
         if replica.machine.is_leader() {
             self.require_files(at, slot)?;
         }
-        let sequence = self.get(slot).and_then(|replica| sequence(&replica.log, &header));
+        let sequence =
+            self.get(slot).and_then(|it| sequence(at.shard, it.id.topic, &it.log, &header));
         let input = Input::Produce {
             request: part.into(),
             acks: produce.acks,
@@ -97,12 +100,22 @@ impl<L: Log> Replicas<L> {
 }
 
 /// Where the batch of an idempotent producer belongs, and what the log says of that producer.
-fn sequence(log: &impl Log, header: &BatchHeader) -> Option<Sequence> {
+fn sequence(
+    shard: &Shard,
+    topic: TopicId,
+    log: &impl Log,
+    header: &BatchHeader,
+) -> Option<Sequence> {
     let id = ProducerId(header.producer_id);
     (id.0 >= 0).then(|| Sequence {
         epoch: ProducerEpoch(header.producer_epoch),
         base_sequence: header.base_sequence,
-        producer: log.contents().producers.get(id),
+        producer: match log.contents().producers.get(id) {
+            KnownProducer::New if shard.deleted_topics.may_have_had(&shard.metadata, topic, id) => {
+                KnownProducer::Forgotten
+            }
+            known => known,
+        },
     })
 }
 
@@ -112,7 +125,11 @@ fn answer_query(machine: &Partition, query: OffsetQuery) -> Result<OffsetFound, 
     match query {
         OffsetQuery::Latest => machine.latest_offset_for_clients().map(found),
         OffsetQuery::LogEnd => Ok(found(machine.log_end_offset())),
-        OffsetQuery::Earliest => Ok(found(machine.log_start_offset())),
+        OffsetQuery::Earliest => {
+            let start = machine.log_start_offset();
+            let of_record = machine.leader_epochs().of_last_record(start.plus(1));
+            Ok(OffsetFound { leader_epoch: of_record.or(leader_epoch), ..found(start) })
+        }
         OffsetQuery::EpochEnd(epoch) => Ok(match machine.epoch_end(epoch) {
             Some((epoch, offset)) => OffsetFound { leader_epoch: Some(epoch), ..found(offset) },
             None => OffsetFound { leader_epoch: None, ..found(Offset(-1)) },

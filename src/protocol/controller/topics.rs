@@ -101,14 +101,21 @@ fn refuse(error: ErrorCode, message: &str) -> Refusal {
 /// own. The offsets topic is created like any other, by the first broker that needs it.
 const RESERVED_NAMES: [&str; 2] = ["__cluster_metadata", "__transaction_state"];
 
+impl NewTopic {
+    /// Whether a topic could have this name.
+    pub(crate) fn is_legal_name(name: &str) -> bool {
+        let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+        let fits = (1..=NAME_LENGTH_MAX).contains(&name.len()) && name.chars().all(allowed);
+        fits && name != "." && name != ".."
+    }
+}
+
 fn check_name(name: &str) -> Result<(), Refusal> {
     if RESERVED_NAMES.contains(&name) {
         let message = format!("topic name {name:?}: reserved for an internal topic");
         return Err(Refusal::new(ErrorCode::InvalidTopic, message));
     }
-    let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    let fits = (1..=NAME_LENGTH_MAX).contains(&name.len()) && name.chars().all(allowed);
-    if fits && name != "." && name != ".." {
+    if NewTopic::is_legal_name(name) {
         return Ok(());
     }
     let message = format!(

@@ -121,6 +121,15 @@ impl<A, N> Reading<A, N> {
         self.drop_news(partition, before?.state)
     }
 
+    /// Makes a partition due again. Returns its outstanding question, which is void now.
+    pub(crate) fn withdraw(&mut self, partition: TopicPartition) -> Option<u64> {
+        let part = self.parts.get_mut(&partition)?;
+        let State::Asked(number) = part.state else { return None };
+        part.state = State::Due;
+        self.due.push_back(partition);
+        Some(number)
+    }
+
     /// The fetcher no longer wants a partition. Gives the question that is void now.
     pub fn forget(&mut self, partition: TopicPartition) -> Option<u64> {
         let before = self.parts.remove(&partition)?;

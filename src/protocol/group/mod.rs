@@ -7,10 +7,12 @@
 //! Source of the rules: spec/rebalancing.md.
 
 pub mod coordinator;
+mod error_codes;
 pub mod member;
 pub mod policy;
 pub mod reconcile;
 pub mod subscription;
+pub(crate) mod topics;
 
 use std::fmt;
 use std::sync::Arc;

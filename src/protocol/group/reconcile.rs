@@ -1,18 +1,22 @@
 //! A group without rounds: the coordinator plans, and tells each member with its own heartbeat what to
 //! give up and what it gets. Nobody waits for others but for the partitions that it is to have.
 //!
-//! KIP-848, reduced: one subscription, one assignor. Source: spec/rebalancing.md 8.
+//! KIP-848. Source: spec/rebalancing.md 8.
 
+mod assignor;
 mod stored;
+mod subscriptions;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+pub(crate) use assignor::Assignor;
 pub use stored::{StoredGroup, StoredMember, StoredPartition};
+use subscriptions::Subscriber;
+pub(crate) use subscriptions::Subscription;
 
-use super::policy::sticky_balance;
 use super::{GroupPartition, MemberId};
 use crate::types::{ErrorCode, MonotonicTime};
 
@@ -20,6 +24,8 @@ use crate::types::{ErrorCode, MonotonicTime};
 pub const JOINS: i32 = 0;
 /// The epoch with which a member leaves.
 pub const LEAVES: i32 = -1;
+/// The epoch with which a static member leaves to come back.
+pub(crate) const LEAVES_TEMPORARILY: i32 = -2;
 
 /// How long the group waits for a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,6 +79,7 @@ struct Member {
     state: State,
     patience: Patience,
     expires_at: MonotonicTime,
+    subscriber: Subscriber,
 }
 
 /// A partition, as the group sees it.
@@ -116,17 +123,22 @@ impl Group {
 
     /// The subscribed topics have these partitions now.
     pub fn set_partitions(&mut self, partitions: &[GroupPartition]) {
+        if self.replace_partitions(partitions) && !self.members.is_empty() {
+            self.retarget();
+        }
+    }
+
+    /// Returns whether they have changed.
+    fn replace_partitions(&mut self, partitions: &[GroupPartition]) -> bool {
         let existing = self.places.iter().filter(|(_, place)| place.exists);
         if existing.map(|(partition, _)| partition).eq(partitions) {
-            return;
+            return false;
         }
         self.places.values_mut().for_each(|place| place.exists = false);
         for partition in partitions {
             self.places.entry(partition.clone()).or_default().exists = true;
         }
-        if !self.members.is_empty() {
-            self.retarget();
-        }
+        true
     }
 
     /// A member says that it lives, and how far it is.
@@ -136,25 +148,38 @@ impl Group {
     /// speaks of another epoch: both drop everything and join anew. INVALID_REQUEST for one that joins
     /// without saying how long it is waited for.
     pub fn heartbeat(&mut self, now: MonotonicTime, beat: &Heartbeat) -> Result<Told, ErrorCode> {
-        let id = &beat.member;
-        if beat.epoch == JOINS && !self.members.contains_key(id) {
+        if self.admit(now, beat)? {
+            self.retarget();
+        }
+        if beat.epoch == LEAVES && self.members.contains_key(&beat.member) {
+            self.remove(&beat.member);
+            return Ok(Told { epoch: LEAVES, assignment: None });
+        }
+        self.renew(now, beat)?;
+        Ok(self.respond(now, beat))
+    }
+
+    /// Adds a member that joins; returns whether it is new.
+    fn admit(&mut self, now: MonotonicTime, beat: &Heartbeat) -> Result<bool, ErrorCode> {
+        let is_new = beat.epoch == JOINS && !self.members.contains_key(&beat.member);
+        if is_new {
             let new = Member {
                 epoch: JOINS,
                 previous_epoch: JOINS,
                 state: State::Stable,
                 patience: beat.patience.ok_or(ErrorCode::InvalidRequest)?,
                 expires_at: now,
+                subscriber: Subscriber::default(),
             };
-            self.members.insert(id.clone(), new);
-            self.retarget();
+            self.members.insert(beat.member.clone(), new);
         }
-        let Some(member) = self.members.get_mut(id) else {
-            return Err(ErrorCode::UnknownMemberId);
-        };
-        if beat.epoch == LEAVES {
-            self.remove(id);
-            return Ok(Told { epoch: LEAVES, assignment: None });
-        }
+        Ok(is_new)
+    }
+
+    /// Renews a member's session and checks its epoch.
+    fn renew(&mut self, now: MonotonicTime, beat: &Heartbeat) -> Result<&mut Member, ErrorCode> {
+        let id = &beat.member;
+        let member = self.members.get_mut(id).ok_or(ErrorCode::UnknownMemberId)?;
         member.patience = beat.patience.unwrap_or(member.patience);
         member.expires_at = now.plus(member.patience.session_timeout);
         let (epoch, previous_epoch) = (member.epoch, member.previous_epoch);
@@ -166,11 +191,18 @@ impl Group {
         if beat.epoch != JOINS && beat.epoch != epoch && !has_missed_an_answer() {
             return Err(ErrorCode::FencedMemberEpoch);
         }
+        self.members.get_mut(id).ok_or(ErrorCode::UnknownMemberId)
+    }
+
+    fn respond(&mut self, now: MonotonicTime, beat: &Heartbeat) -> Told {
+        let id = &beat.member;
         let before = self.assigned(id);
-        let epoch = self.reconcile(now, beat, epoch);
+        let epoch = self.reconcile(now, beat, self.members[id].epoch);
         let assigned = self.assigned(id);
-        let is_news = beat.is_full || assigned != before;
-        Ok(Told { epoch, assignment: is_news.then_some(assigned) })
+        let member = self.members.get_mut(id);
+        let is_outdated = member.is_some_and(|it| std::mem::take(&mut it.subscriber.is_outdated));
+        let is_news = beat.is_full || is_outdated || assigned != before;
+        Told { epoch, assignment: is_news.then_some(assigned) }
     }
 
     /// A member of `epoch` commits: a sign of life.
@@ -308,28 +340,6 @@ impl Group {
         let held = [self.assigned(id), self.revoked(id)].concat();
         self.release(&held);
         self.retarget();
-    }
-
-    /// Members or partitions have changed: everybody keeps as much of its target as is fair.
-    fn retarget(&mut self) {
-        self.epoch += 1;
-        self.changes += 1;
-        let members: Vec<&MemberId> = self.members.keys().collect();
-        let mut existing = Vec::with_capacity(self.places.len());
-        for place in self.places.values_mut() {
-            let target = place.target.take();
-            if place.exists {
-                existing.push((place, target));
-            }
-        }
-        if members.is_empty() {
-            return;
-        }
-        let position = |target: &Option<MemberId>| members.binary_search(&target.as_ref()?).ok();
-        let kept: Vec<_> = existing.iter().map(|(_, target)| position(target)).collect();
-        for ((place, _), target) in existing.into_iter().zip(sticky_balance(&kept, members.len())) {
-            place.target = Some(members[target].clone());
-        }
     }
 }
 

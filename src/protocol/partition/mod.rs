@@ -37,6 +37,7 @@ pub use message::{
     BatchSpan, Fetch, FetchAnswer, Fetcher, FollowerFetch, Input, IsrCommitted, IsrProposal,
     Output, PartitionMetadata, Peer, RequestId, Settings,
 };
+pub(crate) use sequences::DeletedTopics;
 pub use sequences::Sequence;
 
 use crate::types::{BrokerEpoch, BrokerId, ErrorCode, MonotonicTime, Offset};

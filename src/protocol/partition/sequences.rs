@@ -3,9 +3,15 @@
 //!
 //! Source: Kafka's rules for a partition's producers (KIP-98, KIP-360). One is stricter, as Kafka's
 //! own for transactions is: a producer that this log never had a batch of begins with sequence 0.
-//! Kafka appends whatever comes first, and then refuses what was sent before it.
+//! Kafka appends whatever comes first, and then refuses what was sent before it. Its rule applies
+//! here to producers that are older than the deletion of a topic of the same name.
 
-use crate::types::{ErrorCode, KnownProducer, LastBatches, ProducerEpoch, SequencedBatch};
+use std::collections::BTreeMap;
+
+use crate::protocol::metadata::{ClusterMetadata, Record};
+use crate::types::{
+    ErrorCode, KnownProducer, LastBatches, ProducerEpoch, ProducerId, SequencedBatch, TopicId,
+};
 
 /// Where an idempotent producer says its batch belongs, and what the log says of that producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -70,5 +76,48 @@ fn begin(sequence: &Sequence) -> Result<Verdict, ErrorCode> {
     match sequence.base_sequence {
         0 => Ok(Verdict::Next),
         _ => Err(ErrorCode::OutOfOrderSequenceNumber),
+    }
+}
+
+/// Deleted topic names that are remembered; the oldest go first.
+const DELETED_TOPICS_MAX: usize = 10_000;
+
+/// Producers number their batches by topic name, so one that outlives a topic continues its sequence in
+/// the next topic of that name. This tells such producers from new ones, by their ids.
+#[derive(Debug, Default)]
+pub(crate) struct DeletedTopics {
+    /// The first producer id that was unallocated at each deletion.
+    first_new_ids: BTreeMap<String, i64>,
+    latest: i64,
+}
+
+impl DeletedTopics {
+    /// Call before `record` is applied to `metadata`.
+    pub(crate) fn observe(&mut self, metadata: &ClusterMetadata, record: &Record) {
+        let Record::RemoveTopic { id } = record else { return };
+        let Some(topic) = metadata.topic(*id) else { return };
+        if self.first_new_ids.len() >= DELETED_TOPICS_MAX
+            && let Some((oldest, _)) = self.first_new_ids.iter().min_by_key(|(_, id)| **id)
+        {
+            self.first_new_ids.remove(&oldest.clone());
+        }
+        self.latest = metadata.next_producer_id();
+        self.first_new_ids.insert(topic.name.clone(), self.latest);
+    }
+
+    /// A new producer with a smaller id would be taken for an old one.
+    pub(crate) fn first_new_id(&self) -> i64 {
+        self.latest
+    }
+
+    /// Whether the producer may have written to an earlier topic with the name of `topic`.
+    pub(crate) fn may_have_had(
+        &self,
+        metadata: &ClusterMetadata,
+        topic: TopicId,
+        producer: ProducerId,
+    ) -> bool {
+        let first_new = metadata.topic(topic).and_then(|it| self.first_new_ids.get(&it.name));
+        first_new.is_some_and(|first_new| producer.0 < *first_new)
     }
 }

@@ -166,13 +166,13 @@ fn short_and_foreign_frames_are_refused() {
 }
 
 #[test]
-fn trailing_bytes_are_refused() {
+fn trailing_bytes_of_a_request_are_ignored_as_by_kafka() {
     for (api, version) in super::samples::versions() {
         let mut frame = request_frame(api, version).to_vec();
         frame.push(0);
         let listener = super::samples::listener(api);
-        let message = parse_request(listener, frame.into()).unwrap_err().to_string();
-        assert!(message.ends_with("1 bytes are left after the end"), "{api} v{version}: {message}");
+        let exact = parse_request(listener, request_frame(api, version)).unwrap().1;
+        assert_eq!(parse_request(listener, frame.into()).unwrap().1, exact, "{api} v{version}");
     }
 }
 

@@ -6,7 +6,9 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 
 use crate::protocol::group::coordinator::{Change, Record, partition_of};
-use crate::protocol::group::reconcile::{Patience, StoredGroup, StoredMember, StoredPartition};
+use crate::protocol::group::reconcile::{
+    self, Patience, StoredGroup, StoredMember, StoredPartition,
+};
 use crate::protocol::group::{GroupPartition, MemberId};
 use crate::types::PartitionId;
 use crate::wire::{GroupRecordError, decode_group_record, encode_group_record};
@@ -120,8 +122,8 @@ fn damaged_and_foreign_records_are_refused() {
         for end in 0..value.len() {
             assert!(decode_group_record(&key, Some(&value.slice(..end))).is_err(), "{end} bytes");
         }
-        let newer = Bytes::from([&[0, 4], &value[2..]].concat());
-        assert_eq!(decode_group_record(&key, Some(&newer)), Err(GroupRecordError::Value(4)));
+        let newer = Bytes::from([&[0, 5], &value[2..]].concat());
+        assert_eq!(decode_group_record(&key, Some(&newer)), Err(GroupRecordError::Value(5)));
     }
     let other = Bytes::from_static(&[0, 3, 0, 1, b'g']);
     assert_eq!(decode_group_record(&other, None), Err(GroupRecordError::Key(3)));
@@ -154,5 +156,42 @@ fn a_group_without_rounds_is_read_as_it_was_written() {
             let cut = value.as_ref().map(|value| value.slice(..end));
             assert!(decode_group_record(&key, cut.as_ref()).is_err(), "{end} bytes");
         }
+    }
+}
+
+#[test]
+fn topic_ids_and_subscriptions_round_trip() {
+    use crate::protocol::group::coordinator::{Annotation, CommittedOffset};
+
+    let partition = GroupPartition { topic: "t".into(), partition: PartitionId(1) };
+    let offset = CommittedOffset {
+        offset: crate::types::Offset(5),
+        leader_epoch: 2,
+        metadata: "m".to_owned(),
+    };
+    let subscription = reconcile::Subscription {
+        names: Some(["t".into()].into()),
+        pattern: Some("a.*".into()),
+        assignor: Some(reconcile::Assignor::Range),
+        instance: Some("i".into()),
+    };
+    for (change, annotation) in [
+        (
+            Change::Offset(partition, Some(offset)),
+            Annotation::Topic(crate::types::TopicId([7; 16])),
+        ),
+        (
+            Change::Reconciled(Some(Default::default())),
+            Annotation::Subscriptions(vec![subscription, Default::default()]),
+        ),
+    ] {
+        let record = Record { group: "g".to_owned(), change };
+        let (key, value) = Record::encode_annotated_record(&record, &annotation, 9);
+        assert_eq!(Record::decode_annotated_record(&key, value.as_ref()), Ok((record, annotation)));
+        let value = value.unwrap();
+        assert!(
+            (0..value.len())
+                .all(|end| decode_group_record(&key, Some(&value.slice(..end))).is_err())
+        );
     }
 }

@@ -12,13 +12,15 @@ use super::groups::Replayed;
 use super::member::{Member, Waiting};
 use super::members::Members;
 use super::message::{
-    Answer, AppendId, Description, Joined, MemberIdentity, Output, Request, Settings, Synced,
+    Answer, AppendId, Description, Details, Joined, MemberIdentity, Output, Request, Settings,
+    Synced,
 };
 use super::offsets::{Appending, Offsets};
 use super::reconciling::{self, Reconciling};
 use super::record::{Change, Record, StoredGroup};
 use super::round::Barrier;
-use crate::protocol::group::{Generation, MemberId};
+use crate::protocol::group::topics::Topics;
+use crate::protocol::group::{Generation, GroupPartition, MemberId};
 use crate::protocol::partition::RequestId;
 use crate::types::{ErrorCode, MonotonicTime};
 
@@ -26,11 +28,16 @@ use crate::types::{ErrorCode, MonotonicTime};
 pub(super) struct Scope<'a> {
     pub(super) now: MonotonicTime,
     pub(super) settings: &'a Settings,
+    pub(super) topics: Option<&'a Topics>,
     pub(super) last_append: &'a mut u64,
     pub(super) out: &'a mut Vec<Output>,
 }
 
 impl Scope<'_> {
+    pub(super) fn exists(&self, partition: &GroupPartition) -> bool {
+        self.topics.is_none_or(|topics| topics.contains(partition))
+    }
+
     pub(super) fn answer(&mut self, request: RequestId, answer: Answer) {
         self.out.push(Output::Answer(request, answer));
     }
@@ -126,7 +133,13 @@ impl Group {
         }
     }
 
-    pub(super) fn take(&mut self, at: &mut Scope<'_>, request: RequestId, asked: Request) {
+    pub(super) fn take(
+        &mut self,
+        at: &mut Scope<'_>,
+        request: RequestId,
+        asked: Request,
+        details: Details,
+    ) {
         match asked {
             Request::Join(join) => self.join(at, request, join),
             Request::Sync(sync) => {
@@ -141,13 +154,20 @@ impl Group {
                 let error = error.unwrap_or(ErrorCode::None);
                 at.answer(request, Answer::Heartbeat { error, is_joined });
             }
-            Request::Reconcile(asked) => reconciling::take(self, at, request, &asked),
+            Request::Reconcile(asked) => {
+                reconciling::take(self, at, request, &asked, details.subscription)
+            }
             Request::Leave(leaving) => self.leave(at, request, leaving),
             Request::Commit(commit) => self.commit(at, request, commit),
             Request::Fetch(partitions) => {
-                at.answer(request, Answer::Fetch(Ok(self.offsets.find(partitions))));
+                let member = details.member.filter(|_| self.reconciling.has_members());
+                let allowed = member
+                    .map_or(Ok(()), |(id, epoch)| self.reconciling.commit(at.now, &id, epoch));
+                at.answer(request, Answer::Fetch(allowed.map(|()| self.offsets.find(partitions))));
             }
-            Request::DeleteOffsets(partitions) => self.delete_offsets(at, request, partitions),
+            Request::DeleteOffsets(partitions) => {
+                self.delete_offsets(at, request, partitions, details.subscribed_topics)
+            }
             Request::Describe => {
                 at.answer(request, Answer::Describe(Ok(Some(self.describe()))));
             }

@@ -2,12 +2,17 @@
 //!
 //! Source: spec/rebalancing.md 4.3.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use super::deleted_topics;
 use super::group::{Group, Scope};
-use super::message::{Answer, AppendId, ListedGroup, Output, Request, STRING_BYTES_MAX, Settings};
+use super::message::{
+    Answer, AppendId, Details, ListedGroup, Output, Request, STRING_BYTES_MAX, Settings,
+};
 use super::reconciling::RECONCILED_TYPE;
-use super::record::{Change, CommittedOffset, Record, StoredGroup};
+use super::record::{Annotation, Change, CommittedOffset, Record, StoredGroup};
+use crate::protocol::group::topics::Topics;
 use crate::protocol::group::{GroupPartition, reconcile};
 use crate::protocol::partition::RequestId;
 use crate::types::{ErrorCode, MonotonicTime};
@@ -41,6 +46,9 @@ pub(super) struct Replayed {
     pub(super) members: Option<StoredGroup>,
     pub(super) reconciled: Option<reconcile::StoredGroup>,
     pub(super) offsets: BTreeMap<GroupPartition, CommittedOffset>,
+    pub(super) subscriptions: Vec<reconcile::Subscription>,
+    /// Offsets of deleted topics that have no tombstone yet.
+    pub(super) orphans: BTreeSet<GroupPartition>,
 }
 
 #[derive(Clone, Debug)]
@@ -55,6 +63,8 @@ enum Phase {
 #[derive(Clone, Debug)]
 pub struct Coordinator {
     settings: Settings,
+    /// `None`: topics are not checked.
+    topics: Option<Arc<Topics>>,
     phase: Phase,
     groups: BTreeMap<String, Group>,
     /// Whose append it is.
@@ -69,6 +79,7 @@ impl Coordinator {
     pub fn new(settings: Settings) -> Coordinator {
         Coordinator {
             settings,
+            topics: None,
             phase: Phase::Away,
             groups: BTreeMap::new(),
             appending: BTreeMap::new(),
@@ -81,10 +92,12 @@ impl Coordinator {
     pub fn step(&mut self, now: MonotonicTime, input: Input, out: &mut Vec<Output>) {
         match input {
             Input::BeginLoad => self.phase = Phase::Loading(BTreeMap::new()),
-            Input::Replay(record) => self.replay(record),
-            Input::EndLoad => self.end_load(now),
+            Input::Replay(record) => self.replay(record, Annotation::None),
+            Input::EndLoad => self.end_load(now, out),
             Input::Unload => self.unload(now, out),
-            Input::Ask(request, group, asked) => self.ask(now, request, group, asked, out),
+            Input::Ask(request, group, asked) => {
+                self.ask(now, request, group, asked, Details::default(), out)
+            }
             Input::List(request) => out.push(Output::Answer(request, Answer::List(self.list()))),
             Input::Appended(append, result) => {
                 let Some(group) = self.appending.remove(&append) else { return };
@@ -110,6 +123,37 @@ impl Coordinator {
         self.groups.iter().map(|(name, group)| (name.as_str(), group))
     }
 
+    /// The cluster has these topics now.
+    pub(crate) fn set_topics(
+        &mut self,
+        now: MonotonicTime,
+        topics: &Arc<Topics>,
+        out: &mut Vec<Output>,
+    ) {
+        let Some(before) = self.topics.replace(Arc::clone(topics)) else { return };
+        let is_deleted = |name: &str| before.id(name) != topics.id(name);
+        if let Phase::Loading(groups) = &mut self.phase {
+            groups.values_mut().for_each(|group| deleted_topics::drop_replayed(group, is_deleted));
+        }
+        self.with_all(now, out, |group, at| {
+            deleted_topics::drop_offsets(group, at, is_deleted);
+            group.reconciling.group.follow_topics(topics, is_deleted);
+        });
+    }
+
+    /// What to store with a record that the last step has output.
+    pub(crate) fn annotation(&self, record: &Record) -> Annotation {
+        match (&record.change, &self.topics, self.groups.get(&record.group)) {
+            (Change::Offset(partition, Some(_)), Some(topics), _) => {
+                topics.id(&partition.topic).map_or(Annotation::None, Annotation::Topic)
+            }
+            (Change::Reconciled(Some(_)), _, Some(group)) => {
+                Annotation::Subscriptions(group.reconciling.group.subscriptions())
+            }
+            _ => Annotation::None,
+        }
+    }
+
     fn list(&self) -> Result<Vec<ListedGroup>, ErrorCode> {
         let listed = |(name, group): (&String, &Group)| {
             let is_reconciled = group.reconciling.has_members();
@@ -133,30 +177,51 @@ impl Coordinator {
 
     // --- loading ---------------------------------------------------------------------------------
 
-    fn replay(&mut self, record: Record) {
+    /// [`Input::Replay`] with what was stored beside the record.
+    pub(crate) fn replay(&mut self, record: Record, annotation: Annotation) {
         let Phase::Loading(groups) = &mut self.phase else { return };
         let group = groups.entry(record.group).or_default();
         match record.change {
             Change::Members(members) => group.members = members,
-            Change::Reconciled(reconciled) => group.reconciled = reconciled,
-            Change::Offset(partition, Some(offset)) => {
-                group.offsets.insert(partition, offset);
+            Change::Reconciled(reconciled) => {
+                group.reconciled = reconciled;
+                group.subscriptions = match annotation {
+                    Annotation::Subscriptions(subscriptions) => subscriptions,
+                    Annotation::None | Annotation::Topic(_) => Vec::new(),
+                };
             }
-            Change::Offset(partition, None) => {
+            Change::Offset(partition, offset) => {
+                let is_orphan = self.topics.as_ref().is_some_and(|topics| match annotation {
+                    Annotation::Topic(id) => topics.id(&partition.topic) != Some(id),
+                    _ => !topics.contains(&partition),
+                });
                 group.offsets.remove(&partition);
+                group.orphans.remove(&partition);
+                match offset {
+                    Some(_) if is_orphan => group.orphans.extend([partition]),
+                    Some(offset) => group.offsets.extend([(partition, offset)]),
+                    None => {}
+                }
             }
         }
     }
 
-    fn end_load(&mut self, now: MonotonicTime) {
+    fn end_load(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
         let Phase::Loading(read) = std::mem::replace(&mut self.phase, Phase::Serving) else {
             return;
         };
-        let groups = read.into_iter().map(|(name, replayed)| {
-            let group = Group::loaded(now, name.clone(), replayed);
-            (name, group)
-        });
-        self.groups = groups.filter(|(_, group)| !group.is_void()).collect();
+        self.groups.clear();
+        for (name, mut replayed) in read {
+            let orphans = std::mem::take(&mut replayed.orphans);
+            let subscriptions = std::mem::take(&mut replayed.subscriptions);
+            self.groups.insert(name.clone(), Group::loaded(now, name.clone(), replayed));
+            self.with_group(now, name, out, |group, at| {
+                if let Some(topics) = at.topics {
+                    group.reconciling.group.restore_subscriptions(&subscriptions, topics);
+                }
+                deleted_topics::append_tombstones(group, at, orphans);
+            });
+        }
         self.wakes_at = self.groups.values().filter_map(|group| group.wakes_at).min();
     }
 
@@ -170,12 +235,14 @@ impl Coordinator {
 
     // --- requests --------------------------------------------------------------------------------
 
-    fn ask(
+    /// [`Input::Ask`] with its details.
+    pub(crate) fn ask(
         &mut self,
         now: MonotonicTime,
         request: RequestId,
         group: String,
         asked: Request,
+        details: Details,
         out: &mut Vec<Output>,
     ) {
         let answer = if group.is_empty() || group.len() > STRING_BYTES_MAX {
@@ -204,7 +271,7 @@ impl Coordinator {
                 }
                 (Phase::Serving, asked) => {
                     return self.with_group(now, group, out, |group, at| {
-                        group.take(at, request, asked);
+                        group.take(at, request, asked, details);
                     });
                 }
             }
@@ -223,7 +290,7 @@ impl Coordinator {
         let before = self.last_append;
         let (settings, last_append) = (&self.settings, &mut self.last_append);
         let group = self.groups.entry(name.clone()).or_insert_with(|| Group::new(name.clone()));
-        act(group, &mut Scope { now, settings, last_append, out });
+        act(group, &mut Scope { now, settings, topics: self.topics.as_deref(), last_append, out });
         let wakes_at = group.wakes_at;
         self.wakes_at = self.wakes_at.into_iter().chain(wakes_at).min();
         if group.is_void() {

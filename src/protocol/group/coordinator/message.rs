@@ -155,6 +155,20 @@ pub enum Request {
     Delete,
 }
 
+/// What a broker passes in addition to a [`Request`].
+#[derive(Clone, Debug, Default)]
+pub struct Details {
+    /// With [`Request::Reconcile`], in place of its partitions.
+    pub(crate) subscription: Option<reconcile::Subscription>,
+    /// With [`Request::Fetch`]: the KIP-848 member that asks, and its epoch.
+    pub(crate) member: Option<(MemberId, Generation)>,
+    /// With [`Request::DeleteOffsets`]: reads the topics out of a classic consumer's subscription.
+    pub(crate) subscribed_topics: Option<TopicsOf>,
+}
+
+/// `None` if the subscription is malformed.
+pub(super) type TopicsOf = fn(&Bytes) -> Option<Vec<Arc<str>>>;
+
 /// One member, as the group leader is told of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinedMember {

@@ -12,6 +12,7 @@
 //!
 //! Source: spec/rebalancing.md 3 and 4.
 
+mod deleted_topics;
 mod group;
 mod groups;
 mod join;
@@ -27,12 +28,14 @@ mod sync;
 
 pub use group::Group;
 pub use groups::{Coordinator, Input};
+pub(crate) use message::Details;
 pub use message::{
     Answer, AppendId, ByPartition, ClientIdentity, CommitOffsets, Description, Join, Joined,
     JoinedMember, ListedGroup, MemberDescription, MemberIdentity, Output, Reconcile, Request,
     Settings, Sync, Synced,
 };
 pub use placement::{OFFSETS_TOPIC, partition_of};
+pub(crate) use record::Annotation;
 pub use record::{Change, CommittedOffset, Record, StoredGroup, StoredMember};
 
 #[cfg(test)]

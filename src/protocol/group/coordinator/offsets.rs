@@ -3,13 +3,13 @@
 //!
 //! Source: spec/rebalancing.md 3.2, rules 7 and 11.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
 use super::group::{Group, Scope, State};
-use super::message::{Answer, AppendId, ByPartition, CommitOffsets};
-use super::reconciling::Reconciling;
+use super::message::{Answer, AppendId, ByPartition, CommitOffsets, TopicsOf};
+use super::reconciling::{RECONCILED_TYPE, Reconciling};
 use super::record::{Change, CommittedOffset, Record};
 use super::sync::append_error;
 use crate::protocol::group::{Generation, GroupPartition, MemberId, reconcile};
@@ -22,7 +22,7 @@ const METADATA_BYTES_MAX: usize = 4_096;
 /// What an append in flight is for.
 #[derive(Clone, Debug)]
 pub(super) enum Appending {
-    /// A generation without members: nobody waits for it.
+    /// A generation without members, or tombstones for a deleted topic: nobody waits for it.
     Emptied,
     /// The members, with these assignments.
     Assignments(BTreeMap<MemberId, Bytes>),
@@ -35,7 +35,7 @@ pub(super) enum Appending {
     /// A group without rounds as of so many changes; what is told then.
     Reconciled { request: RequestId, told: reconcile::Told, changes: u64 },
     /// Tombstones of offsets.
-    DeletedOffsets { request: RequestId, partitions: Vec<GroupPartition> },
+    DeletedOffsets { request: RequestId, partitions: Vec<GroupPartition>, errors: ByPartition },
     /// Tombstones of everything.
     Deleted { request: RequestId, partitions: Vec<GroupPartition> },
 }
@@ -45,9 +45,9 @@ impl Appending {
     pub(super) fn refuse(self, at: &mut Scope<'_>, error: ErrorCode) {
         let (request, answer) = match self {
             Appending::Emptied | Appending::Assignments(_) => return,
-            Appending::Offsets { request, offsets, mut errors } => {
-                let refused = offsets.into_iter().map(|(partition, _)| partition);
-                set_errors(&mut errors, refused, error);
+            Appending::Offsets { request, mut errors, .. } => {
+                let pending = errors.iter_mut().filter(|(_, known)| *known == ErrorCode::None);
+                pending.for_each(|(_, known)| *known = error);
                 (request, Answer::Commit(errors))
             }
             Appending::Reconciled { request, .. } => (request, Answer::Reconcile(Err(error))),
@@ -57,19 +57,6 @@ impl Appending {
             Appending::Deleted { request, .. } => (request, Answer::Delete(error)),
         };
         at.answer(request, answer);
-    }
-}
-
-fn set_errors(
-    errors: &mut ByPartition,
-    partitions: impl Iterator<Item = GroupPartition>,
-    error: ErrorCode,
-) {
-    let partitions: std::collections::BTreeSet<GroupPartition> = partitions.collect();
-    for (partition, known) in errors {
-        if *known == ErrorCode::None && partitions.contains(partition) {
-            *known = error;
-        }
     }
 }
 
@@ -101,7 +88,7 @@ impl Offsets {
     }
 }
 
-fn tombstones(group: &str, partitions: &[GroupPartition]) -> Vec<Record> {
+pub(super) fn tombstones(group: &str, partitions: &[GroupPartition]) -> Vec<Record> {
     partitions.iter().map(|partition| offset_record(group, partition, None)).collect()
 }
 
@@ -119,19 +106,22 @@ impl Group {
             let refused = super::message::Request::Commit(commit).refused(error);
             return at.answer(request, refused);
         }
-        let is_too_long =
-            |committed: &CommittedOffset| committed.metadata.len() > METADATA_BYTES_MAX;
-        let error_of = |committed: &CommittedOffset| match is_too_long(committed) {
-            true => ErrorCode::OffsetMetadataTooLarge,
-            false => ErrorCode::None,
+        let error_of = |partition: &GroupPartition, committed: &CommittedOffset| {
+            if !at.exists(partition) {
+                ErrorCode::UnknownTopicOrPartition
+            } else if committed.metadata.len() > METADATA_BYTES_MAX {
+                ErrorCode::OffsetMetadataTooLarge
+            } else {
+                ErrorCode::None
+            }
         };
         let errors: ByPartition = commit
             .offsets
             .iter()
-            .map(|(partition, committed)| (partition.clone(), error_of(committed)))
+            .map(|(partition, committed)| (partition.clone(), error_of(partition, committed)))
             .collect();
         let mut offsets = commit.offsets;
-        offsets.retain(|(_, committed)| !is_too_long(committed));
+        offsets.retain(|(partition, committed)| error_of(partition, committed) == ErrorCode::None);
         if offsets.is_empty() {
             return at.answer(request, Answer::Commit(errors));
         }
@@ -148,9 +138,7 @@ impl Group {
         if self.reconciling.has_members() {
             return self.reconciling.commit(at.now, &identity.member, commit.generation);
         }
-        let is_outsider =
-            commit.generation.0 < 0 && identity.member.0.is_empty() && identity.instance.is_none();
-        if is_outsider && self.members.is_empty() {
+        if commit.generation.0 < 0 && self.members.is_empty() {
             return Ok(());
         }
         self.current_member(identity, commit.generation)?.restart_session(at.now);
@@ -164,17 +152,33 @@ impl Group {
         &mut self,
         at: &mut Scope<'_>,
         request: RequestId,
-        partitions: Vec<GroupPartition>,
+        mut partitions: Vec<GroupPartition>,
+        topics_of: Option<TopicsOf>,
     ) {
-        let result = match self.members.is_empty() && !self.reconciling.has_members() {
-            true => Ok(partitions.iter().map(|name| (name.clone(), ErrorCode::None)).collect()),
-            false => Err(ErrorCode::NonEmptyGroup),
+        let topics_of = topics_of.filter(|_| self.protocol_type == RECONCILED_TYPE);
+        if !self.members.is_empty() && topics_of.is_none() {
+            return at.answer(request, Answer::DeleteOffsets(Err(ErrorCode::NonEmptyGroup)));
+        }
+        let subscriptions = self.members.iter().flat_map(|member| &member.protocols);
+        // A subscription that cannot be read may name any topic.
+        let subscribed: Option<Vec<_>> = subscriptions.map(|(_, it)| topics_of?(it)).collect();
+        let subscribed = subscribed.map(|topics| BTreeSet::from_iter(topics.concat()));
+        let error_of = |partition: &GroupPartition| {
+            let is_read = subscribed.as_ref().is_none_or(|all| all.contains(&partition.topic))
+                || self.reconciling.group.subscribes_to(&partition.topic);
+            match (at.exists(partition), is_read) {
+                (false, _) => ErrorCode::UnknownTopicOrPartition,
+                (true, true) => ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
+                (true, false) => ErrorCode::None,
+            }
         };
-        if result.is_err() || partitions.is_empty() {
-            return at.answer(request, Answer::DeleteOffsets(result));
+        let errors = partitions.iter().map(|it| (it.clone(), error_of(it))).collect();
+        partitions.retain(|partition| error_of(partition) == ErrorCode::None);
+        if partitions.is_empty() {
+            return at.answer(request, Answer::DeleteOffsets(Ok(errors)));
         }
         let append = at.append(tombstones(&self.name, &partitions));
-        self.appending.insert(append, Appending::DeletedOffsets { request, partitions });
+        self.appending.insert(append, Appending::DeletedOffsets { request, partitions, errors });
     }
 
     pub(super) fn delete(&mut self, at: &mut Scope<'_>, request: RequestId) {
@@ -224,9 +228,8 @@ impl Group {
                 self.reconciling.stored(changes);
                 at.answer(request, Answer::Reconcile(Ok(told)));
             }
-            Appending::DeletedOffsets { request, partitions } => {
+            Appending::DeletedOffsets { request, partitions, errors } => {
                 self.offsets.forget(&partitions);
-                let errors = partitions.into_iter().map(|name| (name, ErrorCode::None)).collect();
                 at.answer(request, Answer::DeleteOffsets(Ok(errors)));
             }
             Appending::Deleted { request, partitions } => {

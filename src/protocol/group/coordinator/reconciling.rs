@@ -19,7 +19,7 @@ pub(super) const RECONCILED_TYPE: &str = "consumer";
 /// See the file.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reconciling {
-    group: reconcile::Group,
+    pub(super) group: reconcile::Group,
     /// So many of its changes are committed.
     stored: u64,
 }
@@ -90,11 +90,16 @@ impl Reconciling {
         &mut self,
         at: &Scope<'_>,
         asked: &Reconcile,
+        subscription: Option<reconcile::Subscription>,
     ) -> Result<reconcile::Told, ErrorCode> {
         let (group, beat) = (&mut self.group, &asked.heartbeat);
         let is_new = beat.epoch == reconcile::JOINS && group.state(&beat.member).is_none();
-        if is_new && group.members().len() >= at.settings.size_max {
+        let instance = subscription.as_ref().and_then(|it| group.instance(it.instance.as_ref()?));
+        if is_new && instance.is_none() && group.members().len() >= at.settings.size_max {
             return Err(ErrorCode::GroupMaxSizeReached);
+        }
+        if let (Some(update), Some(topics)) = (subscription, at.topics) {
+            return group.subscribed_heartbeat(at.now, beat, update, topics);
         }
         if let Some(partitions) = &asked.partitions {
             group.set_partitions(partitions);
@@ -104,11 +109,17 @@ impl Reconciling {
 }
 
 /// ConsumerGroupHeartbeat.
-pub(super) fn take(group: &mut Group, at: &mut Scope<'_>, request: RequestId, asked: &Reconcile) {
+pub(super) fn take(
+    group: &mut Group,
+    at: &mut Scope<'_>,
+    request: RequestId,
+    asked: &Reconcile,
+    subscription: Option<reconcile::Subscription>,
+) {
     let has_rounds = !group.members.is_empty() || !group.pending.is_empty();
     let told = match has_rounds {
         true => Err(ErrorCode::GroupIdNotFound),
-        false => group.reconciling.heartbeat(at, asked),
+        false => group.reconciling.heartbeat(at, asked, subscription),
     };
     if let Some(deadline) = group.reconciling.deadline() {
         group.wake_at(deadline);

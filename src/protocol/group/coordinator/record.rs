@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::message::{ClientIdentity, MemberIdentity};
 use crate::protocol::group::{Generation, GroupPartition, MemberId, reconcile};
-use crate::types::Offset;
+use crate::types::{Offset, TopicId};
 
 /// How far a group has got in a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -70,4 +70,14 @@ pub struct Record {
     pub group: String,
     /// What of it.
     pub change: Change,
+}
+
+/// What newer value versions store in addition to a [`Record`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Annotation {
+    None,
+    /// The topic for which an offset was committed.
+    Topic(TopicId),
+    /// Of a KIP-848 group, in the order of its members.
+    Subscriptions(Vec<reconcile::Subscription>),
 }

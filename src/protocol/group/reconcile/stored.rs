@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Group, Member, Patience, Place, State};
+use super::{Group, Member, Patience, Place, State, Subscriber};
 use crate::protocol::group::{GroupPartition, MemberId};
 use crate::types::MonotonicTime;
 
@@ -87,6 +87,7 @@ impl Group {
                 state: if is_revoking { State::Unrevoked(revoked_at) } else { State::Unreleased },
                 patience: one.patience,
                 expires_at: now.plus(one.patience.session_timeout),
+                subscriber: Subscriber::default(),
             };
             (one.member.clone(), member)
         };

@@ -1,6 +1,8 @@
 //! What the vectors leave open: names that no record can hold, clients that go away, groups that are
 //! deleted.
 
+mod topics;
+
 use std::time::Duration;
 
 use bytes::Bytes;
