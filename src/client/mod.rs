@@ -25,6 +25,7 @@ pub mod quorum;
 pub(crate) mod run_topics;
 pub mod sasl;
 pub mod settings;
+pub(crate) mod storage;
 pub mod topics;
 pub mod traffic;
 pub mod versions;

@@ -14,12 +14,19 @@ use crate::wire;
 pub(crate) type StorageReports = BTreeMap<BrokerId, (ClockId, StorageReport)>;
 
 /// With the events since the `earlier` reports, if there are any. Empty if a broker does not report.
-pub(crate) fn storage_reports(access: &Access, bootstrap: SocketAddr, timeout: Duration, earlier: Option<&StorageReports>) -> StorageReports {
+pub(crate) fn storage_reports(
+    access: &Access,
+    bootstrap: SocketAddr,
+    timeout: Duration,
+    earlier: Option<&StorageReports>,
+) -> StorageReports {
     let reports = ask_each(access, bootstrap, timeout, |client, broker| {
         let id = BrokerId(broker.broker_id.0);
         let since = earlier.map_or(u64::MAX, |all| all.get(&id).map_or(0, |(_, own)| own.at_ns));
-        let response = describe(client, wire::ask_clock(wire::storage_request(MonotonicTime(since))))?;
-        let report: StorageReport = serde_json::from_slice(wire::storage_report(&response)?).ok()?;
+        let response =
+            describe(client, wire::ask_clock(wire::storage_request(MonotonicTime(since))))?;
+        let report: StorageReport =
+            serde_json::from_slice(wire::storage_report(&response)?).ok()?;
         Some((id, (wire::told_clock(&response)?.0, report)))
     });
     reports.into_iter().flatten().collect()

@@ -180,6 +180,10 @@ fn prepare(pattern: &Pattern) -> io::Result<()> {
             let file = created(&pattern.path)?;
             // Reserving saves time later and nothing else, so a file system without it will do.
             let _ = system_calls::reserve(&file, pattern.file_bytes);
+            if pattern.mode.is_synced() || pattern.mode.is_direct() {
+                // As the log does: a write then does not change the file's size.
+                file.set_len(pattern.file_bytes)?;
+            }
             put_on_device(&file, &pattern.path)
         }
     }

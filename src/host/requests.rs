@@ -131,6 +131,8 @@ impl Requests {
                 let described = at.shard.describe_cluster(ask.include_fenced_brokers);
                 let described = at.with_status(&ask, described);
                 let described = wire::tell_clock(described, &ask, (at.shard.clock, received));
+                let report = |since| at.place.storage_report(since);
+                let described = wire::with_storage_report(described, &ask, report);
                 Response::DescribeCluster(match wire::asks_traffic(&ask) {
                     true => wire::tell_traffic(described, &at.told_traffic()),
                     false => described,

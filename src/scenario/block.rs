@@ -1,5 +1,7 @@
 //! One block of a run: a system, its cells one after the other, its end.
 
+mod storage;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -308,6 +310,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         self.run.progress.cell_begins(&name, repeat);
         self.run.progress.watch_partitions(self.system.bootstrap(), &spec);
         self.settle();
+        let storage = self.sample_storage(None);
         let sample = |place: &Place<'_>| place.data_dir().and_then(DeviceCounters::sample);
         let before = (HostSample::sample(), sample(&self.run.place));
         let used = self.system.seen().map(usage).unwrap_or_default();
@@ -317,7 +320,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         let seen = clocks(&access, self.system.bootstrap(), TRAFFIC_PATIENCE).unwrap_or_default();
         let spec = CellSpec { clocks: Clocks::new(seen.iter().map(|(_, one)| *one)), ..spec };
         let driven = self.drive_under_faults(&spec, planned.group);
-        let Driven { outcome, events, failovers, group } = match driven {
+        let Driven { mut outcome, events, failovers, group } = match driven {
             Ok(driven) => driven,
             Err(RunError::Driver(DriverError::Stopped)) => return Ok(None),
             Err(error) => return Err(error),
@@ -345,6 +348,7 @@ impl<'a, 'b> Cells<'a, 'b> {
             links: links::seen(&seen, &seen_after, &self.between),
             traffic: exchanged.map_or_else(Vec::new, |(then, now)| flows(&then, &now, unnamed)),
         };
+        self.record_storage(planned, &storage, &spec.clocks, &mut outcome);
         self.run.book.clocks = seen;
         let history = outcome.history.clone();
         let mut measured = cell::measured(repeat, workload.load.duration, outcome, surroundings);

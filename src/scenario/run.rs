@@ -27,6 +27,7 @@ use super::objects::RunObjects;
 use super::place::Place;
 use super::progress::Progress;
 use super::reason::with_sources;
+use super::space;
 use super::subject::{self, Premises, RunFolder, Subject, UnfitError};
 
 /// What to run on what.
@@ -110,6 +111,7 @@ pub(crate) fn run_with_topics(
     stop: &AtomicBool,
     progress: &mut Progress,
 ) -> Result<schema::RunResult, RunError> {
+    let settings = &space::with_retention(settings, progress);
     let workload = &settings.workload;
     let origin = Origin {
         workload,
@@ -162,6 +164,7 @@ fn on_premises(
         RunError::DataDirectory { directory: premises.data_dir.clone(), source }
     })?;
     premises.check(workload)?;
+    let _journals = space::journal_folder(settings)?;
     let _objects = RunObjects::of(workload, folder.path()).map_err(UnfitError::from)?;
     let environment = Environment::capture(&premises.data_dir);
     if let Some(file) = &premises.hosts {
@@ -191,7 +194,7 @@ fn on_premises(
         return Ok((environment, before));
     }
     progress.note("measuring the floor again");
-    let floors = match RunFloors::measure(workload, folder.path(), stop) {
+    let floors = match RunFloors::measure_observed(workload, &book.repeats, folder.path(), stop) {
         Ok(after) => before.merged(after),
         Err(FloorError::Stopped) => before,
         // The cells are measured; this is no reason to lose them.

@@ -151,6 +151,11 @@ fn check_hosts(workload: &Workload) -> Result<(), UnfitError> {
             "matrix.system = \"kafka\"",
             "which copies this program only",
         ),
+        (
+            workload.cluster.journal_directory.is_some(),
+            "cluster.journal_directory",
+            "which keeps all files of a node in its host's data directory",
+        ),
         (workload.group.is_some(), "group", "whose members are measured by one clock"),
         (
             workload.faults.iter().any(Fault::is_of_network),
@@ -199,6 +204,7 @@ pub fn check_external(workload: &Workload, bootstrap: &str) -> Result<(), UnfitE
         ("shards", matrix.shards.len()),
         ("idle", matrix.idles.len()),
         ("idle_partitions", matrix.idle_partitions.len()),
+        ("log_layout", matrix.log_layouts.len()),
     ] {
         if count > 1 {
             return Err(UnfitError::SeveralClusters { key, count, bootstrap: bootstrap() });

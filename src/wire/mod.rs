@@ -46,6 +46,7 @@ pub use apis::{
     is_joined, latest_offset_request, resources, session_timeout, set_damaged, tell_clock,
     tell_traffic, told_clock, told_traffic, with_joined, with_resources, with_session_timeout,
 };
+pub(crate) use apis::{storage_report, storage_request, with_storage_report};
 pub use embedded_protocol::{
     encode_assignment, encode_subscription, read_assignment, read_subscription,
 };

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use crate::types::DurabilityMode;
+use crate::types::{DurabilityMode, Preparation};
 
 use super::filesystem::{NotEnoughSpace, require_free_space};
 use super::pattern;
@@ -124,8 +124,34 @@ pub fn run(job: &FioPattern) -> Result<FioResult, FioError> {
         std::fs::metadata(&job.path)
             .map_err(|source| FioError::NoFile { path: job.path.clone(), source })?;
     }
+    run_with(job, arguments(job))
+}
+
+/// Runs a job that ends with [`FioEnd::FileGrown`] on a file prepared like a segment, for at most
+/// `limit`.
+pub(crate) fn run_prepared(
+    job: &FioPattern,
+    preparation: Preparation,
+    limit: Duration,
+) -> Result<FioResult, FioError> {
+    let mut arguments = arguments(job);
+    arguments.retain(|argument| !argument.starts_with("--fallocate="));
+    let own: &[&str] = match preparation {
+        Preparation::ZeroFill => &["--overwrite=1"],
+        Preparation::Fallocate if job.mode.is_synced() || job.mode.is_direct() => {
+            &["--fallocate=native"]
+        }
+        Preparation::Fallocate => &["--fallocate=keep"],
+        Preparation::Growing => &["--fallocate=none", "--create_on_open=1"],
+    };
+    arguments.extend(own.iter().map(|argument| (*argument).to_owned()));
+    arguments.push(format!("--runtime={}ms", limit.as_millis().max(1)));
+    run_with(job, arguments)
+}
+
+fn run_with(job: &FioPattern, arguments: Vec<String>) -> Result<FioResult, FioError> {
     let output =
-        Command::new("fio").args(arguments(job)).output().map_err(|error| match error.kind() {
+        Command::new("fio").args(arguments).output().map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => FioError::NotInstalled,
             _ => FioError::Start(error),
         })?;

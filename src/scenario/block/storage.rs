@@ -11,12 +11,12 @@ use crate::driver::outcome::CellOutcome;
 use crate::environment::{DeviceCounters, DeviceFacts, write_back};
 use crate::measure::clock::clock_id;
 use crate::measure::clocks::Clocks;
-use crate::measure::storage::stalls::StalledRead;
 use crate::measure::storage::StorageReport;
+use crate::measure::storage::stalls::StalledRead;
 use crate::results::storage::{Storage, StorageMark};
 use crate::types::MonotonicTime;
 
-use super::block::Cells;
+use super::Cells;
 
 /// For each broker's response.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,7 +31,8 @@ impl Cells<'_, '_> {
     /// With the events since `earlier`.
     pub(super) fn sample_storage(&self, earlier: Option<&StorageSample>) -> StorageSample {
         let earlier = earlier.map(|sample| &sample.reports);
-        let reports = storage_reports(&self.system.access(), self.system.bootstrap(), TIMEOUT, earlier);
+        let reports =
+            storage_reports(&self.system.access(), self.system.bootstrap(), TIMEOUT, earlier);
         let journals = self.run.settings.workload.cluster.journal_directory.as_deref();
         let device_bytes = self.run.place.data_dir().and_then(|data| device_bytes(data, journals));
         StorageSample { reports, device_bytes }
@@ -39,9 +40,16 @@ impl Cells<'_, '_> {
 
     /// Records what happened since `before`, and splits the brokers' stalls off the stages of
     /// `outcome`. Does nothing where brokers do not report.
-    pub(super) fn record_storage(&mut self, cell: &Cell, before: &StorageSample, clocks: &Clocks, outcome: &mut CellOutcome) {
+    pub(super) fn record_storage(
+        &mut self,
+        cell: &Cell,
+        before: &StorageSample,
+        clocks: &Clocks,
+        outcome: &mut CellOutcome,
+    ) {
         let after = self.sample_storage(Some(before));
-        let reports = || before.reports.values().chain(after.reports.values()).map(|(_, report)| report);
+        let reports =
+            || before.reports.values().chain(after.reports.values()).map(|(_, report)| report);
         if reports().next().is_none() {
             return;
         }
@@ -50,10 +58,23 @@ impl Cells<'_, '_> {
         let measured = outcome.measured_from..outcome.measured_from.plus(outcome.wall);
         for (clock, report) in after.reports.values() {
             let is_remote = *clock != clock_id();
-let here = |ns| clocks.here(*clock, MonotonicTime(ns)).filter(|_| is_remote).unwrap_or(MonotonicTime(ns));
-            reads.extend(report.stalled_reads.iter().map(|read| StalledRead { read_ns: here(read.read_ns).0, from_ns: here(read.from_ns).0, until_ns: here(read.until_ns).0 }));
-            for (at_ns, kind) in report.marks.iter().filter(|(at_ns, _)| measured.contains(&here(*at_ns))) {
-                *marks.entry((here(*at_ns).since(measured.start).as_secs(), kind.as_str())).or_default() += 1;
+            let here = |ns| {
+                clocks
+                    .here(*clock, MonotonicTime(ns))
+                    .filter(|_| is_remote)
+                    .unwrap_or(MonotonicTime(ns))
+            };
+            reads.extend(report.stalled_reads.iter().map(|read| StalledRead {
+                read_ns: here(read.read_ns).0,
+                from_ns: here(read.from_ns).0,
+                until_ns: here(read.until_ns).0,
+            }));
+            for (at_ns, kind) in
+                report.marks.iter().filter(|(at_ns, _)| measured.contains(&here(*at_ns)))
+            {
+                *marks
+                    .entry((here(*at_ns).since(measured.start).as_secs(), kind.as_str()))
+                    .or_default() += 1;
             }
         }
         if reports().any(|report| report.is_truncated) {
@@ -63,14 +84,24 @@ let here = |ns| clocks.here(*clock, MonotonicTime(ns)).filter(|_| is_remote).unw
                 cell.index
             ));
         }
-        let distinct = |of: fn(&StorageReport) -> &str| Vec::from_iter(reports().map(of).collect::<BTreeSet<_>>()).join("+");
+        let distinct = |of: fn(&StorageReport) -> &str| {
+            Vec::from_iter(reports().map(of).collect::<BTreeSet<_>>()).join("+")
+        };
         let repeat = self.repeat;
-        let mark = |((second, kind), count): ((u64, &str), u64)| StorageMark { repeat, second, kind: kind.to_owned(), count };
+        let mark = |((second, kind), count): ((u64, &str), u64)| StorageMark {
+            repeat,
+            second,
+            kind: kind.to_owned(),
+            count,
+        };
         self.run.book.storage[cell.index].push(Storage {
             log_layout: distinct(|report| &report.layout),
             segment_preparation: distinct(|report| &report.preparation),
             counts: counts(&before.reports, &after.reports),
-            device_bytes: after.device_bytes.zip(before.device_bytes).and_then(|(now, then)| now.checked_sub(then)),
+            device_bytes: after
+                .device_bytes
+                .zip(before.device_bytes)
+                .and_then(|(now, then)| now.checked_sub(then)),
             stall_resolution_ns: outcome.stages.split_off_stalls(reads),
             marks: marks.into_iter().map(mark).collect(),
             ..Storage::default()
@@ -92,7 +123,10 @@ fn device_bytes(data: &Path, journals: Option<&Path>) -> Option<u64> {
 /// Empty if a broker restarted or is gone. One that had not registered before counts from its start.
 fn counts(before: &StorageReports, after: &StorageReports) -> BTreeMap<String, u64> {
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
-    if before.iter().any(|(id, (_, then))| after.get(id).is_none_or(|(_, now)| now.process != then.process)) {
+    if before
+        .iter()
+        .any(|(id, (_, then))| after.get(id).is_none_or(|(_, now)| now.process != then.process))
+    {
         return counts;
     }
     for (id, (_, now)) in after {
@@ -114,7 +148,10 @@ mod tests {
     fn counts_are_differences_and_a_restart_leaves_none() {
         let broker = |id, process, syncs| {
             let counts = [("syncs".to_owned(), syncs)].into();
-            (BrokerId(id), (ClockId(1), StorageReport { process, counts, ..StorageReport::default() }))
+            (
+                BrokerId(id),
+                (ClockId(1), StorageReport { process, counts, ..StorageReport::default() }),
+            )
         };
         let before = [broker(1, 7, 100)].into();
         assert_eq!(counts(&before, &[broker(1, 7, 130), broker(2, 8, 5)].into())["syncs"], 35);
