@@ -1,5 +1,9 @@
 //! The driver's hot path does not allocate per record: counted by this binary's own allocator, and
-//! with a twin that allocates once per record and must be found out.
+//! with a twin that allocates once per record and must be found out. The brokers' share is in
+//! `brokers`.
+
+#[path = "hot_path/brokers.rs"]
+mod brokers;
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -20,11 +24,12 @@ thread_local! {
 
 struct Counting;
 
-// SAFETY: every call is passed on unchanged to the system's allocator; counting touches only a
-// thread-local integer that needs no allocation and no destructor.
+// SAFETY: every call is passed on unchanged to the system's allocator; counting touches only
+// integers that need no allocation and no destructor.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         ALLOCATIONS.set(ALLOCATIONS.get() + 1);
+        brokers::count();
         // SAFETY: the caller's promises are passed on.
         unsafe { System.alloc(layout) }
     }
@@ -36,6 +41,7 @@ unsafe impl GlobalAlloc for Counting {
 
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
         ALLOCATIONS.set(ALLOCATIONS.get() + 1);
+        brokers::count();
         // SAFETY: the caller's promises are passed on.
         unsafe { System.realloc(pointer, layout, bytes) }
     }

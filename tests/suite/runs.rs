@@ -2,6 +2,8 @@
 //!
 //! All in page-cache mode, so that any temporary folder will do.
 
+mod storage;
+
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};

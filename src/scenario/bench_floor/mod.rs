@@ -1,10 +1,9 @@
-//! Sets the log writer against fio on the same file pattern, mode by mode: the bar is at
+//! Sets the log writer against fio on the same file pattern, mode by mode: the bar is at
 //! least 0.95 of fio's writes a second and at most 1.25 times its 99th percentile.
 //!
 //! One write at a time, as fast as it goes, in turns (ours, fio's, ours, ...), so that a change of
-//! the machine's mood hits both. In the direct and syncing modes both write over and over a file
-//! that was filled with zeros; in page-cache mode both grow a file into space reserved for it, as
-//! the log does. fio runs its io_uring engine for the direct modes, psync for the buffered ones.
+//! the machine's mood hits both. Both write a new file with the mode's default preparation, as a
+//! broker does. fio runs its io_uring engine for the direct modes, psync for the buffered ones.
 //! Ours is a [`PartitionLog`](crate::storage::PartitionLog) under the `uring` engine: the append,
 //! its header checks and the copy into the log's memory are in its times. The same under glommio
 //! stands beside it, without a bar.
@@ -28,7 +27,7 @@ use crate::environment::{
     Contamination, DirectIoUnavailable, HostSample, NotEnoughSpace, direct_io, require_free_space,
 };
 use crate::storage::default_route;
-use crate::types::{CommitRoute, DurabilityMode, EngineKind};
+use crate::types::{CommitRoute, DurabilityMode, EngineKind, Preparation};
 
 pub use render::render;
 pub use writer::WriterError;
@@ -58,9 +57,6 @@ const GLOMMIO_ROUNDS: usize = 2;
 
 /// Writes of a round below which it has no 99th percentile: ten must lie beyond it.
 const P99_COUNT_MIN: u64 = 1_000;
-
-/// A file that is written over and over. Filling it with zeros takes longer than measuring.
-const REWRITTEN_BYTES: u64 = 16 << 20;
 
 /// A file that grows: long enough to be over neither in a blink nor only after write-back begins.
 const GROWN_BYTES: u64 = 256 << 20;
@@ -199,12 +195,10 @@ struct Cell<'a> {
 impl Cell<'_> {
     fn measure(&self, pairs: usize) -> Result<Vec<BenchCell>, BenchFloorError> {
         let job = self.fio_job();
-        if job.end == FioEnd::FileGrown {
+        if ends_in_memory(self.mode) {
             // A run that does not count: the pages of the first file may be new to the machine,
             // those of all later ones were just freed by the one before.
             run_fio(&job)?;
-        } else {
-            fio::zero_filled_file(&job.path, job.file_bytes)?;
         }
         let routes = routes(self.mode);
         let mut uring = vec![Vec::new(); routes.len()];
@@ -218,8 +212,6 @@ impl Cell<'_> {
                 glommio.push(self.log_writer(EngineKind::Glommio, routes[0])?);
             }
         }
-        // Already gone if the file grew.
-        let _ = std::fs::remove_file(&job.path);
         let cell = |(index, uring): (usize, &Vec<Side>)| BenchCell {
             mode: self.mode,
             write_bytes: self.write_bytes,
@@ -240,7 +232,7 @@ impl Cell<'_> {
             mode: self.mode,
             route,
             write_bytes: self.write_bytes,
-            pass_bytes: self.file_bytes(),
+            pass_bytes: GROWN_BYTES,
             duration: SIDE_DURATION,
         })
     }
@@ -250,17 +242,10 @@ impl Cell<'_> {
             path: self.folder.join("fio"),
             mode: self.mode,
             write_bytes: self.write_bytes,
-            file_bytes: self.file_bytes(),
-            end: match grows(self.mode) {
-                true => FioEnd::FileGrown,
-                false => FioEnd::Time(SIDE_DURATION),
-            },
+            file_bytes: GROWN_BYTES,
+            end: FioEnd::FileGrown,
             rate_per_second: None,
         }
-    }
-
-    fn file_bytes(&self) -> u64 {
-        if grows(self.mode) { GROWN_BYTES } else { REWRITTEN_BYTES }
     }
 }
 
@@ -272,16 +257,14 @@ fn routes(mode: DurabilityMode) -> Vec<CommitRoute> {
     }
 }
 
-fn grows(mode: DurabilityMode) -> bool {
+fn ends_in_memory(mode: DurabilityMode) -> bool {
     mode == DurabilityMode::PageCache
 }
 
 /// A grown file is removed right after, so that the next one, of either side, gets its pages.
 fn run_fio(job: &FioPattern) -> Result<Side, FioError> {
-    let result = fio::run(job)?;
-    if job.end == FioEnd::FileGrown {
-        let _ = std::fs::remove_file(&job.path);
-    }
+    let result = fio::run_prepared(job, Preparation::default_for(job.mode), SIDE_DURATION)?;
+    let _ = std::fs::remove_file(&job.path);
     let quantile = |quantile| result.total.quantile_ns(quantile);
     let is_deep = result.write.count() >= P99_COUNT_MIN;
     Ok(Side {

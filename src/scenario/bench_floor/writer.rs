@@ -13,7 +13,8 @@ use crate::measure::threads;
 use crate::record::BatchBuilder;
 use crate::storage::{PartitionLog, Preparer, StorageError};
 use crate::types::{
-    CommitRoute, DurabilityMode, EngineKind, LeaderEpoch, MonotonicTime, Offset, TopicId,
+    CommitRoute, DurabilityMode, EngineKind, LeaderEpoch, MonotonicTime, Offset, Preparation,
+    TopicId,
 };
 
 use super::Side;
@@ -182,7 +183,7 @@ impl Writer {
     }
 
     fn time_left(&self) -> Duration {
-        match (self.is_warm_up, super::grows(self.config.durability)) {
+        match (self.is_warm_up, super::ends_in_memory(self.config.durability)) {
             (true, true) => Duration::MAX,
             (true, false) => WARM_UP_DURATION,
             (false, _) => self.duration.saturating_sub(self.measured),
@@ -211,7 +212,7 @@ impl Writer {
         self.append_started = now;
     }
 
-    /// The cut filled the file with zeros through the page cache, where each direct write would
+    /// A truncation may fill the file with zeros through the page cache, where each direct write would
     /// have to throw a page out.
     fn drop_page_cache(&self) -> Result<(), WriterError> {
         if !self.config.durability.is_direct() {
@@ -223,7 +224,15 @@ impl Writer {
 
     fn open(&mut self, io: &mut dyn Io) -> Result<(), WriterError> {
         let topic = TopicId([1; 16]);
-        let (log, _) = PartitionLog::open(&self.folder, topic, &self.config, &self.preparer, io)?;
+        let preparation = Preparation::default_for(self.config.durability);
+        let (log, _) = PartitionLog::open_prepared(
+            &self.folder,
+            topic,
+            &self.config,
+            preparation,
+            &self.preparer,
+            io,
+        )?;
         self.log = Some(log);
         self.start_pass(io);
         Ok(())
