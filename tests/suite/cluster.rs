@@ -208,6 +208,13 @@ impl Cluster {
         active
     }
 
+    /// SIGKILL to a controller, which is then started with an empty data directory.
+    pub fn replace_controller_disk(&mut self, index: usize) {
+        self.controllers[index].kill();
+        std::fs::remove_dir_all(self.directory.path().join(format!("controller-{index}"))).unwrap();
+        self.restart_controller(index);
+    }
+
     /// Starts a controller that was killed, on its old data.
     pub fn restart_controller(&mut self, index: usize) {
         let config = self.directory.path().join(format!("controller-{index}.toml"));

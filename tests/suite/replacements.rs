@@ -4,7 +4,10 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::fs::FileExt;
+use std::time::Duration;
 
+use ackmark::client::blocking::Client;
+use ackmark::client::settings::Whose;
 use ackmark::types::{Acks, DurabilityMode, Offset, PartitionId};
 
 use crate::client::{
@@ -46,6 +49,28 @@ fn a_partition_outlives_all_three_of_its_disks() {
         cluster.restart_broker(id);
         assert_eq!(values(leader(&cluster, id)), ["kept"]);
     }
+}
+
+#[test]
+fn standby_controllers_with_empty_disks_are_refilled_and_can_take_over() {
+    let shape = Shape { controllers: 3, ..Shape::steady(DurabilityMode::PageCache) };
+    let mut cluster = Cluster::start(shape);
+    create(&cluster, "t", "value");
+    let active = cluster.active_controller();
+    let set_min_isr = |cluster: &Cluster, to: usize| {
+        let value = [("min.insync.replicas".to_owned(), to.to_string())];
+        wait_for("a metadata change", || {
+            let client = Client::connect(&cluster.address(1).to_string(), Duration::from_secs(5));
+            client.ok()?.alter_settings(Whose::Topic("t"), &value, &[]).ok()
+        });
+    };
+    for step in 1..=2 {
+        cluster.replace_controller_disk((active + step) % 3);
+        set_min_isr(&cluster, 1 + step);
+        wait("all voters to have the log", || cluster.is_settled());
+    }
+    cluster.kill_active_controller();
+    set_min_isr(&cluster, 1);
 }
 
 #[test]
