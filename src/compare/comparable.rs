@@ -107,6 +107,18 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
     for (key, base, new) in differing(&settings(base), &settings(new)) {
         add(Kind::Workload, format!("{key} is {base} in BASE and {new} in NEW"));
     }
+    for cell in new.cells.iter().filter(|cell| !cell.observed.is_empty()) {
+        let twin = base
+            .cells
+            .iter()
+            .find(|twin| twin.factors == cell.factors && !twin.observed.is_empty());
+        if twin.is_some_and(|twin| twin.other_settings() != cell.other_settings()) {
+            add(
+                Kind::Workload,
+                format!("{}: the brokers reported different settings in BASE and NEW", cell.name),
+            );
+        }
+    }
     let known = |cell: &Cell| base.cells.iter().any(|other| other.factors == cell.factors);
     if !new.cells.iter().any(known) {
         add(Kind::Workload, "no cell is in both".to_owned());

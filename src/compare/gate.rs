@@ -115,6 +115,9 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<String>) {
     if high <= allowed {
         return (Decision::Pass, None);
     }
+    if row.is_too_wide() {
+        return (Decision::Inconclusive, row.reason.clone());
+    }
     let needed = estimate.blocks_needed(row.blocks.0.min(row.blocks.1), allowed);
     let reason = format!(
         "a regression of up to {:.0} % cannot be ruled out; with this noise about {needed} {} would \

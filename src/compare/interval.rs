@@ -86,6 +86,11 @@ pub fn paired_ratio(
     single(blocks, &|picks| Some(new(picks)? / base(picks)?), seed)
 }
 
+/// The figure of each block by itself.
+pub(super) fn singles(blocks: usize, figure: Figure<'_>) -> Vec<f64> {
+    (0..blocks).filter_map(|block| figure(&[block])).collect()
+}
+
 /// The logarithm of one figure. `None` as for [`ratio`].
 pub fn single(blocks: usize, figure: Figure<'_>, seed: u64) -> Option<Estimate> {
     if blocks < BLOCKS_MIN {

@@ -3,8 +3,8 @@
 
 use crate::report::bars::{Bar, bar};
 use crate::report::traffic::{crossed, has_zones, replication_ratio};
-use crate::report::{cost, numbers};
-use crate::results::schema::{Cell, Factors, RunResult};
+use crate::report::{claims, cost, numbers};
+use crate::results::schema::{Cell, Factors, Latency, RunResult};
 use crate::results::sweeps::Sweep;
 use crate::results::traffic::Purpose;
 use crate::types::{Replication, StoreProfile};
@@ -30,6 +30,16 @@ const BUCKET_DOWN_MAX_NS: u64 = 3_000_000_000;
 pub fn bars(result: &RunResult, seed: u64) -> Vec<Bar> {
     let reads_objects = |cell: &&Cell| cell.factors.replication != Replication::Direct.name();
     let of_cell = |cell: &Cell| {
+        if cell.is_steady() && cell.differs_in("replication") {
+            let measured =
+                cell.observation("replication").map(|it| it.detail.clone()).unwrap_or_default();
+            return Vec::from_iter(bar(
+                cell,
+                "followers read from the store".to_owned(),
+                measured,
+                false,
+            ));
+        }
         let twin = result.cells.iter().find(|other| other.factors == direct(cell));
         let steady = cell.is_steady().then(|| steady(result, cell, twin, seed));
         let disturbed = [kept(cell), outage(cell, twin), bucket_down(cell)];
@@ -68,16 +78,19 @@ fn parts(cell: &Cell) -> Option<Bar> {
     let ratio = floor.ratio.filter(|_| cell.factors.store_profile == StoreProfile::None.name())?;
     let expected = format!("the p50 is at most {PARTS_MAX}x the sum of its parts, each alone");
     let measured = format!("{ratio:.2}x {}", numbers::latency(floor.floor_ns));
-    bar(cell, expected, measured, ratio <= PARTS_MAX)
+    // Repeats keep no service time: their spread is that of the acknowledgement latency.
+    let p50 = |latency: &Latency| latency.percentiles_ns.get("p50").map(|ns| *ns as f64);
+    let scaled = |own: &Latency| Some(ratio * p50(own)? / p50(&cell.latency.acknowledged)?);
+    let ratios = Vec::from_iter(cell.repeats.iter().filter_map(|it| scaled(&it.acknowledged)));
+    Some(bar(cell, expected, measured, ratio <= PARTS_MAX)?.unless_crossed(&ratios, ..=PARTS_MAX))
 }
 
 fn leader_alone(cell: &Cell, twin: Option<&Cell>, seed: u64) -> Option<Bar> {
     let twin = twin.filter(|_| cell.factors.acks == "1")?;
-    let bounds = within::apart(twin, cell, seed);
-    let bound = bounds.into_iter().find(|bound| bound.figure == "ack p50")?;
-    let (low, high) = (percent(bound.interval.0), percent(bound.interval.1));
+    let bounds = within::with_ratios(twin, cell, seed);
+    let (bound, ratios) = bounds.into_iter().find(|(bound, _)| bound.figure == "ack p50")?;
     let expected = format!("the p50 is within {} of direct fetch's, 95 % sure", share(APART_MAX));
-    let measured = format!("{}, between {low} and {high}", percent(bound.ratio));
+    let measured = within::range(&bound, &ratios);
     bar(cell, expected, measured, bound.within() <= APART_MAX)
 }
 
@@ -130,8 +143,10 @@ fn outage(cell: &Cell, twin: Option<&Cell>) -> Option<Bar> {
         "after the loss of its leader it acknowledges at most {OUTAGE_MAX}x as late as with direct \
          fetch"
     );
+    let ratios = claims::ratios(cell, twin?, |cell| Some(median_ns(cell)? as f64));
     let [own, direct] = [own_ns, direct_ns].map(numbers::latency);
     bar(cell, expected, format!("{ratio:.2}x: {own} against {direct}"), ratio <= OUTAGE_MAX)
+        .map(|bar| bar.unless_crossed(&ratios, ..=OUTAGE_MAX))
 }
 
 /// Where nothing but buckets failed.

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use crate::measure::histogram::Percentile;
+use crate::report::{claims, numbers};
 
 use super::blocks::{Blocks, Endpoint};
 use super::interval::{self, BLOCKS_MIN, Estimate};
@@ -169,6 +170,11 @@ impl Row {
         }
     }
 
+    /// Whether its interval says less than the single values in its `reason`.
+    pub(super) fn is_too_wide(&self) -> bool {
+        self.ratio_low.zip(self.ratio_high).is_some_and(|ends| !claims::is_informative(ends))
+    }
+
     fn fill(&mut self, [base, new]: [interval::Figure<'_>; 2], paired: bool, seed: u64) {
         let all = |count| (0..count).collect::<Vec<_>>();
         let (base_blocks, new_blocks) = self.blocks;
@@ -189,6 +195,14 @@ impl Row {
         };
         let (low, high) = ratio.interval();
         (self.ratio_low, self.ratio_high) = (Some(low.exp()), Some(high.exp()));
+        if self.is_too_wide() {
+            let [base, new] = [(base_blocks, base), (new_blocks, new)].map(|(blocks, figure)| {
+                let shown = |value| numbers::rate_or_latency(value, self.bigger_is_better);
+                Vec::from_iter(interval::singles(blocks, figure).into_iter().map(shown)).join(", ")
+            });
+            let what = if paired { "rounds" } else { "repeats" };
+            self.reason = Some(format!("too few {what} for an interval: base {base}; new {new}"));
+        }
         let worse = if self.bigger_is_better { -ratio.log } else { ratio.log };
         self.estimate = Some(Estimate { log: worse, ..ratio });
     }

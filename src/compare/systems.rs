@@ -6,8 +6,8 @@
 use serde_json::Value;
 
 use crate::measure::histogram::{PERCENTILES, Percentile};
-use crate::report::numbers;
 use crate::report::table::laid_out;
+use crate::report::{claims, numbers};
 use crate::results::schema::{Cell, Factors, Failover, Repeat, RunResult};
 
 use super::blocks::{Blocks, Endpoint, complete_repeats, per_repeat};
@@ -45,14 +45,14 @@ struct Sides<'a> {
 }
 
 impl Sides<'_> {
-    /// `None` where a side has no such figure.
+    /// With the ratio of each pair of blocks; `None` where a side has no such figure.
     fn row(
         &self,
         cell: &str,
         (figure, percentile): (&'static str, &'static str),
         is_latency: bool,
         seed: u64,
-    ) -> Option<Row> {
+    ) -> Option<(Row, Vec<f64>)> {
         let all = |(blocks, of): (usize, Figure<'_>)| of(&(0..blocks).collect::<Vec<_>>());
         let (own, kafka) = (all(self.own)?, all(self.kafka)?);
         let estimate = match self.own.0 == self.kafka.0 {
@@ -62,12 +62,18 @@ impl Sides<'_> {
         let ends = estimate.map(|estimate| estimate.interval());
         let interval = ends.map(|(low, high)| (low.exp(), high.exp()));
         let cell = cell.to_owned();
-        Some(Row { cell, figure, percentile, own, kafka, interval, is_latency })
+        let ratio = |picks: &[usize]| Some(self.kafka.1(picks)? / self.own.1(picks)?);
+        let ratios = interval::singles(self.own.0.min(self.kafka.0), &ratio);
+        Some((Row { cell, figure, percentile, own, kafka, interval, is_latency }, ratios))
     }
 }
 
 /// Every figure that both systems have.
 pub fn rows(result: &RunResult, seed: u64) -> Vec<Row> {
+    with_ratios(result, seed).into_iter().map(|(row, _)| row).collect()
+}
+
+fn with_ratios(result: &RunResult, seed: u64) -> Vec<(Row, Vec<f64>)> {
     let own = result.cells.iter().filter(|cell| cell.factors.system == "ackmark");
     let pair = |cell| Some((cell, twin(result, cell)?));
     own.filter_map(pair).flat_map(|(own, kafka)| rows_of(own, kafka, seed)).collect()
@@ -79,7 +85,7 @@ fn twin<'a>(result: &'a RunResult, own: &Cell) -> Option<&'a Cell> {
     result.cells.iter().find(|cell| cell.factors == factors)
 }
 
-fn rows_of(own: &Cell, kafka: &Cell, seed: u64) -> Vec<Row> {
+fn rows_of(own: &Cell, kafka: &Cell, seed: u64) -> Vec<(Row, Vec<f64>)> {
     let mut rows = Vec::new();
     for (endpoint, name) in ENDPOINTS {
         let sides = per_repeat(own, endpoint).ok().zip(per_repeat(kafka, endpoint).ok());
@@ -154,18 +160,22 @@ fn after_detection(failover: &Failover) -> Option<f64> {
 
 /// For people; empty unless both systems ran.
 pub fn text(result: &RunResult, seed: u64) -> String {
-    let rows = rows(result, seed);
+    let rows = with_ratios(result, seed);
     if rows.is_empty() {
         return String::new();
     }
     let mut last = "";
-    let lines = rows.iter().map(|row| {
+    let lines = rows.iter().map(|(row, ratios)| {
         let shown = |value: f64| match row.is_latency {
             true => numbers::latency(value as u64),
             false => numbers::count(value),
         };
         let ends = row.interval.map(|(low, high)| {
-            format!("{} to {}", numbers::significant(low), numbers::significant(high))
+            if !claims::is_informative((low, high)) {
+                return format!("too few repeats: {}", claims::listed(ratios));
+            }
+            let open = if (low..=high).contains(&1.0) { ", no difference shown" } else { "" };
+            format!("{} to {}{open}", numbers::significant(low), numbers::significant(high))
         });
         // Of both systems: the name without that of one.
         let name = if row.cell == last { String::new() } else { row.cell.replace(" ackmark", "") };

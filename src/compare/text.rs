@@ -73,6 +73,7 @@ fn latency_row(cell: &CellReport, of: Endpoint) -> Option<Vec<String>> {
 fn shown(row: &Row) -> String {
     let Some(ratio) = row.ratio else { return "n/a".to_owned() };
     match row.ratio_low.zip(row.ratio_high).filter(|_| row.estimate.is_some()) {
+        Some(_) if row.is_too_wide() => format!("{ratio:.2} (too few) {}", row.verdict.name()),
         Some((low, high)) => {
             format!("{ratio:.2} ({}-{}) {}", bound(low), bound(high), row.verdict.name())
         }
@@ -80,7 +81,7 @@ fn shown(row: &Row) -> String {
     }
 }
 
-/// An interval of two repeats can be absurdly wide: then only its order of magnitude is told.
+/// Of an extreme end only the order of magnitude is shown.
 fn bound(value: f64) -> String {
     match value {
         0.0..0.01 => "0".to_owned(),
@@ -101,6 +102,21 @@ fn legend(report: &Report) -> String {
     for (side, cells) in [("base", &report.only_in_base), ("new", &report.only_in_new)] {
         if !cells.is_empty() {
             text.push_str(&format!("only in {side}: {}\n", cells.join("; ")));
+        }
+    }
+    for cell in &report.cells {
+        let is_shown = |row: &&Row| {
+            row.metric == Metric::Rate || COLUMNS.iter().any(|name| row.name.ends_with(name))
+        };
+        for row in cell
+            .rows
+            .iter()
+            .filter(is_shown)
+            .filter(|row| row.estimate.is_some() && row.is_too_wide())
+        {
+            text.extend(
+                row.reason.iter().map(|why| format!("{}: {}:\n  {why}\n", cell.name, row.name)),
+            );
         }
     }
     let calls = |verdict| changes(report, verdict);
@@ -131,6 +147,7 @@ fn change(row: &Row) -> String {
         text.push_str(&format!(", {} %", percent(ratio)));
     }
     if let Some((low, high)) = row.ratio_low.zip(row.ratio_high).filter(|_| row.estimate.is_some())
+        && !row.is_too_wide()
     {
         text.push_str(&format!(" ({} to {} %)", percent(low), percent(high)));
     }

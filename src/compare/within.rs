@@ -5,6 +5,7 @@
 //! each is a pair of blocks, and the ratio's interval (see [`interval`]) is the bound.
 
 use crate::measure::histogram::{PERCENTILES, Percentile};
+use crate::report::claims::is_informative;
 use crate::results::schema::{Cell, Factors, RunResult};
 
 use super::blocks::{Blocks, Endpoint, per_repeat};
@@ -40,13 +41,17 @@ impl Bound {
 /// Every cell under `kip966` that has a twin under `legacy`, where nothing was made to go wrong.
 /// Figures that the samples do not support, and cells of a single repeat, are left out.
 pub fn gate(result: &RunResult, seed: u64) -> Vec<Bound> {
+    gate_with_ratios(result, seed).into_iter().map(|(bound, _)| bound).collect()
+}
+
+fn gate_with_ratios(result: &RunResult, seed: u64) -> Vec<(Bound, Vec<f64>)> {
     let gated = result.cells.iter().filter(|cell| cell.factors.hwm_gate == "kip966");
     let mut bounds = Vec::new();
     for cell in gated.filter(|cell| cell.is_steady()) {
         let legacy = Factors { hwm_gate: "legacy".to_owned(), ..cell.factors.clone() };
         let twin = result.cells.iter().find(|other| other.factors == legacy);
         if let Some(twin) = twin.filter(|twin| twin.is_steady()) {
-            bounds.extend(apart(twin, cell, seed));
+            bounds.extend(with_ratios(twin, cell, seed));
         }
     }
     bounds
@@ -54,6 +59,11 @@ pub fn gate(result: &RunResult, seed: u64) -> Vec<Bound> {
 
 /// How far `cell` is from its `twin`, in every figure that both have.
 pub fn apart(twin: &Cell, cell: &Cell, seed: u64) -> Vec<Bound> {
+    with_ratios(twin, cell, seed).into_iter().map(|(bound, _)| bound).collect()
+}
+
+/// As [`apart`], each bound with the ratio of each pair of repeats.
+pub(super) fn with_ratios(twin: &Cell, cell: &Cell, seed: u64) -> Vec<(Bound, Vec<f64>)> {
     let mut bounds = Vec::new();
     for (endpoint, name) in ENDPOINTS {
         let sides = (per_repeat(twin, endpoint).ok(), per_repeat(cell, endpoint).ok());
@@ -62,13 +72,18 @@ pub fn apart(twin: &Cell, cell: &Cell, seed: u64) -> Vec<Bound> {
         for percentile in PERCENTILES.iter().filter(|one| BOUNDED.contains(&one.name)) {
             let Some(estimate) = estimate(&base, &new, percentile, seed) else { continue };
             let (low, high) = estimate.interval();
-            bounds.push(Bound {
+            let ratios = interval::singles(new.len(), &|picks| {
+                let of = |blocks: &Blocks| blocks.quantile(percentile.quantile, picks);
+                Some(of(&new)? as f64 / of(&base)? as f64)
+            });
+            let bound = Bound {
                 cell: cell.name.clone(),
                 figure: format!("{name} {}", percentile.name),
                 ratio: estimate.log.exp(),
                 interval: (low.exp(), high.exp()),
                 blocks: new.len(),
-            });
+            };
+            bounds.push((bound, ratios));
         }
     }
     bounds
@@ -91,20 +106,27 @@ pub fn percent(ratio: f64) -> String {
     format!("{:+.1} %", 100.0 * (ratio - 1.0))
 }
 
+/// The ratio with its interval, or with the single `ratios` where that is too wide to be of use.
+pub(super) fn range(bound: &Bound, ratios: &[f64]) -> String {
+    let [ratio, low, high] = [bound.ratio, bound.interval.0, bound.interval.1].map(percent);
+    if is_informative(bound.interval) {
+        return format!("{ratio}, between {low} and {high}");
+    }
+    let singles: Vec<String> = ratios.iter().copied().map(percent).collect();
+    format!("{ratio}, too few repeats for an interval: {}", singles.join(", "))
+}
+
 /// For people; empty without a pair of cells.
 pub fn text(result: &RunResult, seed: u64) -> String {
-    let bounds = gate(result, seed);
-    let line = |bound: &Bound| {
-        format!(
-            "  {:<40} {:<10}  within {:>4.1} %  ({}, between {} and {}, {} pairs)\n",
-            bound.cell,
-            bound.figure,
-            100.0 * bound.within(),
-            percent(bound.ratio),
-            percent(bound.interval.0),
-            percent(bound.interval.1),
-            bound.blocks,
-        )
+    let bounds = gate_with_ratios(result, seed);
+    let line = |(bound, ratios): &(Bound, Vec<f64>)| {
+        let (name, range) =
+            (format!("{:<40} {:<10}", bound.cell, bound.figure), range(bound, ratios));
+        let (within, pairs) = (100.0 * bound.within(), bound.blocks);
+        match is_informative(bound.interval) {
+            true => format!("  {name}  within {within:>4.1} %  ({range}, {pairs} pairs)\n"),
+            false => format!("  {name}  {range}\n"),
+        }
     };
     let lines: String = bounds.iter().map(line).collect();
     if lines.is_empty() {

@@ -1,6 +1,6 @@
 //! Evidence from fetch responses: how far the logs were committed, and why records could not be read.
 //!
-//! Hot path: only batch headers are read, except for the first batch and unreadable ones.
+//! Hot path: only batch headers are read, except for the first batch.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -69,11 +69,8 @@ impl Fetched {
             return;
         }
         self.evidence.has_producer_id = Some(header.producer_id >= 0);
-        match record::records(batch) {
-            Ok(mut records) => {
-                let first = records.next().and_then(Result::ok);
-                self.evidence.value_bytes = first.and_then(|first| Some(first.value?.len()));
-            }
+        match record::first_value(batch) {
+            Ok(value) => self.evidence.value_bytes = value.map(|value| value.len()),
             Err(error) => self.problem(format!("unreadable batch: {error}")),
         }
     }

@@ -396,7 +396,11 @@ impl Recorder {
             broker,
             acked,
         };
-        self.outcome.stages.record(stage::gaps(&trace, self.cell.acks), dues, batch.sent);
+        let gaps = stage::gaps(&trace, self.cell.acks);
+        match self.closed(batch) {
+            Some(closed) => self.outcome.stages.record_lingered(gaps, dues, closed, batch.sent),
+            None => self.outcome.stages.record(gaps, dues, batch.sent),
+        }
         let on_our_clock = broker.clock == self.cell.clock;
         if !self.cell.consume && on_our_clock && broker.committed != MonotonicTime::ZERO {
             self.committed(dues, batch.first_sent, broker.committed);

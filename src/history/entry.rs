@@ -177,6 +177,9 @@ fn settings(result: &RunResult, cell: &Cell) -> String {
         factors.retain(|key, _| !omitted.contains(&format!("factors.{key}")));
     }
     settings.insert("factors".to_owned(), factors.to_string());
+    for (factor, value) in cell.other_settings() {
+        settings.insert(format!("observed.{factor}"), value.to_owned());
+    }
     // Entries from before the samples were records have no such key, and are another series.
     if cell.samples == Samples::Records {
         settings.insert("samples".to_owned(), "records".to_owned());

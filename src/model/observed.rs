@@ -229,7 +229,7 @@ fn load(result: &RunResult, cell: &Cell) -> Option<Load> {
         record_bytes: factors.record_bytes as f64,
         partitions: f64::from(factors.partitions),
         idle_partitions: f64::from(factors.idle_partitions),
-        connections: factors.connections? as f64,
+        connections: factors.connections.filter(|_| cell.used_all_connections(result))? as f64,
         batch_bytes: setting("batch_bytes")?.as_f64()?,
         linger_s: linger.as_secs_f64(),
     })

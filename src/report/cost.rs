@@ -180,7 +180,7 @@ pub fn month(result: &RunResult, cell: &Cell, list: &PriceList) -> Option<Month>
     let seconds: f64 = cell.repeats.iter().map(|repeat| warmup_s + repeat.measured_s).sum();
     // What is in a slow tier stays there, and costs more with each month.
     let is_tiered = factors.republish == Republish::Optimized.name();
-    if !has_zones(cell) || seconds <= 0.0 || is_tiered {
+    if !has_zones(cell) || seconds <= 0.0 || is_tiered || cell.differs_in("replication") {
         return None;
     }
     let (rf, brokers) = (number("replication_factor")?, number("brokers")?);

@@ -79,6 +79,9 @@ fn along<'a>(result: &'a RunResult, axis: &'static Axis) -> Vec<Growth<'a>> {
     let mut rows: Vec<(Factors, Vec<(f64, &Cell)>)> = Vec::new();
     for cell in &result.cells {
         let Some(count) = (axis.of)(&cell.factors) else { continue };
+        if axis.name == "connections" && !cell.used_all_connections(result) {
+            continue;
+        }
         let mut others = cell.factors.clone();
         (axis.drop)(&mut others);
         if others.rate_percent.is_some() {

@@ -2,11 +2,13 @@
 //! run's folder.
 
 pub mod bars;
+pub(crate) mod claims;
 pub mod cost;
 pub mod faults;
 pub mod growth;
 pub mod html;
 pub mod isr;
+mod memory;
 pub mod numbers;
 pub mod origin;
 pub mod rebalance;

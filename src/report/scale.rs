@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use super::bars::{Bar, bar};
-use super::numbers;
+use super::{claims, numbers};
 use crate::experiment::units;
 use crate::results::schema::{Cell, Factors, RunResult};
 
@@ -48,7 +48,8 @@ fn median(cell: &Cell, single: &Cell) -> Option<Bar> {
     let expected = format!("the p50 is at most {P50_MAX}x that of one partition at the same rate");
     let measured =
         format!("{ratio:.2}x: {} over {}", numbers::latency(many_ns), numbers::latency(one_ns));
-    bar(cell, expected, measured, ratio <= P50_MAX)
+    let ratios = claims::ratios(cell, single, |cell| Some(p50(cell)? as f64));
+    Some(bar(cell, expected, measured, ratio <= P50_MAX)?.unless_crossed(&ratios, ..=P50_MAX))
 }
 
 fn cpu(result: &RunResult, cell: &Cell, quiet: &Cell) -> Option<Bar> {
@@ -56,8 +57,10 @@ fn cpu(result: &RunResult, cell: &Cell, quiet: &Cell) -> Option<Bar> {
     let ratio = own_us / quiet_us;
     let expected =
         format!("a record takes at most {CPU_MAX}x the brokers' CPU time without idle partitions");
+    let ratios = claims::ratios(cell, quiet, |cell| cpu_us(result, cell));
     let [own, quiet] = [own_us, quiet_us].map(numbers::significant);
     bar(cell, expected, format!("{ratio:.2}x: {own} us over {quiet} us"), ratio <= CPU_MAX)
+        .map(|bar| bar.unless_crossed(&ratios, ..=CPU_MAX))
 }
 
 /// All brokers' CPU time for one record of a cell, the warm-up's included, in microseconds.

@@ -31,7 +31,9 @@ pub fn render(result: &RunResult) -> String {
     text.push('\n');
     text.push_str(&table(result));
     for section in [
+        notes::marks(result),
         notes::sample_legend(result),
+        notes::observed(result),
         sweeps::section(result),
         growth::text(result),
         notes::throughput(result),
@@ -67,14 +69,17 @@ fn table(result: &RunResult) -> String {
 /// `rows` of figures below `columns`, each behind what tells its cell apart.
 fn by_cell(result: &RunResult, columns: &[&str], rows: Vec<(&Cell, Vec<String>)>) -> String {
     let varying = varying_factors(&result.cells);
+    let differ = |two: &[Cell]| two[0].factors.durability != two[1].factors.durability;
+    let leading = 1 + usize::from(result.cells.windows(2).any(differ));
     let row = |(cell, figures): (&Cell, Vec<String>)| {
         let factors = varying.iter().map(|factor| (factor.value)(&cell.factors));
-        let names = [cell.factors.acks.clone()].into_iter().chain(factors);
-        Row::from(names.chain(figures).collect::<Vec<_>>())
+        let names = [cell.factors.acks.clone(), cell.factors.durability.clone()];
+        Row::from(names.into_iter().take(leading).chain(factors).chain(figures).collect::<Vec<_>>())
     };
-    let names = ["acks"].into_iter().chain(varying.iter().filter_map(|factor| factor.heading));
+    let names = ["acks", "durability"].into_iter().take(leading);
+    let names = names.chain(varying.iter().filter_map(|factor| factor.heading));
     let header = names.chain(columns.iter().copied()).collect::<Vec<_>>();
-    laid_out(header, rows.into_iter().map(row), |column| column > varying.len())
+    laid_out(header, rows.into_iter().map(row), |column| column >= leading + varying.len())
 }
 
 /// The factors with a column of their own, of those that differ between cells.
@@ -106,7 +111,8 @@ fn row(cell: &Cell, varying: &[&Factor<Factors>]) -> Row {
     let ratio = |ratio: Option<f64>| ratio.map_or(NONE.to_owned(), |ratio| format!("{ratio:.2}"));
     let partial = if cell.status == Status::Partial { " *" } else { "" };
     let doubted = if cell.power_loss_doubt.is_some() { " !" } else { "" };
-    let durability = format!("{}{doubted}{partial}", cell.factors.durability);
+    let marked = if cell.marks().is_empty() { "" } else { " ?" };
+    let durability = format!("{}{doubted}{marked}{partial}", cell.factors.durability);
     let mut cells = vec![cell.factors.acks.clone(), durability];
     cells.extend(varying.iter().map(|factor| (factor.value)(&cell.factors)));
     cells.extend([

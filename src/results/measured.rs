@@ -20,6 +20,7 @@ use crate::measure::stage::composition::Composition;
 use crate::measure::stage::{Stage, StageHistograms};
 use crate::types::Acks;
 
+pub(super) use self::power_loss::is_synced;
 pub use self::power_loss::power_loss_doubts;
 use super::clocks::{self, Link};
 use super::described::{cell_name, factors};
@@ -32,7 +33,10 @@ use super::traffic::{Flow, traffic};
 pub const RECONCILIATION_TOLERANCE: f64 = 0.05;
 
 /// Below this share of the asked rate a cell is called overloaded.
-const ACHIEVED_SHARE_MIN: f64 = 0.98;
+pub(super) const ACHIEVED_SHARE_MIN: f64 = 0.98;
+/// Without the rates, which stand beside it: several cells share the sentence.
+pub(super) const OVERLOADED: &str =
+    "overloaded, less was achieved than offered: latencies grow with the run's length";
 
 /// The bands of [`schema::StageBand`]: a percentile and the quantiles whose records stand for it.
 const STAGE_BANDS: [(&str, f64, f64); 2] = [("p50", 0.45, 0.55), ("p99", 0.985, 0.995)];
@@ -152,6 +156,7 @@ pub fn cell(
         links,
         repeats: repeats.iter().map(repeat).collect(),
         warnings: Vec::new(),
+        observed: Vec::new(),
     };
     cell.warnings = warnings(&cell);
     cell.warnings.extend(group::warnings(repeats.iter().filter_map(|one| one.group.as_ref())));
@@ -399,10 +404,7 @@ fn warnings(cell: &schema::Cell) -> Vec<String> {
         && cell.status == schema::Status::Complete
         && rate.achieved_per_s < ACHIEVED_SHARE_MIN * asked
     {
-        // Without the rates, which stand beside it: several cells share the sentence.
-        let text =
-            "overloaded, less was achieved than offered: latencies grow with the run's length";
-        warnings.push(text.to_owned());
+        warnings.push(OVERLOADED.to_owned());
     }
     if counts.unanswered_records + counts.unsent_records > 0 {
         warnings.push(format!(
@@ -436,4 +438,4 @@ pub(super) fn rounded(value: f64) -> f64 {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

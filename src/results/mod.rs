@@ -19,6 +19,7 @@ pub mod isr;
 pub mod knee;
 pub mod measured;
 pub mod migration;
+pub mod observed;
 pub mod omb;
 pub mod packed;
 pub mod percentiles;

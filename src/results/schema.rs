@@ -19,6 +19,7 @@ pub use repeat::{Check, Event, Failover, FailoverInterval, Interval, Node, Repea
 
 use super::clocks::Link;
 use super::isr::Isr;
+use super::observed::Observation;
 use super::storage::Storage;
 use super::sweeps::Sweep;
 use super::traffic::Flow;
@@ -106,7 +107,7 @@ fn unknown() -> String {
 pub enum Status {
     /// As planned.
     Complete,
-    /// Interrupted or failed; what was measured until then is kept.
+    /// Interrupted, failed or invalid; what was measured until then is kept.
     Partial,
 }
 
@@ -211,6 +212,9 @@ pub struct Cell {
     /// used `segments`, with `fallocate` in the page-cache modes and `zero-fill` in the others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<Storage>,
+    /// Every factor as asked for and as observed; absent in results of older releases.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub observed: Vec<Observation>,
 }
 
 impl Cell {
@@ -276,7 +280,7 @@ pub struct Rate {
     /// Records per second; absent unless the loop is open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked_per_s: Option<f64>,
-    /// Records acknowledged (`acks=0`: sent) per second within the measured part's wall time; over
+    /// Records acknowledged (`acks=0`: delivered) per second within the measured part's wall time; over
     /// the repeats, weighted by their time.
     pub achieved_per_s: f64,
     /// `achieved_per_s` in bytes of values.

@@ -48,7 +48,7 @@ pub struct Probe {
     /// Records acknowledged per second.
     pub achieved_per_s: f64,
     /// Whether the cluster took it: at most 50 ms and 5 % of the probe behind the schedule at its end,
-    /// nothing left over or failed.
+    /// followers too, and nothing left over or failed.
     pub sustained: bool,
 }
 

@@ -2,21 +2,20 @@
 
 mod storage;
 
+mod driving;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::client::clocks::clocks;
 use crate::client::traffic::traffic;
 use crate::config::cells::{Block, Cell};
-use crate::config::workload::{Fault, Group, GroupExperiment, Pacing};
+use crate::config::workload::{Fault, GroupExperiment, Pacing};
 use crate::driver::error::DriverError;
-use crate::driver::outcome::CellOutcome;
-use crate::driver::run::run_cell;
 use crate::driver::spec::CellSpec;
-use crate::driver::{self, Phase};
 use crate::environment::{
     DeviceCounters, HostSample, ProcessUse, SyncPath, drop_cached, require_free_space, write_back,
 };
@@ -28,13 +27,14 @@ use crate::results::{described, schema};
 use crate::system::System;
 use crate::system::embedded::{Cluster, ClusterError, Plan};
 use crate::system::rest::Rest;
-use crate::types::{DurabilityMode, ErrorCode, SystemKind};
+use crate::types::{DurabilityMode, SystemKind};
 
 use super::audit;
 use super::book::Book;
 use super::cell::{self, Surroundings};
 use super::cpu_use::CpuUse;
-use super::faulted::{self, Driven};
+use super::evidence::Baseline;
+use super::faulted::Driven;
 use super::isr_events::IsrEvents;
 use super::links;
 use super::place::Place;
@@ -46,16 +46,12 @@ use super::saturation;
 use super::subject::{Premises, UnfitError};
 use super::traffic::flows;
 
-/// How long brokers may take to register before a topic of full replication can be made.
-const REGISTER_PATIENCE: Duration = Duration::from_secs(20);
 /// What a loop disk holds beside the planned bytes: its file system's own, and recovery's segments.
 const LOOP_DISK_SPARE_BYTES: u64 = 256 << 20;
 /// How long each broker may take to tell what it has exchanged; hosts can be busy.
 const TRAFFIC_PATIENCE: Duration = Duration::from_secs(5);
 /// A virtual disk may stall for up to 0.3 s, twice in the four seconds after it was told what is free.
 const REMOVAL_REST: Duration = Duration::from_secs(5);
-/// Between two attempts to create the first topic.
-const REGISTER_POLL: Duration = Duration::from_millis(20);
 
 /// A run on its way.
 pub(super) struct Run<'a> {
@@ -115,6 +111,7 @@ impl<'a> Run<'a> {
         // What there is not is told before each cell.
         let _ = self.make_room(2 * self.settings.workload.planned_bytes());
         let cluster = rested.map_or_else(|| Cluster::start(&plan), Ok)?;
+        let _confined = cluster.confine_driver()?;
         let files_folder = cluster.folder().to_owned();
         let system = System::Embedded(cluster);
         let measure = |hosts| links::between(hosts, system.bootstrap(), plan.settings.brokers);
@@ -315,12 +312,13 @@ impl<'a, 'b> Cells<'a, 'b> {
         let before = (HostSample::sample(), sample(&self.run.place));
         let used = self.system.seen().map(usage).unwrap_or_default();
         let access = self.system.access();
+        let baseline = Baseline::take(&self.system, planned.cluster.shards);
         let exchanged = traffic(&access, self.system.bootstrap(), TRAFFIC_PATIENCE);
         self.cpu = CpuUse::default();
         let seen = clocks(&access, self.system.bootstrap(), TRAFFIC_PATIENCE).unwrap_or_default();
         let spec = CellSpec { clocks: Clocks::new(seen.iter().map(|(_, one)| *one)), ..spec };
         let driven = self.drive_under_faults(&spec, planned.group);
-        let Driven { mut outcome, events, failovers, group } = match driven {
+        let Driven { mut outcome, load, events, failovers, group } = match driven {
             Ok(driven) => driven,
             Err(RunError::Driver(DriverError::Stopped)) => return Ok(None),
             Err(error) => return Err(error),
@@ -350,6 +348,8 @@ impl<'a, 'b> Cells<'a, 'b> {
         };
         self.record_storage(planned, &storage, &spec.clocks, &mut outcome);
         self.run.book.clocks = seen;
+        let evidence = baseline.evidence(&self.system, &spec.topic, load, self.cpu.cpus("driver"));
+        self.run.book.evidence[planned.index].push(evidence);
         let history = outcome.history.clone();
         let mut measured = cell::measured(repeat, workload.load.duration, outcome, surroundings);
         if let (Some(history), Some(cluster)) = (history, self.system.audited()) {
@@ -364,64 +364,6 @@ impl<'a, 'b> Cells<'a, 'b> {
         let p50 = measured.acknowledged.percentile_ns(&PERCENTILES[0]).map(Duration::from_nanos);
         self.run.progress.cell_is_over(&name, repeat, p50);
         Ok(Some(measured))
-    }
-
-    fn drive_under_faults(
-        &mut self,
-        spec: &CellSpec,
-        group: Option<Group>,
-    ) -> Result<Driven, RunError> {
-        let workload = &self.run.settings.workload;
-        if !(workload.faults.is_empty() && group.is_none())
-            && let Some(cluster) = self.system.seen_mut()
-        {
-            let experiment = (workload, group);
-            let Run { place, stop, progress, .. } = &*self.run;
-            if let Place::Here { premises, .. } = place {
-                let executable = &premises.executable;
-                return faulted::drive(cluster, spec, experiment, executable, stop, progress);
-            }
-        }
-        self.drive(spec).map(Driven::undisturbed)
-    }
-
-    /// Runs the cell; on nodes that were started here again and again while they are registering.
-    pub(super) fn drive(&mut self, spec: &CellSpec) -> Result<CellOutcome, RunError> {
-        let Cells { run: Run { progress, stop, .. }, system, cpu, .. } = self;
-        let deadline = Instant::now() + REGISTER_PATIENCE;
-        let bootstrap = system.bootstrap();
-        let mut is_told = false;
-        loop {
-            let halt = AtomicBool::new(false);
-            let mut show = |now: driver::Progress| {
-                cpu.look(system.seen(), &now);
-                progress.cell_goes_on(now);
-                // A node that ended leaves a topic that never gets ready; under load the run goes
-                // on and shows what the loss does to it.
-                let setting_up = matches!(now.phase, Phase::Describing | Phase::Connecting);
-                let running = system.check_running();
-                if let (Err(error), false) = (&running, is_told) {
-                    progress.event(&with_sources(error));
-                    is_told = true;
-                }
-                let lost = setting_up && running.is_err();
-                halt.store(lost || stop.load(Ordering::Relaxed), Ordering::Relaxed);
-            };
-            let error = match run_cell(bootstrap, spec, &halt, &mut show) {
-                Ok(outcome) => return Ok(outcome),
-                Err(error) => error,
-            };
-            system.check_running().map_err(ClusterError::from)?;
-            let registering = matches!(
-                error,
-                DriverError::TopicRefused { code: ErrorCode::InvalidReplicationFactor, .. }
-            );
-            let is_over = Instant::now() > deadline || stop.load(Ordering::Relaxed);
-            if system.seen().is_none() || !registering || is_over {
-                return Err(error.into());
-            }
-            thread::sleep(REGISTER_POLL);
-        }
     }
 
     /// The processes now, with the CPU time since `before`, and how busy they were while the cell was

@@ -9,6 +9,7 @@ use crate::measure::clock::BothClocks;
 use crate::measure::clocks::Sighting;
 use crate::measure::isr::IsrEvent;
 use crate::results::measured::{self, Measured};
+use crate::results::observed::{self, evidence::Evidence};
 use crate::results::storage::Storage;
 use crate::results::sweeps::{Saturation, mode, sweeps};
 use crate::results::{described, schema, time};
@@ -40,6 +41,8 @@ pub(super) struct Book {
     pub(super) repeats: Vec<Vec<Measured>>,
     /// Per cell, of the repeats in which brokers reported it.
     pub(super) storage: Vec<Vec<Storage>>,
+    /// One for each of `repeats`.
+    pub(super) evidence: Vec<Vec<Evidence>>,
     /// Per mode whose rates are shares: what was found.
     saturations: Vec<(Cell, Saturation)>,
     /// Per cell: why a repeat is missing.
@@ -59,6 +62,7 @@ impl Book {
         Book {
             repeats: (0..cells).map(|_| Vec::new()).collect(),
             storage: vec![Vec::new(); cells],
+            evidence: vec![Vec::new(); cells],
             saturations: Vec::new(),
             failures: vec![None; cells],
             power_loss_doubt: None,
@@ -119,6 +123,7 @@ impl Book {
             let repeats = &self.repeats[planned.index];
             let mut cell = measured::cell(workload, planned, repeats, floors.of(workload, planned));
             cell.storage = Storage::merged(&self.storage[planned.index], &cell.counts);
+            observed::apply(workload, &mut cell, repeats, &self.evidence[planned.index]);
             if !workload.faults.is_empty() {
                 cell.warnings.extend(audit::beyond_guarantee(workload, planned));
             }
@@ -145,7 +150,9 @@ impl Book {
         warnings.extend(wall_step(BothClocks::read().wall_step_ns(&origin.clocks)));
         let facts = environment.warnings(origin.processes);
         warnings.extend(facts.iter().map(ToString::to_string));
-        if !workload.cluster.pin {
+        // With too few cores pinning makes it worse, and elsewhere it is not known.
+        let mut placements = self.evidence.iter().flatten().filter_map(|it| it.placement.as_ref());
+        if !workload.cluster.pin && placements.any(|it| it.cores >= it.cores_needed) {
             warnings.push("broker threads are not pinned to CPUs".to_owned());
         }
         if workload.faults.iter().any(Fault::is_of_network) {

@@ -266,6 +266,7 @@ pub fn check(promise: Promise, verdict: Verdict) -> schema::Check {
         divergent_partitions: verdict.divergent_partitions,
         unknown_kept: verdict.unknown_kept,
         unknown_lost: verdict.unknown_lost,
+        expired: 0,
     }
 }
 

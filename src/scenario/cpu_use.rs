@@ -24,9 +24,11 @@ struct Sample {
 impl CpuUse {
     /// Looks where the cell is measuring: two system calls a process, on the load's own thread.
     pub(super) fn look(&mut self, cluster: Option<&Cluster>, now: &Progress<'_>) {
-        let Some(cluster) = cluster.filter(|_| now.phase == Phase::Measuring) else { return };
+        if now.phase != Phase::Measuring {
+            return;
+        }
         let driver = ("driver", std::process::id());
-        let used = cluster.processes().chain([driver]);
+        let used = cluster.into_iter().flat_map(Cluster::processes).chain([driver]);
         let used = used.filter_map(|(name, pid)| Some((name.to_owned(), cpu_time(pid)?))).collect();
         let sample = Sample { at: now.elapsed, used };
         self.first.get_or_insert_with(|| sample.clone());

@@ -18,9 +18,10 @@ use crate::client::groups::OFFSETS_TOPIC;
 use crate::config::workload::{Group, Workload};
 use crate::driver::error::DriverError;
 use crate::driver::outcome::CellOutcome;
-use crate::driver::run::run_cell;
+use crate::driver::run::observe_cell;
 use crate::driver::spec::CellSpec;
 use crate::driver::{self, Phase};
+use crate::measure::evidence::LoadEvidence;
 use crate::measure::failover::{Failover, Marks};
 use crate::measure::{clock, threads};
 use crate::results::group::Watched;
@@ -52,6 +53,8 @@ const COMPLETE_PATIENCE: Duration = Duration::from_secs(60);
 pub(super) struct Driven {
     /// What was measured.
     pub(super) outcome: CellOutcome,
+    /// What the driver observed of its own load.
+    pub(super) load: LoadEvidence,
     /// What happened to the cluster.
     pub(super) events: Vec<schema::Event>,
     /// What followed each loss of the leader.
@@ -62,8 +65,8 @@ pub(super) struct Driven {
 
 impl Driven {
     /// Of a cell without faults.
-    pub(super) fn undisturbed(outcome: CellOutcome) -> Driven {
-        Driven { outcome, events: Vec::new(), failovers: Vec::new(), group: None }
+    pub(super) fn undisturbed((outcome, load): (CellOutcome, LoadEvidence)) -> Driven {
+        Driven { outcome, load, events: Vec::new(), failovers: Vec::new(), group: None }
     }
 }
 
@@ -89,7 +92,7 @@ pub(super) fn drive(
     let controllers: Vec<SocketAddr> =
         cluster.controllers().iter().filter_map(Member::address).collect();
     let is_over = AtomicBool::new(false);
-    let (outcome, watched) = thread::scope(|scope| {
+    let ((outcome, load), watched) = thread::scope(|scope| {
         // Of a group what counts is where its coordinator goes.
         let topic = if party.is_some() { OFFSETS_TOPIC } else { &spec.topic };
         let watch = || leader_watch::watch(&controllers, topic, &is_over);
@@ -116,7 +119,7 @@ pub(super) fn drive(
         None => None,
     };
     let events = injector.into_events(outcome.measured_from, decisions);
-    Ok(Driven { outcome, events, failovers, group })
+    Ok(Driven { outcome, load, events, failovers, group })
 }
 
 /// The load and the faults, until all brokers are back.
@@ -126,7 +129,7 @@ fn load(
     (injector, mut party): (&mut Injector<'_>, Option<&mut Party<'_>>),
     stop: &AtomicBool,
     progress: &Progress,
-) -> Result<CellOutcome, RunError> {
+) -> Result<(CellOutcome, LoadEvidence), RunError> {
     let halt = AtomicBool::new(false);
     let bootstrap = cluster.bootstrap();
     let (outcome, failure) = thread::scope(|scope| {
@@ -218,7 +221,7 @@ fn run_and_tell(
     halt: &AtomicBool,
     progress: &Progress,
     tells: &mpsc::Sender<MonotonicTime>,
-) -> Result<CellOutcome, DriverError> {
+) -> Result<(CellOutcome, LoadEvidence), DriverError> {
     let mut is_told = false;
     let mut hear = |now: driver::Progress| {
         progress.cell_goes_on(now);
@@ -230,7 +233,7 @@ fn run_and_tell(
             is_told = true;
         }
     };
-    run_cell(bootstrap, spec, halt, &mut hear)
+    observe_cell(bootstrap, spec, halt, &mut hear)
 }
 
 /// Does what is due and sleeps until more may be.

@@ -57,7 +57,7 @@ impl Cells<'_, '_> {
             let topic = format!("level-{}-{}", self.repeat, medians_ns.len());
             let spec = CellSpec { topic, warmup: WINDOW_WARMUP, duration: window, ..spec };
             match self.drive(&self.fit(spec, cell.durability)) {
-                Ok(outcome) => {
+                Ok((outcome, _)) => {
                     let response = &outcome.acknowledged_latency.response;
                     medians_ns.push(response.value_at_quantile(0.5));
                 }

@@ -22,6 +22,7 @@ mod book;
 pub mod cell;
 mod cpu_use;
 pub mod crew;
+mod evidence;
 mod faulted;
 pub mod floors;
 mod idle;

@@ -8,11 +8,11 @@ use crate::store::StoreError;
 use crate::store::bucket::Bucket;
 use crate::store::service::wait_for;
 use crate::store::tier::TIER;
-use crate::types::{BrokerId, Republish, StorePlace};
+use crate::types::{BrokerId, BucketUrl, Republish, StorePlace};
 
 /// Deletes them when the run is over.
 pub(super) struct RunObjects {
-    place: StorePlace,
+    url: BucketUrl,
     /// Those with a bucket.
     zones: BTreeSet<Option<String>>,
 }
@@ -34,16 +34,28 @@ impl RunObjects {
         let zones: BTreeSet<_> = zones.collect();
         let place = StorePlace::S3(url.clone());
         zones.iter().try_for_each(|zone| wait_for(Bucket::check(&place, zone.as_deref())))?;
-        Ok(Some(RunObjects { place: StorePlace::S3(url.of_run(folder)), zones }))
+        Ok(Some(RunObjects { url: url.of_run(folder), zones }))
+    }
+}
+
+impl RunObjects {
+    /// Deletes the objects; gives a warning for each bucket where that failed.
+    pub(super) fn clear(&mut self) -> Vec<String> {
+        let clear = |zone: Option<String>| {
+            let cleared = async {
+                Bucket::of_zone(&StorePlace::S3(self.url.clone()), zone.as_deref())?.clear().await
+            };
+            let error = wait_for(cleared).err()?;
+            let zone = zone.map(|zone| format!(" (zone {zone})")).unwrap_or_default();
+            Some(format!("clean-up failed, objects may remain under {}{zone}: {error}", self.url))
+        };
+        std::mem::take(&mut self.zones).into_iter().filter_map(clear).collect()
     }
 }
 
 impl Drop for RunObjects {
     fn drop(&mut self) {
-        for zone in &self.zones {
-            let cleared = async { Bucket::of_zone(&self.place, zone.as_deref())?.clear().await };
-            // Their names say whose they are, if they cannot be deleted.
-            let _ = wait_for(cleared);
-        }
+        // After a panic, when nobody is left to warn.
+        self.clear();
     }
 }

@@ -165,7 +165,29 @@ fn on_premises(
     })?;
     premises.check(workload)?;
     let _journals = space::journal_folder(settings)?;
-    let _objects = RunObjects::of(workload, folder.path()).map_err(UnfitError::from)?;
+    let objects = RunObjects::of(workload, folder.path()).map_err(UnfitError::from)?;
+    let outcome = in_folder(settings, premises, &folder, stop, progress, book);
+    let mut leftovers = objects.map(|mut objects| objects.clear()).unwrap_or_default();
+    if let Err(error) = std::fs::remove_dir_all(folder.path())
+        && folder.path().exists()
+    {
+        leftovers.push(format!("clean-up failed, {} remains: {error}", folder.path().display()));
+    }
+    // Also without a result to carry them.
+    leftovers.iter().for_each(|warning| progress.note(warning));
+    book.warnings.extend(leftovers);
+    outcome
+}
+
+fn in_folder(
+    settings: &Settings,
+    premises: &Premises,
+    folder: &RunFolder,
+    stop: &AtomicBool,
+    progress: &mut Progress,
+    book: &mut Book,
+) -> Result<(Environment, RunFloors), RunError> {
+    let workload = &settings.workload;
     let environment = Environment::capture(&premises.data_dir);
     if let Some(file) = &premises.hosts {
         progress.note(&format!("copying this program to {} hosts", file.hosts.len()));

@@ -9,13 +9,16 @@
 //!
 //! A rate is sustained if the cluster was at most [`BEHIND_MAX`] and [`BEHIND_SHARE_MAX`] of the probe
 //! behind the schedule when the probe ended, and nothing was left unsent or unanswered after that, or
-//! failed. A rate at which a probe holds no more than a handful of records tells nothing: where only
+//! failed. The same holds for the high watermarks: under `acks=1` followers must keep up too.
+//!
+//! A rate at which a probe holds no more than a handful of records tells nothing: where only
 //! such a one is left, nothing was sustained, and the cells that ask for a share of it do not run.
 
 use std::time::Duration;
 
 use crate::config::workload::{Arrival, Pacing};
-use crate::driver::outcome::CellOutcome;
+use crate::driver::outcome::{CellOutcome, Counts};
+use crate::measure::evidence::LoadEvidence;
 use crate::results::sweeps::{Probe, Saturation};
 
 /// Most probes of an open loop.
@@ -103,7 +106,7 @@ fn significant(rate: f64) -> u64 {
 /// means that the run was stopped.
 pub(super) fn search<E>(
     (arrival, duration): (Arrival, Duration),
-    mut probe: impl FnMut(Pacing) -> Result<Option<CellOutcome>, E>,
+    mut probe: impl FnMut(Pacing) -> Result<Option<(CellOutcome, LoadEvidence)>, E>,
 ) -> Result<Option<Saturation>, E> {
     let mut search = Search { least_per_s: least_per_s(duration), ..Search::default() };
     while let Some(asked_per_s) = search.next() {
@@ -111,12 +114,13 @@ pub(super) fn search<E>(
             Some(rate_per_s) => Pacing::Open { rate_per_s, arrival },
             None => Pacing::Max,
         };
-        let Some(outcome) = probe(pacing)? else { return Ok(None) };
+        let Some((outcome, load)) = probe(pacing)? else { return Ok(None) };
         if outcome.interrupted {
             return Ok(None);
         }
         let achieved_per_s = outcome.achieved_records_per_s.round();
-        let sustained = is_sustained(asked_per_s, duration, &outcome);
+        let rates = (outcome.achieved_records_per_s, load.consumer.committed_per_s);
+        let sustained = is_sustained(asked_per_s, duration, &outcome.counts, rates);
         search.probes.push(Probe { asked_per_s, achieved_per_s, sustained });
     }
     Ok(Some(search.found()))
@@ -128,10 +132,14 @@ fn least_per_s(duration: Duration) -> u64 {
     (records / duration.as_secs_f64().max(f64::MIN_POSITIVE)).ceil() as u64
 }
 
-fn is_sustained(asked_per_s: Option<u64>, duration: Duration, outcome: &CellOutcome) -> bool {
-    let counts = &outcome.counts;
+fn is_sustained(
+    asked_per_s: Option<u64>,
+    duration: Duration,
+    counts: &Counts,
+    (acknowledged_per_s, committed_per_s): (f64, Option<f64>),
+) -> bool {
     let left = counts.records_unsent + counts.records_unanswered + counts.records_failed;
-    let achieved_per_s = outcome.achieved_records_per_s;
+    let achieved_per_s = acknowledged_per_s.min(committed_per_s.unwrap_or(f64::MAX));
     left == 0 && asked_per_s.is_some_and(|asked| keeps_up(asked, achieved_per_s, duration))
 }
 
@@ -233,6 +241,14 @@ mod tests {
             let found = searched(f64::from(ceiling), 3);
             assert!(found.rate_per_s.is_none_or(|rate| rate <= 3), "{found:?}");
         }
+    }
+
+    #[test]
+    fn a_rate_is_not_sustained_while_followers_fall_behind() {
+        let with = |committed| {
+            is_sustained(Some(1_000), Duration::from_secs(2), &Counts::default(), (1e3, committed))
+        };
+        assert_eq!([Some(990.0), Some(900.0), None].map(with), [true, false, true]);
     }
 
     #[test]

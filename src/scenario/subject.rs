@@ -256,8 +256,8 @@ pub(super) fn check_factors(workload: &Workload, external: &External) -> Result<
 pub(super) fn warnings(external: &External) -> Vec<String> {
     let bootstrap = external.bootstrap();
     let elsewhere = format!(
-        "the cluster at {bootstrap} was started elsewhere: its engine, durability mode and \
-         settings are as this workload says, not as checked; the environment is the driver's"
+        "the cluster at {bootstrap} was started elsewhere: settings that a cell's `observed` \
+         does not confirm are as this workload says, not as checked; the environment is the driver's"
     );
     let encrypted = external.access().tls.as_ref().map(|_| {
         format!("connections to {bootstrap} are encrypted (TLS), which is part of every latency")

@@ -189,7 +189,7 @@ impl Store {
         let result = timeout(GET_PATIENCE, attempt).await.unwrap_or_else(|_| Err(late()));
         let bytes = result.as_ref().map_or(0, Bytes::len);
         self.traffic.with(zone).received(Purpose::Get, bytes);
-        result
+        result.inspect_err(|error| self.traffic.store.failed(format!("GET: {error}")))
     }
 
     fn latency_of(&self, zone: Option<&str>) -> Option<&Latency> {

@@ -14,6 +14,7 @@ use crate::client::glance::{Description, describe};
 use crate::config::node::ControllerConfig;
 use crate::config::{ConfigError, defaults};
 use crate::environment::ProcessUse;
+use crate::environment::cpu::topology::{Confinement, allowed_cores};
 use crate::faults::loop_disk::{self, LoopDisk, LoopDiskError};
 use crate::faults::relay::{End, Relay};
 use crate::types::{BrokerId, DurabilityMode, SystemKind};
@@ -25,8 +26,10 @@ use super::node_files::{
     BROKER_ADDRESS, CONTROLLER_ADDRESS, Doors, broker_config, controller_config, events_file,
 };
 
+mod placement;
 mod plan;
 
+pub(crate) use placement::Placement;
 pub use plan::Plan;
 
 /// How long Kafka's nodes may take to listen: quiet cores take ten seconds for all four.
@@ -92,6 +95,7 @@ pub struct Cluster {
     controllers: Vec<Member>,
     brokers: Vec<Member>,
     relay: Option<Relay>,
+    placement: Box<Placement>,
     /// After the members: they go first, and with them their open files.
     disks: Vec<(BrokerId, LoopDisk)>,
 }
@@ -110,12 +114,18 @@ impl Cluster {
         let folder = &plan.folder;
         fs::create_dir(folder)
             .map_err(|source| ClusterError::Files { path: folder.clone(), source })?;
+        let mut placement = Placement::default();
+        if plan.settings.pin && plan.hosts.is_none() {
+            let cores = allowed_cores().map_err(cannot_pin)?;
+            placement = Placement::plan(&cores, plan.settings.brokers, plan.variant.shards);
+        }
         let mut cluster = Cluster {
             system: plan.kafka.map_or(SystemKind::Ackmark, |_| SystemKind::Kafka),
             folder: folder.clone(),
             controllers: Vec::new(),
             brokers: Vec::new(),
             relay: None,
+            placement: Box::new(placement),
             disks: Vec::new(),
         };
         if let Some(jars) = plan.kafka {
@@ -126,6 +136,7 @@ impl Cluster {
             loop_disk::enter_mount_namespace()?;
         }
         if plan.relayed {
+            let _confined = cluster.confine_driver()?;
             cluster.relay = Some(Relay::start().map_err(ClusterError::Relay)?);
         }
         cluster.start_controllers(plan)?;
@@ -138,7 +149,8 @@ impl Cluster {
             }
             let doors = cluster.doors(id, listen).map_err(ClusterError::Relay)?;
             let file = broker_config(plan, id, &doors).to_toml()?;
-            let broker = start(plan, (id, listen), &format!("broker-{id}"), "broker", &file)?;
+            let cpus = cluster.placement.broker(cluster.brokers.len());
+            let broker = start(plan, (id, listen), &format!("broker-{id}"), "broker", &file, cpus)?;
             cluster.brokers.push(broker);
         }
         cluster.look()?;
@@ -161,14 +173,21 @@ impl Cluster {
             kafka::Nodes { jars, folder: &plan.folder, settings: plan.settings, controller };
         nodes.write_shared()?;
         for (id, listen) in (1..).map(BrokerId).zip(seats.map_err(ClusterError::Port)?) {
-            self.brokers.push(Member::start(id, nodes.broker(id, listen)?)?);
+            let cpus = self.placement.broker(self.brokers.len());
+            self.brokers.push(Member::start_on(id, nodes.broker(id, listen)?, cpus)?);
         }
         let id = BrokerId(defaults::CONTROLLER_NODE_ID);
-        self.controllers.push(Member::start(id, nodes.controller()?)?);
+        let cpus = &self.placement.controllers;
+        self.controllers.push(Member::start_on(id, nodes.controller()?, cpus)?);
         for member in self.controllers.iter_mut().chain(&mut self.brokers) {
             member.listen(KAFKA_PATIENCE)?;
         }
         self.await_complete(KAFKA_PATIENCE)
+    }
+
+    /// Under `pin = true`, keeps the calling thread on the driver's CPUs while the result lives.
+    pub(crate) fn confine_driver(&self) -> Result<Option<Confinement>, ClusterError> {
+        Confinement::to(&self.placement.driver).map_err(cannot_pin)
     }
 
     /// Whose nodes it has.
@@ -213,7 +232,8 @@ impl Cluster {
                 ..controller_config(plan)
             };
             let file = config.to_toml()?;
-            let mut controller = start(plan, (id, listen), &name, "controller", &file)?;
+            let mut controller =
+                start(plan, (id, listen), &name, "controller", &file, &self.placement.controllers)?;
             controller.listen(START_PATIENCE)?;
             self.controllers.insert(0, controller);
             self.look()?;
@@ -381,6 +401,10 @@ impl Cluster {
     }
 }
 
+fn cannot_pin(source: io::Error) -> ClusterError {
+    ChildError::Start { name: "a cluster with pin = true".to_owned(), source }.into()
+}
+
 /// Starts the node that is to listen at `seat`.
 fn start(
     plan: &Plan<'_>,
@@ -388,6 +412,7 @@ fn start(
     name: &str,
     role: &'static str,
     file: &str,
+    cpus: &[usize],
 ) -> Result<Member, ClusterError> {
     let config = plan.folder.join(format!("{name}.toml"));
     let launch = match plan.hosts {
@@ -401,5 +426,5 @@ fn start(
         }
     };
     let takes_orders = plan.fault_control && role == "broker";
-    Ok(Member::start(id, Launch { takes_orders, ..launch })?)
+    Ok(Member::start_on(id, Launch { takes_orders, ..launch }, cpus)?)
 }

@@ -30,6 +30,7 @@ mod main_job;
 mod metrics;
 mod moves;
 mod object_store;
+mod observed;
 mod quorum;
 mod rebalance;
 mod recovery;

@@ -16,6 +16,8 @@ use s3s::service::S3ServiceBuilder;
 use s3s::{Body, S3, S3Request, S3Response, S3Result, s3_error};
 
 pub const BUCKET: &str = "wal";
+/// Lists an object under any prefix; every PUT and DELETE is refused with 403.
+pub const READ_ONLY_BUCKET: &str = "read-only";
 pub const KEY_ID: &str = "somebody";
 pub const SECRET: &str = "a secret of the tests";
 
@@ -31,6 +33,9 @@ impl Shelf {
         bucket: &str,
         act: impl FnOnce(&mut BTreeMap<String, Bytes>) -> S3Result<T>,
     ) -> S3Result<S3Response<T>> {
+        if bucket == READ_ONLY_BUCKET {
+            return Err(s3_error!(AccessDenied));
+        }
         if bucket != BUCKET {
             return Err(s3_error!(NoSuchBucket));
         }
@@ -125,7 +130,7 @@ impl S3 for Shelf {
         request: S3Request<ListObjectsV2Input>,
     ) -> S3Result<S3Response<ListObjectsV2Output>> {
         let ListObjectsV2Input { bucket, prefix, .. } = request.input;
-        self.of(&bucket, |objects| {
+        let list = |objects: &mut BTreeMap<String, Bytes>| {
             let begins = |key: &str| prefix.as_ref().is_none_or(|prefix| key.starts_with(prefix));
             let listed =
                 objects.iter().filter(|(key, _)| begins(key)).map(|(key, object)| Object {
@@ -140,7 +145,12 @@ impl S3 for Shelf {
                 is_truncated: Some(false),
                 ..Default::default()
             })
-        })
+        };
+        if bucket == READ_ONLY_BUCKET {
+            let key = format!("{}object", prefix.as_deref().unwrap_or_default());
+            return list(&mut [(key, Bytes::new())].into()).map(S3Response::new);
+        }
+        self.of(&bucket, list)
     }
 }
 

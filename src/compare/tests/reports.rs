@@ -398,3 +398,22 @@ fn systems_stand_side_by_side_with_the_ratio_of_their_figures() {
     assert!(systems::text(&both, 1).contains("kafka / ackmark"));
     assert_eq!(systems::text(&result(&STEADY), 1), "", "one system stands beside nothing");
 }
+
+#[test]
+fn single_values_replace_an_interval_that_says_nothing() {
+    let (base, new) = (result(&[1.0, 1.0]), result(&[1.0, 9.0]));
+    let compared = text::report(&compare(&base, &new, &options()).unwrap());
+    assert!(compared.contains("(too few)") && !compared.contains(">100"), "{compared}");
+    assert!(compared.contains("base 100 us, 100 us; new 100 us, 900 us"), "{compared}");
+    let mut both = RunResult { cells: vec![base.cells[0].clone(), new.cells[0].clone()], ..base };
+    both.cells[0].factors.hwm_gate = "legacy".to_owned();
+    let gate = within::text(&both, 1);
+    assert!(
+        gate.contains("too few repeats for an interval: +0.0 %, +") && !gate.contains("within"),
+        "{gate}"
+    );
+    both.cells[1].factors.hwm_gate = "legacy".to_owned();
+    both.cells[1].factors.system = "kafka".to_owned();
+    let table = systems::text(&both, 1);
+    assert!(table.contains("too few repeats: 1.00, 9.00") && !table.contains(" to "), "{table}");
+}

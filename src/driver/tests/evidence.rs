@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::measure::evidence::LoadEvidence;
+use crate::measure::stage::Stage;
 
 fn observe(fake: &mut Fake, spec: &CellSpec) -> (CellOutcome, LoadEvidence) {
     let stop = AtomicBool::new(false);
@@ -14,10 +15,12 @@ fn observe(fake: &mut Fake, spec: &CellSpec) -> (CellOutcome, LoadEvidence) {
 
 #[test]
 fn every_connection_is_opened_and_used_whatever_the_partition_count() {
-    let short = Duration::from_millis(10);
+    let short = Duration::from_millis(1);
+    let brief = CellSpec { warmup: short, duration: 200 * short, keep_history: false, ..spec() };
     for partitions in [3, 10, 90] {
-        let open = CellSpec { partitions, connections: 20, keep_history: false, ..spec() };
-        let unpaced = |load| CellSpec { load, warmup: short, duration: short / 2, ..open.clone() };
+        let open = CellSpec { partitions, connections: 20, ..brief.clone() };
+        let unpaced =
+            |load| CellSpec { load, warmup: Duration::ZERO, duration: short, ..open.clone() };
         for spec in [
             open.clone(),
             CellSpec { acks: Acks::None, ..open.clone() },
@@ -95,4 +98,15 @@ fn a_refused_fetch_is_named() {
     assert_eq!(outcome.counts.records_consumed, 0);
     let problems = Vec::from_iter(evidence.consumer.problems);
     assert_eq!(problems, ["fetches failed with TOPIC_AUTHORIZATION_FAILED"]);
+}
+
+#[test]
+fn linger_is_a_stage_of_its_own_and_ends_when_the_batch_is_full() {
+    for (batch_bytes, linger_ms) in [(1 << 16, 10), (400, 2)] {
+        let linger = Duration::from_millis(10);
+        let spec = CellSpec { partitions: 1, linger, batch_bytes, ..spec() };
+        let stages = observe(&mut Fake::new(1), &spec).0.stages;
+        assert_eq!(stages.get(Stage::Linger).max_ns(), Some(linger_ms * MS));
+        assert!(stages.get(Stage::ScheduleLag).max_ns() < Some(MS / 10));
+    }
 }

@@ -30,6 +30,8 @@ pub struct OverviewRow {
     pub partial: bool,
     /// Whether its syncs are not shown to survive power loss.
     pub doubted: bool,
+    /// The factors that did not run as labelled.
+    pub marks: String,
     /// In the order of the columns.
     pub figures: Vec<Figure>,
 }
@@ -117,6 +119,7 @@ pub fn overview(run: &str, result: &RunResult) -> Overview {
         at: format!("/cells/{}", cell.index),
         partial: cell.status == Status::Partial,
         doubted: cell.power_loss_doubt.is_some(),
+        marks: cell.marks().join(", "),
         figures: overview_figures(cell),
     };
     Overview { columns: OVERVIEW_COLUMNS.to_vec(), rows: result.cells.iter().map(row).collect() }
@@ -253,6 +256,17 @@ fn facts(cell: &Cell) -> Vec<(String, String)> {
         facts.extend(text.map(|text| (label.to_owned(), text)));
     }
     facts.extend(crate::report::storage::facts(cell));
+    let observed = cell
+        .observed
+        .iter()
+        .filter_map(|it| Some(format!("{} {}", it.factor, it.observed.as_ref()?)));
+    let unobserved =
+        cell.observed.iter().filter(|it| it.observed.is_none()).map(|it| it.factor.clone());
+    for (label, list) in
+        [("observed", Vec::from_iter(observed)), ("not observed", Vec::from_iter(unobserved))]
+    {
+        facts.extend((!list.is_empty()).then(|| (label.to_owned(), list.join("; "))));
+    }
     facts
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::report::numbers;
+use crate::report::memory;
 use crate::results::schema::RunResult;
 
 use super::figure::NONE;
@@ -57,7 +57,7 @@ pub fn view(result: &RunResult) -> EnvironmentView {
         facts: FACTS.iter().filter_map(fact).collect(),
         workload: [keys("load", &workload.load), keys("cluster", &workload.cluster)].concat(),
         guarantees: guarantees(result),
-        memory: memory(result),
+        memory: memory::peaks(result),
         json: serde_json::to_string_pretty(&result.environment).unwrap_or_default(),
     }
 }
@@ -87,21 +87,6 @@ fn guarantees(result: &RunResult) -> Vec<(String, String)> {
         .chain(&result.cells)
         .filter(|cell| seen.insert(cell.factors.durability.as_str()))
         .map(|cell| (cell.factors.durability.clone(), cell.guarantee.clone()))
-        .collect()
-}
-
-fn memory(result: &RunResult) -> Vec<(String, String)> {
-    let mut peaks: BTreeMap<&str, u64> = BTreeMap::new();
-    let repeats = result.cells.iter().flat_map(|cell| &cell.repeats);
-    for node in repeats.flat_map(|repeat| &repeat.nodes) {
-        if let Some(bytes) = node.process.get("peak_memory_bytes").and_then(Value::as_u64) {
-            let peak = peaks.entry(&node.name).or_default();
-            *peak = bytes.max(*peak);
-        }
-    }
-    peaks
-        .iter()
-        .map(|(name, bytes)| ((*name).to_owned(), numbers::mebibytes(*bytes as f64)))
         .collect()
 }
 

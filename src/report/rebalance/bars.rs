@@ -46,6 +46,22 @@ fn under_eager<'a>(row: &EventRow<'_>, rows: &'a [EventRow<'a>]) -> Option<&'a E
     rows.iter().find(|other| other.kind == row.kind && other.cell.factors == factors)
 }
 
+/// `figure` of each repeat of `row` by itself; not a number where a repeat lacks it.
+fn by_repeat(row: &EventRow<'_>, figure: impl Fn(&EventRow<'_>) -> Option<f64>) -> Vec<f64> {
+    let repeats = row.costs.chunk_by(|one, other| std::ptr::eq(one.0, other.0));
+    repeats
+        .map(|costs| figure(&EventRow { costs: costs.to_vec(), ..*row }).unwrap_or(f64::NAN))
+        .collect()
+}
+
+fn divided(these: &[f64], by: &[f64]) -> Vec<f64> {
+    these.iter().zip(by).map(|(one, other)| one / other).filter(|it| it.is_finite()).collect()
+}
+
+fn p99(waits_us: &[u64]) -> Option<f64> {
+    quantile(waits_us, 0.99).map(|wait_us| wait_us as f64)
+}
+
 /// Both by the quarter of a second: the longest pause of an event grows with the event.
 fn untouched(row: &EventRow<'_>, rows: &[EventRow<'_>]) -> Vec<Bar> {
     if !is_cooperative(row.cell) || !waits::is_of_members(row.kind) {
@@ -58,6 +74,12 @@ fn untouched(row: &EventRow<'_>, rows: &[EventRow<'_>]) -> Vec<Bar> {
     let Some((wait_us, quiet_us)) = waits else { return Vec::new() };
     let of = format!("{}, {}", row.cell.name, row.kind);
     let ratio = wait_us as f64 / quiet_us.max(1) as f64;
+    let own = by_repeat(row, |row| p99(&row.waits_us(&["untouched"])));
+    let quiet = by_repeat(row, |row| {
+        let mut quiet = Vec::from_iter(without(row.costs[0].0));
+        quiet.sort_unstable();
+        p99(&quiet)
+    });
     let mut bars = vec![Bar {
         of: of.clone(),
         expected: format!(
@@ -66,9 +88,12 @@ fn untouched(row: &EventRow<'_>, rows: &[EventRow<'_>]) -> Vec<Bar> {
         ),
         measured: format!("{ratio:.2}x: {} over {}", shown(wait_us), shown(quiet_us)),
         is_met: ratio <= UNTOUCHED_TO_QUIET_MAX,
-    }];
-    let eager = under_eager(row, rows).map(|eager| eager.waits_us(&["returned", "transferred"]));
-    if let Some(eager_us) = eager.and_then(|waits_us| quantile(&waits_us, 0.99)) {
+    }.unless_crossed(&divided(&own, &quiet), ..=UNTOUCHED_TO_QUIET_MAX)];
+    let stopped = |row: &EventRow<'_>| row.waits_us(&["returned", "transferred"]);
+    if let Some(eager) = under_eager(row, rows)
+        && let Some(eager_us) = quantile(&stopped(eager), 0.99)
+    {
+        let ratios = divided(&by_repeat(eager, |row| p99(&stopped(row))), &own);
         let ratio = eager_us as f64 / wait_us.max(1) as f64;
         bars.push(Bar {
             of,
@@ -78,7 +103,7 @@ fn untouched(row: &EventRow<'_>, rows: &[EventRow<'_>]) -> Vec<Bar> {
             ),
             measured: format!("{ratio:.1}x: {} against {}", shown(wait_us), shown(eager_us)),
             is_met: ratio >= UNTOUCHED_BELOW_EAGER_MIN,
-        });
+        }.unless_crossed(&ratios, UNTOUCHED_BELOW_EAGER_MIN..));
     }
     bars
 }
@@ -110,6 +135,8 @@ fn rolling(row: &EventRow<'_>, rows: &[EventRow<'_>]) -> Vec<Bar> {
         row.mean(|cost| cost.away_partition_us),
     ];
     let ratio = lost_us / away_us.max(1.0);
+    let lost = |row| by_repeat(row, |row| Some(row.mean(|cost| cost.lost_partition_us)));
+    let away = by_repeat(row, |row| Some(row.mean(|cost| cost.away_partition_us)));
     let mut bars = vec![
         Bar {
             of: of.clone(),
@@ -124,20 +151,24 @@ fn rolling(row: &EventRow<'_>, rows: &[EventRow<'_>]) -> Vec<Bar> {
             ),
             measured: format!("{ratio:.2}x: {} over {}", sum(lost_us), sum(away_us)),
             is_met: ratio <= ROLLING_TO_AWAY_MAX,
-        },
+        }
+        .unless_crossed(&divided(&lost(row), &away), ..=ROLLING_TO_AWAY_MAX),
     ];
     let eager = under_eager(row, rows).filter(|_| row.kind == "rolling-kill");
     if let Some(eager) = eager {
         let eager_us = eager.mean(|cost| cost.lost_partition_us);
         let ratio = eager_us / lost_us.max(1.0);
-        bars.push(Bar {
-            of,
-            expected: format!(
-                "partitions lose at least {ROLLING_BELOW_EAGER_MIN}x less than under eager"
-            ),
-            measured: format!("{ratio:.1}x: {} against {}", sum(lost_us), sum(eager_us)),
-            is_met: ratio >= ROLLING_BELOW_EAGER_MIN,
-        });
+        bars.push(
+            Bar {
+                of,
+                expected: format!(
+                    "partitions lose at least {ROLLING_BELOW_EAGER_MIN}x less than under eager"
+                ),
+                measured: format!("{ratio:.1}x: {} against {}", sum(lost_us), sum(eager_us)),
+                is_met: ratio >= ROLLING_BELOW_EAGER_MIN,
+            }
+            .unless_crossed(&divided(&lost(eager), &lost(row)), ROLLING_BELOW_EAGER_MIN..),
+        );
     }
     bars
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use crate::report::html::doubts::interference;
-use crate::report::{faults, numbers, origin, stages};
+use crate::report::{faults, memory, numbers, origin, stages};
 use crate::results::clocks;
 use crate::results::schema::{Cell, RunResult, Stage, Status};
 
@@ -31,6 +31,12 @@ pub(super) fn heading(result: &RunResult) -> String {
     let engines: BTreeSet<&str> =
         result.cells.iter().map(|cell| cell.factors.engine.as_str()).collect();
     let engines: Vec<&str> = engines.into_iter().collect();
+    let subject = match result.cells.first().map(|cell| &cell.factors.system) {
+        Some(system) if result.cells.iter().all(|cell| cell.factors.system != "ackmark") => {
+            format!("system {system}")
+        }
+        _ => format!("engine {}", engines.join(" and ")),
+    };
     let status = match result.status {
         Status::Complete => String::new(),
         Status::Partial => format!(
@@ -39,16 +45,42 @@ pub(super) fn heading(result: &RunResult) -> String {
         ),
     };
     format!(
-        "{}: {} cells x {} repeats of {}, RF {}, min ISR {}, {load}, engine {}\n{}\n{status}",
+        "{}: {} cells x {} repeats of {}, RF {}, min ISR {}, {load}, {subject}\n{}\n{status}",
         workload.name,
         result.cells.len(),
         setting(&workload.load, "repeats"),
         setting(&workload.load, "duration"),
         setting(&workload.cluster, "replication_factor"),
         setting(&workload.cluster, "min_isr"),
-        engines.join(" and "),
         origin::host(result),
     )
+}
+
+/// One line for each marked row: what did not run as labelled.
+pub(super) fn marks(result: &RunResult) -> String {
+    let marked = result.cells.iter().filter(|cell| !cell.marks().is_empty());
+    let lines = marked.map(|cell| hanging(&cell.name, &cell.marks().join(", "))).collect();
+    titled(
+        "?: did not run as labelled; the causes are under \"before you believe a figure\"",
+        lines,
+    )
+}
+
+/// Sockets, CPU placement and use of the store, where a cell asks for more than the default.
+pub(super) fn observed(result: &RunResult) -> String {
+    let line = |cell: &Cell| {
+        let details: Vec<&str> =
+            [("connections", "1"), ("pin", "false"), ("replication", "direct")]
+                .into_iter()
+                .filter_map(|(factor, default)| {
+                    cell.observation(factor)
+                        .filter(|it| it.asked != default && it.observed.is_some())
+                })
+                .map(|observation| observation.detail.as_str())
+                .collect();
+        (!details.is_empty()).then(|| hanging(&cell.name, &details.join("; ")))
+    };
+    titled("observed", result.cells.iter().filter_map(line).collect())
 }
 
 /// What `n/a (10k)` means, if it occurs.
@@ -211,21 +243,11 @@ pub(super) fn guarantees(result: &RunResult) -> String {
 
 /// Peak memory per process, the largest over all repeats.
 pub(super) fn processes(result: &RunResult) -> String {
-    let mut peaks: BTreeMap<&str, u64> = BTreeMap::new();
-    for node in result.cells.iter().flat_map(|cell| &cell.repeats).flat_map(|repeat| &repeat.nodes)
-    {
-        if let Some(bytes) = node.process.get("peak_memory_bytes").and_then(Value::as_u64) {
-            let peak = peaks.entry(&node.name).or_default();
-            *peak = bytes.max(*peak);
-        }
-    }
+    let peaks = memory::peaks(result);
     if peaks.is_empty() {
         return String::new();
     }
-    let shown: Vec<String> = peaks
-        .iter()
-        .map(|(name, bytes)| format!("{name} {}", numbers::mebibytes(*bytes as f64)))
-        .collect();
+    let shown: Vec<String> = peaks.iter().map(|(name, peak)| format!("{name} {peak}")).collect();
     hanging_plain("peak memory: ", &shown.join(", "))
 }
 

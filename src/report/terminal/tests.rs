@@ -20,3 +20,35 @@ fn a_percentile_without_samples_enough_says_how_many_it_needs() {
     latency.count = 0;
     assert_eq!(percentile(&latency, "p99"), NONE);
 }
+
+/// Two equal cells, but for `change` to the second.
+fn twins(change: impl FnOnce(&mut Cell)) -> RunResult {
+    let stored = include_str!("../../../fixtures/results/v2/paced.json");
+    let mut result: RunResult = serde_json::from_str(stored).unwrap();
+    result.cells = vec![result.cells[0].clone(); 2];
+    change(&mut result.cells[1]);
+    result
+}
+
+#[test]
+fn tables_by_cell_have_a_durability_column_where_it_varies() {
+    let table = |result: RunResult| {
+        by_cell(&result, &["x"], result.cells.iter().map(|it| (it, vec!["1".into()])).collect())
+    };
+    let varied = table(twins(|cell| cell.factors.durability = "direct-dsync".to_owned()));
+    assert!(varied.contains("durability") && varied.contains("direct-dsync"), "{varied}");
+    assert!(!table(twins(|_| {})).contains("durability"));
+}
+
+#[test]
+fn peak_memory_keeps_systems_apart() {
+    let result = twins(|cell| {
+        cell.factors.system = "kafka".to_owned();
+        for node in &mut cell.repeats[0].nodes {
+            node.process["peak_memory_bytes"] = (900 << 20).into();
+        }
+    });
+    let peaks = std::collections::BTreeMap::from_iter(crate::report::memory::peaks(&result));
+    assert_eq!(peaks["kafka broker-1"], "900 MiB");
+    assert_ne!(peaks["ackmark broker-1"], "900 MiB");
+}

@@ -51,7 +51,10 @@ pub(super) fn store(result: &RunResult) -> String {
         notes::hanging(&cell.name, &asked(counted))
     };
     let stored = result.cells.iter().filter(|cell| traffic::messages(cell, Purpose::Put) > 0);
-    notes::titled("asked of the object store, warm-up included", stored.map(line).collect())
+    notes::titled(
+        "asked of the object store, warm-up included, without failed PUTs",
+        stored.map(line).collect(),
+    )
 }
 
 /// PUTs, GETs and what was refused of these, each with its bytes.

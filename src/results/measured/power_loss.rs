@@ -22,6 +22,6 @@ pub fn power_loss_doubts(cells: &mut [schema::Cell], run: Option<&str>) -> Optio
     Some(format!("syncs are NOT SHOWN to survive power loss in {name}{others}: {doubt}"))
 }
 
-fn is_synced(durability: &str) -> bool {
+pub(in crate::results) fn is_synced(durability: &str) -> bool {
     ["fsync", "direct-fsync", "direct-dsync"].contains(&durability)
 }

@@ -52,7 +52,7 @@ fn a_doubt_withdraws_the_promise_of_synced_cells_and_of_no_others() {
 }
 
 /// Batches of 100 us: 20 to the leader, 30 there, 50 back.
-fn repeat(repeat: usize, batches: u64, latency_ns: u64) -> Measured {
+pub(in crate::results) fn repeat(repeat: usize, batches: u64, latency_ns: u64) -> Measured {
     let mut measured = Measured {
         measured_from_ns: None,
         ended_ns: None,

@@ -19,7 +19,7 @@ pub struct CellLatency {
     /// From the actual send to the acknowledgement: beside `acknowledged` it shows the driver's own
     /// delay. Not a latency a user sees.
     pub acknowledged_service: Latency,
-    /// From the intended to the actual send.
+    /// From the intended to the actual send, without the time that the batch lingered.
     pub schedule_lag: Latency,
     /// From the intended send to the error, of failed attempts.
     pub failed: Latency,

@@ -23,7 +23,7 @@ pub struct Repeat {
     pub measured_from_ns: Option<u64>,
     /// Length of the measured part as it turned out.
     pub measured_s: f64,
-    /// Records acknowledged (`acks=0`: sent) per second within it.
+    /// Records acknowledged (`acks=0`: delivered) per second within it.
     pub achieved_per_s: f64,
     /// Records of the measured part.
     pub counts: Counts,
@@ -161,6 +161,9 @@ pub struct Check {
     pub unknown_kept: u64,
     /// Sent, outcome unknown, and not in the log.
     pub unknown_lost: u64,
+    /// Acknowledged, and deleted by retention since.
+    #[serde(default)]
+    pub expired: u64,
 }
 
 /// One process of the cluster.

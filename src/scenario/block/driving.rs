@@ -1,0 +1,88 @@
+//! Runs the driver for one cell of a block, with or without faults.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::{Cells, Run};
+use crate::config::workload::Group;
+use crate::driver::error::DriverError;
+use crate::driver::outcome::CellOutcome;
+use crate::driver::run::observe_cell;
+use crate::driver::spec::CellSpec;
+use crate::driver::{self, Phase};
+use crate::measure::evidence::LoadEvidence;
+use crate::scenario::faulted::{self, Driven};
+use crate::scenario::place::Place;
+use crate::scenario::reason::with_sources;
+use crate::scenario::run::RunError;
+use crate::system::embedded::ClusterError;
+use crate::types::ErrorCode;
+
+/// How long brokers may take to register before a topic of full replication can be made.
+const REGISTER_PATIENCE: Duration = Duration::from_secs(20);
+/// Between two attempts to create the first topic.
+const REGISTER_POLL: Duration = Duration::from_millis(20);
+
+impl Cells<'_, '_> {
+    pub(super) fn drive_under_faults(
+        &mut self,
+        spec: &CellSpec,
+        group: Option<Group>,
+    ) -> Result<Driven, RunError> {
+        let workload = &self.run.settings.workload;
+        if !(workload.faults.is_empty() && group.is_none())
+            && let Some(cluster) = self.system.seen_mut()
+        {
+            let experiment = (workload, group);
+            let Run { place, stop, progress, .. } = &*self.run;
+            if let Place::Here { premises, .. } = place {
+                let executable = &premises.executable;
+                return faulted::drive(cluster, spec, experiment, executable, stop, progress);
+            }
+        }
+        self.drive(spec).map(Driven::undisturbed)
+    }
+
+    /// Runs the cell; on nodes that were started here again and again while they are registering.
+    pub(in crate::scenario) fn drive(
+        &mut self,
+        spec: &CellSpec,
+    ) -> Result<(CellOutcome, LoadEvidence), RunError> {
+        let Cells { run: Run { progress, stop, .. }, system, cpu, .. } = self;
+        let deadline = Instant::now() + REGISTER_PATIENCE;
+        let bootstrap = system.bootstrap();
+        let mut is_told = false;
+        loop {
+            let halt = AtomicBool::new(false);
+            let mut show = |now: driver::Progress| {
+                cpu.look(system.seen(), &now);
+                progress.cell_goes_on(now);
+                // A node that ended leaves a topic that never gets ready; under load the run goes
+                // on and shows what the loss does to it.
+                let setting_up = matches!(now.phase, Phase::Describing | Phase::Connecting);
+                let running = system.check_running();
+                if let (Err(error), false) = (&running, is_told) {
+                    progress.event(&with_sources(error));
+                    is_told = true;
+                }
+                let lost = setting_up && running.is_err();
+                halt.store(lost || stop.load(Ordering::Relaxed), Ordering::Relaxed);
+            };
+            let error = match observe_cell(bootstrap, spec, &halt, &mut show) {
+                Ok(outcome) => return Ok(outcome),
+                Err(error) => error,
+            };
+            system.check_running().map_err(ClusterError::from)?;
+            let registering = matches!(
+                error,
+                DriverError::TopicRefused { code: ErrorCode::InvalidReplicationFactor, .. }
+            );
+            let is_over = Instant::now() > deadline || stop.load(Ordering::Relaxed);
+            if system.seen().is_none() || !registering || is_over {
+                return Err(error.into());
+            }
+            thread::sleep(REGISTER_POLL);
+        }
+    }
+}
