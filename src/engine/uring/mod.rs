@@ -252,7 +252,7 @@ impl Uring {
         while self.operations.uses_disk() {
             self.discard_completions()?;
         }
-        self.ring.cancel_all(&mut self.operations);
+        self.ring.cancel_all(&mut self.operations)?;
         while !self.operations.is_idle() {
             self.discard_completions()?;
         }

@@ -98,6 +98,10 @@ impl Operations {
         })
     }
 
+    pub(super) fn keys(&self) -> Vec<u64> {
+        self.in_flight.iter().map(|(key, _)| key as u64).collect()
+    }
+
     pub(super) fn is_idle(&self) -> bool {
         self.in_flight.is_empty()
     }

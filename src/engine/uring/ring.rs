@@ -157,18 +157,62 @@ impl Ring {
         into.extend(self.ring.completion().map(|entry| (entry.user_data(), entry.result())));
     }
 
-    /// Asks the kernel to cancel everything that can still be cancelled.
-    pub(super) fn cancel_all(&mut self, operations: &mut Operations) {
-        if !operations.is_idle() {
-            let cancel = opcode::AsyncCancel2::new(types::CancelBuilder::any()).build();
-            self.push(cancel, NO_OPERATION);
+    /// Asks the kernel to cancel every operation, and discards those that complete meanwhile.
+    ///
+    /// Cancels by key, since IORING_ASYNC_CANCEL_ANY needs Linux 5.19, and in batches, since older
+    /// kernels refuse submissions while the completion queue overflows.
+    pub(super) fn cancel_all(&mut self, operations: &mut Operations) -> Result<(), EngineError> {
+        let mut keys = operations.keys();
+        while !keys.is_empty() {
+            let room = ENTRIES as usize - self.ring.submission().len();
+            for key in keys.drain(keys.len().saturating_sub(room)..) {
+                self.push(opcode::AsyncCancel::new(key).build(), NO_OPERATION);
+            }
+            // Every cancel request completes; without one there may be nothing to wait for.
+            self.submit_and_wait((room == 0).then_some(Duration::ZERO))?;
+            for completion in self.ring.completion() {
+                operations.finish(completion.user_data());
+            }
         }
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::os::fd::AsRawFd;
+
+    use super::super::operation::Operation;
     use super::*;
+
+    #[test]
+    fn more_operations_than_the_queues_hold_are_cancelled_each_by_its_key() {
+        const FOREIGN: u64 = 1 << 40;
+        let flags = SetupFlags { defer_taskrun: false, coop_taskrun: false };
+        let mut ring = Ring { ring: IoUring::new(ENTRIES).unwrap(), flags, idle: Idle::Sleep };
+        let (reader, _writer) = io::pipe().unwrap();
+        let poll =
+            || opcode::PollAdd::new(types::Fd(reader.as_raw_fd()), libc::POLLIN as u32).build();
+        let mut operations = Operations::new();
+        ring.push(poll(), FOREIGN);
+        for _ in 0..3 * ENTRIES {
+            ring.push(poll(), operations.start(Operation::Woken));
+        }
+        ring.cancel_all(&mut operations).unwrap();
+        // Cancel-any, which old kernels reject, would have ended the foreign poll too.
+        ring.push(opcode::AsyncCancel::new(FOREIGN).build(), FOREIGN + 1);
+        let mut found = None;
+        while !operations.is_idle() || found.is_none() {
+            ring.submit_and_wait(None).unwrap();
+            for completion in ring.ring.completion() {
+                operations.finish(completion.user_data());
+                if completion.user_data() == FOREIGN + 1 {
+                    found = Some(completion.result());
+                }
+            }
+        }
+        assert_eq!(found, Some(0));
+    }
 
     /// How often this thread has slept.
     fn sleeps() -> i64 {
