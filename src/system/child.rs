@@ -164,7 +164,7 @@ impl Child {
         let oom_kills = OomKills::counted();
         let mut process = command.spawn().map_err(failed)?;
         let ends = Line::to(process.stdin.take(), launch.kept.as_deref()).and_then(|line| {
-            let said = Said::by(process.stdout.take())?;
+            let said = Said::by(process.stdout.take(), banner::is_marked(&launch.arguments))?;
             Ok((line, said, LastWords::keep(process.stderr.take(), log)?))
         });
         match ends {
@@ -397,6 +397,7 @@ fn signal(pid: u32, number: libc::c_int) {
     unsafe { libc::kill(pid, number) };
 }
 
+pub(super) mod banner;
 mod end;
 pub mod keep;
 mod said;

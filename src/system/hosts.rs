@@ -16,8 +16,8 @@ use std::process::{Command, Output, Stdio};
 use crate::config::hosts::{Host, HostFile};
 use crate::types::BrokerId;
 
-use super::child::Launch;
 use super::child::keep::NODES;
+use super::child::{Launch, banner};
 use super::node_files::events_file;
 
 /// Controllers' ports begin so much after the brokers'.
@@ -142,7 +142,7 @@ impl Hosts {
         Launch {
             name: name.to_owned(),
             executable: PathBuf::from("ssh"),
-            arguments: self.arguments(host, &script),
+            arguments: self.arguments(host, &banner::marked(&script)),
             log,
             takes_orders: false,
             stopped_status: 0,
@@ -237,11 +237,14 @@ impl Hosts {
     ) -> Result<Vec<u8>, HostError> {
         let mut ssh = Command::new("ssh");
         // An interrupt at the terminal is for this program alone, which then clears up.
-        ssh.args(self.arguments(host, script)).stdin(input).process_group(0);
+        ssh.args(self.arguments(host, &banner::enclosed(script))).stdin(input).process_group(0);
         let output = ssh.output().map_err(|error| self.failed(host, doing, error))?;
         let Output { status, stdout, stderr } = output;
         if status.success() {
-            return Ok(stdout);
+            return banner::strip(&stdout).map(<[u8]>::to_vec).ok_or_else(|| {
+                let printed = String::from_utf8_lossy(&stdout);
+                self.failed(host, doing, format!("the login ran no command: {}", printed.trim()))
+            });
         }
         let said = String::from_utf8_lossy(&stderr).trim().to_owned();
         let why = if said.is_empty() { format!("ssh ended with {status}") } else { said };

@@ -1,5 +1,5 @@
 //! `ackmark run --hosts` over a real sshd: each host is a network namespace, with links between them that
-//! the test makes. The second host's clock is set ahead.
+//! the test makes. The second host's clock is set ahead, and every login prints a banner.
 //!
 //! Needs root, `sshd` and `ip`; without them it says that it was skipped.
 
@@ -87,8 +87,12 @@ impl Lab {
         let root = self.folder.path().display();
         let daemon = format!(
             "HostKey {root}/host\nAuthorizedKeysFile {root}/user.pub\nStrictModes no\nUsePAM no\n\
-             PidFile none\nPermitRootLogin yes\nMaxStartups 100\n"
+             PidFile none\nPermitRootLogin yes\nMaxStartups 100\nForceCommand . {root}/login\n"
         );
+        // A banner that is not UTF-8 and does not end its line, and a farewell.
+        let login =
+            r#"printf 'Welcome\n\377 '; trap 'echo bye' EXIT; eval "$SSH_ORIGINAL_COMMAND""#;
+        fs::write(self.path("login"), login).unwrap();
         fs::write(self.path("sshd_config"), daemon).unwrap();
         let client = format!(
             "User root\nIdentityFile {root}/user\nIdentitiesOnly yes\nStrictHostKeyChecking no\n\

@@ -9,6 +9,7 @@ use std::time::Duration;
 use crate::environment::ProcessUse;
 use crate::measure::threads;
 
+use super::banner;
 use super::keep::{Line, USE};
 
 /// See the module.
@@ -27,12 +28,16 @@ impl Said {
     ///
     /// # Errors
     /// The system gives no thread.
-    pub(super) fn by(output: Option<ChildStdout>) -> io::Result<Said> {
+    pub(super) fn by(output: Option<ChildStdout>, skips_banner: bool) -> io::Result<Said> {
         let (says, lines) = mpsc::channel();
         let (tells_use, used) = mpsc::channel();
         threads::start("child's words", move || {
             let Some(output) = output else { return };
-            for line in BufReader::new(output).lines().map_while(Result::ok) {
+            let mut output = BufReader::new(output);
+            if skips_banner {
+                banner::skip(&mut output);
+            }
+            for line in output.lines().map_while(Result::ok) {
                 // Nobody may listen any more.
                 let _ = match line.strip_prefix(USE) {
                     Some(answer) => tells_use.send(answer.to_owned()),
