@@ -95,8 +95,8 @@ fn add_results(arguments: &TrendArguments) -> Result<Option<String>, Failure> {
             exit: Exit::Invalid,
             message: format!("{}: {error}", path.display()),
         })?;
-        let is_new =
-            file::append(&arguments.history, &entry).map_err(|error| Failure::failed(&error))?;
+        let is_new = file::append_with_machine(&arguments.history, &entry, &result.environment)
+            .map_err(|error| Failure::failed(&error))?;
         if !is_new {
             super::say(&format!("{}: is in the history already", path.display()));
         }

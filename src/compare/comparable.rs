@@ -9,27 +9,8 @@ use std::fmt;
 use serde::Serialize;
 use serde_json::Value;
 
+pub(crate) use crate::measure::machine::differences;
 use crate::results::schema::{Cell, RunResult, Samples};
-
-/// Of the environment, what must be equal: tables as a whole, or single keys.
-const ENVIRONMENT: [(&str, &[&str]); 5] = [
-    ("cpu", &[]),
-    (
-        "kernel",
-        &[
-            "release",
-            "preemption",
-            "tick_hz",
-            "command_line",
-            "clocksource",
-            "transparent_huge_pages",
-            "memory_bytes",
-        ],
-    ),
-    ("limits", &["cgroup_cpus", "cgroup_memory_bytes"]),
-    ("filesystem", &["kind", "mount_options"]),
-    ("device", &[]),
-];
 
 /// Settings of a load that change how much was measured, not what.
 const LOAD_FREE: [&str; 2] = ["repeats", "seed"];
@@ -89,7 +70,7 @@ impl fmt::Display for Obstacle {
 pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
     let mut found = Vec::new();
     let mut add = |kind, what| found.push(Obstacle { kind, what });
-    for (key, base, new) in differing(&machine(&base.environment), &machine(&new.environment)) {
+    for (key, base, new) in differences(&machine(&base.environment), &machine(&new.environment)) {
         add(Kind::Environment, format!("{key} is {base} in BASE and {new} in NEW"));
     }
     for (side, cells) in [("BASE", by_batch(base, new)), ("NEW", by_batch(new, base))] {
@@ -147,23 +128,10 @@ fn by_batch(result: &RunResult, other: &RunResult) -> usize {
     result.cells.iter().filter(differs).count()
 }
 
-/// What makes figures of two machines differ, by key.
+/// The facts that describe the machine, by key and as recorded. [`obstacles`] ignores those that
+/// change from boot to boot.
 pub fn machine(environment: &Value) -> BTreeMap<String, String> {
-    let mut parts = BTreeMap::new();
-    for (table, keys) in ENVIRONMENT {
-        match &environment[table] {
-            Value::Object(facts) => {
-                for (key, value) in facts {
-                    if keys.is_empty() || keys.contains(&key.as_str()) {
-                        parts.insert(format!("{table}.{key}"), shown(value));
-                    }
-                }
-            }
-            Value::Null => {}
-            whole => drop(parts.insert(table.to_owned(), shown(whole))),
-        }
-    }
-    parts
+    crate::measure::machine::recorded(environment)
 }
 
 /// The cluster, load and flush settings that must be equal, by key.

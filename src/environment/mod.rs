@@ -34,6 +34,8 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use crate::measure::machine;
+
 use limits::CpuQuota;
 
 pub use contamination::{Contamination, HostSample, StealLevel};
@@ -106,45 +108,23 @@ impl Environment {
         warnings::of(self, process_count)
     }
 
-    /// Sixteen hex digits over the parts that stay the same between runs on one machine and
-    /// directory. Figures of different fingerprints are not comparable.
+    /// Sixteen hex digits over ackmark's version and build, and the facts that stay the same after
+    /// a reboot and on another machine of the same kind.
     pub fn fingerprint(&self) -> String {
-        let device = self.device.as_ref();
-        let mount = self.filesystem.mount.as_ref();
-        // Empty without a quota, so that fingerprints from before it counted stay what they are.
-        let quota = match self.limits.cgroup_cpus {
-            Some(CpuQuota::Cpus(cpus)) => format!(" cpus {cpus}"),
-            Some(CpuQuota::Unlimited) | None => String::new(),
-        };
-        let parts = [
-            text::shown(self.cpu.model.as_ref()),
-            text::shown(self.cpu.microcode.as_ref()),
-            text::shown(self.cpu.online_count),
-            text::shown(self.cpu.allowed.as_ref()),
-            text::shown(self.cpu.smt_active),
-            text::shown(self.cpu.governor.as_ref()),
-            text::shown(self.cpu.hypervisor),
-            text::shown(self.kernel.release.as_ref()),
-            text::shown(self.kernel.preemption.as_ref()),
-            text::shown(self.kernel.tick_hz),
-            text::shown(self.kernel.command_line.as_ref()),
-            text::shown(self.kernel.clocksource.as_ref()),
-            text::shown(self.kernel.transparent_huge_pages.as_ref()),
-            text::shown(self.kernel.memory_bytes),
-            format!("{}{quota}", text::shown(self.limits.cgroup_memory)),
-            text::shown(self.filesystem.kind_name()),
-            text::shown(mount.map(|mount| mount.options.as_str())),
-            text::shown(device.map(DeviceFacts::to_json)),
-            env!("CARGO_PKG_VERSION").to_owned(),
-            build_profile().to_owned(),
-        ];
-        format!("{:016x}", fnv1a(&parts.join("\n")))
+        let identity = json!(machine::identity(&machine::recorded(&self.facts_json())));
+        let text = format!("{identity} {} {}", env!("CARGO_PKG_VERSION"), build_profile());
+        format!("{:016x}", fnv1a(&text))
     }
 
     /// All facts as one JSON object. A fact this host does not tell is the string `unknown`.
     pub fn to_json(&self) -> Value {
+        let mut facts = self.facts_json();
+        facts["fingerprint"] = self.fingerprint().into();
+        facts
+    }
+
+    fn facts_json(&self) -> Value {
         json!({
-            "fingerprint": self.fingerprint(),
             "build_profile": build_profile(),
             "version": env!("CARGO_PKG_VERSION"),
             "cpu": self.cpu.to_json(),

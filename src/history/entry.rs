@@ -1,7 +1,5 @@
 //! What is kept of a run: one figure a percentile, with the interval its repeats allow.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -11,6 +9,8 @@ use crate::compare::{interval, method};
 use crate::measure::histogram::supported_percentiles;
 use crate::results::added_settings;
 use crate::results::schema::{Cell, RunResult, Samples, Status};
+
+use super::machines::digest;
 
 /// Written into every line; a reader skips others and says so.
 pub const HISTORY_VERSION: u32 = 1;
@@ -33,8 +33,8 @@ pub struct Entry {
     pub version: String,
     /// The result's environment fingerprint.
     pub fingerprint: String,
-    /// Sixteen hex digits over what makes figures of two machines differ: the fingerprint without
-    /// ackmark's version. Runs of different machines are different series.
+    /// Sixteen hex digits over the machine's facts; in a history, those of the first run on that
+    /// machine. Runs of different machines are different series.
     pub machine: String,
     /// The machine in words.
     pub machine_name: String,
@@ -185,15 +185,6 @@ fn settings(result: &RunResult, cell: &Cell) -> String {
         settings.insert("samples".to_owned(), "records".to_owned());
     }
     digest(&settings)
-}
-
-/// FNV-1a, 64 bits, over sorted keys and values.
-fn digest(parts: &BTreeMap<String, String>) -> String {
-    let bytes = parts
-        .iter()
-        .flat_map(|(key, value)| key.bytes().chain([b'=']).chain(value.bytes()).chain([b'\n']));
-    let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-    format!("{:016x}", bytes.fold(0xcbf2_9ce4_8422_2325, step))
 }
 
 /// `AMD EPYC, 2 CPUs, Linux 6.18, ext4 on vda`

@@ -4,7 +4,12 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use serde_json::Value;
+
+use crate::measure::machine;
+
 use super::entry::{Entry, HISTORY_VERSION};
+use super::machines::{self, Line};
 
 /// What a file of history is called after the workload's name.
 const SUFFIX: &str = "jsonl";
@@ -57,37 +62,46 @@ pub fn workloads(folder: &Path) -> Result<Vec<String>, HistoryError> {
     Ok(names)
 }
 
-/// Reads a history; a file that does not exist is an empty one.
+/// Reads a history; a file that does not exist is an empty one. Entries from one machine get the
+/// same [`Entry::machine`].
 ///
 /// # Errors
 /// [`HistoryError`]
 pub fn load(file: &Path) -> Result<History, HistoryError> {
+    let (mut lines, complaints) = read(file)?;
+    machines::unify(&mut lines);
+    let mut entries: Vec<Entry> = lines.into_iter().map(|line| line.entry).collect();
+    entries.sort_by(|a, b| a.started_at.cmp(&b.started_at));
+    Ok(History { entries, complaints })
+}
+
+/// The valid lines in file order, and a complaint about each other one.
+fn read(file: &Path) -> Result<(Vec<Line>, Vec<String>), HistoryError> {
     let bytes = match fs::read(file) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(History::default()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         other => other.map_err(failed("read", file))?,
     };
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-    let mut history = History::default();
+    let (mut valid, mut complaints) = (Vec::new(), Vec::new());
     // Bytes, not text: one that is not UTF-8 damages its own line only.
     let lines = bytes.split(|&byte| byte == b'\n').enumerate();
     for (index, line) in lines.filter(|(_, line)| !line.trim_ascii().is_empty()) {
-        match serde_json::from_slice::<Entry>(line) {
-            Ok(entry) if entry.history_version == HISTORY_VERSION => history.entries.push(entry),
-            Ok(entry) => history.complaints.push(format!(
+        match serde_json::from_slice::<Line>(line) {
+            Ok(line) if line.entry.history_version == HISTORY_VERSION => valid.push(line),
+            Ok(Line { entry, .. }) => complaints.push(format!(
                 "{}:{}: history_version = {}: must be {HISTORY_VERSION}; skipped",
                 file.display(),
                 index + 1,
                 entry.history_version
             )),
-            Err(error) => history.complaints.push(format!(
+            Err(error) => complaints.push(format!(
                 "{}:{}: not a line of history ({error}); skipped",
                 file.display(),
                 index + 1
             )),
         }
     }
-    history.entries.sort_by(|a, b| a.started_at.cmp(&b.started_at));
-    Ok(history)
+    Ok((valid, complaints))
 }
 
 /// Appends `entry` to the history of its workload below `folder`, in one write, and syncs it.
@@ -96,12 +110,28 @@ pub fn load(file: &Path) -> Result<History, HistoryError> {
 /// # Errors
 /// [`HistoryError`]
 pub fn append(folder: &Path, entry: &Entry) -> Result<bool, HistoryError> {
+    append_with_machine(folder, entry, &Value::Null)
+}
+
+/// As [`append`], and stores the machine's facts from the result's `environment`, by which it is
+/// recognised after a reboot.
+///
+/// # Errors
+/// [`HistoryError`]
+pub fn append_with_machine(
+    folder: &Path,
+    entry: &Entry,
+    environment: &Value,
+) -> Result<bool, HistoryError> {
     fs::create_dir_all(folder).map_err(failed("create", folder))?;
     let file = path(folder, &entry.workload);
-    if load(&file)?.entries.iter().any(|known| known.run_id == entry.run_id) {
+    let (mut lines, _) = read(&file)?;
+    if lines.iter().any(|known| known.entry.run_id == entry.run_id) {
         return Ok(false);
     }
-    let json = serde_json::to_string(entry)
+    lines.push(Line { entry: entry.clone(), machine_facts: machine::recorded(environment) });
+    machines::unify(&mut lines);
+    let json = serde_json::to_string(&lines.last())
         .map_err(|error| failed("serialise", &file)(io::Error::other(error)))?;
     let mut handle = OpenOptions::new()
         .create(true)

@@ -9,6 +9,7 @@ pub mod changes;
 pub mod entry;
 pub mod export;
 pub mod file;
+mod machines;
 pub mod page;
 pub mod series;
 pub mod text;

@@ -1,6 +1,7 @@
 mod changes;
 mod exports;
 mod files;
+mod machines;
 
 use crate::history::entry::{Entry, EntryCell, Figure, HISTORY_VERSION};
 

@@ -17,6 +17,7 @@ pub mod failover;
 pub mod group;
 pub mod histogram;
 pub mod isr;
+pub(crate) mod machine;
 pub mod stage;
 pub(crate) mod storage;
 pub(crate) mod store_health;

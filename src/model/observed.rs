@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::compare::comparable::machine;
+use crate::compare::comparable::{differences, machine};
 use crate::experiment::factor::Factor;
 use crate::experiment::replication::factors::FACTORS;
 use crate::experiment::units;
@@ -190,10 +190,9 @@ fn belong_together(first: &RunResult, other: &RunResult) -> Result<(), UnfitErro
         machine(&result.environment).into_iter().chain(cluster).collect()
     };
     let (one, two) = (facts(first), facts(other));
-    let differs = one.iter().find_map(|(key, one)| {
-        let two = two.get(key).filter(|two| *two != one)?;
-        Some((key.clone(), one.clone(), two.clone()))
-    });
+    let differs = differences(&one, &two)
+        .next()
+        .map(|(key, one, two)| (key.to_owned(), one.to_owned(), two.to_owned()));
     match differs {
         None => Ok(()),
         Some((key, one, two)) => Err(UnfitError::Differ {
