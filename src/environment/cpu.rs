@@ -1,6 +1,9 @@
 //! The processors: what they are, which of them this process may use, and what hides below them.
 
+mod hypervisor;
 pub(crate) mod topology;
+
+use std::path::Path;
 
 use serde_json::{Value, json};
 
@@ -25,7 +28,7 @@ pub struct CpuFacts {
     pub smt_active: Option<bool>,
     /// Frequency governor of CPU 0.
     pub governor: Option<String>,
-    /// Whether the CPU says that a hypervisor runs below.
+    /// Whether the CPU or the firmware says that a hypervisor runs below.
     pub hypervisor: Option<bool>,
 }
 
@@ -35,10 +38,11 @@ impl CpuFacts {
         CpuFacts::from_texts(
             &text::read("/proc/cpuinfo").unwrap_or_default(),
             &text::read("/proc/self/status").unwrap_or_default(),
+            Path::new("/sys"),
         )
     }
 
-    pub(super) fn from_texts(cpuinfo: &str, status: &str) -> CpuFacts {
+    pub(super) fn from_texts(cpuinfo: &str, status: &str, sysfs: &Path) -> CpuFacts {
         let allowed = field(status, "Cpus_allowed_list");
         let list = |path| text::read(path).and_then(|list| list_count(&list));
         CpuFacts {
@@ -50,7 +54,7 @@ impl CpuFacts {
             numa_node_count: list("/sys/devices/system/node/online"),
             smt_active: text::read_flag("/sys/devices/system/cpu/smt/active"),
             governor: text::read("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"),
-            hypervisor: hypervisor(cpuinfo),
+            hypervisor: hypervisor::detect(cpuinfo, sysfs),
         }
     }
 
@@ -68,10 +72,4 @@ impl CpuFacts {
             "hypervisor": text::json(self.hypervisor),
         })
     }
-}
-
-/// Only x86 lists its flags under this name; elsewhere the answer stays unknown.
-fn hypervisor(cpuinfo: &str) -> Option<bool> {
-    let flags = field(cpuinfo, "flags")?;
-    Some(flags.split_whitespace().any(|flag| flag == "hypervisor"))
 }

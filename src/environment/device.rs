@@ -1,14 +1,25 @@
 //! The block device behind a directory: what it is, how the kernel drives it, what it was sent.
 
+mod stack;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use self::stack::{Sysfs, file_name, members, whole_device};
 use super::filesystem::{MOUNTS, device_number};
 use super::text::{self, chosen};
 
+const WRITE_THROUGH: &str = "write through";
+
 /// Facts about a block device from /sys; `None` means not told.
+///
+/// Driver, model and firmware of a mapped, RAID or multipath device are those of the drives at the
+/// bottom of its stack, separated by commas where they differ.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeviceFacts {
     /// Kernel name of the whole device, such as `nvme0n1`.
@@ -56,21 +67,22 @@ impl DeviceFacts {
     /// network) or /sys does not know it.
     pub fn capture(directory: &Path) -> Option<DeviceFacts> {
         let node = device_node(directory)?;
-        Some(DeviceFacts::from_node(&node))
+        Some(DeviceFacts::from_node(Sysfs::mounted(), &node))
     }
 
-    fn from_node(node: &Path) -> DeviceFacts {
+    fn from_node(sysfs: Sysfs<'_>, node: &Path) -> DeviceFacts {
         let (whole, partition) = whole_device(node);
         let queue = |name: &str| text::read(whole.join("queue").join(name));
         let number = |name: &str| queue(name).and_then(|value| value.parse().ok());
         let flag = |name: &str| text::read_flag(whole.join("queue").join(name));
+        let drives = sysfs.drives(&whole).unwrap_or_default();
         DeviceFacts {
             name: file_name(&whole),
             partition,
-            driver: driver(&whole),
-            model: text::read(whole.join("device/model")),
-            firmware: text::read(whole.join("device/firmware_rev")),
-            below: devices_below(&whole),
+            driver: distinct(&drives, driver),
+            model: distinct(&drives, |drive| text::read(drive.join("device/model"))),
+            firmware: distinct(&drives, |drive| text::read(drive.join("device/firmware_rev"))),
+            below: members(&whole),
             rotational: flag("rotational"),
             scheduler: queue("scheduler").and_then(|text| chosen(&text).map(str::to_owned)),
             write_cache: queue("write_cache"),
@@ -114,22 +126,36 @@ impl DeviceFacts {
 
     /// Whether the kernel sends this device no flushes because it claims to have no volatile cache.
     pub fn drops_flushes(&self) -> bool {
-        self.write_cache.as_deref() == Some("write through")
+        self.effective_write_cache().as_deref() == Some(WRITE_THROUGH)
+    }
+
+    /// The cache mode that decides whether flushes reach a drive. md always says `write back`, but
+    /// the kernel drops the flushes that it passes to `write through` members.
+    pub(super) fn effective_write_cache(&self) -> Option<String> {
+        self.write_cache_in(Sysfs::mounted())
+    }
+
+    fn write_cache_in(&self, sysfs: Sysfs<'_>) -> Option<String> {
+        let stacked = sysfs.by_name(&self.name).filter(|_| !self.below.is_empty());
+        let drives = stacked.and_then(|whole| sysfs.drives(&whole)).unwrap_or_default();
+        distinct(&drives, |drive| text::read(drive.join("queue/write_cache")))
+            .filter(|mode| mode == WRITE_THROUGH)
+            .or_else(|| self.write_cache.clone())
     }
 
     /// Whether a hypervisor or another layer of software stands for the medium.
     pub fn is_virtual(&self) -> bool {
-        let virtual_driver = matches!(
-            self.driver.as_deref(),
-            Some("virtio_blk" | "xen_blkfront" | "vbd" | "hv_storvsc" | "vmw_pvscsi")
-        );
+        let paravirtual = ["virtio_blk", "xen_blkfront", "vbd", "hv_storvsc", "vmw_pvscsi"];
         let software = ["loop", "zram", "nbd", "rbd", "ram"];
-        virtual_driver || software.iter().any(|prefix| self.name.starts_with(prefix))
+        let mut drivers = self.driver.iter().flat_map(|drivers| drivers.split(", "));
+        let mut names = self.below.iter().chain([&self.name]);
+        drivers.any(|driver| paravirtual.contains(&driver))
+            || names.any(|name| software.iter().any(|prefix| name.starts_with(prefix)))
     }
 
-    /// Whether it is an NVMe namespace.
+    /// Whether it is an NVMe namespace, or is built of nothing else.
     pub fn is_nvme(&self) -> bool {
-        self.name.starts_with("nvme")
+        self.name.starts_with("nvme") || self.driver.as_deref() == Some("nvme")
     }
 }
 
@@ -152,9 +178,36 @@ impl DeviceCounters {
     /// Reads the counters of the whole device under `directory`; `None` as for
     /// [`DeviceFacts::capture`].
     pub fn sample(directory: &Path) -> Option<DeviceCounters> {
-        let (whole, _) = whole_device(&device_node(directory)?);
-        let counters = DeviceCounters::parse(&text::read(whole.join("stat"))?)?;
-        Some(DeviceCounters { flushes: flushes_below(&whole), ..counters })
+        DeviceCounters::from_node(Sysfs::mounted(), &device_node(directory)?)
+    }
+
+    /// Writes are counted at the top of a stack, so that mirroring does not multiply them. Only
+    /// the drives at its bottom count flushes.
+    fn from_node(sysfs: Sysfs<'_>, node: &Path) -> Option<DeviceCounters> {
+        let (whole, _) = whole_device(node);
+        let drives = sysfs.drives(&whole).and_then(DeviceCounters::total);
+        Some(DeviceCounters {
+            flushes: drives.and_then(|drives| drives.flushes),
+            flush_time: drives.and_then(|drives| drives.flush_time),
+            ..DeviceCounters::total(sysfs.paths(&whole))?
+        })
+    }
+
+    /// Flushes are unknown if one of the devices keeps no statistics.
+    fn total(devices: impl IntoIterator<Item = PathBuf>) -> Option<DeviceCounters> {
+        let read = |device: PathBuf| {
+            let counters = DeviceCounters::parse(&text::read(device.join("stat"))?)?;
+            let counts = text::read_flag(device.join("queue/iostats")) != Some(false);
+            Some(DeviceCounters { flushes: counters.flushes.filter(|_| counts), ..counters })
+        };
+        let all: Vec<DeviceCounters> = devices.into_iter().map(read).collect::<Option<_>>()?;
+        Some(DeviceCounters {
+            writes: all.iter().map(|one| one.writes).sum(),
+            written_bytes: all.iter().map(|one| one.written_bytes).sum(),
+            write_time: all.iter().map(|one| one.write_time).sum(),
+            flushes: all.iter().map(|one| one.flushes).sum(),
+            flush_time: all.iter().map(|one| one.flush_time).sum(),
+        })
     }
 
     /// Fields as in the kernel's `block/stat.rst`: 5 writes, 7 sectors of 512 bytes, 8
@@ -200,18 +253,6 @@ impl DeviceCounters {
     }
 }
 
-/// Flushes counted by a device; for a mapped or RAID one, which counts none, by all below it.
-/// `None` where one of them keeps no statistics.
-fn flushes_below(whole: &Path) -> Option<u64> {
-    let below = devices_below(whole);
-    if below.is_empty() {
-        let counts = text::read_flag(whole.join("queue/iostats")) != Some(false);
-        return DeviceCounters::parse(&text::read(whole.join("stat"))?)?.flushes.filter(|_| counts);
-    }
-    let node = |name: &String| Path::new("/sys/class/block").join(name).canonicalize().ok();
-    below.iter().map(|name| flushes_below(&whole_device(&node(name)?).0)).sum()
-}
-
 /// The device's folder below /sys, with links resolved. Device numbers with major 0 are anonymous:
 /// the file system has no block device of its own.
 fn device_node(directory: &Path) -> Option<PathBuf> {
@@ -219,41 +260,28 @@ fn device_node(directory: &Path) -> Option<PathBuf> {
     if major == 0 {
         return device_by_mount(directory);
     }
-    Path::new("/sys/dev/block").join(format!("{major}:{minor}")).canonicalize().ok()
+    Sysfs::mounted().by_number(major, minor)
 }
 
 /// btrfs and others use anonymous numbers though the mount names a device.
 fn device_by_mount(directory: &Path) -> Option<PathBuf> {
     let mounts = text::read(MOUNTS)?;
     let mount = super::filesystem::mount_of(&mounts, &directory.canonicalize().ok()?)?;
-    let name = Path::new(&mount.source).strip_prefix("/dev").ok()?;
-    Path::new("/sys/class/block").join(name).canonicalize().ok()
+    Sysfs::mounted().by_source(&mount.source)
 }
 
-/// A partition's folder lies in the folder of its device.
-fn whole_device(node: &Path) -> (PathBuf, Option<String>) {
-    match node.parent() {
-        Some(parent) if node.join("partition").exists() => {
-            (parent.to_owned(), Some(file_name(node)))
-        }
-        _ => (node.to_owned(), None),
-    }
+/// The different values of a fact among `drives`; `None` unless each has one.
+fn distinct(drives: &BTreeSet<PathBuf>, fact: impl Fn(&Path) -> Option<String>) -> Option<String> {
+    let values: BTreeSet<String> = drives.iter().map(|drive| fact(drive)).collect::<Option<_>>()?;
+    (!values.is_empty()).then(|| Vec::from_iter(values).join(", "))
 }
 
-/// An NVMe namespace's `device` is its controller, whose own `device` carries the driver.
-fn driver(whole: &Path) -> Option<String> {
+/// An NVMe namespace's `device` is its controller, whose own `device` carries the driver. A fabrics
+/// controller has no such link.
+fn driver(drive: &Path) -> Option<String> {
     let links = ["device/driver", "device/device/driver"];
-    links.iter().find_map(|link| std::fs::read_link(whole.join(link)).ok()).map(|to| file_name(&to))
-}
-
-fn devices_below(whole: &Path) -> Vec<String> {
-    let Ok(entries) = std::fs::read_dir(whole.join("slaves")) else { return Vec::new() };
-    let mut names: Vec<String> =
-        entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
-    names.sort();
-    names
-}
-
-fn file_name(path: &Path) -> String {
-    path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()
+    match links.iter().find_map(|link| std::fs::read_link(drive.join(link)).ok()) {
+        Some(driver) => Some(file_name(&driver)),
+        None => file_name(drive).starts_with("nvme").then(|| "nvme".to_owned()),
+    }
 }

@@ -33,7 +33,7 @@ pub struct SyncPath {
 pub struct CacheFacts {
     /// Kernel name.
     pub name: String,
-    /// As [`DeviceFacts::write_cache`].
+    /// As [`DeviceFacts::write_cache`], but `write through` if all drives below it are.
     pub write_cache: Option<String>,
     /// As [`DeviceFacts::force_unit_access`].
     pub force_unit_access: Option<bool>,
@@ -51,8 +51,8 @@ impl SyncPath {
             kind: super::text::shown(filesystem.kind_name()),
             no_barrier: filesystem.no_barrier().map(str::to_owned),
             device: device.map(|device| CacheFacts {
+                write_cache: device.effective_write_cache(),
                 name: device.name,
-                write_cache: device.write_cache,
                 force_unit_access: device.force_unit_access,
             }),
         }

@@ -21,6 +21,46 @@ const MOUNTS: &str = "\
 42 41 8:17 /sub /data/with\\040blank rw - ext4 /dev/sdb1 rw
 ";
 
+/// A tree from lines of `FILE = CONTENT` and `LINK -> TARGET`, as in fixtures/sysfs.
+pub(super) fn sysfs_tree(listing: &str) -> tempfile::TempDir {
+    let root = tempfile::tempdir().unwrap();
+    for line in listing.lines() {
+        let (path, rest) = line.split_once(' ').unwrap();
+        let path = root.path().join(path);
+        let parent = path.parent().unwrap();
+        std::fs::create_dir_all(parent).unwrap();
+        match rest.strip_prefix("-> ") {
+            Some(target) => {
+                std::fs::create_dir_all(parent.join(target)).unwrap();
+                std::os::unix::fs::symlink(target, &path).unwrap();
+            }
+            None => std::fs::write(&path, rest.strip_prefix("= ").unwrap()).unwrap(),
+        }
+    }
+    root
+}
+
+#[test]
+fn the_fingerprint_survives_a_reboot_but_not_another_drive() {
+    let mut environment = Environment::capture(Path::new("/dev/shm"));
+    let mut fingerprint = |name: &str, model: &str, memory_bytes: u64| {
+        let (name, model) = (name.to_owned(), Some(model.to_owned()));
+        environment.device = Some(DeviceFacts { name, model, ..bare_device() });
+        environment.kernel.memory_bytes = Some(memory_bytes);
+        environment.fingerprint()
+    };
+    let first = fingerprint("nvme0n1", "A", 16_766_431_232);
+    assert_eq!(fingerprint("nvme3n1", "A", 16_766_423_040), first);
+    assert_ne!(fingerprint("nvme0n1", "B", 16_766_431_232), first);
+}
+
+#[test]
+fn a_kernel_whose_rings_lack_timeouts_is_refused_with_the_version_needed() {
+    let source = io::Error::new(io::ErrorKind::Unsupported, "no IORING_FEAT_EXT_ARG");
+    let message = uring::classify(source, None, Some("5.10.0".to_owned()), None, 1).to_string();
+    assert!(message.contains("(kernel 5.10.0): use Linux 5.11 or later"), "{message}");
+}
+
 #[test]
 fn out_of_memory_kills_are_read_from_either_counter_file() {
     let events = "low 0\nhigh 0\nmax 12\noom 3\noom_kill 2\noom_group_kill 0";
@@ -268,12 +308,12 @@ fn a_control_group_counts_with_its_ancestors() {
 fn processor_facts_come_from_cpuinfo_and_status() {
     let cpuinfo = "processor\t: 0\nmodel name\t: Some CPU @ 3 GHz\nmicrocode\t: 0xa0\n\
                    flags\t\t: fpu hypervisor sse\n\nprocessor\t: 1\nmodel name\t: Other\n";
-    let facts = CpuFacts::from_texts(cpuinfo, "Cpus_allowed_list:\t0-2,8\n");
+    let facts = CpuFacts::from_texts(cpuinfo, "Cpus_allowed_list:\t0-2,8\n", sysfs_tree("").path());
     assert_eq!(facts.model.as_deref(), Some("Some CPU @ 3 GHz"));
     assert_eq!(facts.hypervisor, Some(true));
     assert_eq!(facts.allowed_count, Some(4));
 
-    let bare = CpuFacts::from_texts("", "");
+    let bare = CpuFacts::from_texts("", "", sysfs_tree("").path());
     assert_eq!(bare.to_json()["hypervisor"], "unknown");
     assert_eq!(bare.to_json()["allowed_count"], "unknown");
 }

@@ -42,9 +42,9 @@ pub enum UringUnavailable {
         #[source]
         source: io::Error,
     },
-    /// ENOSYS: the kernel has none, or a seccomp filter says so.
+    /// The kernel has no io_uring, or one without a required feature, or a seccomp filter hides it.
     #[error(
-        "io_uring_setup does not exist here (kernel {release}): use Linux 5.19 or later, or, in a \
+        "io_uring is missing or too old here (kernel {release}): use Linux 5.11 or later, or, in a \
          container, a seccomp profile that allows it"
     )]
     Missing {
@@ -89,7 +89,7 @@ pub enum UringUnavailable {
 
 /// Sets up `rings` rings at once, as the engines do, to see whether, and how, io_uring may be used.
 pub fn uring_available(rings: usize) -> Result<UringFacts, UringUnavailable> {
-    let all: io::Result<Vec<IoUring>> = (0..rings).map(|_| IoUring::new(TRIAL_ENTRIES)).collect();
+    let all: io::Result<Vec<IoUring>> = (0..rings).map(|_| trial_ring()).collect();
     all.map_err(|source| {
         let limit = LimitFacts::capture().locked_memory.map(|limit: Limit| limit.to_string());
         classify(source, sysctl(), text::read("/proc/sys/kernel/osrelease"), limit, rings)
@@ -102,6 +102,16 @@ pub fn uring_available(rings: usize) -> Result<UringFacts, UringUnavailable> {
             IoUring::builder().setup_single_issuer().setup_defer_taskrun().build(TRIAL_ENTRIES),
         ),
     })
+}
+
+/// Waiting with a timeout is the newest feature that is required. It is probed, not inferred from
+/// the version, because distributions backport features.
+fn trial_ring() -> io::Result<IoUring> {
+    let ring = IoUring::new(TRIAL_ENTRIES)?;
+    if !ring.params().is_feature_ext_arg() {
+        return Err(io::Error::new(io::ErrorKind::Unsupported, "no IORING_FEAT_EXT_ARG"));
+    }
+    Ok(ring)
 }
 
 /// Whether a soft limit of locked memory is what glommio asks for.
@@ -130,7 +140,10 @@ pub(super) fn classify(
 ) -> UringUnavailable {
     match source.raw_os_error() {
         Some(libc::EPERM) => UringUnavailable::Forbidden { sysctl: text::shown(sysctl), source },
-        Some(libc::ENOSYS) => UringUnavailable::Missing { release: text::shown(release), source },
+        // ENOSYS, or a missing feature.
+        _ if source.kind() == io::ErrorKind::Unsupported => {
+            UringUnavailable::Missing { release: text::shown(release), source }
+        }
         Some(libc::ENOMEM) => {
             UringUnavailable::LockedMemory { rings, limit: text::shown(limit), source }
         }

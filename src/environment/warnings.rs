@@ -225,7 +225,7 @@ fn device_warnings(environment: &Environment) -> Vec<Warning> {
     let Some(device) = &environment.device else { return Vec::new() };
     let name = || device.name.clone();
     let mut warnings = Vec::new();
-    match device.write_cache.as_deref() {
+    match device.effective_write_cache().as_deref() {
         Some("write back") => warnings.push(Warning::VolatileWriteCache { device: name() }),
         Some("write through") => warnings.push(Warning::WriteThrough { device: name() }),
         _ => {}

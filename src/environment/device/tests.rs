@@ -1,0 +1,67 @@
+//! On sysfs trees that `make test-nvme` recorded.
+
+use super::*;
+use crate::environment::tests::sysfs_tree;
+
+const LINUX_6_1: &str = include_str!("../../../fixtures/sysfs/linux-6.1.txt");
+
+/// Facts, effective cache mode and counters of a device.
+fn read(listing: &str, name: &str) -> (DeviceFacts, String, DeviceCounters) {
+    let tree = sysfs_tree(listing);
+    let sysfs = Sysfs(tree.path());
+    let node = sysfs.by_name(name).unwrap();
+    let facts = DeviceFacts::from_node(sysfs, &node);
+    let cache = facts.write_cache_in(sysfs).unwrap();
+    (facts, cache, DeviceCounters::from_node(sysfs, &node).unwrap())
+}
+
+#[test]
+fn multipath_md_and_dm_are_nvme_and_their_flushes_are_counted() {
+    for (listing, name, writes, flushes, expected_cache) in [
+        (LINUX_6_1, "nvme8n1", 366, 122, "write back"),
+        // Multipath: the visible device counts nothing.
+        (LINUX_6_1, "nvme0n1", 692, 126, "write back"),
+        (LINUX_6_1, "md0", 890, 2 * 123, "write back"),
+        (LINUX_6_1, "dm-0", 1008, 2 * 123, "write back"),
+        (LINUX_6_1, "md1", 891, 0, "write through"),
+    ] {
+        let (facts, cache, counters) = read(listing, name);
+        assert!(facts.is_nvme() && !facts.is_virtual(), "{facts:?}");
+        assert_eq!(facts.driver.as_deref(), Some("nvme"), "{name}");
+        assert_eq!(facts.model.as_deref(), Some("QEMU NVMe Ctrl"), "{name}");
+        assert_eq!(cache, expected_cache, "{name}");
+        assert_eq!((counters.writes, counters.flushes), (writes, Some(flushes)), "{name}");
+    }
+}
+
+#[test]
+fn the_mapper_name_of_a_btrfs_mount_leads_to_its_device() {
+    let tree = sysfs_tree(LINUX_6_1);
+    let name = |source| Sysfs(tree.path()).by_source(source).map(|node| file_name(&node));
+    assert_eq!(name("/dev/mapper/pool").as_deref(), Some("dm-1"));
+    assert_eq!(name("/dev/md0").as_deref(), Some("md0"));
+    assert_eq!((name("/dev/mapper/absent"), name("tmpfs")), (None, None));
+}
+
+#[test]
+fn two_partitions_of_a_multipath_drive_count_its_flushes_once() {
+    let mut listing = LINUX_6_1.to_owned();
+    for name in ["nvme0n1p1", "nvme0n1p2"] {
+        let node = format!("devices/virtual/nvme-subsystem/nvme-subsys0/nvme0n1/{name}");
+        listing += &format!(
+            "class/block/{name} -> ../../{node}\n{node}/partition = 1\n\
+             class/block/dm-1/slaves/{name} -> ../../../../../{node}\n"
+        );
+    }
+    assert_eq!(read(&listing, "nvme0n1p2").2.flushes, Some(126));
+    assert_eq!(read(&listing, "dm-1").2.flushes, Some(120 + 126));
+}
+
+#[test]
+fn one_different_member_decides_for_the_array() {
+    let with = |line: &str| read(&format!("{LINUX_6_1}class/block/nvme5n1/{line}"), "md1");
+    assert_eq!(with("queue/write_cache = write back").1, "write back");
+    assert_eq!(with("queue/iostats = 0").2.flushes, None);
+    let (mixed, ..) = with("device/driver -> ../virtio_blk");
+    assert!(!mixed.is_nvme() && mixed.is_virtual(), "{mixed:?}");
+}
