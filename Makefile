@@ -22,6 +22,9 @@ COMPARE ?= latency throughput failover
 # How many seeds `make sim` runs of each profile.
 SEEDS ?= 10000
 
+# What `make test-nvme` boots: series of Debian's cloud kernels, or .deb files.
+KERNELS ?= 6.1 6.12
+
 # Holds Apache Kafka's jars, which `make kafka` fetches.
 KAFKA ?= target/kafka
 
@@ -31,7 +34,7 @@ API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
 
 .DEFAULT_GOAL := help
 .PHONY: help run quick test check report-check fix bench bench-floor bench-journal bench-controller bench-engines throughput \
-	compat lint-scripts bench-storage \
+	test-nvme compat lint-scripts bench-storage \
 	sim model model-check experiments group-experiments ci-demo gate-calibration histogram-check probe kafka peer test-peers compare-kafka deploy-check clean build
 
 # list the targets
@@ -51,6 +54,10 @@ quick: build
 # run all tests and list the skipped ones; EXPECTED_SKIPS=FILE fails on a skip that FILE does not list
 test:
 	CARGO="$(CARGO)" scripts/test.sh
+
+# check device detection on emulated NVMe under real kernels; needs Debian and qemu-system-x86
+test-nvme: build
+	python3 -B scripts/nvme/check.py $(ACKMARK) $(KERNELS)
 
 # check the library's public API against every release; docs/upgrading.md
 compat:

@@ -1,0 +1,132 @@
+#!/usr/bin/env python3
+"""Checks what ackmark reports on emulated NVMe drives under real kernels. Needs Debian on x86-64."""
+
+import argparse
+import json
+import re
+import shutil
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import guest
+
+# The layouts of init.sh, with the serial numbers of the drives that each adds.
+LAYOUTS = {
+    "multipath": ["multipath"],
+    "nobarrier": [],
+    "dm-on-md": ["md-a", "md-b"],
+    "md-write-through": ["through-a", "through-b"],
+    "btrfs-on-dm": ["btrfs"],
+    "4k": ["4k"],
+    "plain": ["plain"],
+}
+OLDEST_KERNEL = (5, 11)
+
+
+def result_file(run: Path) -> Path:
+    return next(run.glob("nvme/*/result.json"))
+
+
+def load(run: Path) -> Any:
+    return json.loads(result_file(run).read_text())
+
+
+def status(run: Path) -> int:
+    return int((run / "status").read_text())
+
+
+def layout_failures(run: Path) -> Iterator[str]:
+    if status(run) != 0:
+        yield f"exit status {status(run)}"
+        return
+    result, log = load(run), " ".join((run / "log").read_text().split())
+    device = result["environment"]["device"]
+    if device == "unknown":
+        yield "no device found"
+        return
+    if device["driver"] != "nvme" or "no NVMe" in log:
+        yield "not recognised as NVMe"
+    if device["logical_block_bytes"] != (4096 if run.name == "4k" else 512):
+        yield f"blocks of {device['logical_block_bytes']} bytes"
+    if "virtual machine" not in log:
+        yield "no virtual machine warning"
+    if ("not shown to survive" in log) != (run.name == "nobarrier"):
+        yield "wrong verdict on power loss"
+    sent = result["cells"][0]["repeats"][0]["device"]
+    has_flushes = run.name not in ("nobarrier", "md-write-through")
+    if sent["writes"] == 0 or (sent["flushes"] not in (0, "unknown")) != has_flushes:
+        yield f"wrong counters under fsync: {sent}"
+
+
+def reboot_failures(ackmark: Path, runs: list[Path]) -> Iterator[str]:
+    if any(map(status, runs)):
+        yield "a run failed"
+        return
+    before, after = (load(run)["environment"] for run in runs)
+    if before["device"]["name"] == after["device"]["name"]:
+        yield "the drive kept its name, so nothing was tested"
+    if before["fingerprint"] != after["fingerprint"]:
+        yield "the fingerprint changed"
+    folders = [str(result_file(run).parent) for run in runs]
+    command = [str(ackmark), "compare", *folders, "--allow", "debug-build"]
+    compared = subprocess.run(command, capture_output=True, text=True, check=False)
+    if compared.returncode != 0:
+        yield f"compare: {compared.stderr}"
+
+
+def refusal_failures(run: Path) -> Iterator[str]:
+    if status(run) == 0 or "use Linux 5.11 or later" not in (run / "log").read_text():
+        yield "the kernel was not refused before the run"
+
+
+def report(run: Path, failures: Iterator[str]) -> bool:
+    found = "; ".join(failures)
+    print(f"FAILED {run}: {found}" if found else f"ok     {run}", flush=True)
+    return not found
+
+
+def check_kernel(ackmark: Path, work: Path, wanted: str) -> bool:
+    package = wanted if wanted.endswith(".deb") else guest.kernel_package(wanted)
+    kernel = guest.unpack([package], work / Path(package).name.removesuffix(".deb"))
+    release = next(kernel.glob("boot/vmlinuz-*")).name.removeprefix("vmlinuz-")
+    out = work / release
+    shutil.rmtree(out, ignore_errors=True)
+    out.mkdir()
+    initrd, first, second = out / "initrd", out / "boot", out / "reboot"
+    guest.build_initrd(ackmark, guest.unpack(guest.PACKAGES, work / "tools"), kernel, initrd)
+    if tuple(map(int, re.findall(r"\d+", release))) < OLDEST_KERNEL:
+        guest.boot(kernel, initrd, ["plain"], ["plain"], first)
+        return report(first / "plain", refusal_failures(first / "plain"))
+    drives = [serial for serials in LAYOUTS.values() for serial in serials]
+    guest.boot(kernel, initrd, drives, list(LAYOUTS), first)
+    passed = [report(first / layout, layout_failures(first / layout)) for layout in LAYOUTS]
+    # Controllers are numbered in any order. With only two, a drive that had a higher number is
+    # renamed.
+    numbers = re.findall(
+        r"nvme(\d+)n1/device/serial = (plain|4k)", (first / "sysfs.txt").read_text()
+    )
+    _, layout = max((int(number), serial) for number, serial in numbers)
+    guest.boot(kernel, initrd, [layout], [layout], second)
+    passed.append(report(second, reboot_failures(ackmark, [first / layout, second / layout])))
+    return all(passed)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("ackmark", type=Path, help="the executable to test")
+    parser.add_argument("kernels", nargs="+", help="series such as 6.1, or kernel .deb files")
+    parser.add_argument("--work", type=Path, default="target/nvme", help="for packages and results")
+    arguments = parser.parse_args()
+    for tool in ["qemu-system-x86_64", "apt-get", "strip"]:
+        if not shutil.which(tool):
+            parser.error(f"{tool} not found: on Debian, apt-get install qemu-system-x86 binutils")
+    ackmark, work = arguments.ackmark.resolve(), arguments.work.resolve()
+    work.mkdir(parents=True, exist_ok=True)
+    passed = [check_kernel(ackmark, work, kernel) for kernel in arguments.kernels]
+    return 0 if all(passed) else 1
+
+
+if __name__ == "__main__":
+    raise SystemExit(main())

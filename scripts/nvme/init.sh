@@ -1,0 +1,91 @@
+#!/bin/busybox sh
+# shellcheck shell=dash
+# Process 1 of the test guest. Runs the workload on each layout in LAYOUTS (from the kernel command
+# line) and writes the results, as a tar archive, to the drive with the serial number `out`.
+
+# It formats drives.
+[ $$ = 1 ] || { echo "$0 runs only inside the guest: use make test-nvme" >&2; exit 2; }
+
+/bin/busybox --install -s /bin
+export PATH=/tools:/bin
+mount -t proc proc /proc
+mount -t sysfs sysfs /sys
+mount -t devtmpfs devtmpfs /dev
+ip link set lo up
+for module in /modules/*; do insmod "$module"; done
+
+# The device with this serial number. Controllers are probed asynchronously.
+drive() {
+    while :; do
+        for node in /dev/nvme*n1; do
+            read -r serial <"/sys/block/${node#/dev/}/device/serial" || continue
+            [ "$serial" = "$1" ] && echo "$node" && return
+        done 2>/dev/null
+        sleep 1
+    done
+}
+
+ext4() {
+    mkfs.ext4 -qF -b 4096 -E nodiscard,lazy_journal_init=1 "$1" &&
+        mount -t ext4 -o "noinit_itable,${2:-barrier}" "$1" /data
+}
+
+stripe() {
+    mdadm --create "$1" --quiet --run --level=0 --raid-devices=2 "$(drive "$2")" "$(drive "$3")"
+}
+
+map() {
+    dmsetup create "$1" --noudevsync --table "0 $(blockdev --getsz "$2") linear $2 0" &&
+        dmsetup mknodes
+}
+
+mount_layout() {
+    case $1 in
+    plain | 4k | multipath) ext4 "$(drive "$1")" ;;
+    nobarrier) ext4 "$(drive multipath)" nobarrier ;;
+    dm-on-md) stripe /dev/md0 md-a md-b && map striped /dev/md0 && ext4 /dev/mapper/striped ;;
+    md-write-through)
+        for member in "$(drive through-a)" "$(drive through-b)"; do
+            echo "write through" >"/sys/block/${member#/dev/}/queue/write_cache"
+        done
+        stripe /dev/md1 through-a through-b && ext4 /dev/md1
+        ;;
+    btrfs-on-dm)
+        map pool "$(drive btrfs)" && mkfs.btrfs -qfK /dev/mapper/pool &&
+            mount -t btrfs /dev/mapper/pool /data
+        ;;
+    *) return 1 ;;
+    esac
+}
+
+# The block devices in the format of fixtures/sysfs.
+list_sysfs() (
+    cd /sys || exit
+    for entry in class/block/*; do
+        node=$(realpath "$entry")
+        node=${node#/sys/}
+        for link in "$entry" "$node"/slaves/* "$node"/device "$node"/device/device \
+            "$node"/device/device/driver; do
+            [ -L "$link" ] && echo "$link -> $(readlink "$link")"
+        done
+        for file in stat dm/name device/model device/serial device/firmware_rev queue/iostats \
+            queue/write_cache queue/fua queue/logical_block_size; do
+            [ -f "$node/$file" ] && read -r value <"$node/$file" && echo "$node/$file = $value"
+        done
+    done
+)
+
+for layout in $(echo "${LAYOUTS:?}" | tr , ' '); do
+    echo "$layout"
+    mkdir "/out/$layout"
+    {
+        mount_layout "$layout" &&
+            ackmark run /workload.toml --no-floors --data /data --out "/out/$layout"
+    } >"/out/$layout/log" 2>&1
+    echo $? >"/out/$layout/status"
+    umount /data
+done
+list_sysfs >/out/sysfs.txt
+tar -C /out -cf "$(drive out)" .
+sync
+poweroff -f
