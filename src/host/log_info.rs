@@ -3,6 +3,7 @@
 //! for the replicas it owns.
 
 use super::message::Question;
+use super::place::Log;
 use super::replicas::Replica;
 use super::scatter::{Gathering, Scatter, Spot};
 use super::shard::Shard;
@@ -82,11 +83,13 @@ fn nothing_known(partition: PartitionId, error: ErrorCode) -> ReplicaLogInfo {
 }
 
 /// What it says of one that it has.
-pub(super) fn present<L>(replica: &Replica<L>) -> ReplicaLogInfo {
+pub(super) fn present<L: Log>(replica: &Replica<L>) -> ReplicaLogInfo {
     let end = replica.machine.log_end_offset();
+    // The log remembers its last record's epoch when that record has expired; the machine does not.
+    let expired = replica.log.contents().epochs.last().map(|(epoch, _)| *epoch);
     ReplicaLogInfo {
         partition: replica.id.partition,
-        last_written_leader_epoch: replica.machine.leader_epochs().of_last_record(end),
+        last_written_leader_epoch: replica.machine.leader_epochs().of_last_record(end).or(expired),
         current_leader_epoch: replica.machine.leader_epoch(),
         log_end_offset: end,
         error: ErrorCode::None,

@@ -58,10 +58,9 @@ impl SimLog {
             }
         }
         let (start, durable_offset) = (disk.log_start, disk.end());
-        // Epochs are recovered from the batches that are left.
-        let left = disk.batches(start, disk.end()).map(|batch| batch.span);
-        contents.epochs = left.map(|span| (span.leader_epoch, span.base_offset)).collect();
-        contents.epochs.dedup_by_key(|(epoch, _)| *epoch);
+        // As in the real log, the epoch that covers the start is the oldest one kept.
+        let begun = contents.epochs.partition_point(|(_, first)| *first <= start);
+        contents.epochs.drain(..begun.saturating_sub(1));
         SimLog {
             disk,
             config: *config,

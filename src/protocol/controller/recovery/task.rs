@@ -140,7 +140,8 @@ impl Task {
         best_active.filter(|_| all_known && best_active == self.best(partition, metadata, |_| true))
     }
 
-    /// Highest leader epoch, then longest log, then first in assignment order.
+    /// Highest leader epoch, then longest log, then first in assignment order. A log that was
+    /// restarted at its leader's log start has no epoch, but beats every log that ends before it.
     fn best(
         &self,
         partition: &PartitionRegistration,
@@ -150,10 +151,13 @@ impl Task {
         let candidates = partition.replicas.iter().copied().enumerate();
         let known =
             candidates.filter(|&(_, broker)| counts(broker) && self.knows(broker, metadata));
+        let logs = known.clone().filter_map(|(_, broker)| Some(self.seen.get(&broker)?.log));
+        let empty = logs.filter(|log| log.last_written_leader_epoch.is_none());
+        let expired_end = empty.map(|log| log.log_end_offset).max();
         let rank = |&(position, broker): &(usize, BrokerId)| {
             let log = self.seen.get(&broker).map(|seen| seen.log);
             let written = log.map(|log| (log.last_written_leader_epoch, log.log_end_offset));
-            (written, Reverse(position))
+            (log.map(|log| log.log_end_offset) >= expired_end, written, Reverse(position))
         };
         known.max_by_key(rank).map(|(_, broker)| broker)
     }

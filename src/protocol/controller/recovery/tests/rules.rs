@@ -42,6 +42,8 @@ fn the_highest_leader_epoch_beats_the_longest_log_and_the_first_replica_wins_a_t
         ((Some(5), 10), (Some(5), 11), 2),
         ((Some(5), 10), (Some(5), 10), 1),
         ((None, 0), (None, 0), 1),
+        ((Some(5), 9), (None, 10), 2),
+        ((None, 10), (Some(5), 11), 2),
     ] {
         let mut scene = Scene::of(&BALANCED);
         scene.answer(2, second.0, second.1);
