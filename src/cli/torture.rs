@@ -198,6 +198,7 @@ impl Campaign {
         let total = &mut self.total;
         total.acknowledged += check.acknowledged;
         total.lost += check.lost;
+        total.expired += check.expired;
         total.moved += check.moved;
         total.duplicated += check.duplicated;
         total.duplicated_by_retries += check.duplicated_by_retries;
@@ -228,10 +229,14 @@ impl Campaign {
 }
 
 fn line(check: &Check) -> String {
+    let expired = match check.expired {
+        0 => String::new(),
+        records => format!("; {records} expired"),
+    };
     format!(
         "{} records acknowledged: {} lost, {} elsewhere, {} duplicated, {} reordered, {} damaged, \
          {} never sent, {} seen and gone; {} partitions diverge; high watermark went back {} times; \
-         {} of unknown outcome, {} of them kept",
+         {} of unknown outcome, {} of them kept{expired}",
         check.acknowledged,
         check.lost,
         check.moved,

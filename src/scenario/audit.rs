@@ -130,7 +130,8 @@ fn elects_uncleanly(workload: &Workload) -> bool {
     workload.cluster.unclean_recovery == UncleanRecovery::Proactive
 }
 
-/// Reads every replica of the cell's topic and judges.
+/// Reads every replica of the cell's topic and judges. Also returns how many acknowledged records
+/// have expired.
 ///
 /// # Errors
 /// [`AuditError`] if replicas do not get in sync or cannot be read.
@@ -139,7 +140,7 @@ pub(super) fn audit(
     spec: &CellSpec,
     history: &History,
     promise: Promise,
-) -> Result<Verdict, AuditError> {
+) -> Result<(Verdict, u64), AuditError> {
     let settled = await_in_sync(logs.cluster, spec)?;
     let topic = recreated_topic(&spec.topic);
     if logs.cluster.ask(Some(&topic)).is_some_and(|seen| !seen.partitions.is_empty()) {
@@ -149,7 +150,7 @@ pub(super) fn audit(
         |(key, value): &(String, String)| RETENTION_KEYS.contains(&&**key) && value != "-1";
     let has_retention = spec.topic_configs.iter().any(is_limit);
     let deadline = Instant::now() + FILES_TIMEOUT;
-    let mut replicas = Vec::new();
+    let (mut replicas, mut expired) = (Vec::new(), 0);
     for (index, (described, high_watermark)) in settled.iter().enumerate() {
         let partition = PartitionId(index as i32);
         let sent_end = history.partitions.get(index).map_or(0, |history| history.sent_end);
@@ -178,11 +179,11 @@ pub(super) fn audit(
         if let (Some(start), Some((_, leader)), Some(seen)) =
             (start, found.held.first_mut(), history.partitions.get(index))
         {
-            expiry::restore(leader, seen, start);
+            expired += expiry::restore(leader, seen, start);
         }
         replicas.push(found);
     }
-    Ok(verdict::judge(history, &replicas, promise))
+    Ok((verdict::judge(history, &replicas, promise), expired))
 }
 
 /// The log start offset of a partition, as its leader reports it.

@@ -357,7 +357,9 @@ impl<'a, 'b> Cells<'a, 'b> {
             let promise = audit::promise(workload, planned);
             let logs = Logs { cluster, hosts: self.run.place.hosts() };
             match audit::audit(logs, &spec, &history, promise) {
-                Ok(verdict) => measured.check = Some(cell::check(promise, verdict)),
+                Ok((verdict, expired)) => {
+                    measured.check.insert(cell::check(promise, verdict)).expired = expired;
+                }
                 Err(error) => measured.cut_short = Some(with_sources(&error)),
             }
         }

@@ -4,10 +4,11 @@ use std::net::SocketAddr;
 
 use ackmark::client::blocking::Client;
 use ackmark::client::glance;
+use ackmark::protocol::remote_wal::event::METADATA_TOPIC;
 use ackmark::record::BatchBuilder;
 use ackmark::storage::StoredBatches;
 use ackmark::types::{
-    Acks, DurabilityMode, ErrorCode, Offset, PartitionId, ProducerEpoch, ProducerId,
+    Acks, DurabilityMode, ErrorCode, Offset, PartitionId, ProducerEpoch, ProducerId, Replication,
 };
 use ackmark::wire::{self, ProducePartition, ProduceRequest, ProduceTopic, Request, Response};
 use kafka_protocol::messages::delete_records_request::{
@@ -19,7 +20,8 @@ use kafka_protocol::messages::offset_commit_request::{
 use kafka_protocol::messages::{DeleteRecordsRequest, GroupId, OffsetCommitRequest, TopicName};
 
 use crate::client::{ask, command, fetch, produce, wait_for};
-use crate::cluster::{Cluster, Shape, wait};
+use crate::cluster::{Cluster, Shape, wait, zone};
+use crate::faults::run_workload;
 
 const FIRST: PartitionId = PartitionId(0);
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
@@ -27,7 +29,11 @@ const EARLIEST: i64 = -2;
 
 /// A cluster with the topic `t`, of two partitions that broker 1 leads.
 fn start(settings: &[&str]) -> Cluster {
-    let cluster = Cluster::start(Shape { shards: 2, ..Shape::steady(DurabilityMode::PageCache) });
+    start_as(Shape { shards: 2, ..Shape::steady(DurabilityMode::PageCache) }, settings)
+}
+
+fn start_as(shape: Shape, settings: &[&str]) -> Cluster {
+    let cluster = Cluster::start(shape);
     let mut create =
         vec!["topics", "--create", "--topic", "t", "--replica-assignment", "1:3:2,1:3:2"];
     create.extend(settings.iter().flat_map(|setting| ["--config", setting]));
@@ -38,8 +44,12 @@ fn start(settings: &[&str]) -> Cluster {
 
 /// Appends the `number`th batch of an idempotent producer: ten records, 300 kB.
 fn append(leader: SocketAddr, number: i32) -> Option<Offset> {
+    append_at(leader, number, 1_000)
+}
+
+fn append_at(leader: SocketAddr, number: i32, timestamp_ms: i64) -> Option<Offset> {
     let mut batch = BatchBuilder::default();
-    batch.start(1_000);
+    batch.start(timestamp_ms);
     (0..10).for_each(|_| batch.push(0, None, &[7; 30_000]));
     let records = batch.finish_sequenced(ProducerId(5), ProducerEpoch(0), 10 * number);
     let partitions = vec![ProducePartition { partition: FIRST, records }];
@@ -181,4 +191,56 @@ fn an_offset_committed_once_survives_compaction_and_a_new_coordinator() {
     cluster.stop_broker(id);
     let (_, offsets) = coordinator(&cluster, id % 3 + 1, id);
     assert_eq!(offsets, [(FIRST, Offset(0)), (PartitionId(1), Offset(29))]);
+}
+
+#[test]
+fn comprehensive_republishing_leaves_out_segments_older_than_local_retention() {
+    let (steady, replication) =
+        (Shape::steady(DurabilityMode::PageCache), Replication::RemoteWalTopic);
+    let shape = Shape { metrics: true, fault_control: true, replication, ..steady };
+    let republish = "ackmark.remote.wal.republish=comprehensive";
+    let mut cluster =
+        start_as(shape, &[republish, "segment.bytes=1048576", "local.retention.ms=60000"]);
+    let uploaded = |cluster: &Cluster, id| {
+        let flow = format!(
+            "ackmark_broker_network_bytes_total{{purpose=\"put\",direction=\"sent\",\
+             zone=\"{0}\",peer_zone=\"{0}\"}}",
+            zone(id)
+        );
+        let metrics = cluster.broker_metrics(id);
+        if metrics.has(&flow) { metrics.value(&flow) } else { 0.0 }
+    };
+    let leader = cluster.address(1);
+    (0..6).for_each(|number| assert!(append(leader, number).is_some()));
+    assert!(append_at(leader, 6, i64::MAX).is_some());
+    // Objects are remembered while a replica lacks their records.
+    cluster.stop_broker(2);
+    let announced = || list_offset(leader, METADATA_TOPIC, -1).unwrap_or(0);
+    let before = announced();
+    wait("announced objects", || {
+        produce(leader, "t", Acks::All, "late").is_ok() && announced() > before + 20
+    });
+    cluster.order_broker(3, &format!("bucket down {}", zone(1)));
+    cluster.stop_broker(1);
+    cluster.restart_broker(2);
+    wait("the recent segment", || uploaded(&cluster, 3) > 300e3);
+    assert!(uploaded(&cluster, 3) < 600e3, "of 2.1 MB: {}", uploaded(&cluster, 3));
+    assert_eq!(list_offset(cluster.address(3), "t", EARLIEST), Some(0), "nothing is deleted");
+}
+
+#[test]
+fn a_run_under_faults_tells_expired_records_from_lost_ones() {
+    let ended = run_workload(
+        "name = \"t\"\n[cluster]\nsegment_bytes = \"1MiB\"\nretention_bytes = \"1MiB\"\n\
+         message_bytes_max = \"256KiB\"\nheartbeat_interval = \"100ms\"\n\
+         [load]\nwarmup = \"200ms\"\nduration = \"3s\"\nrepeats = 1\n\
+         [matrix]\nacks = [\"all\"]\ndurability = [\"page-cache\"]\nrate = [\"200/s\"]\n\
+         record_bytes = [16384]\n\
+         [[fault]]\nkind = \"stop\"\ntarget = \"follower\"\nat = \"200ms\"\nfor = \"2s\"\n",
+    );
+    let check = ended.result().cells[0].repeats[0].check.clone().expect("a check");
+    assert_eq!((check.lost, check.visible_lost, check.divergent_partitions), (0, 0, 0));
+    assert!(check.expired > 0, "{check:?}");
+    let kept = check.acknowledged - check.expired;
+    assert!(kept >= 60, "1 MiB is kept: {check:?}");
 }
