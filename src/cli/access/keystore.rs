@@ -12,6 +12,10 @@ use crate::measure::threads;
 
 /// The first byte of a PKCS #12 file.
 const DER_SEQUENCE: u8 = 0x30;
+/// 1.2.840.10045.2.1 in DER.
+const EC_KEY_OID: &[u8] = &[0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01];
+/// An EC key in PKCS #8 that includes its public half is longer.
+const BARE_EC_KEY_BYTES_MAX: usize = 120;
 /// Passes the password to `openssl`.
 const PASSWORD_VARIABLE: &str = "ACKMARK_STORE_PASSWORD";
 
@@ -29,6 +33,18 @@ pub(super) struct Keystore {
 
 impl Keystore {
     pub(super) fn parse(bytes: &[u8], passwords: &Passwords) -> Result<Keystore, String> {
+        let store = Keystore::decode(bytes, passwords)?;
+        let key = store.key.as_ref().map_or(&[][..], |key| key.secret_der());
+        let is_ec = key.windows(EC_KEY_OID.len()).any(|window| window == EC_KEY_OID);
+        if !is_ec || key.len() > BARE_EC_KEY_BYTES_MAX {
+            return Ok(store);
+        }
+        // Java stores EC keys without their public half, which ring requires.
+        let key = Keystore::from_pem(&openssl(&["ec", "-inform", "DER"], key, None)?)?.key;
+        Ok(Keystore { certificates: store.certificates, key })
+    }
+
+    fn decode(bytes: &[u8], passwords: &Passwords) -> Result<Keystore, String> {
         if bytes.starts_with(&jks::MAGIC) {
             return jks::parse(bytes, passwords).map_err(str::to_owned);
         }
@@ -72,7 +88,7 @@ fn with_line_breaks(pem: &str) -> String {
 }
 
 fn openssl(arguments: &[&str], input: &[u8], password: Option<&str>) -> Result<Vec<u8>, String> {
-    let failed = |error| format!("cannot run openssl to decrypt it ({error}); use PEM or JKS");
+    let failed = |error| format!("reading it needs the openssl command: {error}");
     let mut child = Command::new("openssl")
         .args(arguments)
         .args(["-passin", &format!("env:{PASSWORD_VARIABLE}")])
