@@ -37,6 +37,7 @@ pub struct Common {
     pub same_within: f64,
     /// Compare although these differ; several with commas
     #[arg(long, value_name = "WHAT", value_delimiter = ',', value_parser = kind_parser())]
+    #[arg(ignore_case = true)]
     pub allow: Vec<Kind>,
     /// Of the draws behind the intervals; the same seed gives the same output
     #[arg(long, value_name = "N", default_value_t = 1)]
@@ -48,7 +49,10 @@ pub struct Common {
 
 fn kind_parser() -> impl TypedValueParser<Value = Kind> {
     PossibleValuesParser::new(Kind::ALL.map(Kind::name)).map(|name| {
-        Kind::ALL.into_iter().find(|kind| kind.name() == name).unwrap_or(Kind::Environment)
+        Kind::ALL
+            .into_iter()
+            .find(|kind| kind.name().eq_ignore_ascii_case(&name))
+            .unwrap_or(Kind::Environment)
     })
 }
 

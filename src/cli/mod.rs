@@ -44,7 +44,7 @@ use rustix::fs::FileType;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use self::exit::Failure;
-use crate::config::workload::files::expand_home;
+use crate::config::files::expand_home;
 
 /// Measures what durability costs an acknowledged write: page cache, fsync and O_DIRECT under
 /// Kafka's replication rules.

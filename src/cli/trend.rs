@@ -7,7 +7,7 @@ use std::process::Command;
 use clap::Args;
 
 use crate::compare::comparable::Kind;
-use crate::config::workload::files::expand_home;
+use crate::config::files::expand_home;
 use crate::history::entry::Entry;
 use crate::history::export::Format;
 use crate::history::{file, page, series, text};

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use toml::Spanned;
 
+use super::files::expand_home;
 use super::read::{ConfigError, Field, Source, text_of};
 use super::typed::{Known, Raw, Reader};
 use super::units::{self, Scalar};
-use super::workload::files::expand_home;
 use crate::experiment::keys::Table;
 use crate::experiment::replication::zones::Zones;
 

@@ -7,6 +7,7 @@ use std::fmt::Display;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use super::files::expand_home;
 use super::node::{BrokerConfig, ControllerConfig, GroupConfig, LogConfig, OffsetsTopicConfig};
 use super::read::{ConfigError, Field, Source, text_of};
 use super::storage::StorageConfig;
@@ -131,7 +132,10 @@ impl BrokerConfig {
         let buckets = source.or(key, &buckets, None, |value| {
             let text = units::text(value)?;
             let url = BucketUrl::is_meant(&text).then(|| BucketUrl::read(&text)).transpose()?;
-            Ok(Some(url.map_or_else(|| StorePlace::Folder(folder.join(text)), StorePlace::S3)))
+            Ok(Some(url.map_or_else(
+                || StorePlace::Folder(folder.join(expand_home(text))),
+                StorePlace::S3,
+            )))
         })?;
         let log_table = raw.within("log.");
         let log_reader = Reader { source: &source, prefix: "log.", raw: &log_table };
@@ -349,7 +353,7 @@ fn data_dir(
     field: &Field,
 ) -> Result<std::path::PathBuf, ConfigError> {
     let written = source.needed("data_dir", field, units::text)?;
-    Ok(file.parent().unwrap_or(Path::new("")).join(written))
+    Ok(file.parent().unwrap_or(Path::new("")).join(expand_home(written)))
 }
 
 /// Relative to the file's folder, as `data_dir` is.
@@ -360,7 +364,7 @@ fn beside(
     field: &Field,
 ) -> Result<Option<PathBuf>, ConfigError> {
     let folder = file.parent().unwrap_or(Path::new(""));
-    source.or(key, field, None, |value| Ok(Some(folder.join(units::text(value)?))))
+    source.or(key, field, None, |value| Ok(Some(folder.join(expand_home(units::text(value)?)))))
 }
 
 fn address(value: &Scalar) -> Result<SocketAddr, String> {

@@ -15,8 +15,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::files;
 use super::units::Scalar;
-use super::workload::files;
 use crate::experiment;
 
 /// A key that may be left out.

@@ -175,16 +175,16 @@ fn csv(entries: &[Entry]) -> String {
                 figure.interval.map_or(String::new(), |ends| pick(ends).to_string())
             };
             text.push_str(&row([
-                entry.started_at.clone(),
-                entry.commit.clone(),
-                entry.run_id.clone(),
-                entry.version.clone(),
-                entry.fingerprint.clone(),
-                entry.machine.clone(),
-                entry.workload.clone(),
-                cell.name.clone(),
-                figure.name.clone(),
-                figure.unit.clone(),
+                inert(&entry.started_at),
+                inert(&entry.commit),
+                inert(&entry.run_id),
+                inert(&entry.version),
+                inert(&entry.fingerprint),
+                inert(&entry.machine),
+                inert(&entry.workload),
+                inert(&cell.name),
+                inert(&figure.name),
+                inert(&figure.unit),
                 figure.value.to_string(),
                 end(|(low, _)| low),
                 end(|(_, high)| high),
@@ -192,6 +192,17 @@ fn csv(entries: &[Entry]) -> String {
         }
     }
     text
+}
+
+/// Text that a spreadsheet would evaluate gets an apostrophe in front. So does text after a
+/// semicolon or tab, where some locales start a new cell.
+fn inert(text: &str) -> String {
+    let guarded = |part: &str| {
+        let start = part.trim_start_matches(|c: char| c.is_whitespace() || c == '"');
+        let is_formula = start.starts_with(['=', '+', '-', '@']);
+        if is_formula { format!("'{part}") } else { part.to_owned() }
+    };
+    text.split_inclusive([';', '\t', '\r', '\n']).map(guarded).collect()
 }
 
 fn row<const N: usize>(fields: [String; N]) -> String {

@@ -1,6 +1,8 @@
 //! `results/<name>/<time>/`: written whole or not at all, never over an older one, and read back
 //! with errors that name the file and the field.
 
+pub(super) mod limits;
+
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -134,7 +136,8 @@ pub fn load(path: &Path) -> Result<RunResult, LoadError> {
     if path.is_dir() && !file.exists() {
         return Err(LoadError::Absent { folder: path.to_owned() });
     }
-    let bytes = fs::read(&file).map_err(|source| LoadError::Read { file: file.clone(), source })?;
+    let bytes = limits::read_file(&file)
+        .map_err(|source| LoadError::Read { file: file.clone(), source })?;
     parse(&file, bytes)
 }
 
@@ -146,14 +149,21 @@ pub fn parse(file: &Path, bytes: Vec<u8>) -> Result<RunResult, LoadError> {
     let file = file.to_owned();
     let mut json = bytes;
     if packed::is_compressed(&file, &json) {
-        json = packed::decompress(&json)
-            .map_err(|source| LoadError::Compressed { file: file.clone(), source })?;
+        json = packed::decompress(&json).map_err(|source| match source.kind() {
+            io::ErrorKind::FileTooLarge => LoadError::Read { file: file.clone(), source },
+            _ => LoadError::Compressed { file: file.clone(), source },
+        })?;
+    } else {
+        limits::check_json(&json)
+            .map_err(|source| LoadError::Read { file: file.clone(), source })?;
     }
+    let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&json);
     let format = |source| LoadError::Format { file: file.clone(), source };
-    let mut value: Value = serde_json::from_slice(&json).map_err(format)?;
+    let mut value: Value = serde_json::from_slice(json).map_err(format)?;
     let found = value.get("schema_version").cloned().unwrap_or(Value::Null);
     let mut result: RunResult = if found == SCHEMA_VERSION {
-        serde_json::from_slice(&json).map_err(format)?
+        drop(value);
+        serde_json::from_slice(json).map_err(format)?
     } else if migration::bring_up_to_date(&mut value) {
         serde_json::from_value(value).map_err(format)?
     } else {

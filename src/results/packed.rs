@@ -3,7 +3,7 @@
 //! [`super::folder::load`]).
 
 use std::fs;
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use flate2::Compression;
@@ -15,9 +15,6 @@ use super::percentiles;
 
 /// What the name of a compressed file has behind that of the plain one.
 pub const EXTENSION: &str = "gz";
-
-/// Larger than any result by far: a few bytes may claim to be gigabytes.
-const PLAIN_BYTES_MAX: u64 = 256 << 20;
 
 /// What every gzip file begins with.
 const MAGIC: [u8; 2] = [0x1f, 0x8b];
@@ -89,16 +86,10 @@ pub(super) fn is_compressed(file: &Path, bytes: &[u8]) -> bool {
 /// The bytes of the plain file.
 ///
 /// # Errors
-/// It is cut short, or not what was compressed.
+/// It is too large, cut short, or not what was compressed.
 pub(super) fn decompress(bytes: &[u8]) -> io::Result<Vec<u8>> {
-    let mut plain = Vec::new();
     // Of several members: what is appended to the one there should be is looked at, not skipped.
-    let decoder = MultiGzDecoder::new(bytes);
-    decoder.take(PLAIN_BYTES_MAX + 1).read_to_end(&mut plain)?;
-    if plain.len() as u64 > PLAIN_BYTES_MAX {
-        return Err(io::Error::other(format!("it holds more than {PLAIN_BYTES_MAX} bytes")));
-    }
-    Ok(plain)
+    folder::limits::read_json(MultiGzDecoder::new(bytes))
 }
 
 /// Equal bytes give equal bytes: neither a time nor a name is in the header.

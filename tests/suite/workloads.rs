@@ -1,6 +1,8 @@
 //! Every workload in `fixtures/workloads` loads; every one in `bad/` is refused with the text in
 //! `fixtures/golden/errors`. `UPDATE_EXPECT=1` rewrites the goldens.
 
+mod input;
+
 use std::path::{Path, PathBuf};
 
 use ackmark::config::workload::Workload;

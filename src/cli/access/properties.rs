@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use crate::config::files;
 use crate::config::units::{self, Scalar};
-use crate::config::workload::files;
 
 /// One value. Not `Debug`: it may be a password.
 pub(super) struct Setting {

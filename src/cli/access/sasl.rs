@@ -8,7 +8,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 
 use super::properties::Properties;
 use crate::client::sasl::{Login, Mechanism};
-use crate::config::workload::files;
+use crate::config::files;
 
 /// Holds the password where no file does.
 const PASSWORD: &str = "ACKMARK_PASSWORD";
@@ -18,7 +18,8 @@ pub(super) struct SaslArguments {
     /// Log in as this user (SASL)
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// SASL mechanism, by default SCRAM-SHA-512; PLAIN without --tls sends the password in clear text
+    #[arg(help = "SASL mechanism; PLAIN without --tls sends the password in clear text \
+                  [default: SCRAM-SHA-512]")]
     #[arg(long, value_name = "MECHANISM", value_parser = mechanism_parser(), ignore_case = true)]
     sasl: Option<Mechanism>,
     /// Has the password in its first line; without it the password is in ACKMARK_PASSWORD

@@ -7,7 +7,7 @@ use rustls::RootCertStore;
 
 use super::keystore::{Keystore, Passwords};
 use super::properties::Properties;
-use crate::config::workload::files;
+use crate::config::files;
 use crate::engine::tls::{Identity, Tls};
 
 // Java's keys, then librdkafka's. A `location` is a file; the others hold PEM text.

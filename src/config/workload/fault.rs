@@ -323,6 +323,11 @@ fn read(
         let problem = "a repeated fault needs a fault.for that is shorter than fault.every";
         return Err(source.refused("fault.every", written.span(), written.get_ref(), problem));
     }
+    if let (Some(every), Some(written)) = (fault.every, &raw.every) {
+        super::limits::check_repetitions(every, load.duration.saturating_sub(fault.at)).map_err(
+            |problem| source.refused("fault.every", written.span(), written.get_ref(), problem),
+        )?;
+    }
     Ok(fault)
 }
 

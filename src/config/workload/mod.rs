@@ -4,7 +4,6 @@
 //! the same for editors in `schema`; what a workload runs, in which order, is in [`super::cells`].
 
 mod fault;
-pub(crate) mod files;
 mod group;
 mod kafka;
 mod limits;
@@ -30,7 +29,7 @@ use std::time::Duration;
 
 use crate::types::EngineKind;
 
-use super::{ConfigError, defaults, read};
+use super::{ConfigError, defaults, files, read};
 
 /// One experiment.
 #[derive(Clone, Debug, PartialEq)]

@@ -280,6 +280,10 @@ fn matrix(
     cluster: &Cluster,
     load: &Load,
 ) -> Result<Matrix, ConfigError> {
+    let length = |key: String| raw.matrix.get(&key).map(|list| (key, list.get_ref().len()));
+    let lists: Vec<_> = Varying::keys().into_iter().filter_map(length).collect();
+    super::limits::check_cells(&lists, load.repeats)
+        .map_err(|problem| source.absent("matrix", problem))?;
     record_size(source, raw, cluster.message_bytes_max)?;
     let unpaced = unpaced(source, raw, load.mode)?;
     let flush = Reader { source, prefix: "flush.", raw: &raw.flush };

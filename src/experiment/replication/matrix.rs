@@ -254,8 +254,9 @@ impl Values for Rates {
     }
 
     fn schema(&self) -> Value {
-        let pattern = "^0*([1-9][0-9]*[kMG]?/s|([1-9][0-9]?|1[0-9][0-9]|200)%)$";
-        json!({ "type": "string", "pattern": pattern })
+        let pattern = "^([0.]*[1-9][0-9_.]* ?[kKMG]?(/s)?|0*([1-9][0-9]?|1[0-9][0-9]|200)%)$";
+        let most = units::RATE_MAX;
+        json!({ "type": ["string", "integer"], "pattern": pattern, "minimum": 1, "maximum": most })
     }
 
     fn allowed(&self) -> String {
@@ -270,7 +271,8 @@ impl Values for AcksChoice {
     type Value = Acks;
 
     fn read(&self, written: &Scalar) -> Result<Acks, String> {
-        units::choice(&[("0", Acks::None), ("1", Acks::Leader), ("all", Acks::All)])(written)
+        let names = [("0", Acks::None), ("1", Acks::Leader), ("all", Acks::All)];
+        units::choice(&[("-1", Acks::All)])(written).or_else(|_| units::choice(&names)(written))
     }
 
     fn write(&self, value: &Acks) -> Scalar {
@@ -278,7 +280,7 @@ impl Values for AcksChoice {
     }
 
     fn schema(&self) -> Value {
-        json!({ "enum": [0, 1, "0", "1", "all"] })
+        json!({ "enum": [0, 1, -1, "0", "1", "-1", "all"] })
     }
 
     fn allowed(&self) -> String {

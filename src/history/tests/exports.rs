@@ -140,3 +140,19 @@ fn csv() {
 fn nothing_is_written_for_no_run() {
     assert!(Format::ALL.into_iter().all(|format| format.write(&[]).is_empty()));
 }
+
+#[test]
+fn text_in_csv_is_never_a_formula() {
+    for (commit, expected) in [
+        ("=1+1", "'=1+1"),
+        ("+1", "'+1"),
+        ("-1", "'-1"),
+        (" @A1", "' @A1"),
+        ("a;=1", "a;'=1"),
+        ("\t=1", "\t'=1"),
+        ("v1-a=b", "v1-a=b"),
+    ] {
+        let text = Format::Csv.write(&[Entry { commit: commit.to_owned(), ..entry(0, 100.0) }]);
+        assert_eq!(text.lines().nth(1).unwrap().split(',').nth(1), Some(expected));
+    }
+}
