@@ -378,6 +378,10 @@ impl World {
             ("fetch", Some(id)) => {
                 refuse(&[]);
                 let before = self.brokers[&id].log.len();
+                // A deposed leader that fetches has learned of the election.
+                if id != self.leader() && self.brokers[&id].machine.is_leader() {
+                    self.step(id, Input::Metadata(self.metadata.clone()), &[]);
+                }
                 let high_watermark = self.fetch(id).0;
                 let broker = &self.brokers[&id];
                 json!({

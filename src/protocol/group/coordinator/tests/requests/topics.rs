@@ -143,7 +143,7 @@ fn a_static_member_returns_to_its_partitions_without_a_new_epoch() {
     let world = &mut loaded(&[("a", 1)], log);
     let instance = || Subscription { instance: Some("i".into()), ..named("a") };
     assert_eq!(subscribe(world, log, ("x", 0), instance()), "1 a");
-    assert_eq!(subscribe(world, log, ("y", 0), instance()), "error 111");
+    assert_eq!(subscribe(world, log, ("y", 0), instance()), "UNRELEASED_INSTANCE_ID");
     assert_eq!(subscribe(world, log, ("x", -2), instance()), "-2 -");
     assert_eq!(subscribe(world, log, ("y", 0), instance()), "1 a");
     assert_eq!(subscribe(world, log, ("x", 1), instance()), "FENCED_INSTANCE_ID");
