@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use kafka_protocol::messages::api_versions_response::{FinalizedFeatureKey, SupportedFeatureKey};
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
@@ -10,15 +11,18 @@ use kafka_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use kafka_protocol::messages::{
-    BrokerId as WireBrokerId, DescribeClusterResponse, ListPartitionReassignmentsRequest,
-    ListPartitionReassignmentsResponse, MetadataRequest, MetadataResponse, TopicName,
+    ApiVersionsResponse, BrokerId as WireBrokerId, DescribeClusterRequest, DescribeClusterResponse,
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, MetadataRequest,
+    MetadataResponse, TopicName,
 };
 use uuid::Uuid;
 
 use super::shard::Shard;
 use crate::protocol::controller::NewTopic;
 use crate::protocol::group::coordinator::OFFSETS_TOPIC;
-use crate::protocol::metadata::{BrokerRegistration, PartitionRegistration, TopicMetadata};
+use crate::protocol::metadata::{
+    BrokerRegistration, PartitionRegistration, TopicMetadata, supported_features,
+};
 use crate::protocol::remote_wal::event::METADATA_TOPIC;
 use crate::types::{BrokerId, ErrorCode, PartitionId, TopicId};
 use crate::wire::RequestHead;
@@ -28,6 +32,14 @@ pub(super) const OPERATIONS_UNKNOWN: i32 = i32::MIN;
 /// Without authorization everything is allowed: a bit for each ACL operation that the resource has.
 pub(super) const TOPIC_OPERATIONS: i32 = 0b1101_1111_1000;
 pub(super) const GROUP_OPERATIONS: i32 = 0b1101_0100_1000;
+const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
+/// DescribeCluster's endpoint types.
+const BROKERS: i8 = 1;
+const CONTROLLERS: i8 = 2;
+const UNSUPPORTED_ENDPOINT_TYPE: ErrorCode = ErrorCode::Other(115);
+/// First version of ApiVersions with features, and the first whose clients accept a range from level 0.
+const FEATURES_FROM: i16 = 3;
+const LEVEL_ZERO_FROM: i16 = 4;
 
 /// The error for a name that no topic has. Clients retry unless the name is illegal.
 pub(super) fn absent_topic(name: &str) -> ErrorCode {
@@ -168,7 +180,58 @@ impl Shard {
         ListPartitionReassignmentsResponse::default().with_topics(topics.collect())
     }
 
-    pub(super) fn describe_cluster(&self, fenced_too: bool) -> DescribeClusterResponse {
+    /// Adds the feature levels, which is how clients read what UpdateFeatures sets.
+    pub(super) fn with_features(
+        &self,
+        version: i16,
+        response: ApiVersionsResponse,
+    ) -> ApiVersionsResponse {
+        if version < FEATURES_FROM || response.error_code != ErrorCode::None.code() {
+            return response;
+        }
+        let supported = supported_features()
+            .into_iter()
+            .filter(|it| it.min > 0 || version >= LEVEL_ZERO_FROM)
+            .map(|it| {
+                SupportedFeatureKey::default()
+                    .with_name(it.name.into())
+                    .with_min_version(it.min)
+                    .with_max_version(it.max)
+            });
+        let finalized =
+            self.metadata.features().filter(|(_, level)| *level > 0).map(|(name, level)| {
+                FinalizedFeatureKey::default()
+                    .with_name(name.to_owned().into())
+                    .with_min_version_level(level)
+                    .with_max_version_level(level)
+            });
+        response
+            .with_supported_features(supported.collect())
+            .with_finalized_features(finalized.collect())
+            .with_finalized_features_epoch(
+                self.metadata.last_offset().map_or(-1, |offset| offset.0),
+            )
+    }
+
+    pub(super) fn describe_cluster(
+        &self,
+        request: &DescribeClusterRequest,
+    ) -> DescribeClusterResponse {
+        if request.endpoint_type != BROKERS {
+            let error = match request.endpoint_type {
+                CONTROLLERS => ErrorCode::MismatchedEndpointType,
+                _ => UNSUPPORTED_ENDPOINT_TYPE,
+            };
+            let message = format!("endpoint type {}: must be 1 on a broker", request.endpoint_type);
+            return DescribeClusterResponse::default()
+                .with_error_code(error.code())
+                .with_error_message(Some(message.into()));
+        }
+        let operations = match request.include_cluster_authorized_operations {
+            true => CLUSTER_OPERATIONS,
+            false => OPERATIONS_UNKNOWN,
+        };
+        let fenced_too = request.include_fenced_brokers;
         let live = self.live_brokers();
         let is_live = |id: BrokerId| live.iter().any(|live| live.id == id);
         let listed = self.metadata.brokers().filter(|broker| fenced_too || is_live(broker.id));
@@ -185,7 +248,7 @@ impl Shard {
             .with_cluster_id(self.config.cluster_id.clone().into())
             .with_controller_id(self.config.node_id.0.into())
             .with_brokers(brokers.collect())
-            .with_cluster_authorized_operations(OPERATIONS_UNKNOWN)
+            .with_cluster_authorized_operations(operations)
     }
 }
 

@@ -128,7 +128,7 @@ impl Requests {
                 Response::Metadata(at.shard.describe_metadata(&asker.head, &ask))
             }
             Request::DescribeCluster(ask) => {
-                let described = at.shard.describe_cluster(ask.include_fenced_brokers);
+                let described = at.shard.describe_cluster(&ask);
                 let described = at.with_status(&ask, described);
                 let described = wire::tell_clock(described, &ask, (at.shard.clock, received));
                 let report = |since| at.place.storage_report(since);
@@ -168,7 +168,7 @@ impl Requests {
                 let hidden = ApiKey::ConsumerGroupHeartbeat.code();
                 let reconciles = at.shard.config.group.reconcile;
                 served.api_keys.retain(|listed| reconciles || listed.api_key != hidden);
-                Response::ApiVersions(served)
+                Response::ApiVersions(at.shard.with_features(asker.head.version, served))
             }
             // `parse_request` lets none of these through on a broker's port.
             Request::AlterPartition(_)

@@ -81,13 +81,11 @@ pub fn read_subscription(protocol: &str, bytes: &Bytes) -> Option<Subscription> 
     subscription(protocol, &mut Reader::new(bytes)).ok()
 }
 
-impl Subscription {
-    /// The topics of a subscription of protocol type `consumer`, under any assignor.
-    pub(crate) fn subscribed_topics(bytes: &Bytes) -> Option<Vec<Arc<str>>> {
-        let mut reader = Reader::new(bytes);
-        let _version = reader.i16().ok()?;
-        reader.array_of(STRING_BYTES_MIN, |reader| Ok(Arc::from(reader.string()?.as_str()))).ok()
-    }
+/// The topics of a subscription of protocol type `consumer`, under any assignor.
+pub(crate) fn subscribed_topics(bytes: &Bytes) -> Option<Vec<Arc<str>>> {
+    let mut reader = Reader::new(bytes);
+    let _version = reader.i16().ok()?;
+    reader.array_of(STRING_BYTES_MIN, |reader| Ok(Arc::from(reader.string()?.as_str()))).ok()
 }
 
 fn subscription(

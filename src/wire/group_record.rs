@@ -50,38 +50,36 @@ pub enum GroupRecordError {
 /// # Panics
 /// If a string is longer than 32 767 bytes: the coordinator lets none in.
 pub fn encode_group_record(record: &Record, timestamp_ms: i64) -> (Bytes, Option<Bytes>) {
-    Record::encode_annotated_record(record, &Annotation::None, timestamp_ms)
+    encode_annotated_record(record, &Annotation::None, timestamp_ms)
 }
 
-impl Record {
-    /// As [`encode_group_record`], in the value version that holds the annotation.
-    pub(crate) fn encode_annotated_record(
-        record: &Record,
-        annotation: &Annotation,
-        timestamp_ms: i64,
-    ) -> (Bytes, Option<Bytes>) {
-        let (mut key, mut value) = (Writer::new(false, 64, 0), Writer::new(false, 256, 0));
-        let has_value = match &record.change {
-            Change::Offset(partition, committed) => {
-                key.i16(OFFSET_KEY);
-                key.string(&record.group);
-                key.string(&partition.topic);
-                key.i32(partition.partition.0);
-                committed.as_ref().map(|it| write_offset(&mut value, it, annotation, timestamp_ms))
-            }
-            Change::Members(group) => {
-                key.i16(GROUP_KEY);
-                key.string(&record.group);
-                group.as_ref().map(|group| write_group(&mut value, group, timestamp_ms))
-            }
-            Change::Reconciled(group) => {
-                key.i16(RECONCILED_KEY);
-                key.string(&record.group);
-                group.as_ref().map(|group| write_reconciled(&mut value, group, annotation))
-            }
-        };
-        (key.into_bytes(), has_value.map(|()| value.into_bytes()))
-    }
+/// As [`encode_group_record`], in the value version that holds the annotation.
+pub(crate) fn encode_annotated_record(
+    record: &Record,
+    annotation: &Annotation,
+    timestamp_ms: i64,
+) -> (Bytes, Option<Bytes>) {
+    let (mut key, mut value) = (Writer::new(false, 64, 0), Writer::new(false, 256, 0));
+    let has_value = match &record.change {
+        Change::Offset(partition, committed) => {
+            key.i16(OFFSET_KEY);
+            key.string(&record.group);
+            key.string(&partition.topic);
+            key.i32(partition.partition.0);
+            committed.as_ref().map(|it| write_offset(&mut value, it, annotation, timestamp_ms))
+        }
+        Change::Members(group) => {
+            key.i16(GROUP_KEY);
+            key.string(&record.group);
+            group.as_ref().map(|group| write_group(&mut value, group, timestamp_ms))
+        }
+        Change::Reconciled(group) => {
+            key.i16(RECONCILED_KEY);
+            key.string(&record.group);
+            group.as_ref().map(|group| write_reconciled(&mut value, group, annotation))
+        }
+    };
+    (key.into_bytes(), has_value.map(|()| value.into_bytes()))
 }
 
 fn write_offset(
@@ -166,40 +164,38 @@ fn write_reconciled(value: &mut Writer, group: &reconcile::StoredGroup, annotati
 /// # Errors
 /// See [`GroupRecordError`].
 pub fn decode_group_record(key: &Bytes, value: Option<&Bytes>) -> Result<Record, GroupRecordError> {
-    Record::decode_annotated_record(key, value).map(|(record, _)| record)
+    decode_annotated_record(key, value).map(|(record, _)| record)
 }
 
-impl Record {
-    /// As [`decode_group_record`], with what newer value versions add.
-    pub(crate) fn decode_annotated_record(
-        key: &Bytes,
-        value: Option<&Bytes>,
-    ) -> Result<(Record, Annotation), GroupRecordError> {
-        let mut reader = Reader::new(key);
-        let kind = reader.i16()?;
-        if ![OFFSET_KEY, GROUP_KEY, RECONCILED_KEY].contains(&kind) {
-            return Err(GroupRecordError::Key(kind));
-        }
-        let group = reader.string()?.to_string();
-        let (change, annotation) = if kind == OFFSET_KEY {
-            let topic = reader.string()?.as_str().into();
-            let partition = GroupPartition { topic, partition: PartitionId(reader.i32()?) };
-            let (offset, annotation) = read_value(value, &[VALUE, TOPIC_ID_VALUE], read_offset)?;
-            (Change::Offset(partition, offset), annotation)
-        } else if kind == GROUP_KEY {
-            let (group, annotation) =
-                read_value(value, &[VALUE], |value, _| Ok((read_group(value)?, Annotation::None)))?;
-            (Change::Members(group), annotation)
-        } else {
-            let known = [RECONCILED_VALUE, SUBSCRIPTIONS_VALUE];
-            let (group, annotation) = read_value(value, &known, |value, version| {
-                Ok((read_reconciled(value)?, read_subscriptions(value, version)?))
-            })?;
-            (Change::Reconciled(group), annotation)
-        };
-        reader.finish()?;
-        Ok((Record { group, change }, annotation))
+/// As [`decode_group_record`], with what newer value versions add.
+pub(crate) fn decode_annotated_record(
+    key: &Bytes,
+    value: Option<&Bytes>,
+) -> Result<(Record, Annotation), GroupRecordError> {
+    let mut reader = Reader::new(key);
+    let kind = reader.i16()?;
+    if ![OFFSET_KEY, GROUP_KEY, RECONCILED_KEY].contains(&kind) {
+        return Err(GroupRecordError::Key(kind));
     }
+    let group = reader.string()?.to_string();
+    let (change, annotation) = if kind == OFFSET_KEY {
+        let topic = reader.string()?.as_str().into();
+        let partition = GroupPartition { topic, partition: PartitionId(reader.i32()?) };
+        let (offset, annotation) = read_value(value, &[VALUE, TOPIC_ID_VALUE], read_offset)?;
+        (Change::Offset(partition, offset), annotation)
+    } else if kind == GROUP_KEY {
+        let (group, annotation) =
+            read_value(value, &[VALUE], |value, _| Ok((read_group(value)?, Annotation::None)))?;
+        (Change::Members(group), annotation)
+    } else {
+        let known = [RECONCILED_VALUE, SUBSCRIPTIONS_VALUE];
+        let (group, annotation) = read_value(value, &known, |value, version| {
+            Ok((read_reconciled(value)?, read_subscriptions(value, version)?))
+        })?;
+        (Change::Reconciled(group), annotation)
+    };
+    reader.finish()?;
+    Ok((Record { group, change }, annotation))
 }
 
 fn read_value<T>(

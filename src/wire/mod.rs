@@ -47,6 +47,7 @@ pub use apis::{
     tell_traffic, told_clock, told_traffic, with_joined, with_resources, with_session_timeout,
 };
 pub(crate) use apis::{storage_report, storage_request, with_storage_report};
+pub(crate) use embedded_protocol::subscribed_topics;
 pub use embedded_protocol::{
     encode_assignment, encode_subscription, read_assignment, read_subscription,
 };
@@ -54,6 +55,7 @@ pub use error::{Direction, Problem, WireError};
 pub use fields::{CurrentLeader, millis};
 pub use frame::{encode_request, encode_response, parse_request, parse_response};
 pub use group_record::{GroupRecordError, decode_group_record, encode_group_record};
+pub(crate) use group_record::{decode_annotated_record, encode_annotated_record};
 pub use head::{RequestHead, correlation_id};
 pub use metadata_record::{
     MetadataRecordError, decode_metadata_record, encode_metadata_batch, encode_metadata_record,

@@ -12,10 +12,11 @@ use super::super::message::{Allowance, FetchPart, Fetched, Question};
 use super::super::place::Place;
 use super::super::shard::Surroundings;
 use super::{Asked, Groups};
-use crate::protocol::group::coordinator::{Input, Record};
+use crate::protocol::group::coordinator::Input;
 use crate::protocol::partition::{Fetch, Fetcher, Partition};
 use crate::record;
 use crate::types::{ErrorCode, MonotonicTime, Offset, TopicPartition};
+use crate::wire;
 
 const BYTES_MAX: usize = 8 << 20;
 /// How long one fetch waits for the high watermark before the next is sent.
@@ -113,7 +114,7 @@ impl Groups {
         for entry in record::records(batch).into_iter().flatten().flatten() {
             let key = batch.slice_ref(entry.key.unwrap_or_default());
             let value = entry.value.map(|value| batch.slice_ref(value));
-            match Record::decode_annotated_record(&key, value.as_ref()) {
+            match wire::decode_annotated_record(&key, value.as_ref()) {
                 Ok((record, annotation)) => seat.machine.replay(record, annotation),
                 Err(error) => at.place.tell(format_args!(
                     "offsets partition {}: a record is passed over: {error}",

@@ -36,6 +36,7 @@ use crate::protocol::group::topics::Topics;
 use crate::protocol::partition::RequestId;
 use crate::record::BatchBuilder;
 use crate::types::{Acks, ErrorCode, LeaderEpoch, MonotonicTime, Offset, TopicPartition};
+use crate::wire;
 
 /// `offsets.commit.timeout.ms`: whoever waits for an append that is not committed by then is told so.
 const APPEND_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -221,7 +222,7 @@ impl Groups {
         self.batch.start(wall_ms);
         for record in records {
             let annotation = seat.machine.annotation(record);
-            let (key, value) = Record::encode_annotated_record(record, &annotation, wall_ms);
+            let (key, value) = wire::encode_annotated_record(record, &annotation, wall_ms);
             self.batch.push_nullable(0, Some(&key), value.as_deref());
         }
         self.append_batch(at, id, Asked::Append(append));

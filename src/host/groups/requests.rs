@@ -27,10 +27,9 @@ use super::topic::{offsets_topic, partition};
 use crate::protocol::group::coordinator::{
     ClientIdentity, CommitOffsets, CommittedOffset, Details, Join, MemberIdentity, Request, Sync,
 };
-use crate::protocol::group::subscription::Subscription;
 use crate::protocol::group::{Generation, GroupPartition, MemberId};
 use crate::types::{ErrorCode, Offset, PartitionId, TopicPartition};
-use crate::wire::{RequestHead, Response};
+use crate::wire::{self, RequestHead, Response};
 
 /// First version of JoinGroup that is told its id before it joins, and that can be told to assign
 /// nothing.
@@ -244,7 +243,7 @@ pub(in crate::host) fn delete_offsets(
     });
     let delete = Request::DeleteOffsets(partitions.collect());
     let details =
-        Details { subscribed_topics: Some(Subscription::subscribed_topics), ..Details::default() };
+        Details { subscribed_topics: Some(wire::subscribed_topics), ..Details::default() };
     let response = Response::OffsetDelete(Default::default());
     split_detailed(shard, version, response, [(ask.group_id, delete, details)])
 }

@@ -2,9 +2,12 @@
 
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
-use kafka_protocol::messages::{ListOffsetsRequest, OffsetFetchRequest, TopicName};
+use kafka_protocol::messages::{
+    ApiVersionsRequest, DescribeClusterRequest, ListOffsetsRequest, OffsetFetchRequest, TopicName,
+};
 
 use super::*;
+use crate::protocol::metadata::ELR_FEATURE;
 use crate::types::{ProducerEpoch, ProducerId};
 use crate::wire::Request;
 
@@ -159,4 +162,25 @@ fn only_a_producer_that_outlived_its_topic_may_begin_with_any_sequence() {
     leader.host.on_message(&mut leader.io, Message::Metadata(records));
     assert_eq!(produce(leader, 999), ErrorCode::None);
     assert_eq!(produce(leader, 1000), ErrorCode::OutOfOrderSequenceNumber);
+}
+
+#[test]
+fn api_versions_lists_features() {
+    let named = ApiVersionsRequest::default()
+        .with_client_software_name("test".into())
+        .with_client_software_version("1".into());
+    let Response::ApiVersions(response) = call(&mut Leader::of(1), 4, &Request::ApiVersions(named))
+    else {
+        panic!()
+    };
+    assert!(response.supported_features.iter().any(|it| it.name.as_str() == ELR_FEATURE));
+}
+
+#[test]
+fn a_broker_does_not_pass_brokers_off_as_controllers() {
+    let request = Request::DescribeCluster(DescribeClusterRequest::default().with_endpoint_type(2));
+    let Response::DescribeCluster(response) = call(&mut Leader::of(1), 1, &request) else {
+        panic!()
+    };
+    assert_eq!(response.error_code, ErrorCode::MismatchedEndpointType.code());
 }

@@ -11,7 +11,10 @@ use crate::protocol::group::reconcile::{
 };
 use crate::protocol::group::{GroupPartition, MemberId};
 use crate::types::PartitionId;
-use crate::wire::{GroupRecordError, decode_group_record, encode_group_record};
+use crate::wire::{
+    GroupRecordError, decode_annotated_record, decode_group_record, encode_annotated_record,
+    encode_group_record,
+};
 
 pub(super) fn vectors(messages: &[&str]) -> Vec<Value> {
     let all =
@@ -186,8 +189,8 @@ fn topic_ids_and_subscriptions_round_trip() {
         ),
     ] {
         let record = Record { group: "g".to_owned(), change };
-        let (key, value) = Record::encode_annotated_record(&record, &annotation, 9);
-        assert_eq!(Record::decode_annotated_record(&key, value.as_ref()), Ok((record, annotation)));
+        let (key, value) = encode_annotated_record(&record, &annotation, 9);
+        assert_eq!(decode_annotated_record(&key, value.as_ref()), Ok((record, annotation)));
         let value = value.unwrap();
         assert!(
             (0..value.len())
