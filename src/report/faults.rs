@@ -72,5 +72,8 @@ pub fn kept(cell: &Cell) -> Option<String> {
         sum(|check| check.visible_lost),
         sum(|check| check.divergent_partitions),
     );
-    Some(text)
+    Some(match sum(|check| check.expired) {
+        0 => text,
+        expired => format!("{text}; {expired} expired before the replicas were read"),
+    })
 }
