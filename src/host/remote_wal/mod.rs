@@ -149,7 +149,13 @@ impl<L: Log> RemoteWal<L> {
                 }
             }
             StoreEvent::Heard(events) => {
-                for event in events.iter() {
+                // A broker that has restarted is about to delete its earlier objects.
+                let is_outdated = |event: &Event| {
+                    let Event::Add(added) = event else { return false };
+                    let broker = at.shard.metadata.broker(added.broker);
+                    broker.is_some_and(|broker| broker.epoch > added.broker_epoch)
+                };
+                for event in events.iter().filter(|event| !is_outdated(event)) {
                     storing::hear(&mut self.uploads, now, event, |id| replicas.slot(id).is_some());
                 }
             }

@@ -92,7 +92,7 @@ impl Idempotent {
         let batch = &mut self.outstanding[index];
         let is_new = error == ErrorCode::None && !batch.is_acknowledged;
         match error {
-            ErrorCode::None => {
+            ErrorCode::None if is_new => {
                 batch.is_acknowledged = true;
                 while self.outstanding.front().is_some_and(|oldest| oldest.is_acknowledged) {
                     self.outstanding.pop_front();
