@@ -80,8 +80,9 @@ fn parts(cell: &Cell) -> Option<Bar> {
     let measured = format!("{ratio:.2}x {}", numbers::latency(floor.floor_ns));
     // Repeats keep no service time: their spread is that of the acknowledgement latency.
     let p50 = |latency: &Latency| latency.percentiles_ns.get("p50").map(|ns| *ns as f64);
-    let scaled = |own: &Latency| Some(ratio * p50(own)? / p50(&cell.latency.acknowledged)?);
-    let ratios = Vec::from_iter(cell.repeats.iter().filter_map(|it| scaled(&it.acknowledged)));
+    let medians = Vec::from_iter(cell.repeats.iter().filter_map(|it| p50(&it.acknowledged)));
+    let mean = medians.iter().sum::<f64>() / medians.len() as f64;
+    let ratios = Vec::from_iter(medians.iter().map(|median| ratio * median / mean));
     Some(bar(cell, expected, measured, ratio <= PARTS_MAX)?.unless_crossed(&ratios, ..=PARTS_MAX))
 }
 
