@@ -224,7 +224,7 @@ fn a_load_is_asked_for_by_the_keys_of_a_workload() {
     for (wrong, words) in [
         ("rate", "must be KEY=VALUE with a key of rate, partitions"),
         ("speed=1", "speed: must be one of rate, partitions"),
-        ("rate=5", "rate: must be records per second"),
+        ("rate=5/m", "rate: must be records per second"),
         ("partitions=0", "partitions: must be 1 to"),
         ("record_bytes=0", "record_bytes: must be 1B to"),
     ] {

@@ -71,7 +71,7 @@ fn workloads_fit_their_schema_and_name_it() {
 }
 
 /// Bad only by what two keys say together, or by what text stands for: beyond a schema.
-const BEYOND_A_SCHEMA: [&str; 32] = [
+const BEYOND_A_SCHEMA: [&str; 33] = [
     "arrival-in-closed-mode",
     "batch-larger-than-message-max",
     "closed-loop-without-answers",
@@ -94,6 +94,7 @@ const BEYOND_A_SCHEMA: [&str; 32] = [
     "heartbeat-slower-than-session",
     "idempotent-without-retries",
     "journal-directory-unused",
+    "journal-too-small",
     "min-isr-above-replication-factor",
     "rate-above-max",
     "rate-in-max-mode",

@@ -162,6 +162,7 @@ impl<'a> Found<'a> {
     ) -> Result<u64, ConfigError> {
         let value = match (self.get(key), default) {
             (Some(Scalar::Integer(value)), _) => u64::try_from(*value).ok(),
+            (Some(Scalar::Text(text)), _) => text.trim().parse::<u64>().ok(),
             (None, Some(default)) => return Ok(default),
             _ => None,
         };
@@ -273,6 +274,13 @@ mod tests {
             };
             expect_file![file.with_extension("txt")].assert_eq(&golden);
         }
+    }
+
+    #[test]
+    fn whole_numbers_may_be_quoted() {
+        let text = "topics: 1\npartitionsPerTopic: 3\nmessageSize: 100\ntestDurationMinutes: 1\n";
+        let read = |text: &str| translated(Path::new("w"), text).expect("a good workload");
+        assert_eq!(read(&text.replace("100", "'100'")), read(text));
     }
 
     #[test]
