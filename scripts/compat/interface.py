@@ -42,6 +42,8 @@ def command_line(program: Program) -> Iterator[str]:
         for option in (" ".join(text.split()) for text in options[1:]):
             flags = re.findall(r"(?:^|(?<=^-\w, )|alias: |aliases: )(--?[\w-]+)", option)
             yield from (f"flag {command} {flag}" for flag in flags)
+            for default in re.findall(r"\[default: ([^]]*)", option):
+                yield f"flag {command} {flags[0]} default {default}"
             for values in re.findall(r"\[possible values: ([^]]*)", option):
                 yield from (f"flag {command} {flags[0]}={value}" for value in values.split(", "))
     for command in INVALID_COMMANDS:

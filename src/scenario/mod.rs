@@ -22,6 +22,7 @@ mod book;
 pub mod cell;
 mod cpu_use;
 pub mod crew;
+mod deprecated;
 mod evidence;
 mod faulted;
 pub mod floors;
@@ -45,3 +46,6 @@ mod saturation;
 mod space;
 pub mod subject;
 mod traffic;
+
+#[allow(deprecated, reason = "keeps released paths")]
+pub use deprecated::{child, cluster, drive, local_cluster};

@@ -22,6 +22,8 @@ use crate::system::hosts::{HostError, Hosts};
 use super::block::Run;
 use super::book::{Book, Origin};
 use super::crew::CrewError;
+#[allow(deprecated, reason = "keeps a released path")]
+pub use super::deprecated::preflight;
 use super::floors::RunFloors;
 use super::objects::RunObjects;
 use super::place::Place;

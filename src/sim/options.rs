@@ -312,7 +312,7 @@ impl Options {
     }
 
     /// Whether the unclean recovery manager is at work.
-    fn inspects_logs(&self) -> bool {
+    pub fn inspects_logs(&self) -> bool {
         self.controller.elr_level == 2 && self.controller.unclean_recovery_manager
     }
 

@@ -28,6 +28,7 @@ mod commit;
 mod contents;
 mod cut;
 mod delete;
+mod deprecated;
 mod device;
 mod disk_faults;
 mod error;

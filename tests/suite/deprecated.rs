@@ -5,10 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ackmark::config::defaults;
-use ackmark::config::workload::{Arrival, CommitRouteChoice, Retry};
-use ackmark::node;
+use ackmark::config::workload::{Arrival, CommitRouteChoice, Retry, Workload};
+use ackmark::scenario::progress::Progress;
 use ackmark::types::DurabilityMode;
 use ackmark::wire::ApiKey;
+use ackmark::{node, scenario};
 
 use crate::cluster::{Cluster, Shape};
 
@@ -35,4 +36,12 @@ fn old_paths_reach_a_running_cluster() {
         stop.store(true, Ordering::Relaxed);
     });
     assert_eq!(leaders, [cluster.address(2)]);
+
+    let workload = Workload::from_file("fixtures/releases/workload.toml".as_ref()).unwrap();
+    scenario::run::preflight(&workload, &cluster.data_dir(1)).unwrap();
+    let (updates, _receiver) = crossbeam::channel::unbounded();
+    let (stop, mut progress) = (AtomicBool::new(false), Progress::new(updates, false));
+    let run_id = "00000000-0000-4000-8000-000000000000";
+    let result = scenario::drive::run(&workload, cluster.address(1), run_id, &stop, &mut progress);
+    assert_eq!(result.unwrap().cells[0].counts.acknowledged_records, 200);
 }

@@ -1,0 +1,74 @@
+//! Public paths of release 1722c1f that have since moved or been replaced.
+
+use std::path::{Path, PathBuf};
+
+use super::run::RunError;
+use super::subject::Premises;
+use crate::config::workload::Workload;
+
+/// Child processes.
+#[deprecated(note = "use `system::child`")]
+pub mod child {
+    pub use crate::system::child::{Child, ChildError, Launch, free_addresses, stop_all};
+}
+
+/// The cluster of a run.
+#[deprecated(note = "use `system::embedded`")]
+pub mod cluster {
+    pub use crate::system::embedded::{Cluster, ClusterError, Plan};
+}
+
+/// The cluster of `ackmark cluster`.
+#[deprecated(note = "use `system::kept`")]
+pub mod local_cluster {
+    pub use crate::system::kept::{LocalCluster, LocalClusterError, Node, Plan};
+}
+
+/// Load against an existing cluster.
+#[deprecated(note = "use `scenario::run::run` with `Subject::External`")]
+pub mod drive {
+    use std::net::SocketAddr;
+    use std::sync::atomic::AtomicBool;
+
+    use crate::client::access::Access;
+    use crate::config::workload::Workload;
+    use crate::results::schema::RunResult;
+    use crate::scenario::progress::Progress;
+    pub use crate::scenario::run::RunError as DriveError;
+    use crate::scenario::run::Settings;
+    use crate::scenario::subject::{Subject, check_external};
+
+    /// Runs `workload` against `bootstrap` until it ends or `stop` is set.
+    ///
+    /// # Errors
+    /// [`DriveError`] if no cell could be measured.
+    pub fn run(
+        workload: &Workload,
+        bootstrap: SocketAddr,
+        run_id: &str,
+        stop: &AtomicBool,
+        progress: &mut Progress,
+    ) -> Result<RunResult, DriveError> {
+        check_external(workload, &bootstrap.to_string())?;
+        let subject = Subject::External(bootstrap, Access::default());
+        let settings = Settings { workload: workload.clone(), subject, run_id: run_id.to_owned() };
+        crate::scenario::run::run(&settings, stop, progress)
+    }
+}
+
+/// Checks that `workload` can run in `data_dir`.
+///
+/// # Errors
+/// [`RunError::Unfit`], which names what is missing.
+#[deprecated(note = "`scenario::run::run` makes these checks")]
+pub fn preflight(workload: &Workload, data_dir: &Path) -> Result<(), RunError> {
+    let premises = Premises {
+        data_dir: data_dir.to_owned(),
+        executable: PathBuf::new(),
+        floors: false,
+        metrics: None,
+        kafka: None,
+        hosts: None,
+    };
+    Ok(premises.check(workload)?)
+}
