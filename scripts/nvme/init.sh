@@ -51,8 +51,9 @@ mount_layout() {
         stripe /dev/md1 through-a through-b && ext4 /dev/md1
         ;;
     btrfs-on-dm)
+        # With data checksums, newer kernels buffer direct writes, and ackmark refuses the run.
         map pool "$(drive btrfs)" && mkfs.btrfs -qfK /dev/mapper/pool &&
-            mount -t btrfs /dev/mapper/pool /data
+            mount -t btrfs -o nodatacow /dev/mapper/pool /data
         ;;
     *) return 1 ;;
     esac

@@ -4,6 +4,7 @@ use super::*;
 use crate::environment::tests::sysfs_tree;
 
 const LINUX_6_1: &str = include_str!("../../../fixtures/sysfs/linux-6.1.txt");
+const LINUX_6_12: &str = include_str!("../../../fixtures/sysfs/linux-6.12.txt");
 
 /// Facts, effective cache mode and counters of a device.
 fn read(listing: &str, name: &str) -> (DeviceFacts, String, DeviceCounters) {
@@ -24,6 +25,10 @@ fn multipath_md_and_dm_are_nvme_and_their_flushes_are_counted() {
         (LINUX_6_1, "md0", 890, 2 * 123, "write back"),
         (LINUX_6_1, "dm-0", 1008, 2 * 123, "write back"),
         (LINUX_6_1, "md1", 891, 0, "write through"),
+        // Multipath: the visible device counts writes, but no flushes.
+        (LINUX_6_12, "nvme3n1", 762, 139, "write back"),
+        (LINUX_6_12, "dm-0", 1087, 2 * 140, "write back"),
+        (LINUX_6_12, "md1", 957, 0, "write through"),
     ] {
         let (facts, cache, counters) = read(listing, name);
         assert!(facts.is_nvme() && !facts.is_virtual(), "{facts:?}");
