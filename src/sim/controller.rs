@@ -39,6 +39,8 @@ pub struct Controllers {
     questions: BTreeMap<ConnectionId, Question>,
     /// Requests to the machine so far.
     asked: u64,
+    /// Metadata fetches end before each registration, as a size limit might have it.
+    splits_fetches: bool,
 }
 
 /// A connection; as Kafka has it, one request is worked on at a time.
@@ -87,7 +89,7 @@ pub struct Outbox<'a> {
 
 impl Controllers {
     /// Voters with an empty metadata log, before any of them takes over.
-    pub fn new(settings: Settings) -> Controllers {
+    pub fn new(settings: Settings, splits_fetches: bool) -> Controllers {
         let (metadata, start) = (ClusterMetadata::default(), MonotonicTime::ZERO);
         let unheard = &mut Vec::new();
         Controllers {
@@ -101,6 +103,7 @@ impl Controllers {
             waiting: BTreeMap::new(),
             questions: BTreeMap::new(),
             asked: 0,
+            splits_fetches,
         }
     }
 
@@ -246,6 +249,8 @@ impl Controllers {
         if is_active && news.is_none() && *deadline > out.io.now() {
             return;
         }
+        let news =
+            news.map(|news| if self.splits_fetches { before_registration(news) } else { news });
         let batch = |news| wire::encode_metadata_batch(news, from, LeaderEpoch(0), 0);
         let partition = FetchPartitionResponse {
             error: if is_active { ErrorCode::None } else { ErrorCode::NotLeaderOrFollower },
@@ -329,6 +334,12 @@ impl Controllers {
             }
         }
     }
+}
+
+/// The first of `records`, and those after it up to the next registration.
+fn before_registration(records: &[Record]) -> &[Record] {
+    let mut runs = records.chunk_by(|_, next| !matches!(next, Record::RegisterBroker(_)));
+    runs.next().unwrap_or(records)
 }
 
 fn encode(head: &RequestHead, response: Response) -> Option<Bytes> {

@@ -72,7 +72,13 @@ impl<'t> World<'t> {
         World {
             agenda: Agenda::new(options.network),
             faults: Faults::new(options.faults.clone()),
-            cluster: Cluster { controllers: Controllers::new(options.controller.clone()), brokers },
+            cluster: Cluster {
+                controllers: Controllers::new(
+                    options.controller.clone(),
+                    options.faults.early_roles,
+                ),
+                brokers,
+            },
             clients: Clients::new(options.clients, partitions(), archive),
             witness: Witness::new(partitions(), options.promises, only),
             store: store::Buckets::default(),
