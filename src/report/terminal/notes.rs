@@ -58,8 +58,7 @@ pub(super) fn heading(result: &RunResult) -> String {
 
 /// One line for each marked row: what did not run as labelled.
 pub(super) fn marks(result: &RunResult) -> String {
-    let marked = result.cells.iter().filter(|cell| !cell.marks().is_empty());
-    let lines = marked.map(|cell| hanging(&cell.name, &cell.marks().join(", "))).collect();
+    let lines = lines_by_cell(result, |cell| cell.marks().join(", "));
     titled(
         "?: did not run as labelled; the causes are under \"before you believe a figure\"",
         lines,
@@ -73,14 +72,27 @@ pub(super) fn observed(result: &RunResult) -> String {
             [("connections", "1"), ("pin", "false"), ("replication", "direct")]
                 .into_iter()
                 .filter_map(|(factor, default)| {
-                    cell.observation(factor)
-                        .filter(|it| it.asked != default && it.observed.is_some())
+                    cell.observation(factor).filter(|it| {
+                        it.asked != default && it.observed.is_some() && !it.is_marked()
+                    })
                 })
                 .map(|observation| observation.detail.as_str())
                 .collect();
-        (!details.is_empty()).then(|| hanging(&cell.name, &details.join("; ")))
+        details.join("; ")
     };
-    titled("observed", result.cells.iter().filter_map(line).collect())
+    titled("observed", lines_by_cell(result, line))
+}
+
+/// A line for each cell that has a text, or a single one if all have the same.
+fn lines_by_cell(result: &RunResult, text: impl Fn(&Cell) -> String) -> Vec<String> {
+    let mut texts: Vec<(&str, String)> =
+        result.cells.iter().map(|cell| (cell.name.as_str(), text(cell))).collect();
+    if texts.len() > 1 && texts.iter().all(|other| other.1 == texts[0].1) {
+        texts.truncate(1);
+        texts[0].0 = "all cells";
+    }
+    texts.retain(|(_, text)| !text.is_empty());
+    texts.iter().map(|(name, text)| hanging(&format!("{name}:"), text)).collect()
 }
 
 /// What `n/a (10k)` means, if it occurs.
