@@ -21,9 +21,10 @@ pub(crate) mod node {
         pub use crate::client::blocking::{Client, ClientError};
     }
 
-    /// Thread priority for metrics exporters.
-    #[deprecated(note = "use `measure::threads`")]
+    /// Metrics over HTTP.
+    #[deprecated(note = "use `measure::exporter` and `measure::threads`")]
     pub mod exporter {
+        pub use crate::measure::exporter::spawn;
         pub use crate::measure::threads::stand_back;
     }
 

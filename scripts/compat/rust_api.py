@@ -3,7 +3,7 @@
 
 A removed path, a changed signature, a lost trait implementation, a new required trait item, or a new
 member of an exhaustive struct or enum fails. Exceptions: fixtures/releases/grown.txt names types
-that may have more members, and a release's changed.txt names paths that may differ in any way.
+that may have more members, and a release's changed.txt names paths that differ or are removed.
 """
 
 import argparse
@@ -69,10 +69,10 @@ def reason(fact: str, current: set[str]) -> str:
     return f"now {now}"
 
 
-def exceptions(file: Path) -> set[str]:
-    """The first word of every line that is not a comment."""
+def exceptions(file: Path) -> dict[str, str]:
+    """The path and the remark of every line that is not a comment."""
     text = file.read_text() if file.exists() else ""
-    return set(re.findall(r"^\w\S*", text, re.MULTILINE))
+    return dict(re.findall(r"^(\w\S*) ?(.*)", text, re.MULTILINE))
 
 
 def main() -> None:
@@ -86,11 +86,15 @@ def main() -> None:
         return
     listings = sorted(RELEASES.glob("*/rust-api.txt.gz"))
     errors = [] if listings else [f"{RELEASES}: no listings"]
-    grown = exceptions(RELEASES / "grown.txt")
+    grown = set(exceptions(RELEASES / "grown.txt"))
     for listing in listings:
         release, changed = listing.parent.name, exceptions(listing.with_name("changed.txt"))
         old = gzip.decompress(listing.read_bytes()).decode().splitlines()
-        found = [(path, why) for path, why in breaks(old, current, grown) if path not in changed]
+        found = [
+            (path, why)
+            for path, why in breaks(old, current, grown)
+            if path not in changed or (why == "removed" and changed[path] != why)
+        ]
         errors += [f"{release}: {path} {why}" for path, why in found]
         print(f"{release}: {len(by_path(old))} paths, {len(changed)} exempt, {len(found)} breaks")
     if errors:

@@ -8,9 +8,10 @@
 //! | `log_start_follows_machine` | a log starts where its machine says, as far as it is durable |
 //! | `retention_bounds_logs` | at peace no replica has a segment that the topic's limits let go |
 
-use std::cell::RefCell;
+#![allow(clippy::disallowed_types, reason = "never contended: keeps `LoneBroker` Send and Sync")]
+
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::disk::Disk;
 use super::log::SimLog;
@@ -50,24 +51,28 @@ impl Limits {
 
 /// Of each partition, a log with all that has expired anywhere. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct Archive(Rc<RefCell<BTreeMap<TopicPartition, Disk>>>);
+pub struct Archive(Arc<Mutex<BTreeMap<TopicPartition, Disk>>>);
 
 impl Archive {
+    fn disks(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, Disk>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// What `disk` holds before `start` has expired.
     pub fn keep(&self, id: TopicPartition, disk: &Disk, start: Offset) {
         if self.digest_at(id, start) != disk.digest_at(start) {
-            self.0.borrow_mut().insert(id, disk.clone());
+            self.disks().insert(id, disk.clone());
         }
     }
 
     /// The digest of what expired before `start`.
     pub fn digest_at(&self, id: TopicPartition, start: Offset) -> Option<u64> {
-        self.0.borrow().get(&id)?.digest_at(start)
+        self.disks().get(&id)?.digest_at(start)
     }
 
     /// The disk of a log that restarts at `start`. After a lossy election its past may be unknown.
     pub fn restarted(&self, id: TopicPartition, start: Offset) -> Disk {
-        let mut disk = self.0.borrow().get(&id).cloned().unwrap_or_default();
+        let mut disk = self.disks().get(&id).cloned().unwrap_or_default();
         if disk.truncate(start) != start {
             disk.restart(start);
         }
