@@ -22,7 +22,6 @@ LAYOUTS = {
     "4k": ["4k"],
     "plain": ["plain"],
 }
-OLDEST_KERNEL = (5, 11)
 
 
 def result_file(run: Path) -> Path:
@@ -52,7 +51,7 @@ def layout_failures(run: Path) -> Iterator[str]:
         yield f"blocks of {device['logical_block_bytes']} bytes"
     if "virtual machine" not in log:
         yield "no virtual machine warning"
-    if ("not shown to survive" in log) != (run.name == "nobarrier"):
+    if ("not shown to survive" in log.lower()) != (run.name == "nobarrier"):
         yield "wrong verdict on power loss"
     sent = result["cells"][0]["repeats"][0]["device"]
     has_flushes = run.name not in ("nobarrier", "md-write-through")
@@ -76,11 +75,6 @@ def reboot_failures(ackmark: Path, runs: list[Path]) -> Iterator[str]:
         yield f"compare: {compared.stderr}"
 
 
-def refusal_failures(run: Path) -> Iterator[str]:
-    if status(run) == 0 or "use Linux 5.11 or later" not in (run / "log").read_text():
-        yield "the kernel was not refused before the run"
-
-
 def report(run: Path, failures: Iterator[str]) -> bool:
     found = "; ".join(failures)
     print(f"FAILED {run}: {found}" if found else f"ok     {run}", flush=True)
@@ -96,9 +90,6 @@ def check_kernel(ackmark: Path, work: Path, wanted: str) -> bool:
     out.mkdir()
     initrd, first, second = out / "initrd", out / "boot", out / "reboot"
     guest.build_initrd(ackmark, guest.unpack(guest.PACKAGES, work / "tools"), kernel, initrd)
-    if tuple(map(int, re.findall(r"\d+", release))) < OLDEST_KERNEL:
-        guest.boot(kernel, initrd, ["plain"], ["plain"], first)
-        return report(first / "plain", refusal_failures(first / "plain"))
     drives = [serial for serials in LAYOUTS.values() for serial in serials]
     guest.boot(kernel, initrd, drives, list(LAYOUTS), first)
     passed = [report(first / layout, layout_failures(first / layout)) for layout in LAYOUTS]

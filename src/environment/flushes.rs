@@ -130,10 +130,10 @@ fn sync_some(folder: &Path) -> std::io::Result<()> {
         write_bytes: TRIAL_WRITE_BYTES,
         file_bytes: TRIAL_SYNCS * TRIAL_WRITE_BYTES as u64,
     });
-    let removed = std::fs::remove_file(&trial);
-    let mut file = file?;
-    removed?;
-    (0..TRIAL_SYNCS).try_for_each(|_| file.write_next().map(drop))
+    // The file keeps its name until the end: btrfs skips the sync of an unlinked file.
+    let synced =
+        file.and_then(|mut file| (0..TRIAL_SYNCS).try_for_each(|_| file.write_next().map(drop)));
+    synced.and(std::fs::remove_file(&trial))
 }
 
 /// Libraries that stand between the program and the system's own calls: `LD_PRELOAD` and
