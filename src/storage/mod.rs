@@ -15,7 +15,7 @@
 //! | `segments` layout | `write`, `commit`, `flushing`, `submit`, `mode` |
 //! | `journal` layout | `journaled`, `journal`, `shard` |
 //! | rolling and shortening | `segments`, `segment`, `cut`, `retention`, `delete`, `unwritten` |
-//! | background threads | `background`, `queue`, `tasks`, `preparer`, `allocation` |
+//! | background threads | `background`, `queue`, `tasks`, `preparer`, `allocation`, `reclaim` |
 //! | start and stop | `open`, `recovery`, `scan`, `rest`, `close`, `stored_files`, `versions` |
 //! | small files | `index`, `checkpoint`, `log_start`, `producer_state` |
 
@@ -45,6 +45,7 @@ mod preparer;
 mod producer_state;
 mod queue;
 mod read;
+mod reclaim;
 mod recovery;
 mod rest;
 mod retention;

@@ -162,7 +162,12 @@ impl LogOptions<'_> {
         let start = LogPosition { segment: end, position: 0, offset: end };
         let tail = Tail::new(config, spec.block_bytes, pool, start);
         let directory = self.directory.to_path_buf();
-        let files = LogFiles::new(directory.clone(), spec, recovered.recovery_point);
+        let files = LogFiles::new(
+            directory.clone(),
+            spec,
+            preparer.reclaimer.clone(),
+            recovered.recovery_point,
+        );
         let background = Background::new(preparer.queue(files, notifier));
         PartitionLog {
             topic_id,

@@ -16,6 +16,7 @@ use crossbeam::channel::{Receiver, Sender, unbounded};
 use super::allocation::{PIECE_BYTES, SegmentSpec};
 use super::disk_faults::DiskFaults;
 use super::queue::{Executor, Job, Notifier, Queue, lock};
+use super::reclaim::Reclaimer;
 use super::{StorageError, device};
 use crate::measure::threads;
 
@@ -136,6 +137,7 @@ pub struct Preparer {
     tasks: Sender<Arc<dyn Job>>,
     urgent: Arc<AtomicUsize>,
     faults: Option<Arc<DiskFaults>>,
+    pub(super) reclaimer: Reclaimer,
 }
 
 impl Preparer {
@@ -154,14 +156,17 @@ impl Preparer {
     pub fn start() -> Result<Preparer, StorageError> {
         let orders = start_threads("log-preparer", 1)?;
         let tasks = start_threads("log-files", TASK_THREADS)?;
-        Ok(Preparer { orders, tasks, urgent: Arc::default(), faults: None })
+        let reclaimer = Reclaimer::start()
+            .map_err(StorageError::io("start the thread", Path::new("log-reclaimer")))?;
+        Ok(Preparer { orders, tasks, reclaimer, urgent: Arc::default(), faults: None })
     }
 
     /// Without threads: the test runs the jobs, in the order it likes.
     #[cfg(test)]
     pub(super) fn manual() -> (Preparer, Receiver<Arc<dyn Job>>) {
         let (tasks, jobs) = unbounded();
-        (Preparer { orders: tasks.clone(), tasks, urgent: Arc::default(), faults: None }, jobs)
+        let (orders, reclaimer) = (tasks.clone(), Reclaimer::default());
+        (Preparer { orders, tasks, reclaimer, urgent: Arc::default(), faults: None }, jobs)
     }
 
     pub(super) fn queue<E: Executor>(

@@ -12,6 +12,7 @@ use super::allocation::SegmentSpec;
 use super::index::Index;
 use super::log_start::{self, LogStart};
 use super::queue::Executor;
+use super::reclaim::Reclaimer;
 use super::segment::{find_batch, index_path, remove_if_there, remove_segment, segment_path};
 use super::{StorageError, checkpoint, delete, device, producer_state};
 use crate::measure::storage::{Counter, StorageCounters};
@@ -110,6 +111,7 @@ pub(super) enum Done {
 pub(super) struct LogFiles {
     directory: PathBuf,
     spec: SegmentSpec,
+    reclaimer: Reclaimer,
     /// As stored.
     pub(super) recovery_point: Offset,
     /// The segment that [`Task::Write`] wrote last.
@@ -162,10 +164,16 @@ impl Executor for LogFiles {
 }
 
 impl LogFiles {
-    pub(super) fn new(directory: PathBuf, spec: SegmentSpec, recovery_point: Offset) -> LogFiles {
+    pub(super) fn new(
+        directory: PathBuf,
+        spec: SegmentSpec,
+        reclaimer: Reclaimer,
+        recovery_point: Offset,
+    ) -> LogFiles {
         LogFiles {
             directory,
             spec,
+            reclaimer,
             recovery_point,
             writing: None,
             has_unsynced_names: false,
@@ -298,7 +306,7 @@ impl LogFiles {
         }
         log_start::store(&self.directory, start)?;
         for &segment in expired {
-            remove_segment(&self.path(segment))?;
+            self.reclaimer.remove(&self.path(segment))?;
             StorageCounters::global().mark(Counter::Deletions);
         }
         Ok(())
