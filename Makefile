@@ -135,7 +135,7 @@ throughput: build
 torture: build
 	$(ACKMARK) torture --minutes 10 --seed $(SEED) --data "$(DATA)"
 
-# run all experiments of docs/experiments into results/experiments; QUICK=1 for a look
+# run all experiments of docs/experiments.md into results/experiments; QUICK=1 for a look
 experiments: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(EXPERIMENTS)
 

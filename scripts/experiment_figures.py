@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints the tables of docs/experiments from stored results: experiment_figures.py NAME...
+"""Prints the tables of docs/experiments.md from stored results: experiment_figures.py NAME...
 
 One row a cell, in Markdown, for results/experiments/NAME and NAME-*; times in milliseconds as
 "median / longest". Reads result.json.gz or result.json alone.

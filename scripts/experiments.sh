@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs experiments: scripts/experiments.sh NAME... ; each NAME is one page in docs/experiments and one
+# Runs experiments: scripts/experiments.sh NAME... ; each NAME is described in docs/experiments.md and one
 # or more workloads, NAME.toml and NAME-*.toml. Results replace the ones in results/experiments,
 # packed.
 # From the environment: ACKMARK (the program), DATA (where brokers keep their data), QUICK=1.

@@ -1,7 +1,37 @@
 //! Measures what durability costs an acknowledged write: page cache, fsync and O_DIRECT under
 //! Kafka's replication rules, with a real log, real followers and a real controller.
 //!
-//! The rooms, in reading order; `ARCHITECTURE.md` says what each may import.
+//! # Entry points
+//!
+//! - [`config::workload::Workload`] parses and validates a workload file.
+//! - [`results::folder::load`] reads a stored result into a [`results::schema::RunResult`].
+//! - [`report::terminal::render`] and [`report::html::render`] format results.
+//! - [`cli::main`] is the `ackmark` command.
+//!
+//! ```no_run
+//! use std::path::Path;
+//!
+//! let result = ackmark::results::folder::load(Path::new("results/experiments/remote-wal"))?;
+//! print!("{}", ackmark::report::terminal::render(&result));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # Layers
+//!
+//! Each layer depends only on those listed before it. `ARCHITECTURE.md` has the dependencies of
+//! each module.
+//!
+//! 1. **Protocol**, without I/O: [`types`], [`record`] (record batches), [`protocol`] (state
+//!    machines), [`wire`] (Kafka messages), [`checker`] (data verification).
+//! 2. **Runtime**: [`measure`] (clock, histograms), [`experiment`] (workload keys), [`config`]
+//!    (parsing), [`engine`] (event loops), [`storage`] (partition logs), [`store`] (object store),
+//!    [`environment`] (host and device probes).
+//! 3. **Cluster**: [`host`] (broker request handling), [`node`] (broker and controller processes),
+//!    [`sim`] (deterministic simulation).
+//! 4. **Benchmark**: [`client`], [`driver`] (load generator), [`faults`], [`system`] (cluster under
+//!    test), [`results`] (stored format), [`scenario`] (orchestration), [`live`] (monitoring).
+//! 5. **Analysis and command line**: [`report`], [`compare`], [`history`], [`model`]
+//!    (experimental), [`cli`].
 
 pub mod types;
 

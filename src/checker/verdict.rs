@@ -225,11 +225,11 @@ impl Judge<'_> {
             many => format!("{many} acknowledged records are"),
         };
         if let Some(first) = lost.first.filter(|_| self.promise.acknowledged) {
-            self.broken(format!("{} lost, the first told at offset {first}", records(lost)));
+            self.broken(format!("{} lost, starting at offset {first}", records(lost)));
         }
         if let Some(first) = moved.first.filter(|_| self.promise.acknowledged) {
             let records = records(moved);
-            self.broken(format!("{records} elsewhere, the first told at offset {first}"));
+            self.broken(format!("{records} elsewhere, starting at offset {first}"));
         }
     }
 

@@ -22,7 +22,7 @@ pub struct CompareArguments {
     /// What was there before: a run's folder (results/NAME/TIME) or its result.json, plain or packed
     #[arg(value_name = "BASE")]
     base: PathBuf,
-    /// What is set against it
+    /// Result to compare with the baseline
     #[arg(value_name = "NEW")]
     new: PathBuf,
     #[command(flatten)]

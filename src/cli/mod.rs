@@ -49,7 +49,7 @@ use crate::config::files::expand_home;
 /// Measures what durability costs an acknowledged write: page cache, fsync and O_DIRECT under
 /// Kafka's replication rules.
 #[derive(Debug, Parser)]
-#[command(name = "ackmark", version = VERSION, max_term_width = 100, after_help = EXIT_STATUS_HELP)]
+#[command(name = "ackmark", version = VERSION, max_term_width = 100, after_help = AFTER_HELP)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -57,7 +57,46 @@ struct Arguments {
 
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("ACKMARK_COMMIT"), ")");
 
-const EXIT_STATUS_HELP: &str = "\
+const AFTER_HELP: &str = "\
+Run a benchmark:
+  ackmark run workload.toml --data /mnt/nvme
+  ackmark drive workload.toml --bootstrap 127.0.0.1:9092
+
+Measure a disk or a component:
+  ackmark probe /mnt/nvme --with-fio
+  ackmark bench-floor --data /mnt/nvme
+  ackmark bench-controller --data /mnt/nvme
+
+Analyse results:
+  ackmark report RESULT --html report.html
+  ackmark compare BASE NEW
+  ackmark gate --against old/ackmark --max-regression 10%
+  ackmark trend RESULT --html trend.html
+  ackmark model RESULT --at rate=1M/s
+  ackmark pack RESULT
+
+Start a cluster or a node:
+  ackmark cluster demo
+  ackmark controller --config demo/controller-100.toml
+  ackmark broker --config demo/broker-1.toml
+  ackmark peer --kafka target/kafka
+
+Administer a cluster (add --bootstrap HOST:PORT):
+  ackmark topics --create --topic orders --partitions 3
+  ackmark elect-leaders --election-type preferred --all-topic-partitions
+  ackmark brokers --config min.insync.replicas=2
+  ackmark groups list
+  ackmark quorum --json
+
+Test correctness under faults:
+  ackmark simulate --seeds 100
+  ackmark torture --minutes 5 --seed 1
+
+Set up an editor or a shell:
+  ackmark schema workload
+  ackmark completions bash
+  ackmark man | man -l -
+
 Exit status: 0 done; 1 a bar was missed, or a regression; 2 bad arguments, workload or directory; 3
 the run is not valid (a node failed, records failed or nothing was measured); 4 measured in another
 environment; 5 inconclusive, if asked for; 6 data is wrong (a promise about records was broken); 130

@@ -13,11 +13,11 @@ use crate::results::schema::RunResult;
 
 use super::exit::{Exit, Failure};
 
-/// Predict CPU time and saturation at settings that were not measured
+/// Experimental: predict CPU time and saturation at settings that were not measured
 ///
-/// From the CPU time of cells that were. Those with the largest value of a key (rate, partitions, ...) that
-/// takes three or more have no part in it: they show how wrong predictions are. Exit status 1 if one is
-/// more than 25 % off.
+/// Fits a cost model to the CPU time of measured cells. Where a key (rate, partitions, ...) has three
+/// or more values, cells with the largest are held out to test the model. Exit status 1 if one is more
+/// than 25 % off. Predicted saturation can be several times too high.
 #[derive(Debug, Args)]
 pub struct ModelArguments {
     /// Runs' folders (results/NAME/TIME) or their result.json, plain or packed; of one machine

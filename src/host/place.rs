@@ -155,7 +155,7 @@ pub trait Place {
     /// Asks the object store; [`Message::Store`] brings the answer.
     fn ask_store(&mut self, request: store::Request);
 
-    /// Ears for the ISR's life.
+    /// Sink for ISR events.
     fn events(&mut self) -> &mut Self::Events;
 
     /// A line for whoever looks after this broker.

@@ -19,9 +19,9 @@ const HALVINGS: usize = 60;
 /// Why there is no model, or no prediction.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum Refusal {
-    /// Nothing to tell a record's cost from that of being there.
+    /// The cells do not separate per-request cost from idle cost.
     #[error(
-        "the cost of a request cannot be told from that of being there: vary matrix.rate \
+        "cannot separate per-request CPU cost from idle cost: vary matrix.rate \
          ({seen} cells were seen)"
     )]
     OneRate {

@@ -1,5 +1,5 @@
-//! What a load costs at settings that were not measured, from the CPU time of those that were, and how
-//! wrong that is. Pure: results in, predictions out.
+//! **Experimental.** Predicts CPU cost at settings that were not measured from those that were, and
+//! reports the error. Predicted saturation can be several times too high. Does no I/O.
 //!
 //! Reading order: [`load`] (what a cluster is asked to do), [`terms`] (what causes CPU time),
 //! [`least_squares`] (how much each costs), [`costs`] (the costs of a run, and what follows for another

@@ -1,6 +1,6 @@
 //! The vocabulary: every number and name that two rooms exchange. Pure: no I/O, no clock, no crates.
 //!
-//! Terms follow `docs/glossary.md` to the letter. Numbers that could be confused are newtypes
+//! Terms follow the glossary in `docs/results.md`. Numbers that could be confused are newtypes
 //! without conversions between them.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]

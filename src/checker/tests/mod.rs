@@ -63,7 +63,7 @@ fn a_lost_record_is_named_by_the_offset_that_was_told() {
     history.partitions[0].seen = Default::default();
     let verdict = judged(&history, &WHOLE[..8]);
     assert_eq!((verdict.lost, verdict.moved), (2, 0));
-    assert_broken(&verdict, "2 acknowledged records are lost, the first told at offset 8");
+    assert_broken(&verdict, "2 acknowledged records are lost, starting at offset 8");
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn a_record_elsewhere_than_told_is_found() {
     let promise = Promise { order: false, ..ALL };
     let verdict = judge(&history, &replicas(replica), promise);
     assert_eq!((verdict.lost, verdict.moved, verdict.unknown_kept), (0, 6, 1));
-    assert_broken(&verdict, "6 acknowledged records are elsewhere, the first told at offset 4");
+    assert_broken(&verdict, "6 acknowledged records are elsewhere, starting at offset 4");
 }
 
 #[test]

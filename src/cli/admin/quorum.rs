@@ -8,7 +8,7 @@ use super::{AdminError, ClusterArguments, table};
 use crate::cli::exit::{Exit, Failure};
 use crate::client::quorum::{Member, Quorum};
 
-/// Show the voters of the metadata log and how far each is: any broker or controller tells
+/// Show metadata quorum voters and their lag; connect to any broker or controller
 #[derive(Debug, Args)]
 pub struct QuorumArguments {
     #[command(flatten)]

@@ -8,7 +8,7 @@
 //!
 //! Then whenever a leader's committed ISR lets it commit, its partition had no ELR as of the same
 //! metadata offset, and nobody can become eligible since but members of its maximal ISR
-//! (docs/verification.md, "Changes of settings").
+//! (docs/testing.md, "Changes of settings").
 
 use super::cluster::Cluster;
 use super::topic_rules::TopicRules;

@@ -3,7 +3,7 @@
 //!
 //! `cache`: which sessions a broker keeps, and what a request's session id and epoch mean to it.
 //! `reading`: what one of them reads, and what its fetcher has been told. `asking`: the other end, a
-//! follower's or the driver's. Two things are not Kafka's (docs/decisions.md, "Fetch sessions"): a
+//! follower's or the driver's. Two things are not Kafka's (docs/design.md, "Fetch sessions"): a
 //! session ends with its connection, and a follower names a partition again after every answer that had
 //! news of it.
 
