@@ -181,7 +181,8 @@ def ratio(name: str, ours: float | None, control: float | None, target: float) -
 
 
 def provided(figure: Figure, holds: bool, otherwise: str) -> Figure:
-    return figure if holds else Figure(figure.name, f"{otherwise} ({figure.detail})", figure.target)
+    reason = f"{otherwise} ({figure.detail})" if figure.detail else otherwise
+    return figure if holds else Figure(figure.name, reason, figure.target)
 
 
 def has_marks(cell: Json, kind: str) -> bool:

@@ -21,8 +21,8 @@ use ackmark::types::BrokerId;
 const BROKERS: usize = 3;
 const REQUESTS: u64 = 1_000;
 /// For a produce request and the fetches of two followers and a consumer.
-const LEADER_ALLOCATIONS_MAX: u64 = 60;
-const FOLLOWER_ALLOCATIONS_MAX: u64 = 20;
+const LEADER_ALLOCATIONS_MAX: u64 = 52;
+const FOLLOWER_ALLOCATIONS_MAX: u64 = 16;
 
 static COUNTS: [AtomicU64; BROKERS] = [const { AtomicU64::new(0) }; BROKERS];
 static SHARDS: AtomicUsize = AtomicUsize::new(0);
