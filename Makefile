@@ -62,7 +62,8 @@ test-nvme: build
 # check the library's public API against every release; docs/upgrading.md
 compat:
 	python3 -m unittest discover --start-directory scripts/compat
-	rm -f "$(API_JSON)"
+	@# Cargo skips rustdoc if the HTML index is up to date.
+	rm -f "$(API_JSON)" "$(API_JSON:.json=/index.html)"
 	RUSTDOC="$(CURDIR)/scripts/compat/rustdoc_json.sh" $(CARGO) rustdoc --lib
 	scripts/compat/rust_api.py "$(API_JSON)"
 
