@@ -93,3 +93,15 @@ fn a_cluster_that_can_heal_is_given_what_it_needs() {
         sim::run_seed(seed, profile).unwrap_or_else(|failure| panic!("{failure}"));
     }
 }
+
+/// A requested balanced recovery finds equal logs, and the one outside the ELR has since crashed.
+#[test]
+fn an_elr_member_wins_a_tie_between_logs() {
+    sim::run_seed(1089, Profile::Kip966).unwrap_or_else(|failure| panic!("{failure}"));
+}
+
+/// A follower below the log start has to ask two leaders in turn for their offsets.
+#[test]
+fn a_request_for_offsets_survives_a_change_of_leader() {
+    sim::run_seed(1205, Profile::Kip966).unwrap_or_else(|failure| panic!("{failure}"));
+}

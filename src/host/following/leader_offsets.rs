@@ -34,7 +34,8 @@ pub(super) fn wanted<L: Log>(replicas: &mut Replicas<L>, leader: BrokerId) -> Op
     let slot = loop {
         let slot = replicas.followed.of(leader).asking.pop()?;
         let asks = |it: &mut Replica<L>| {
-            std::mem::take(&mut it.wants_leader_offsets) && it.machine.leader() == Some(leader)
+            // An entry left under an earlier leader must not use up the request to the current one.
+            it.machine.leader() == Some(leader) && std::mem::take(&mut it.wants_leader_offsets)
         };
         if replicas.get_mut(slot).is_some_and(asks) {
             break slot;

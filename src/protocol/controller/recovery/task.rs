@@ -122,7 +122,16 @@ impl Task {
             return None;
         }
         let counts = |broker| needed.contains(&broker) || metadata.is_active(broker);
-        self.best(partition, metadata, counts).filter(|&best| metadata.is_active(best))
+        let best = self.best(partition, metadata, counts)?;
+        // An ELR member wins a tie. Electing another would empty the ELR, and a single crash of
+        // that one could then lose acknowledged records.
+        let log = |broker: BrokerId| self.seen.get(&broker).map(|seen| seen.log);
+        let eligible = partition
+            .elr
+            .iter()
+            .copied()
+            .find(|&member| partition.replicas.contains(&member) && log(member) == log(best));
+        Some(eligible.unwrap_or(best)).filter(|&best| metadata.is_active(best))
     }
 
     fn proactive_winner(
