@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::TopicName;
 
@@ -69,6 +69,7 @@ impl RunTopics {
                 break;
             }
             thread::sleep(BACKOFF * attempt);
+            let started = Instant::now();
             let outcome = Client::bootstrap(access, servers, TIMEOUT).and_then(|mut client| {
                 pending.clone().chunks(TOPICS_PER_REQUEST).try_for_each(|names| {
                     let settled = self.delete_some(&mut client, names, attempt, &mut cleanup)?;
@@ -78,6 +79,10 @@ impl RunTopics {
             });
             if let Err(error) = outcome {
                 cleanup.left.extend(pending.iter().map(|name| (name.clone(), error.to_string())));
+                // A cluster that does not respond is waited for once.
+                if started.elapsed() >= TIMEOUT {
+                    break;
+                }
             }
         }
         cleanup.left.retain(|name, _| self.lock().contains(name));
