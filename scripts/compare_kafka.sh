@@ -41,9 +41,8 @@ for name in "$@"; do
           "$ackmark" report "$results/$name" | sed -n '/^Apache Kafka beside/,/^$/p' | sed '/^$/d'
           echo '```'; } > "$out/table"
         replace "$name" "$out/table"
-        awk -f scripts/kafka_bars.awk "$page" > "$out/bars"
-        replace bars "$out/bars"
     fi
     rm -rf "$out"
 done
+[ -n "$quick" ] || awk -f scripts/kafka_bars.awk "$page"
 exit "$status"

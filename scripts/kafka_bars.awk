@@ -14,8 +14,10 @@ table != "" && NF >= 5 {
     if (table == "throughput" && $2 == "records/CPU s") at_most(0.5)
     if (table == "failover" && $2 ~ /^outage/) at_least(2)
 }
-function at_least(asked) { row("at least " asked, $5 + 0 >= asked) }
-function at_most(asked) { row("at most " asked, $5 + 0 <= asked) }
-function row(asked, met) {
-    printf "| %s | %s | %s | %s | %s |\n", cell, $2, asked, $5, met ? "met" : "missed"
+# A target is met only if the whole confidence interval meets it.
+function has_interval() { return split($6, ends, " to ") == 2 }
+function at_least(asked) { row("at least " asked, $5 + 0 >= asked, has_interval() && ends[1] + 0 >= asked) }
+function at_most(asked) { row("at most " asked, $5 + 0 <= asked, has_interval() && ends[2] + 0 <= asked) }
+function row(asked, met, shown) {
+    printf "| %s | %s | %s | %s | %s |\n", cell, $2, asked, $5, shown ? "met" : met ? "not shown" : "missed"
 }
