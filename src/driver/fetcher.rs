@@ -285,12 +285,7 @@ impl Fetchers {
         partitions
     }
 
-    /// Partitions that no longer hold the offset asked for; each told once.
-    pub fn take_cut_short(&mut self) -> Vec<PartitionId> {
-        self.take_out_of_range().into_iter().map(|(partition, _)| partition).collect()
-    }
-
-    /// As [`Fetchers::take_cut_short`], with each partition's log start offset.
+    /// Partitions that no longer hold the offset asked for, with their log start offsets; each once.
     pub(super) fn take_out_of_range(&mut self) -> Vec<(PartitionId, Offset)> {
         std::mem::take(&mut self.cut_short)
     }
