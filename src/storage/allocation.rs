@@ -28,6 +28,9 @@ pub(super) struct SegmentSpec {
     /// Whether fallocate leaves the file size alone. Where appends are synced it does not, so that
     /// a sync carries no size change.
     pub(super) keeps_size: bool,
+    /// The `direct` mode leaves its appends in the device's cache. Any sync flushes all of that and
+    /// holds up the appends meanwhile, so its rolls do not sync.
+    pub(super) defers_syncs: bool,
     pub(super) direct: bool,
     pub(super) block_bytes: usize,
 }
@@ -57,7 +60,7 @@ impl SegmentSpec {
         if self.preparation == Preparation::ZeroFill {
             prepared = prepared.and_then(|()| self.fill(&file, bytes, pause));
         }
-        if !self.keeps_size {
+        if !self.keeps_size && !self.defers_syncs {
             prepared = prepared.and_then(|()| device::sync_all(&file));
         }
         prepared.map_err(StorageError::io("prepare the segment", path))?;

@@ -196,7 +196,7 @@ pub(super) fn make_directory(directory: &Path) -> Result<(), StorageError> {
     device::sync_parent(directory)
 }
 
-/// With each segment allocated whole.
+/// With each segment allocated whole, and sealed at its roll.
 pub(super) fn segment_spec(
     config: &LogConfig,
     preparation: Preparation,
@@ -209,6 +209,7 @@ pub(super) fn segment_spec(
         allocation_bytes_min: capacity_bytes,
         preparation,
         keeps_size: preparation == Preparation::Growing || !(mode.is_synced() || mode.is_direct()),
+        defers_syncs: false,
         direct: mode.is_direct(),
         block_bytes,
     }

@@ -55,7 +55,9 @@ pub(super) fn prepare(
         // Best effort: recovery removes a leftover.
         let _ = fs::remove_file(&path);
     })?;
-    device::sync_directory(directory)?;
+    if !spec.defers_syncs {
+        device::sync_directory(directory)?;
+    }
     Ok(Prepared { path, file, allocated_bytes })
 }
 

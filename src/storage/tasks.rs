@@ -19,6 +19,9 @@ use crate::measure::storage::{Counter, StorageCounters};
 use crate::record::Producers;
 use crate::types::{LeaderEpoch, Offset, TopicId};
 
+/// Bounds what recovery scans of a log that defers its syncs.
+const DEFERRED_SEALS_MAX: usize = 64;
+
 /// Segments are named by their base offsets.
 #[derive(Debug)]
 pub(super) enum Task {
@@ -116,6 +119,8 @@ pub(super) struct LogFiles {
     pub(super) recovery_point: Offset,
     /// The segment that [`Task::Write`] wrote last.
     writing: Option<(Offset, File)>,
+    /// See [`SegmentSpec::defers_syncs`]. They run before any task that relies on them.
+    deferred: Vec<Seal>,
     has_unsynced_names: bool,
     has_unsynced_directory: bool,
 }
@@ -125,13 +130,19 @@ impl Executor for LogFiles {
     type Done = Done;
 
     fn execute(&mut self, task: Task) -> Result<Done, StorageError> {
+        if matches!(task, Task::Sync | Task::Truncate(_) | Task::AdvanceStart { .. }) {
+            self.seal_deferred()?;
+        }
         match task {
             Task::Create { topic_id, segment, spec, syncs_names } => {
                 self.create(topic_id, segment, spec, syncs_names).map(|()| Done::Unblocked)
             }
             Task::Rename { from, segment } => {
                 name_segment(&from, &self.path(segment))?;
-                self.sync_names().map(|()| Done::Nothing)
+                if !self.spec.defers_syncs || self.has_unsynced_names {
+                    self.sync_names()?;
+                }
+                Ok(Done::Nothing)
             }
             Task::Allocate { segment, bytes } => {
                 let path = self.path(segment);
@@ -144,13 +155,24 @@ impl Executor for LogFiles {
             }
             Task::Sync => self.sync_written().map(|()| Done::Synced),
             Task::SyncNames => self.sync_names().map(|()| Done::Unblocked),
-            Task::Seal(seal) => self.seal(&seal).map(|()| Done::Sealed(seal.segment)),
+            Task::Seal(seal) => {
+                let segment = seal.segment;
+                self.deferred.push(*seal);
+                if !self.spec.defers_syncs || self.deferred.len() >= DEFERRED_SEALS_MAX {
+                    self.seal_deferred()?;
+                }
+                Ok(Done::Sealed(segment))
+            }
             Task::Truncate(truncation) => self.truncate(*truncation),
             Task::Restart(at) => {
                 self.writing = None;
                 self.recovery_point = Offset::ZERO;
                 log_start::restart(&self.directory, at)?;
-                self.sync_names().map(|()| Done::Unblocked)
+                self.deferred.clear();
+                self.sync_names()?;
+                // The name of a first segment is never deferred: recovery begins there.
+                self.has_unsynced_names = true;
+                Ok(Done::Unblocked)
             }
             Task::AdvanceStart { start, unsealed, expired } => {
                 self.advance_start(start, &unsealed, &expired).map(|()| Done::Nothing)
@@ -176,6 +198,7 @@ impl LogFiles {
             reclaimer,
             recovery_point,
             writing: None,
+            deferred: Vec::new(),
             has_unsynced_names: false,
             has_unsynced_directory: false,
         }
@@ -235,6 +258,10 @@ impl LogFiles {
             sync(&file, &self.path(segment))?;
         }
         if self.has_unsynced_names { self.sync_names() } else { Ok(()) }
+    }
+
+    fn seal_deferred(&mut self) -> Result<(), StorageError> {
+        std::mem::take(&mut self.deferred).iter().try_for_each(|seal| self.seal(seal))
     }
 
     /// The recovery point moves last: only over what is on the device.
@@ -305,6 +332,8 @@ impl LogFiles {
             self.sync_names()?;
         }
         log_start::store(&self.directory, start)?;
+        // As after a restart, the first segment may not have its file yet.
+        self.has_unsynced_names = unsealed.is_empty();
         for &segment in expired {
             self.reclaimer.remove(&self.path(segment))?;
             StorageCounters::global().mark(Counter::Deletions);

@@ -159,7 +159,11 @@ impl ShardStorage {
             }
         };
         let spec = segment_spec(config, self.config.segment_preparation(mode), block_bytes);
-        Ok(SegmentSpec { allocation_bytes_min: FIRST_ALLOCATION_BYTES, ..spec })
+        Ok(SegmentSpec {
+            allocation_bytes_min: FIRST_ALLOCATION_BYTES,
+            defers_syncs: mode == DurabilityMode::Direct,
+            ..spec
+        })
     }
 
     /// Queues what `log` has appended, and takes in what has finished for it. Gives its new durable

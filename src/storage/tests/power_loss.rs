@@ -217,7 +217,7 @@ fn run(mode: DurabilityMode, layout: LogLayout) {
             History { random, mode, logs: vec![vec![Version::default()]; 2], epoch: 0 };
         power::simulate(Some(root.path()), seed, || {
             history.run_process(root.path(), Some(layout));
-            history.run_process(root.path(), None);
+            history.run_process(root.path(), (!mode.is_synced()).then_some(layout));
             history.check_images();
         });
     }
@@ -236,6 +236,7 @@ fn the_journal_keeps_what_was_acknowledged() {
 }
 
 #[test]
-fn the_page_cache_keeps_a_prefix() {
+fn unsynced_modes_keep_a_prefix() {
+    run(DurabilityMode::Direct, LogLayout::Segments);
     run(DurabilityMode::PageCache, LogLayout::Segments);
 }

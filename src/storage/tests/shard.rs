@@ -217,3 +217,16 @@ fn every_file_of_a_newer_version_is_refused_by_name() {
     }
     check_versions(root.path()).unwrap();
 }
+
+#[test]
+fn rolls_of_the_direct_mode_do_not_flush_the_device() {
+    let Some(root) = directory(DurabilityMode::Direct) else { return };
+    let mut rig =
+        Rig::start(root.path(), &Settings::small(DurabilityMode::Direct, LogLayout::Segments));
+    fill(&mut rig, 1);
+    power::simulate(Some(root.path()), 0, || {
+        fill(&mut rig, 11);
+        assert_eq!(power::take_images().len(), 1, "a sync ran");
+    });
+    assert_eq!(list_segments(&rig.directory(0)).unwrap().len(), 4);
+}
