@@ -197,7 +197,7 @@ keys! {
     pub struct ControllerConfig in "" {
         /// `broker.session.timeout.ms`.
         session_timeout: Duration = Cluster::session_timeout();
-        /// `metadata.append.linger`: records wait this long for company before the append.
+        /// `metadata.append.linger`: maximum batching delay before the append.
         metadata_append_linger: Duration = Cluster::metadata_append_linger();
         /// `commit.delay`: each batch of records is held this long before it is proposed to the
         /// quorum, as if every commit took so much longer. For experiments.

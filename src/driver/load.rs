@@ -15,7 +15,7 @@ use crate::driver::schedule::{Arrivals, Rate, Schedule, Share};
 /// How load is offered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LoadMode {
-    /// Records are due by a schedule that waits for nobody; latency runs from the intended time.
+    /// Records are due on a fixed schedule; latency runs from the intended time.
     OpenLoop {
         /// Over the whole cell.
         rate: Rate,

@@ -23,7 +23,7 @@ pub struct Load {
     pub connections: f64,
     /// The largest batch.
     pub batch_bytes: f64,
-    /// How long a record waits for company in its batch.
+    /// Maximum batching delay (linger.ms).
     pub linger_s: f64,
 }
 

@@ -90,7 +90,7 @@ keys! {
         /// controller.quorum.election.timeout.ms: how long a voter hears from no leader before it
         /// stands itself; matters with 3 controllers.
         controller_election_timeout: Duration = key(Duration::from_secs(1), time_above_zero());
-        /// How long the controller lets metadata records wait for company.
+        /// Maximum batching delay of metadata records.
         // Not at all (Kafka waits 25 ms), so that the rest of an ISR change shows.
         metadata_append_linger: Duration = key(Duration::ZERO, time());
         /// Whether a broker waits for the answer to one AlterPartition before the next.

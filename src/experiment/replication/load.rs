@@ -40,7 +40,7 @@ keys! {
         in_flight_max: usize = key(256, count(1..=65_536));
         /// Largest record batch; at most cluster.message_bytes_max.
         batch_bytes: usize = key(16_384, bytes(128..=64 << 20));
-        /// How long a record waits for company in its batch.
+        /// Maximum batching delay (linger.ms).
         // Not at all, to keep the client's own wait out of the latency.
         linger: Duration = key(Duration::ZERO, time());
         /// Share of each payload that compresses away.
@@ -54,7 +54,7 @@ keys! {
         idempotent: bool = key(false, Flag);
         /// How long a produce request waits for its answer.
         request_timeout: Duration = key(Duration::from_secs(30), time_above_zero());
-        /// open: by a schedule that waits for nobody; closed: the next record when the one before
+        /// open: on a fixed schedule; closed: the next record when the one before
         /// was answered; max: every window kept full.
         mode: Mode = key(Mode::Open, choice(&Mode::ALL));
         /// Gaps between the records of an open loop.
