@@ -16,9 +16,12 @@ const PROGRESS_SEEDS: u64 = 1000;
 /// every step; ends with the counts, or with the seed that broke a property and how to replay it
 #[derive(Debug, Args)]
 pub struct SimulateArguments {
-    /// Seeds to run, from 0
+    /// Number of seeds to run
     #[arg(long, value_name = "N", default_value_t = 1000, conflicts_with = "seed")]
     seeds: u64,
+    /// Begin at this seed
+    #[arg(long, value_name = "N", default_value_t = 0, conflicts_with = "seed")]
+    first_seed: u64,
     /// Run this seed alone and print everything that happens in it
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
@@ -44,7 +47,7 @@ pub fn run(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     let profile = profile.map_or(Profile::Kip966, |(_, profile)| profile);
     match arguments.seed {
         Some(seed) => replay(seed, profile, arguments.only.as_deref()),
-        None => run_many(arguments.seeds, profile),
+        None => run_many(arguments.first_seed, arguments.seeds, profile),
     }
 }
 
@@ -56,14 +59,14 @@ fn replay(seed: u64, profile: Profile, only: Option<&str>) -> Result<Exit, Failu
     Ok(Exit::Done)
 }
 
-fn run_many(count: u64, profile: Profile) -> Result<Exit, Failure> {
+fn run_many(first: u64, count: u64, profile: Profile) -> Result<Exit, Failure> {
     let started = Instant::now();
     let progress = |seed: u64| {
         if (seed + 1).is_multiple_of(PROGRESS_SEEDS) {
             super::say(&format!("{} seeds …", seed + 1));
         }
     };
-    let stats = sim::run_seeds(0..count, profile, progress);
+    let stats = sim::run_seeds(first..first.saturating_add(count), profile, progress);
     let stats = stats.map_err(|failure| Failure::failed(&failure))?;
     let seconds = started.elapsed().as_secs_f64();
     super::print(&format!(

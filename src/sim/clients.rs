@@ -255,12 +255,6 @@ impl Clients {
         self.producers.iter().any(Idempotent::is_waiting)
     }
 
-    /// Partitions of which an idempotent producer found that acknowledged batches are lost.
-    pub fn bereaved(&self) -> impl Iterator<Item = TopicPartition> {
-        let bereaved = self.producers.iter().filter(|producer| producer.losses > 0);
-        bereaved.map(|producer| producer.partition)
-    }
-
     /// A consumer's next request: mostly a fetch.
     fn consume(
         &mut self,

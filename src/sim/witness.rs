@@ -39,6 +39,8 @@ pub struct Witness<'t> {
     /// Partitions where a leader took a batch out of sequence, as Kafka's would: it had restarted its
     /// log behind the producer's last one.
     pub forgot_producers: BTreeSet<TopicPartition>,
+    /// Expired batches that a log was restarted behind: its broker cannot recognise their retries.
+    pub forgotten_batches: BTreeSet<u64>,
     /// Where logs were restarted.
     restarts: BTreeSet<(BrokerId, TopicPartition, Offset)>,
 }
@@ -77,6 +79,7 @@ impl<'t> Witness<'t> {
             seen_ends: BTreeMap::new(),
             unclean_epochs: BTreeSet::new(),
             forgot_producers: BTreeSet::new(),
+            forgotten_batches: BTreeSet::new(),
             restarts: BTreeSet::new(),
         }
     }
@@ -210,8 +213,11 @@ impl<'t> Witness<'t> {
                     log.log_start_offset()
                 )
             })?;
-            if disk.restarted_at > Offset::ZERO {
-                self.restarts.insert((broker.id(), id, disk.restarted_at));
+            if disk.restarted_at > Offset::ZERO
+                && self.restarts.insert((broker.id(), id, disk.restarted_at))
+            {
+                let expired = disk.batches(disk.start(), disk.restarted_at);
+                self.forgotten_batches.extend(expired.filter_map(|it| clients::name_of(&it.bytes)));
             }
             let seen = self.seen_ends.insert((broker.id(), id), disk.end());
             let Some(seen) = seen.filter(|&seen| machine.is_leader() && seen < disk.end()) else {

@@ -105,3 +105,9 @@ fn an_elr_member_wins_a_tie_between_logs() {
 fn a_request_for_offsets_survives_a_change_of_leader() {
     sim::run_seed(1205, Profile::Kip966).unwrap_or_else(|failure| panic!("{failure}"));
 }
+
+/// A batch expires before its producer hears of it, and the next leader has restarted behind it.
+#[test]
+fn only_the_retry_of_an_expired_batch_may_be_refused() {
+    sim::run_seed(672, Profile::Kip966).unwrap_or_else(|failure| panic!("{failure}"));
+}

@@ -28,8 +28,8 @@ pub(super) struct Idempotent {
     /// From the oldest that is not acknowledged on.
     outstanding: VecDeque<Sequenced>,
     refusals: u32,
-    /// Begun anew, as acknowledged batches were lost.
-    pub(super) losses: u64,
+    /// Batches that were refused until it began anew.
+    given_up: Vec<u64>,
 }
 
 /// A batch until it and all before it are acknowledged.
@@ -57,7 +57,7 @@ impl Idempotent {
             next_sequence: 0,
             outstanding: VecDeque::new(),
             refusals: 0,
-            losses: 0,
+            given_up: Vec::new(),
         }
     }
 
@@ -103,13 +103,21 @@ impl Idempotent {
             _ => {}
         }
         if self.refusals > REFUSALS_MAX {
-            *self = Idempotent { losses: self.losses + 1, ..Idempotent::new(self.partition) };
+            let given_up = [&self.given_up[..], &[number]].concat();
+            *self = Idempotent { given_up, ..Idempotent::new(self.partition) };
         }
         is_new
     }
 }
 
 impl Clients {
+    /// Batches that an idempotent producer gave up on, with their partitions.
+    pub fn given_up(&self) -> impl Iterator<Item = (TopicPartition, u64)> {
+        self.producers
+            .iter()
+            .flat_map(|it| it.given_up.iter().map(|number| (it.partition, *number)))
+    }
+
     /// An idempotent producer sends a batch again, or one more if it `may_begin` any.
     pub(super) fn retry(
         &mut self,

@@ -85,13 +85,16 @@ impl World<'_> {
     }
 
     /// All that idempotent producers have sent is acknowledged in the end: whoever goes on retrying gets
-    /// through. They begin anew only where more was lost than is promised to survive.
+    /// through. They begin anew only where more was lost than is promised to survive, or the batch has
+    /// expired and a replica restarted its log behind it.
     ///
     /// Source: KIP-98 ("Idempotent Producer Guarantees").
     fn finish_retries(&mut self) -> Outcome {
         self.run_until("retries_succeed", RETRY_WITHIN, |world| !world.clients.is_retrying())?;
-        let bereaved = self.clients.bereaved().find(|&id| {
-            self.witness.is_promised(id) && !self.witness.forgot_producers.contains(&id)
+        let bereaved = self.clients.given_up().find(|&(id, batch)| {
+            self.witness.is_promised(id)
+                && !self.witness.forgot_producers.contains(&id)
+                && !self.witness.forgotten_batches.contains(&batch)
         });
         expect(bereaved.is_none(), "retries_succeed", || {
             format!("{bereaved:?} refuses the batch after the last one")
