@@ -3,10 +3,12 @@
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
 
-use ackmark::types::{Acks, DurabilityMode};
+use ackmark::types::{Acks, DurabilityMode, PartitionId};
 use serde_json::Value;
 
-use crate::client::{ackmark, command, committed_values, produce, try_command_json, wait_for};
+use crate::client::{
+    ackmark, command, committed_values, produce, produce_to, try_command_json, wait_for,
+};
 use crate::cluster::{Cluster, Shape};
 
 const SEGMENT: &str = "00000000000000000000.log";
@@ -123,7 +125,12 @@ fn a_last_sync_that_fails_leaves_no_mark() {
                 ["topics", "--create", "--topic", "t", "--replica-assignment", assignment];
             try_command_json(cluster.address(1), &replicas)
         });
-        let log = cluster.data_dir(2).join(if assignment == "2" { "t-0" } else { "t-1" });
+        let partition = PartitionId(i32::from(assignment != "2"));
+        // A log has no files to sync before its first record.
+        wait_for("a record", || {
+            produce_to(cluster.address(2), ("t", partition), Acks::All, "a record").ok()
+        });
+        let log = cluster.data_dir(2).join(format!("t-{partition}"));
         wait_for("the replica", || log.join(SEGMENT).exists().then_some(()));
         assert!(!cluster.stop_broker_on_a_failing_disk(2), "it cannot say that it stopped well");
         assert!(!cluster.data_dir(2).join(".kafka_cleanshutdown").exists());

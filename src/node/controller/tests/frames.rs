@@ -35,7 +35,6 @@ fn a_bad_frame_ends_its_own_connection_only() {
         framed(&head(ApiKey::Fetch.code(), 16)),
         framed(&head(ApiKey::AlterPartition.code(), 1)),
         framed(&whole[..whole.len() - 1]),
-        framed(&[&whole[..], &[0]].concat()),
     ];
     for frame in bad {
         let mut client = process.connect();
@@ -43,6 +42,8 @@ fn a_bad_frame_ends_its_own_connection_only() {
         assert!(client.is_closed(), "{frame:?}");
         other.metadata();
     }
+    other.send_bytes(&framed(&[&whole[..], &[0]].concat()));
+    assert!(!other.is_closed(), "as in Kafka, a request with trailing bytes gets its response");
     process.stop();
 }
 
