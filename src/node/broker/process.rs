@@ -162,7 +162,12 @@ impl Place for Process {
             _ => self.config.log,
         };
         self.stored.claim(id, &directory)?;
-        let opened = self.storage.open_log(id, &directory, &config, io);
+        let opened = match self.open.check_descriptors() {
+            Ok(()) => self.storage.open_log(id, &directory, &config, io),
+            Err(source) => {
+                Err(StorageError::Io { action: "open the log", path: directory.clone(), source })
+            }
+        };
         let (log, recovery) = match opened {
             Ok(opened) => opened,
             Err(error) => return self.not_served(id, &directory, error),

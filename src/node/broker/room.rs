@@ -80,6 +80,15 @@ impl OpenReplicas {
         self.count() < replicas_max(self.connections.limit_beside())
     }
 
+    /// Fails once logs hold half of all descriptors: connections, reads of sealed segments and
+    /// background tasks need the others.
+    pub(super) fn check_descriptors(&self) -> io::Result<()> {
+        match self.count() < open_files_max() / 2 {
+            true => Ok(()),
+            false => Err(io::Error::from_raw_os_error(libc::EMFILE)),
+        }
+    }
+
     /// One could not be opened.
     pub(super) fn miss(&self) {
         self.have_missed.store(true, Ordering::Relaxed);
