@@ -226,6 +226,11 @@ impl<P: Place> Host<P> {
 
     /// After every batch of events: starts what the batch made possible.
     pub fn on_batch_end(&mut self, io: &mut dyn Io) {
+        self.on_batch_end_with(io, |_| {});
+    }
+
+    /// [`Host::on_batch_end`]; `before_close` sees a stopping shard while it still has its replicas.
+    pub(crate) fn on_batch_end_with(&mut self, io: &mut dyn Io, before_close: impl FnOnce(&Self)) {
         if self.stopping.has_closed() {
             return;
         }
@@ -237,6 +242,9 @@ impl<P: Place> Host<P> {
         self.following.send_fetches(at!(self, io), &mut self.replicas);
         self.clients.resume_paused(at!(self, io), self.replicas.overview.undurable_bytes);
         self.read_mail(io);
+        if self.stopping.is_draining() {
+            before_close(self);
+        }
         self.stopping.close_when_quiet(at!(self, io), &mut self.replicas);
         self.send_mail();
     }

@@ -45,6 +45,10 @@ impl Stopping {
         matches!(self.state, State::Closing | State::Finished)
     }
 
+    pub(super) fn is_draining(&self) -> bool {
+        self.state == State::Draining
+    }
+
     pub(super) fn is_finished(&self) -> bool {
         self.state == State::Finished
     }

@@ -158,11 +158,15 @@ impl History {
             let high_watermark = machine.high_watermark;
             let reign = Reign { leader: replica.broker, high_watermark, latest_told: None };
             self.reigns.entry(epoch).or_insert(reign).high_watermark = high_watermark;
-            if !self.is_excused && high_watermark > self.committed_end() {
-                let from = self.committed_end();
-                let news = replica.disk.ends_between(from, high_watermark);
-                self.committed.extend(news);
-            }
+            self.commit(high_watermark, replica.disk);
+        }
+    }
+
+    /// A leader whose log is `disk` has this high watermark.
+    pub(super) fn commit(&mut self, high_watermark: Offset, disk: &super::disk::Disk) {
+        let from = self.committed_end();
+        if !self.is_excused && high_watermark > from {
+            self.committed.extend(disk.ends_between(from, high_watermark));
         }
     }
 

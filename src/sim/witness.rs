@@ -191,6 +191,13 @@ impl<'t> Witness<'t> {
         self.look_at_logs(broker)
     }
 
+    /// See [`History::commit`].
+    pub fn saw_commit(&mut self, id: TopicPartition, high_watermark: Offset, disk: &Disk) {
+        if let Some(history) = self.histories.get_mut(&id) {
+            history.commit(high_watermark, disk);
+        }
+    }
+
     /// Ends of logs are as their machines have them; and new batches that a leader on this broker
     /// appended.
     fn look_at_logs(&mut self, broker: &Broker) -> Result<(), Violation> {

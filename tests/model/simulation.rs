@@ -111,3 +111,9 @@ fn a_request_for_offsets_survives_a_change_of_leader() {
 fn only_the_retry_of_an_expired_batch_may_be_refused() {
     sim::run_seed(672, Profile::Kip966).unwrap_or_else(|failure| panic!("{failure}"));
 }
+
+/// A stopping leader's last write commits a batch, which a consumer gets in the same step.
+#[test]
+fn a_commit_in_the_last_step_of_a_leader_counts() {
+    sim::run_seed(4959, Profile::Kip966).unwrap_or_else(|failure| panic!("{failure}"));
+}

@@ -26,7 +26,13 @@ impl World<'_> {
         host.place_mut().wall_ms = (self.agenda.now().0 / 1_000_000) as i64;
         let mut io = self.agenda.io();
         act(host, &mut io);
-        host.on_batch_end(&mut io);
+        // A leader may commit in the very step in which it closes its logs.
+        host.on_batch_end_with(&mut io, |host| {
+            for (id, machine, log) in host.replicas().filter(|(_, machine, _)| machine.is_leader())
+            {
+                self.witness.saw_commit(id, machine.high_watermark(), log.disk());
+            }
+        });
         let actions = io.actions;
         let mail = std::mem::take(&mut host.place_mut().mail);
         let asked = std::mem::take(&mut host.place_mut().asked);
