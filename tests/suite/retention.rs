@@ -222,6 +222,10 @@ fn comprehensive_republishing_leaves_out_segments_older_than_local_retention() {
     });
     cluster.order_broker(3, &format!("bucket down {}", zone(1)));
     cluster.stop_broker(1);
+    wait_for("the new leader", || list_offset(cluster.address(3), "t", EARLIEST));
+    // It probes the bucket and then plans, a second apart and without a visible sign. A follower that
+    // catches up before that leaves no lost object to replace.
+    std::thread::sleep(std::time::Duration::from_secs(6));
     cluster.restart_broker(2);
     wait("the recent segment", || uploaded(&cluster, 3) > 300e3);
     assert!(uploaded(&cluster, 3) < 600e3, "of 2.1 MB: {}", uploaded(&cluster, 3));
