@@ -121,6 +121,8 @@ pub(super) struct LogFiles {
     writing: Option<(Offset, File)>,
     /// See [`SegmentSpec::defers_syncs`]. They run before any task that relies on them.
     deferred: Vec<Seal>,
+    /// The next rename may name the first segment. That is never deferred: recovery begins there.
+    lacks_first_segment: bool,
     has_unsynced_names: bool,
     has_unsynced_directory: bool,
 }
@@ -139,7 +141,7 @@ impl Executor for LogFiles {
             }
             Task::Rename { from, segment } => {
                 name_segment(&from, &self.path(segment))?;
-                if !self.spec.defers_syncs || self.has_unsynced_names {
+                if std::mem::take(&mut self.lacks_first_segment) || !self.spec.defers_syncs {
                     self.sync_names()?;
                 }
                 Ok(Done::Nothing)
@@ -170,8 +172,7 @@ impl Executor for LogFiles {
                 log_start::restart(&self.directory, at)?;
                 self.deferred.clear();
                 self.sync_names()?;
-                // The name of a first segment is never deferred: recovery begins there.
-                self.has_unsynced_names = true;
+                self.lacks_first_segment = true;
                 Ok(Done::Unblocked)
             }
             Task::AdvanceStart { start, unsealed, expired } => {
@@ -199,6 +200,7 @@ impl LogFiles {
             recovery_point,
             writing: None,
             deferred: Vec::new(),
+            lacks_first_segment: false,
             has_unsynced_names: false,
             has_unsynced_directory: false,
         }
@@ -332,8 +334,7 @@ impl LogFiles {
             self.sync_names()?;
         }
         log_start::store(&self.directory, start)?;
-        // As after a restart, the first segment may not have its file yet.
-        self.has_unsynced_names = unsealed.is_empty();
+        self.lacks_first_segment |= unsealed.is_empty();
         for &segment in expired {
             self.reclaimer.remove(&self.path(segment))?;
             StorageCounters::global().mark(Counter::Deletions);

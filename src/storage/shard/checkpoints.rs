@@ -39,8 +39,8 @@ pub(super) struct Progress {
     pub(super) durable: Mark,
     /// From 0 to 1; 1 also for an idle shard.
     pub(super) usage: f64,
-    /// Group of the oldest deletion whose directory is still there.
-    pub(super) oldest_deletion: Option<u64>,
+    /// The directory of a deleted log is still there.
+    pub(super) is_deleting: bool,
 }
 
 impl Checkpoints {
@@ -81,8 +81,9 @@ impl Checkpoints {
             self.running = Some(Running { log_count: waiting.len(), waiting, syncing });
         }
         let running = self.running.as_mut()?;
-        // A log that reuses the directory cannot write before it is gone.
-        if now.oldest_deletion.is_some_and(|sequence| sequence < self.begun.sequence) {
+        // A deleted log's files no longer follow the journal, so its entries stay until they are
+        // gone. Nor can a log that reuses the directory write before that.
+        if now.is_deleting {
             return None;
         }
         let share_left = (END_USAGE - now.usage) / (END_USAGE - BEGIN_USAGE);

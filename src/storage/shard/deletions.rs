@@ -13,7 +13,7 @@ use crate::types::TopicPartition;
 struct Deletion {
     directory: PathBuf,
     queue: Arc<Queue<LogFiles>>,
-    /// The journal group that must be durable first.
+    /// The journal group that must be durable before the directory is used again.
     sequence: Option<u64>,
 }
 
@@ -22,6 +22,8 @@ struct Deletion {
 pub(super) struct Deletions {
     pending: VecDeque<Deletion>,
     is_first_running: bool,
+    /// Directories that are gone, until the journal says so too.
+    removed: VecDeque<Deletion>,
     /// For each directory: its pending deletions, and the new log that waits for them.
     directories: BTreeMap<PathBuf, (usize, Option<TopicPartition>)>,
 }
@@ -48,19 +50,17 @@ impl Deletions {
         }
     }
 
-    pub(super) fn oldest_sequence(&self) -> Option<u64> {
-        self.pending.iter().find_map(|deletion| deletion.sequence)
+    pub(super) fn is_busy(&self) -> bool {
+        !self.pending.is_empty()
     }
 
-    /// Starts what the journal allows; pushes the logs whose directory is free to `ready`.
+    /// Starts the next removal; pushes the logs whose directory is free to `ready`.
     pub(super) fn advance(
         &mut self,
         durable_sequence: u64,
         ready: &mut Vec<TopicPartition>,
     ) -> Result<(), StorageError> {
-        while let Some(first) = self.pending.front()
-            && first.sequence.is_none_or(|sequence| sequence < durable_sequence)
-        {
+        while let Some(first) = self.pending.front() {
             if !std::mem::replace(&mut self.is_first_running, true) {
                 first.queue.cancel();
                 first.queue.push(Task::Delete);
@@ -70,6 +70,15 @@ impl Deletions {
                 Some(Done::Deleted) => {}
                 Some(_) => continue,
             }
+            self.removed.extend(self.pending.pop_front());
+            self.is_first_running = false;
+        }
+        while self
+            .removed
+            .front()
+            .is_some_and(|first| first.sequence.is_none_or(|it| it < durable_sequence))
+            && let Some(first) = self.removed.pop_front()
+        {
             if let Some((count, successor)) = self.directories.get_mut(&first.directory) {
                 *count -= 1;
                 if *count == 0 {
@@ -77,8 +86,6 @@ impl Deletions {
                     self.directories.remove(&first.directory);
                 }
             }
-            self.pending.pop_front();
-            self.is_first_running = false;
         }
         Ok(())
     }

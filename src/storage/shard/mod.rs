@@ -221,7 +221,7 @@ impl ShardStorage {
             stored: journal.checkpoint(),
             durable,
             usage: if self.idle_at.is_some() { journal.usage() } else { 1.0 },
-            oldest_deletion: self.deletions.oldest_sequence(),
+            is_deleting: self.deletions.is_busy(),
         };
         if let Some(mark) = self.checkpoints.advance(progress, ready) {
             journal.store_checkpoint(mark);

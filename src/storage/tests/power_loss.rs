@@ -208,7 +208,11 @@ impl History {
 
 fn run(mode: DurabilityMode, layout: LogLayout) {
     let seeds = std::env::var("STORAGE_SEEDS").map_or(2, |seeds| seeds.parse().unwrap());
-    for seed in 0..seeds {
+    run_seeds(mode, layout, 0..seeds);
+}
+
+fn run_seeds(mode: DurabilityMode, layout: LogLayout, seeds: std::ops::Range<u64>) {
+    for seed in seeds {
         let Some(root) = directory(mode) else { return };
         println!("{mode}, {layout:?}, seed {seed}");
         let mut random = ChaCha8Rng::seed_from_u64(seed);
@@ -239,4 +243,14 @@ fn the_journal_keeps_what_was_acknowledged() {
 fn unsynced_modes_keep_a_prefix() {
     run(DurabilityMode::Direct, LogLayout::Segments);
     run(DurabilityMode::PageCache, LogLayout::Segments);
+}
+
+#[test]
+fn a_checkpoint_does_not_pass_the_truncation_of_a_log_that_is_being_deleted() {
+    run_seeds(DurabilityMode::DirectDsync, LogLayout::Journal, 9..10);
+}
+
+#[test]
+fn the_name_of_a_first_segment_is_synced_in_the_direct_mode_too() {
+    run_seeds(DurabilityMode::Direct, LogLayout::Segments, 3..4);
 }
