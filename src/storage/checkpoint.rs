@@ -28,12 +28,25 @@ pub(super) const TEMPORARY_SUFFIX: &str = ".tmp";
 /// Puts `bytes` in place of the file at `path`: whole or not at all. Durable after the directory's
 /// sync, which the caller may share among several files.
 pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
+    replace_with(path, bytes, sync_all)
+}
+
+/// As [`replace`], but a power loss may leave the file torn.
+pub(super) fn replace_unsynced(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
+    replace_with(path, bytes, |_| Ok(()))
+}
+
+fn replace_with(
+    path: &Path,
+    bytes: &[u8],
+    sync: fn(&File) -> std::io::Result<()>,
+) -> Result<(), StorageError> {
     let mut name = path.as_os_str().to_owned();
     name.push(TEMPORARY_SUFFIX);
     let temporary = PathBuf::from(name);
     let written = File::create(&temporary).and_then(|mut file| {
         file.write_all(bytes)?;
-        sync_all(&file)
+        sync(&file)
     });
     written.map_err(StorageError::io("write the checkpoint", &temporary))?;
     fs::rename(&temporary, path).map_err(StorageError::io("replace the checkpoint", path))
@@ -81,7 +94,12 @@ pub(super) fn store_epochs(
     for (epoch, start_offset) in epochs {
         text.push_str(&format!("{epoch} {start_offset}\n"));
     }
-    replace(&directory.join(EPOCHS_FILE), text.as_bytes())
+    let path = directory.join(EPOCHS_FILE);
+    // Epochs seldom change between two seals, and every sync delays appends.
+    if fs::read(&path).is_ok_and(|stored| stored == text.as_bytes()) {
+        return Ok(());
+    }
+    replace(&path, text.as_bytes())
 }
 
 /// Reads `leader-epoch-checkpoint`; empty if there is none.

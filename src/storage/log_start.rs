@@ -3,7 +3,13 @@
 //! Three lines: the version, the log start offset, and the base offset of the first segment that
 //! belongs to the log. The last is `none` while a restart removes all segments. The file is durable
 //! before any segment is removed, and recovery finishes the removal.
+//!
+//! A log that has never been synced may instead have a fourth line, `unsynced`, and numbers of a
+//! fixed width. That file is one sector which is overwritten without a sync, so after a power loss
+//! it may name a first segment that is gone. Recovery then keeps no later one either.
 
+use std::fs::OpenOptions;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use super::checkpoint::{self, Lines};
@@ -13,6 +19,7 @@ use crate::types::Offset;
 
 pub(super) const FILE: &str = "log-start-offset";
 const NO_SEGMENT: &str = "none";
+const UNSYNCED: &str = "unsynced";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LogStart {
@@ -21,12 +28,43 @@ pub(super) struct LogStart {
     pub(super) first_segment: Option<Offset>,
 }
 
+impl LogStart {
+    fn text(self, width: usize) -> String {
+        let number = |offset: Offset| format!("{:0width$}", offset.0);
+        let segment = self.first_segment.map_or(NO_SEGMENT.to_owned(), number);
+        format!("0\n{}\n{segment}\n", number(self.offset))
+    }
+
+    fn unsynced_text(self) -> String {
+        format!("{}{UNSYNCED}\n", self.text(20))
+    }
+}
+
 /// Replaces the file durably.
 pub(super) fn store(directory: &Path, start: LogStart) -> Result<(), StorageError> {
-    let segment = start.first_segment.map_or(NO_SEGMENT.to_owned(), |base| base.to_string());
-    let text = format!("0\n{}\n{segment}\n", start.offset);
-    checkpoint::replace(&directory.join(FILE), text.as_bytes())?;
+    checkpoint::replace(&directory.join(FILE), start.text(0).as_bytes())?;
     device::sync_directory(directory)
+}
+
+/// Creates the file for [`overwrite_unsynced`]; durable once the directory is.
+pub(super) fn create_unsynced(directory: &Path, start: LogStart) -> Result<(), StorageError> {
+    checkpoint::replace(&directory.join(FILE), start.unsynced_text().as_bytes())
+}
+
+/// Survives the process, but not necessarily a power loss.
+pub(super) fn overwrite_unsynced(directory: &Path, start: LogStart) -> Result<(), StorageError> {
+    let (path, text) = (directory.join(FILE), start.unsynced_text());
+    let written = OpenOptions::new().write(true).open(&path).and_then(|file| {
+        file.write_all_at(text.as_bytes(), 0)?;
+        device::start_writeback(&file, 0, text.len());
+        Ok(())
+    });
+    written.map_err(StorageError::io("write the checkpoint", &path))
+}
+
+pub(super) fn is_unsynced(directory: &Path) -> Result<bool, StorageError> {
+    let text = checkpoint::read(&directory.join(FILE))?;
+    Ok(text.is_some_and(|text| text.lines().nth(3) == Some(UNSYNCED)))
 }
 
 pub(super) fn load(directory: &Path) -> Result<Option<LogStart>, StorageError> {

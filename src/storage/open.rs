@@ -75,17 +75,7 @@ impl PartitionLog {
         }
         let block_bytes = device::block_bytes(directory, config.durability)?;
         let spec = segment_spec(config, preparation, block_bytes);
-        let (notifier, pool, is_journaled) = (None, None, false);
-        let options = LogOptions {
-            directory,
-            topic_id,
-            config,
-            spec,
-            preparer,
-            notifier,
-            pool,
-            is_journaled,
-        };
+        let options = LogOptions::standalone(directory, topic_id, config, spec, preparer);
         let (mut log, recovery) = options.open()?;
         if log.has_files() {
             for segment in &mut log.segments.list {
@@ -130,7 +120,19 @@ impl PartitionLog {
     }
 }
 
-impl LogOptions<'_> {
+impl<'a> LogOptions<'a> {
+    /// Of a log outside a shard's storage.
+    pub(super) fn standalone(
+        directory: &'a Path,
+        topic_id: TopicId,
+        config: &'a LogConfig,
+        spec: SegmentSpec,
+        preparer: &'a Preparer,
+    ) -> LogOptions<'a> {
+        let (notifier, pool, is_journaled) = (None, None, false);
+        LogOptions { directory, topic_id, config, spec, preparer, notifier, pool, is_journaled }
+    }
+
     /// Opens the log without registering a file. Blocks unless the log is new and not zero-filled.
     pub(super) fn open(self) -> Result<(PartitionLog, Recovery), StorageError> {
         let directory = self.directory;

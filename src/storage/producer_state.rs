@@ -20,6 +20,15 @@ const VERSION: &str = "0";
 
 /// Writes the file; durable once the directory is.
 pub(super) fn store(directory: &Path, producers: &Producers) -> Result<(), StorageError> {
+    checkpoint::replace(&directory.join(FILE), text(producers).as_bytes())
+}
+
+/// Survives the process. A file that a power loss has torn is not used.
+pub(super) fn store_unsynced(directory: &Path, producers: &Producers) -> Result<(), StorageError> {
+    checkpoint::replace_unsynced(&directory.join(FILE), text(producers).as_bytes())
+}
+
+fn text(producers: &Producers) -> String {
     let mut text =
         format!("{VERSION}\n{} {}\n", producers.end_offset(), producers.forgotten_below());
     for (id, last) in producers.batches() {
@@ -31,7 +40,7 @@ pub(super) fn store(directory: &Path, producers: &Producers) -> Result<(), Stora
         }
         text.push('\n');
     }
-    checkpoint::replace(&directory.join(FILE), text.as_bytes())
+    text
 }
 
 /// What is written of the log that begins at `start`; if it cannot be used, nothing is taken in

@@ -101,25 +101,32 @@ pub(super) fn recover(directory: &Path, spec: SegmentSpec) -> Result<Recovered, 
             offset
         }
     };
-    let mut recovered = recover_from(directory, spec, first_segment)?;
+    let is_unsynced = log_start::is_unsynced(directory)?;
+    let mut recovered = recover_from(directory, spec, first_segment, is_unsynced)?;
+    if let Some(start) = start.filter(|_| is_unsynced) {
+        log_start::store(directory, start)?;
+    }
     let Some(LogStart { offset, .. }) = start else { return Ok(recovered) };
     if offset > recovered.report.log_end_offset {
         // Only expired records have survived.
         log_start::restart(directory, offset)?;
         let report = Recovery { log_end_offset: offset, ..recovered.report };
-        recovered = Recovered { report, ..recover_from(directory, spec, offset)? };
+        recovered = Recovered { report, ..recover_from(directory, spec, offset, false)? };
     }
     Ok(Recovered { start_offset: recovered.start_offset.max(offset), ..recovered })
 }
 
-/// Segments below `first_segment` have expired.
+/// Segments below `first_segment` have expired. With `needs_first`, a log that lacks that one is
+/// empty; otherwise it starts at the first that it has.
 fn recover_from(
     directory: &Path,
     spec: SegmentSpec,
     first_segment: Offset,
+    needs_first: bool,
 ) -> Result<Recovered, StorageError> {
     let files = Files::list(directory, first_segment)?;
-    let start_offset = files.base_offsets.first().copied().unwrap_or(first_segment);
+    let first_found = files.base_offsets.first().copied();
+    let start_offset = first_found.filter(|_| !needs_first).unwrap_or(first_segment);
     let mut recoverer = Recoverer {
         directory,
         spec,

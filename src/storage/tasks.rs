@@ -121,6 +121,9 @@ pub(super) struct LogFiles {
     writing: Option<(Offset, File)>,
     /// See [`SegmentSpec::defers_syncs`]. They run before any task that relies on them.
     deferred: Vec<Seal>,
+    /// The start of a log that has deferred all its syncs so far. Its retention does not sync
+    /// either: it has nothing durable to lose.
+    unsynced_start: Option<LogStart>,
     /// The next rename may name the first segment. That is never deferred: recovery begins there.
     lacks_first_segment: bool,
     has_unsynced_names: bool,
@@ -132,7 +135,7 @@ impl Executor for LogFiles {
     type Done = Done;
 
     fn execute(&mut self, task: Task) -> Result<Done, StorageError> {
-        if matches!(task, Task::Sync | Task::Truncate(_) | Task::AdvanceStart { .. }) {
+        if matches!(task, Task::Sync | Task::Truncate(_)) {
             self.seal_deferred()?;
         }
         match task {
@@ -168,6 +171,7 @@ impl Executor for LogFiles {
             Task::Truncate(truncation) => self.truncate(*truncation),
             Task::Restart(at) => {
                 self.writing = None;
+                self.unsynced_start = None;
                 self.recovery_point = Offset::ZERO;
                 log_start::restart(&self.directory, at)?;
                 self.deferred.clear();
@@ -200,6 +204,7 @@ impl LogFiles {
             recovery_point,
             writing: None,
             deferred: Vec::new(),
+            unsynced_start: None,
             lacks_first_segment: false,
             has_unsynced_names: false,
             has_unsynced_directory: false,
@@ -222,6 +227,12 @@ impl LogFiles {
         fs::create_dir_all(directory).map_err(StorageError::io("make the directory", directory))?;
         checkpoint::store_topic(directory, topic_id)?;
         spec.create(&self.path(segment), spec.allocation(0), || Ok(()))?;
+        // A journaled log leaves its names, like its records, to the checkpoints' syncs.
+        if spec.defers_syncs && syncs_names {
+            let start = LogStart { offset: segment, first_segment: Some(segment) };
+            log_start::create_unsynced(directory, start)?;
+            self.unsynced_start = Some(start);
+        }
         (self.has_unsynced_names, self.has_unsynced_directory) = (true, true);
         if syncs_names { self.sync_names() } else { Ok(()) }
     }
@@ -283,6 +294,10 @@ impl LogFiles {
     }
 
     pub(super) fn store_recovery_point(&mut self, offset: Offset) -> Result<(), StorageError> {
+        if let Some(start) = self.unsynced_start.take() {
+            self.sync_names()?;
+            log_start::store(&self.directory, start)?;
+        }
         checkpoint::store_recovery_point(&self.directory, offset)?;
         self.recovery_point = offset;
         self.sync_names()
@@ -319,21 +334,39 @@ impl LogFiles {
         Ok(Done::Located { segment, end_offset, end_position: kept.end_position })
     }
 
-    /// Newer records are synced before older ones go, in every mode: a compacted topic has copied
-    /// its live keys there. The seals before this task have stored the producer state.
-    fn advance_start(
-        &mut self,
-        start: LogStart,
-        unsealed: &[Offset],
-        expired: &[Offset],
-    ) -> Result<(), StorageError> {
+    /// Newer records are synced before older ones go: a compacted topic has copied its live keys
+    /// there. The seals before this task have stored the producer state.
+    fn store_start(&mut self, start: LogStart, unsealed: &[Offset]) -> Result<(), StorageError> {
+        self.seal_deferred()?;
         for path in unsealed.iter().map(|segment| self.path(*segment)) {
             sync(&open(&path)?, &path)?;
         }
         if self.has_unsynced_names {
             self.sync_names()?;
         }
-        log_start::store(&self.directory, start)?;
+        log_start::store(&self.directory, start)
+    }
+
+    /// Expired segments are never sealed; only their producers are kept.
+    fn store_unsynced_start(&mut self, start: LogStart) -> Result<(), StorageError> {
+        let expired = self.deferred.partition_point(|it| Some(it.segment) < start.first_segment);
+        if let Some(last) = self.deferred.drain(..expired).next_back() {
+            producer_state::store_unsynced(&self.directory, &last.producers)?;
+        }
+        self.unsynced_start = Some(start);
+        log_start::overwrite_unsynced(&self.directory, start)
+    }
+
+    fn advance_start(
+        &mut self,
+        start: LogStart,
+        unsealed: &[Offset],
+        expired: &[Offset],
+    ) -> Result<(), StorageError> {
+        match self.unsynced_start {
+            Some(_) => self.store_unsynced_start(start)?,
+            None => self.store_start(start, unsealed)?,
+        }
         self.lacks_first_segment |= unsealed.is_empty();
         for &segment in expired {
             self.reclaimer.remove(&self.path(segment))?;

@@ -168,17 +168,8 @@ impl Effect {
         }
         let config = &LogConfig { durability: DurabilityMode::PageCache, ..*config };
         let spec = segment_spec(config, Preparation::Growing, 1);
-        let (notifier, pool, is_journaled) = (None, None, true);
-        let options = LogOptions {
-            directory,
-            topic_id,
-            config,
-            spec,
-            preparer,
-            notifier,
-            pool,
-            is_journaled,
-        };
+        let mut options = LogOptions::standalone(directory, topic_id, config, spec, preparer);
+        options.is_journaled = true;
         // The scan keeps the valid prefix of the files, which reaches the checkpoint at least.
         let (mut log, _) = options.open()?;
         if let Some(at) = self.restart {

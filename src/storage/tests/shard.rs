@@ -230,3 +230,37 @@ fn rolls_of_the_direct_mode_do_not_flush_the_device() {
     });
     assert_eq!(list_segments(&rig.directory(0)).unwrap().len(), 4);
 }
+
+#[test]
+fn retention_of_the_direct_mode_does_not_flush_the_device_and_leaves_no_hole() {
+    let Some(root) = directory(DurabilityMode::Direct) else { return };
+    let settings = Settings::small(DurabilityMode::Direct, LogLayout::Segments);
+    let mut rig = Rig::start(root.path(), &settings);
+    let mut written = fill(&mut rig, 1);
+    let bytes_per_batch = written.len();
+    let images = power::simulate(Some(root.path()), 0, || {
+        for start in [6, 14, 26] {
+            written.extend(fill(&mut rig, 7));
+            rig.replicas[0].log.advance_log_start(&mut rig.disk, Offset(start)).unwrap();
+            rig.settle();
+            assert_eq!(power::take_images().len(), 1, "a sync ran");
+        }
+        (0..60).flat_map(|_| power::take_images()).collect::<Vec<_>>()
+    });
+    drop(rig);
+    let recover = |root: &std::path::Path| {
+        let mut rig = power::simulate(None, 0, || Rig::start(root, &settings));
+        let log = &rig.replicas[0].log;
+        let offsets = [log.log_start_offset().0, log.log_end_offset().0];
+        let [start, end] = offsets.map(|offset| offset as usize / 2 * bytes_per_batch);
+        assert!(rig.read(0).unwrap() == written[start..end], "{offsets:?}");
+        offsets
+    };
+    assert_eq!(recover(root.path()), [26, 44], "a killed process loses nothing");
+    for image in images {
+        let root = directory(DurabilityMode::Direct).unwrap();
+        image.write_to(root.path());
+        let [start, _] = recover(root.path());
+        assert!([0, 6, 14, 26].contains(&start), "{start}");
+    }
+}
