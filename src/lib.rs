@@ -24,7 +24,7 @@
 //! 1. **Protocol**, without I/O: [`types`], [`record`] (record batches), [`protocol`] (state
 //!    machines), [`wire`] (Kafka messages), [`checker`] (data verification).
 //! 2. **Runtime**: [`measure`] (clock, histograms), [`experiment`] (workload keys), [`config`]
-//!    (parsing), [`engine`] (event loops), [`storage`] (partition logs), [`store`] (object store),
+//!    (parsing), [`engine`] (event loops), [`storage`] (partition logs), [`object_storage`] (remote WAL),
 //!    [`environment`] (host and device probes).
 //! 3. **Cluster**: [`host`] (broker request handling), [`node`] (broker and controller processes),
 //!    [`sim`] (deterministic simulation).
@@ -49,7 +49,9 @@ pub mod engine;
 
 pub mod storage;
 
-pub mod store;
+pub mod object_storage;
+#[doc(hidden)]
+pub use self::object_storage as store;
 
 pub mod experiment;
 

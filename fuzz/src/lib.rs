@@ -10,12 +10,12 @@ use std::path::Path;
 
 use ackmark::client::metadata_log::{MetadataLogReader, Read, Unknown};
 use ackmark::host::controller_api;
+use ackmark::object_storage::object::{self, Life, Origin, Slice};
 use ackmark::protocol::group::subscription::EmbeddedProtocol;
 use ackmark::protocol::metadata::ClusterMetadata;
 use ackmark::record::{self, BatchError};
 use ackmark::scenario::reason::with_sources;
 use ackmark::sim::lone::LoneBroker;
-use ackmark::store::object::{self, Life, Origin, Slice};
 use ackmark::types::{
     BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionId, TopicId, TopicPartition,
 };

@@ -1,7 +1,8 @@
 """Turns rustdoc's JSON into a listing of a crate's public API, one fact per line.
 
 Every importable path is listed, re-exports included. Types in signatures appear without their
-module, so moving an item behind a re-export changes no line.
+module, so moving an item behind a re-export changes no line. A renamed type appears under the name
+of its hidden re-export, for the same reason.
 """
 
 from collections.abc import Iterable, Iterator
@@ -28,6 +29,11 @@ class Crate:
         self.index: Json = document["index"]
         self.paths: Json = document["paths"]
         self.root = self.index[str(document["root"])]
+        self.released_names: dict[int, str] = {
+            use["id"]: use["name"]
+            for item in self.index.values()
+            if (use := item["inner"].get("use")) and "doc(hidden)" in str(item["attrs"])
+        }
 
     def listing(self) -> set[str]:
         return set(self.module("", self.root))
@@ -149,6 +155,7 @@ class Crate:
     def path(self, path: Json) -> str:
         known = self.paths.get(str(path["id"]))
         name: str = known["path"][-1] if known else path["path"].rpartition("::")[2]
+        name = self.released_names.get(path["id"], name)
         if not path["args"]:
             return name
         kind, inner = tagged(path["args"])

@@ -16,6 +16,7 @@ pub struct Opaque { y: u8 }
 pub enum Closed { A, B }
 #[non_exhaustive] pub enum Growing { C }
 pub trait T { fn m(&self); }
+pub fn g(_: Closed) {}
 pub const ALL: [u8; 2] = [0; 2];
 """
 
@@ -55,6 +56,7 @@ class ApiCheck(unittest.TestCase):
         for old, new in [
             ("pub mod a {", "pub mod a { pub use crate::b::*; } pub mod b {"),
             ("y: u8", "y: u8, pub z: u8"),
+            ("pub enum Closed", "#[doc(hidden)] pub use self::New as Closed; pub enum New"),
             ("{ C }", "{ C, D }"),
             ("fn m(&self);", "fn m(&self) {} fn n(&self) {}"),
         ]:

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::answers::{Answer, Answers, Turn};
-use super::place::Place;
-use super::shard::{Shard, Surroundings};
+use super::env::ShardEnv;
+use super::shard::{Context, Shard};
 use super::traffic::Peer;
 use crate::engine::{ConnectionId, Io};
 use crate::types::MonotonicTime;
@@ -45,19 +45,19 @@ pub(super) struct Clients {
 impl Clients {
     /// A client, unless it would take a file that replicas may need: one shard's share of the
     /// connections is open already.
-    pub(super) fn accept<P: Place>(
+    pub(super) fn accept<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         connection: ConnectionId,
     ) {
         let config = &at.shard.config;
-        let most = (at.place.connections_max() / config.shards as u64).max(1);
+        let most = (at.env.connections_max() / config.shards as u64).max(1);
         if self.connected.len() as u64 >= most {
-            at.place.refused(most);
+            at.env.refused(most);
             return at.io.close(connection);
         }
         let heard = at.io.now();
-        let peer = Peer::new(at.place.traffic());
+        let peer = Peer::new(at.env.traffic());
         self.connected.insert(connection, Client { answers: Answers::default(), peer, heard });
         self.look_at.get_or_insert(heard.plus(config.connections_idle_max));
     }
@@ -68,7 +68,7 @@ impl Clients {
     }
 
     /// Ends the connections of those who have asked nothing for too long, and wait for nothing.
-    pub(super) fn tick<P: Place>(&mut self, at: &mut Surroundings<'_, P>) {
+    pub(super) fn tick<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
         let now = at.io.now();
         if self.look_at.is_none_or(|look_at| now < look_at) {
             return;
@@ -103,16 +103,16 @@ impl Clients {
     }
 
     /// Counts the frame of a request.
-    pub(super) fn note_request<P: Place>(
+    pub(super) fn note_request<P: ShardEnv>(
         &mut self,
-        at: &Surroundings<'_, P>,
+        at: &Context<'_, P>,
         connection: ConnectionId,
         request: &Request,
         (bytes, received): (usize, MonotonicTime),
     ) {
         if let Some(client) = self.connected.get_mut(&connection) {
             client.heard = received;
-            client.peer.asked(at.shard, at.place.traffic(), request, bytes);
+            client.peer.asked(at.shard, at.env.traffic(), request, bytes);
         }
     }
 
@@ -151,9 +151,9 @@ impl Clients {
     }
 
     /// A client with too much unanswered, or unread, is not read from until it has caught up.
-    pub(super) fn pause_if_behind<P: Place>(
+    pub(super) fn pause_if_behind<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         connection: ConnectionId,
         undurable_bytes: usize,
     ) {
@@ -176,9 +176,9 @@ impl Clients {
             || undurable_bytes > shard.config.undurable_bytes_max
     }
 
-    pub(super) fn resume_paused<P: Place>(
+    pub(super) fn resume_paused<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         undurable_bytes: usize,
     ) {
         if self.paused.is_empty() {

@@ -23,9 +23,9 @@ use self::asking::Asked;
 use self::channel::Channel;
 pub use self::messages::registration;
 use self::metadata_feed::Fed;
+use super::env::ShardEnv;
 use super::message::{Message, ShardId, ToController};
-use super::place::Place;
-use super::shard::Surroundings;
+use super::shard::Context;
 use crate::config::node::BrokerConfig;
 use crate::engine::{ConnectionId, Io};
 use crate::protocol::broker::{
@@ -140,7 +140,7 @@ impl ControllerLink {
     }
 
     /// The broker listens: from now on it may be registered.
-    pub(super) fn start<P: Place>(&mut self, at: &mut Surroundings<'_, P>, bound: SocketAddr) {
+    pub(super) fn start<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, bound: SocketAddr) {
         let bound = at.shard.config.advertised.unwrap_or(bound);
         self.registration.endpoints = vec![metadata::Endpoint::plain_text(bound)];
         let registration = self.registration.clone();
@@ -150,7 +150,7 @@ impl ControllerLink {
     }
 
     /// Everything whose time has come.
-    pub(super) fn tick<P: Place>(&mut self, at: &mut Surroundings<'_, P>) {
+    pub(super) fn tick<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
         let now = at.io.now();
         if self.shutdown_deadline.take_if(|at| *at <= now).is_some() {
             return at.shard.post(ShardId::FIRST, Message::Close);
@@ -183,9 +183,9 @@ impl ControllerLink {
     }
 
     /// A connection is up, if it is one of this link's.
-    pub(super) fn connected<P: Place>(
+    pub(super) fn connected<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         connection: ConnectionId,
     ) {
         if self.requests.id() == Some(connection) {
@@ -204,7 +204,7 @@ impl ControllerLink {
         }
     }
 
-    fn open_requests<P: Place>(&mut self, at: &mut Surroundings<'_, P>, connection: ConnectionId) {
+    fn open_requests<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, connection: ConnectionId) {
         self.requests = Channel::Up(connection);
         match self.passed_on.take() {
             Some(asked) => {
@@ -218,10 +218,10 @@ impl ControllerLink {
     }
 
     /// Logs, once per address, that the current controller belongs to another cluster.
-    fn report_foreign<P: Place>(&mut self, at: &mut Surroundings<'_, P>) {
+    fn report_foreign<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
         let address = self.address();
         if self.foreign.insert(address) {
-            at.place.tell(format_args!(
+            at.env.tell(format_args!(
                 "controllers: {address} belongs to another cluster than cluster_id = {:?} and is not used",
                 at.shard.config.cluster_id
             ));
@@ -229,9 +229,9 @@ impl ControllerLink {
     }
 
     /// A connection is gone, if it is one of this link's.
-    pub(super) fn closed<P: Place>(
+    pub(super) fn closed<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         connection: ConnectionId,
     ) {
         let is_feed = self.feed.id() == Some(connection);
@@ -256,9 +256,9 @@ impl ControllerLink {
     }
 
     /// A frame from the controller.
-    pub(super) fn answered<P: Place>(
+    pub(super) fn answered<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         connection: ConnectionId,
         frame: Bytes,
     ) {
@@ -289,7 +289,7 @@ impl ControllerLink {
     // --- what shards want of the controller ------------------------------------------------------
 
     /// A shard's message.
-    pub(super) fn take<P: Place>(&mut self, at: &mut Surroundings<'_, P>, message: ToController) {
+    pub(super) fn take<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, message: ToController) {
         match message {
             ToController::Propose(id, proposal) => {
                 self.step_proposals(at, IsrProposalsInput::Propose(id, proposal));
@@ -314,7 +314,7 @@ impl ControllerLink {
     }
 
     /// Asked to stop: hand leaderships over first. Asked again: stop now.
-    pub(super) fn begin_shutdown<P: Place>(&mut self, at: &mut Surroundings<'_, P>) {
+    pub(super) fn begin_shutdown<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
         if self.shutdown_deadline.is_some() || self.requests.up().is_none() {
             return at.shard.post(ShardId::FIRST, Message::Close);
         }
@@ -324,14 +324,14 @@ impl ControllerLink {
 
     // --- the metadata log ------------------------------------------------------------------------
 
-    fn fetch_metadata<P: Place>(&mut self, at: &mut Surroundings<'_, P>) {
+    fn fetch_metadata<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
         if let Some(connection) = self.feed.up() {
             let frame = metadata_feed::request(at.shard, self.metadata_end);
             at.tell_controller(connection, frame);
         }
     }
 
-    fn metadata_fetched<P: Place>(&mut self, at: &mut Surroundings<'_, P>, frame: Bytes) -> bool {
+    fn metadata_fetched<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, frame: Bytes) -> bool {
         match metadata_feed::answer(frame, self.metadata_end) {
             Ok(Fed::Records(records)) => {
                 if let Some((last, _)) = records.last() {

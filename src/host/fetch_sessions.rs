@@ -8,13 +8,13 @@ use std::sync::Arc;
 use super::answers::Answer;
 use super::clients::{Asker, Clients};
 use super::dues::Dues;
+use super::env::ShardEnv;
 use super::fetch::{self, Accumulator};
 use super::message::{
     Allowance, FetchPart, Fetched, Message, Part, Question, Standing, StandingPart, next_ticket,
 };
-use super::place::Place;
 use super::scatter::refine;
-use super::shard::{Shard, Surroundings};
+use super::shard::{Context, Shard};
 use crate::engine::ConnectionId;
 use crate::protocol::fetch_session::{Cache, Claim, Found, Marks, NO_SESSION, Reading, Told};
 use crate::types::{ClockId, ErrorCode, MonotonicTime, TopicPartition};
@@ -97,9 +97,9 @@ impl FetchSessions {
     ///
     /// # Errors
     /// It cannot go on.
-    pub(super) fn claim<P: Place>(
+    pub(super) fn claim<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         clients: &mut Clients,
         asker: &Asker,
         ask: &FetchRequest,
@@ -121,9 +121,9 @@ impl FetchSessions {
 
     /// A request was answered that named everything: gives the id of the session that goes on from
     /// there, if there is one.
-    pub(super) fn open<P: Place>(
+    pub(super) fn open<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         clients: &mut Clients,
         connection: ConnectionId,
         (asked, told): (FetchRequest, &FetchResponse),
@@ -160,9 +160,9 @@ impl FetchSessions {
     }
 
     /// A request that goes on from the session's last.
-    pub(super) fn next<P: Place>(
+    pub(super) fn next<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         clients: &mut Clients,
         (asker, mut ask): (Asker, FetchRequest),
         tickets: &mut u64,
@@ -208,9 +208,9 @@ impl FetchSessions {
     }
 
     /// Asks what is due, for the request that waits.
-    fn ask_due<P: Place>(
+    fn ask_due<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         connection: ConnectionId,
         tickets: &mut u64,
     ) {
@@ -302,9 +302,9 @@ impl FetchSessions {
 
     /// Answers whom there is news for, or who has waited long enough. Everything that one event has
     /// brought is in by now, and leaves together.
-    pub(super) fn answer_ready<P: Place>(
+    pub(super) fn answer_ready<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         clients: &mut Clients,
         tickets: &mut u64,
     ) {
@@ -328,9 +328,9 @@ impl FetchSessions {
         self.stirred = stirred;
     }
 
-    fn answer_waiting<P: Place>(
+    fn answer_waiting<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         clients: &mut Clients,
         connection: ConnectionId,
     ) {
@@ -362,8 +362,8 @@ fn void(shard: &mut Shard, id: TopicPartition, ticket: u64) {
     shard.post(shard.owner_of(id), Message::Finish(part));
 }
 
-fn answer<P: Place>(
-    at: &mut Surroundings<'_, P>,
+fn answer<P: ShardEnv>(
+    at: &mut Context<'_, P>,
     clients: &mut Clients,
     Waiting { asker, .. }: Waiting,
     session_id: i32,

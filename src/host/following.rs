@@ -23,14 +23,14 @@ use bytes::Bytes;
 use self::fetch::{Appetite, fetch_answers, send_request, take_answers};
 use self::leader_offsets::Asking;
 use self::objects::{Answered, Reading, Unread};
-use super::place::{Log, Place};
+use super::env::{Log, ShardEnv};
 use super::replicas::Replicas;
-use super::shard::Surroundings;
+use super::shard::Context;
 use super::slots::Slot;
 use crate::engine::ConnectionId;
+use crate::object_storage::StoreError;
 use crate::protocol::fetch_session;
 use crate::protocol::partition::{FollowerFetch, Input};
-use crate::store::StoreError;
 use crate::types::{BrokerId, ErrorCode, FetchPipeline, MonotonicTime, Purpose, TopicPartition};
 
 /// Pause before a broken connection to a leader is tried again.
@@ -112,9 +112,9 @@ impl Following {
     // --- requests --------------------------------------------------------------------------------
 
     /// Sends every fetch that may leave now, and the acknowledgements that no fetch took along.
-    pub(super) fn send_fetches<P: Place>(
+    pub(super) fn send_fetches<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
     ) {
         self.deadline = None;
@@ -125,9 +125,9 @@ impl Following {
         }
     }
 
-    fn send_fetch<P: Place>(
+    fn send_fetch<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         leader: BrokerId,
     ) {
@@ -163,9 +163,9 @@ impl Following {
     }
 
     /// The session's next request, if there is anything to ask.
-    fn send_next<P: Place>(
+    fn send_next<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         (leader, connection): (BrokerId, ConnectionId),
     ) {
@@ -195,9 +195,9 @@ impl Following {
 
     /// What became durable while a fetch was in flight. What cannot leave now need not: the next
     /// fetch says it.
-    fn send_acknowledgements<P: Place>(
+    fn send_acknowledgements<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         leader: BrokerId,
     ) {
@@ -240,9 +240,9 @@ impl Following {
         new
     }
 
-    fn ask_offset<P: Place>(
+    fn ask_offset<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         leader: BrokerId,
         asking: Asking,
@@ -267,9 +267,9 @@ impl Following {
         true
     }
 
-    pub(super) fn closed<P: Place>(
+    pub(super) fn closed<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         connection: ConnectionId,
     ) -> bool {
@@ -293,9 +293,9 @@ impl Following {
     }
 
     /// A frame from a leader.
-    pub(super) fn answered<P: Place>(
+    pub(super) fn answered<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         connection: ConnectionId,
         frame: Bytes,
@@ -319,7 +319,7 @@ impl Following {
                         answered.partition(|it| !it.answer.objects.is_empty());
                     if !stored.is_empty() {
                         let reading = Reading::of(stored, &mut self.reads);
-                        reading.requests().for_each(|request| at.place.ask_store(request));
+                        reading.requests().for_each(|request| at.env.ask_store(request));
                         fetcher.reading.push(reading);
                     }
                     take_answers(at, replicas, whole, received);
@@ -348,9 +348,9 @@ impl Following {
     }
 
     /// A part of an object was read, or could not be.
-    pub(super) fn read<P: Place>(
+    pub(super) fn read<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         number: u64,
         result: Result<Bytes, StoreError>,
@@ -367,9 +367,9 @@ impl Following {
         let now = at.io.now();
         let answered = readings.remove(index).into_answered(|id, object, why| {
             let (topic, key) = (id.topic, &object.key);
-            at.place.tell(format_args!("{topic}-{}: object {key}: {why}", id.partition));
+            at.env.tell(format_args!("{topic}-{}: object {key}: {why}", id.partition));
             if matches!(why, Unread::Damaged(_)) {
-                let counted = at.place.traffic().with(object.zone.as_deref());
+                let counted = at.env.traffic().with(object.zone.as_deref());
                 counted.received(Purpose::Damaged, object.length as usize);
             }
             // What the store does not have the leader does.

@@ -2,8 +2,8 @@
 //! Answered whether the broker is fenced or not, by leaders and followers alike; each shard answers
 //! for the replicas it owns.
 
+use super::env::Log;
 use super::message::Question;
-use super::place::Log;
 use super::replicas::Replica;
 use super::scatter::{Gathering, Scatter, Spot};
 use super::shard::Shard;

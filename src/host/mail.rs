@@ -2,11 +2,11 @@
 
 use super::message::{Answered, Message, Question};
 use super::remote_wal::{Reply, Routed, StoreEvent, route};
-use super::{Host, Place, Surroundings, at};
+use super::{Context, Host, ShardEnv, at};
 use crate::engine::Io;
 use crate::protocol::partition::Input;
 
-impl<P: Place> Host<P> {
+impl<P: ShardEnv> Host<P> {
     /// Takes in what parts of this shard have for each other, until nobody has anything, and gives
     /// the rest to the other shards.
     pub(super) fn read_mail(&mut self, io: &mut dyn Io) {
@@ -24,7 +24,7 @@ impl<P: Place> Host<P> {
 
     pub(super) fn send_mail(&mut self) {
         for (to, message) in self.shard.take_mail() {
-            self.place.post(to, message);
+            self.env.post(to, message);
         }
     }
 

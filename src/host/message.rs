@@ -11,13 +11,13 @@ use bytes::Bytes;
 
 use super::remote_wal::StoreEvent;
 use crate::engine::ConnectionId;
+use crate::object_storage;
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::fetch_session::Marks;
 use crate::protocol::group::coordinator as group;
 use crate::protocol::metadata::Record;
 use crate::protocol::partition::{Fetch, FetchAnswer, IsrCommitted, IsrProposal, RequestId};
 use crate::protocol::remote_wal::Location;
-use crate::store;
 use crate::types::{
     Acks, BrokerEpoch, BrokerStamps, ErrorCode, FollowerStamps, HighWatermarkStep, LeaderEpoch,
     MonotonicTime, Offset, TopicPartition,
@@ -376,7 +376,7 @@ pub enum Message {
     /// From shard 0: the controller's response, or none if it could not be reached.
     Forwarded(Part, Option<Box<Response>>),
     /// From the object store.
-    Store(store::Answer),
+    Store(object_storage::Answer),
     /// About stored objects.
     Objects(StoreEvent),
     /// Stop cleanly: to shard 0 from whoever watches for signals, to the others from shard 0.

@@ -1,8 +1,8 @@
-//! A broker without its surroundings: what a shard does with frames, completions and time. No socket,
+//! How a broker shard handles requests, I/O completions and timers. No socket,
 //! disk, clock or thread: connections and disk operations are asked for through [`Io`], all else through
-//! [`Place`]. The broker's process gives it the real ones, the simulation its own; both run this code.
+//! [`ShardEnv`]. The broker's process gives it the real ones, the simulation its own; both run this code.
 //!
-//! In reading order: `place` (what it is given), `shard` (what all parts share), [`Host`] (events in,
+//! In reading order: `env` (what it is given), `shard` (what all parts share), [`Host`] (events in,
 //! to the part that owns them), `requests` (frames to questions, by partition), `scatter` (questions
 //! to the shards that own them, answers together again), with `produce`, `fetch`, `offsets` and
 //! `log_dirs`, `log_info` (what each kind of request asks, and its response), `fetch_sessions` (fetches
@@ -24,6 +24,7 @@ mod controller_link;
 mod describe;
 mod describe_configs;
 mod dues;
+mod env;
 mod error;
 mod fetch;
 mod fetch_sessions;
@@ -35,7 +36,6 @@ mod log_info;
 mod mail;
 mod message;
 mod offsets;
-mod place;
 mod produce;
 mod producer_ids;
 mod remote_wal;
@@ -59,21 +59,23 @@ use bytes::Bytes;
 
 use self::clients::Clients;
 pub use self::controller_link::{ControllerLink, registration};
+pub use self::env::{Log, Opened, Reading, ShardEnv, Wanted};
 pub use self::error::HostError;
 use self::following::Following;
 use self::groups::Groups;
 pub use self::isr_watch::IsrEvents;
 pub use self::message::{Message, ShardId, ToController};
-pub use self::place::{Log, Opened, Place, Reading, Wanted};
 use self::remote_wal::{RemoteWal, StoreEvent};
 pub use self::replicas::Tally;
 use self::replicas::{Replicas, tally};
 use self::roles::Roles;
 use self::scatter::Requests;
+pub use self::shard::Context;
 use self::shard::Shard;
-pub use self::shard::Surroundings;
 pub(crate) use self::shard::shard_of;
 use self::stopping::Stopping;
+#[doc(hidden)]
+pub use self::{env::ShardEnv as Place, shard::Context as Surroundings};
 use crate::config::node::BrokerConfig;
 use crate::engine::{CloseReason, ConnectionId, Event, Io, OperationId};
 use crate::protocol::metadata::ClusterMetadata;
@@ -83,15 +85,15 @@ use crate::types::{ClockId, MonotonicTime, TopicPartition};
 /// What a part may touch beside itself.
 macro_rules! at {
     ($host:ident, $io:ident) => {
-        &mut Surroundings { io: $io, shard: &mut $host.shard, place: &mut $host.place }
+        &mut Context { io: $io, shard: &mut $host.shard, env: &mut $host.env }
     };
 }
 use at;
 
 /// One shard of a broker.
-pub struct Host<P: Place> {
+pub struct Host<P: ShardEnv> {
     shard: Shard,
-    place: P,
+    env: P,
     clients: Clients,
     requests: Requests,
     replicas: Replicas<P::Log>,
@@ -105,13 +107,13 @@ pub struct Host<P: Place> {
     stopping: Stopping,
 }
 
-impl<P: Place> Host<P> {
+impl<P: ShardEnv> Host<P> {
     /// A shard of the broker `config` describes. Shard 0 has the link to the controllers.
     pub fn new(
         id: ShardId,
         config: Arc<BrokerConfig>,
         clock: ClockId,
-        place: P,
+        env: P,
         link: Option<ControllerLink>,
     ) -> Host<P> {
         Host {
@@ -119,7 +121,7 @@ impl<P: Place> Host<P> {
             remote_wal: RemoteWal::new(&config),
             requests: Requests::new(config.shards),
             shard: Shard::new(id, config, clock),
-            place,
+            env,
             clients: Clients::default(),
             roles: Roles::default(),
             following: Following::default(),
@@ -131,12 +133,12 @@ impl<P: Place> Host<P> {
 
     /// What it was given.
     pub fn place(&self) -> &P {
-        &self.place
+        &self.env
     }
 
     /// See [`Host::place`].
     pub fn place_mut(&mut self) -> &mut P {
-        &mut self.place
+        &mut self.env
     }
 
     /// The cluster as this shard knows it.
@@ -156,7 +158,7 @@ impl<P: Place> Host<P> {
 
     /// Ends the shard as a kill does: what it was given, and the logs as they are.
     pub fn dismantle(self) -> (P, Vec<(TopicPartition, P::Log)>) {
-        (self.place, self.replicas.into_logs().collect())
+        (self.env, self.replicas.into_logs().collect())
     }
 
     /// Why the shard ended other than by being asked to.
@@ -207,7 +209,7 @@ impl<P: Place> Host<P> {
             }
             Event::Closed { connection, reason } => {
                 if let CloseReason::BadFrameLength(length) = reason {
-                    self.place.misunderstood(format_args!("a frame of {length} bytes"));
+                    self.env.misunderstood(format_args!("a frame of {length} bytes"));
                 }
                 self.closed(io, connection);
             }
@@ -267,7 +269,7 @@ impl<P: Place> Host<P> {
         match io.listen(address) {
             Ok(bound) if self.shard.is_first() => {
                 self.shard.post_others(|| Message::Listen(bound));
-                if let Err(error) = self.place.listening(bound) {
+                if let Err(error) = self.env.listening(bound) {
                     self.shard.fail(error);
                 }
                 if let Some(link) = &mut self.link {
@@ -362,7 +364,7 @@ impl<P: Place> Host<P> {
         }
         io.submit_now();
         if has_answered_producer {
-            self.place.let_clients_run();
+            self.env.let_clients_run();
         }
         self.replicas.serve_later(at!(self, io));
         self.read_mail(io);

@@ -23,12 +23,12 @@ use self::overview::{Overview, Share};
 use self::retention::Retention;
 pub(super) use self::serving::Located;
 use self::serving::Serving;
-pub(super) use self::stepping::{Cargo, FetchedBatch};
+pub(super) use self::stepping::{FetchedBatch, InputData};
 pub use self::tally::Tally;
 pub(super) use self::tally::tally;
+use super::env::Log;
 use super::isr_watch::IsrWatch;
-use super::place::Log;
-use super::remote_wal::telling;
+use super::remote_wal::object_events;
 use super::shard::Shard;
 use super::slots::{Slot, Slots};
 use super::trace::{FollowerTrace, Trace};
@@ -116,7 +116,7 @@ pub(super) struct Replicas<L: Log> {
     by_partition: BTreeMap<TopicPartition, Slot>,
     pub(super) followed: Followed,
     dirty: Vec<Slot>,
-    /// Scratch space for [`super::Place::commit`].
+    /// Scratch space for [`super::ShardEnv::commit`].
     ready: Vec<TopicPartition>,
     outputs: Vec<Output>,
     pub(super) overview: Overview,

@@ -6,10 +6,10 @@ use kafka_protocol::messages::{
 };
 
 use super::clients::{Asker, Clients};
+use super::env::ShardEnv;
 use super::message::{Message, ShardId, ToController};
-use super::place::Place;
 use super::scatter::Requests;
-use super::shard::Surroundings;
+use super::shard::Context;
 use super::{controller_api, groups, log_dirs, log_info, offsets, produce, producer_ids};
 use crate::engine::ConnectionId;
 use crate::types::{ErrorCode, MonotonicTime};
@@ -17,9 +17,9 @@ use crate::wire::{self, ApiKey, Listener, Request, Response};
 
 impl Requests {
     /// One request frame of a client.
-    pub(super) fn take<P: Place>(
+    pub(super) fn take<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         clients: &mut Clients,
         connection: ConnectionId,
         frame: Bytes,
@@ -29,7 +29,7 @@ impl Requests {
         let (head, request) = match wire::parse_request(Listener::Broker, frame) {
             Ok(understood) => understood,
             Err(error) => {
-                at.place.misunderstood(format_args!("{error}"));
+                at.env.misunderstood(format_args!("{error}"));
                 return clients.end(at.io, connection);
             }
         };
@@ -59,7 +59,7 @@ impl Requests {
                 return self.scatter(at, clients, asker, log_info::split(at.shard, ask));
             }
             Request::DescribeLogDirs(ask) => {
-                let free_bytes = at.place.resources().map(|resources| resources.free_bytes);
+                let free_bytes = at.env.resources().map(|resources| resources.free_bytes);
                 let scatter = log_dirs::split(at.shard, asker.head.version, &ask, free_bytes);
                 return self.scatter(at, clients, asker, scatter);
             }
@@ -131,7 +131,7 @@ impl Requests {
                 let described = at.shard.describe_cluster(&ask);
                 let described = at.with_status(&ask, described);
                 let described = wire::tell_clock(described, &ask, (at.shard.clock, received));
-                let report = |since| at.place.storage_report(since);
+                let report = |since| at.env.storage_report(since);
                 let described = wire::with_storage_report(described, &ask, report);
                 Response::DescribeCluster(match wire::asks_traffic(&ask) {
                     true => wire::tell_traffic(described, &at.told_traffic()),

@@ -6,12 +6,12 @@ mod waiting;
 use std::collections::BTreeSet;
 
 use self::waiting::HeldRequests;
+use super::env::{Log, Opened, ShardEnv};
 use super::error::HostError;
 use super::isr_watch::IsrWatch;
 use super::message::{Message, ShardId, ToController};
-use super::place::{Log, Opened, Place};
 use super::replicas::{Replica, Replicas, check};
-use super::shard::{Shard, Surroundings};
+use super::shard::{Context, Shard};
 use super::slots::Slot;
 use super::trace::Trace;
 use crate::protocol::broker::may_take_roles;
@@ -39,9 +39,9 @@ pub(super) struct Roles {
 impl Roles {
     /// Applies the committed records of one answer of the metadata log. Roles follow from the state
     /// after the last of them, and from this broker's registration on.
-    pub(super) fn apply<P: Place>(
+    pub(super) fn apply<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         records: &[(Offset, Record)],
     ) {
@@ -68,9 +68,9 @@ impl Roles {
         at.shard.post(ShardId::FIRST, Message::ToController(applied));
     }
 
-    fn take_roles<P: Place>(
+    fn take_roles<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         mut touched: Touched,
     ) {
@@ -82,7 +82,7 @@ impl Roles {
             if let Some(slot) = replicas.slot(id) {
                 drop_replica(at, replicas, id, last);
                 self.deleting.push((id.partition, slot));
-            } else if let Err(error) = at.place.delete_stored_log(id) {
+            } else if let Err(error) = at.env.delete_stored_log(id) {
                 return at.shard.fail(error);
             }
         }
@@ -115,26 +115,26 @@ impl Roles {
 /// Clears the way for topics that reuse a name. A log is deleted only if the metadata log records
 /// its topic's deletion. If the topic is merely unknown, a snapshot may have replaced that record,
 /// but the controllers may also have lost their data.
-fn set_unknown_logs_aside<P: Place>(
-    at: &mut Surroundings<'_, P>,
+fn set_unknown_logs_aside<P: ShardEnv>(
+    at: &mut Context<'_, P>,
     touched: &Touched,
 ) -> Result<(), HostError> {
     let deleted: BTreeSet<TopicId> = touched.removed.iter().map(|(id, _)| id.topic).collect();
     let is_own = |name: &str, id: TopicPartition| {
         super::shard_of(name, id.partition, at.shard.config.shards) == at.shard.id
     };
-    for id in at.place.stored_logs(&is_own)? {
+    for id in at.env.stored_logs(&is_own)? {
         let is_known = deleted.contains(&id.topic) || at.shard.metadata.topic(id.topic).is_some();
         if !is_known {
-            at.place.set_stored_log_aside(id)?;
+            at.env.set_stored_log_aside(id)?;
         }
     }
     Ok(())
 }
 
 /// Where the replica of a partition lives, if this shard has or is to have one.
-fn open_if_hosted<P: Place>(
-    at: &mut Surroundings<'_, P>,
+fn open_if_hosted<P: ShardEnv>(
+    at: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,
     id: TopicPartition,
 ) -> Option<Slot> {
@@ -148,8 +148,8 @@ fn open_if_hosted<P: Place>(
 }
 
 /// Tells a replica's machine of what was touched.
-fn tell<P: Place>(
-    at: &mut Surroundings<'_, P>,
+fn tell<P: ShardEnv>(
+    at: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,
     slot: Slot,
     touched: &Touched,
@@ -167,15 +167,15 @@ fn tell<P: Place>(
 }
 
 /// Opens (and recovers) the log of a replica and gives it a machine without a role yet.
-fn open<P: Place>(
-    at: &mut Surroundings<'_, P>,
+fn open<P: ShardEnv>(
+    at: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,
     id: TopicPartition,
 ) -> Option<Slot> {
     let epoch = at.shard.epoch?;
     let name = &at.shard.metadata.topic(id.topic)?.name;
     let watch = IsrWatch::new(name, id.partition, at.shard.config.node_id);
-    let opened = at.place.open_log(id, name, at.io);
+    let opened = at.env.open_log(id, name, at.io);
     let Opened::Log(log) = check(at.shard, opened)? else { return None };
     let state = LogState {
         log_start_offset: log.log_start_offset(),
@@ -193,8 +193,8 @@ fn open<P: Place>(
     Some(slot)
 }
 
-fn drop_replica<P: Place>(
-    at: &mut Surroundings<'_, P>,
+fn drop_replica<P: ShardEnv>(
+    at: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,
     id: TopicPartition,
     mut last: PartitionMetadata,

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use super::answers::Answer;
 use super::clients::{Asker, Clients};
+use super::env::ShardEnv;
 use super::fetch::{self, FetchedAnswer};
 use super::fetch_sessions::FetchSessions;
 use super::groups::{GroupAnswer, MemberIds, OffsetsTopic};
@@ -13,10 +14,9 @@ use super::log_dirs::LogDirsAnswer;
 use super::log_info::LogInfoAnswer;
 use super::message::{Answered, Message, Part, Question, ShardId, ToController, next_ticket};
 use super::offsets::OffsetsAnswer;
-use super::place::Place;
 use super::produce::ProduceAnswer;
 use super::producer_ids::{self, ProducerIds};
-use super::shard::{Shard, Surroundings};
+use super::shard::{Context, Shard};
 use crate::engine::ConnectionId;
 use crate::protocol::fetch_session::{Claim, NO_SESSION};
 use crate::protocol::metadata::ClusterMetadata;
@@ -114,9 +114,9 @@ impl Requests {
     }
 
     /// A request goes to the controller; its response will be [`Requests::forwarded`].
-    pub(super) fn forward<P: Place>(
+    pub(super) fn forward<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         asker: Asker,
         otherwise: Option<Response>,
     ) -> Part {
@@ -125,9 +125,9 @@ impl Requests {
     }
 
     /// A producer wants an id: there is one, or the controller gives more.
-    pub(super) fn identify<P: Place>(
+    pub(super) fn identify<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         clients: &mut Clients,
         asker: Asker,
     ) {
@@ -143,9 +143,9 @@ impl Requests {
     }
 
     /// A fetch: one that goes on from the last is its session's, any other is split like all requests.
-    pub(super) fn fetch<P: Place>(
+    pub(super) fn fetch<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         clients: &mut Clients,
         (asker, ask): (Asker, FetchRequest),
         received: MonotonicTime,
@@ -168,18 +168,18 @@ impl Requests {
     }
 
     /// Answers the fetches that go on from their last, where there is an answer.
-    pub(super) fn answer_fetches<P: Place>(
+    pub(super) fn answer_fetches<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         clients: &mut Clients,
     ) {
         self.fetch_sessions.answer_ready(at, clients, &mut self.tickets);
     }
 
     /// Asks the owners of all parts.
-    pub(super) fn scatter<P: Place>(
+    pub(super) fn scatter<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         clients: &mut Clients,
         asker: Asker,
         scatter: Scatter,
@@ -204,9 +204,9 @@ impl Requests {
 
     /// A part is answered. The last one completes the response; one with news ends the waiting of the
     /// others.
-    pub(super) fn gather<P: Place>(
+    pub(super) fn gather<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         clients: &mut Clients,
         part: Part,
         mut answered: Answered,
@@ -253,9 +253,9 @@ impl Requests {
     }
 
     /// Every part is in: the answer leaves when its turn has come.
-    fn complete<P: Place>(
+    fn complete<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         clients: &mut Clients,
         ticket: u64,
     ) {
@@ -297,9 +297,9 @@ impl Requests {
     }
 
     /// The controller's response to a forwarded request, none if it could not be reached.
-    pub(super) fn forwarded<P: Place>(
+    pub(super) fn forwarded<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         clients: &mut Clients,
         part: Part,
         response: Option<Response>,
@@ -326,7 +326,7 @@ impl Requests {
 
 impl Requests {
     /// A client is gone. The coordinator of a group that it was about to join need not wait for it.
-    pub(super) fn abandon<P: Place>(&self, at: &mut Surroundings<'_, P>, connection: ConnectionId) {
+    pub(super) fn abandon<P: ShardEnv>(&self, at: &mut Context<'_, P>, connection: ConnectionId) {
         for (&ticket, pending) in &self.pending {
             let Work::Gather(gather) = &pending.work else { continue };
             let joins = matches!(&gather.gathering, Gathering::Group(group) if group.is_join());

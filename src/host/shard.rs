@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use super::env::ShardEnv;
 use super::error::HostError;
 use super::message::{Message, ShardId};
-use super::place::Place;
 use crate::config::node::BrokerConfig;
 use crate::engine::Io;
 use crate::protocol::broker::DamagedLogs;
@@ -14,14 +14,14 @@ use crate::protocol::metadata::ClusterMetadata;
 use crate::protocol::partition::DeletedTopics;
 use crate::types::{BrokerEpoch, BrokerId, ClockId, PartitionId, TopicPartition};
 
-/// What a part may touch beside itself, while it handles one event.
-pub struct Surroundings<'a, P: Place> {
+/// What a component can access, besides its own state, while it handles one event.
+pub struct Context<'a, P: ShardEnv> {
     /// Connections, disk operations, and the time.
     pub(super) io: &'a mut dyn Io,
     /// The shard.
     pub(super) shard: &'a mut Shard,
     /// Everything else.
-    pub(super) place: &'a mut P,
+    pub(super) env: &'a mut P,
 }
 
 /// Deals a topic's partitions round robin, from a shard that depends on its name. Not on its id: a

@@ -1,10 +1,10 @@
 //! The end of a shard: asked to stop, it closes its logs once the disk owes nothing; shard 0 waits
 //! for the others and then marks the broker's end as a clean one.
 
+use super::env::ShardEnv;
 use super::message::{Message, ShardId};
-use super::place::Place;
 use super::replicas::Replicas;
-use super::shard::{Shard, Surroundings};
+use super::shard::{Context, Shard};
 use crate::protocol::broker::VouchedLog;
 
 /// See the module.
@@ -53,9 +53,9 @@ impl Stopping {
         self.state == State::Finished
     }
 
-    pub(super) fn close_when_quiet<P: Place>(
+    pub(super) fn close_when_quiet<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
     ) {
         if self.state != State::Draining || !replicas.is_quiet() {
@@ -78,9 +78,9 @@ impl Stopping {
     }
 
     /// Shard 0: another shard's logs are closed.
-    pub(super) fn other_stopped<P: Place>(
+    pub(super) fn other_stopped<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         logs: Vec<VouchedLog>,
     ) {
         self.closed_logs.extend(logs);
@@ -88,14 +88,14 @@ impl Stopping {
         self.finish_if_closed(at);
     }
 
-    fn finish_if_closed<P: Place>(&mut self, at: &mut Surroundings<'_, P>) {
+    fn finish_if_closed<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
         let others = at.shard.config.shards - 1;
         if self.state != State::Closing || self.stopped_others < others {
             return;
         }
         self.state = State::Finished;
         if let Some(epoch) = at.shard.epoch
-            && let Err(error) = at.place.mark_clean(epoch, &self.closed_logs)
+            && let Err(error) = at.env.mark_clean(epoch, &self.closed_logs)
         {
             at.shard.fail(error);
         }

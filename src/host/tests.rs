@@ -18,13 +18,13 @@ use super::*;
 use crate::engine::tls::Tls;
 use crate::engine::{FileId, Waker, Write};
 use crate::measure::traffic::Traffic;
+use crate::object_storage;
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::metadata::{
     Endpoint, IncarnationId, PartitionRegistration, Record, RegisterBroker,
 };
 use crate::record::{self, BatchBuilder};
 use crate::storage::{Contents, StorageError};
-use crate::store;
 use crate::types::{
     BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, PartitionId, TopicId,
 };
@@ -232,7 +232,7 @@ struct Given {
     let_run: u32,
 }
 
-impl Place for Given {
+impl ShardEnv for Given {
     type Log = Counted;
     type Events = ();
 
@@ -274,7 +274,7 @@ impl Place for Given {
     fn traffic(&self) -> &Traffic {
         &self.traffic
     }
-    fn ask_store(&mut self, _: store::Request) {}
+    fn ask_store(&mut self, _: object_storage::Request) {}
     fn events(&mut self) -> &mut () {
         &mut self.events
     }

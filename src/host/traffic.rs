@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
-use super::place::Place;
-use super::shard::{Shard, Surroundings};
+use super::env::ShardEnv;
+use super::shard::{Context, Shard};
 use crate::config::units::show_duration;
 use crate::engine::ConnectionId;
 use crate::measure::traffic::{Traffic, WithZone};
@@ -71,10 +71,10 @@ fn follower(request: &Request) -> Option<BrokerId> {
     }
 }
 
-impl<P: Place> Surroundings<'_, P> {
+impl<P: ShardEnv> Context<'_, P> {
     /// What all shards have counted.
     pub(super) fn told_traffic(&self) -> ToldTraffic {
-        ToldTraffic { broker_epoch: self.shard.epoch, exchanges: self.place.traffic().exchanges() }
+        ToldTraffic { broker_epoch: self.shard.epoch, exchanges: self.env.traffic().exchanges() }
     }
 
     /// `response` with the broker's status, if `request` asks for it: the settings it runs with, by
@@ -101,7 +101,7 @@ impl<P: Place> Surroundings<'_, P> {
             ("shards", config.shards.to_string()),
             ("idle", config.idle.name().to_owned()),
         ];
-        entries.extend(self.place.traffic().store.status());
+        entries.extend(self.env.traffic().store.status());
         status::attach(response, &entries)
     }
 
@@ -110,20 +110,20 @@ impl<P: Place> Surroundings<'_, P> {
         if self.shard.config.replication.has_store()
             && self.shard.metadata.topic(topic).is_some_and(|topic| !topic.name.starts_with("__"))
         {
-            self.place.traffic().store.fell_back(records.iter().map(Bytes::len).sum());
+            self.env.traffic().store.fell_back(records.iter().map(Bytes::len).sum());
         }
     }
 
     /// Sends a frame to the controller.
     pub(super) fn tell_controller(&mut self, connection: ConnectionId, frame: Bytes) {
-        let counted = self.place.traffic().with(None);
+        let counted = self.env.traffic().with(None);
         counted.sent(Purpose::Controller, frame.len() + LENGTH_BYTES);
         self.io.send(connection, frame, &[]);
     }
 
     /// The controller sent a frame.
     pub(super) fn heard_controller(&self, frame: &Bytes) {
-        let counted = self.place.traffic().with(None);
+        let counted = self.env.traffic().with(None);
         counted.received(Purpose::Controller, frame.len() + LENGTH_BYTES);
     }
 }

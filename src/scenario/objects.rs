@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::config::workload::Workload;
-use crate::store::StoreError;
-use crate::store::bucket::Bucket;
-use crate::store::service::wait_for;
-use crate::store::tier::TIER;
+use crate::object_storage::StoreError;
+use crate::object_storage::bucket::Bucket;
+use crate::object_storage::service::wait_for;
+use crate::object_storage::tier::TIER;
 use crate::types::{BrokerId, BucketUrl, Republish, StorePlace};
 
 /// Deletes them when the run is over.

@@ -13,7 +13,7 @@ use crate::environment::{
     DirectIoUnavailable, LimitFacts, NotEnoughSpace, UringUnavailable, direct_io,
     require_free_space, require_locked_memory, uring_available,
 };
-use crate::store::StoreError;
+use crate::object_storage::StoreError;
 use crate::system::external::External;
 use crate::system::kafka::Jars;
 use crate::types::{EngineKind, SystemKind};

@@ -17,14 +17,14 @@ use super::random::Random;
 use super::retention::Archive;
 use crate::config::node::BrokerConfig;
 use crate::engine::Io;
-use crate::host::{self, ControllerLink, Host, HostError, Message, Opened, Place, ShardId};
+use crate::host::{self, ControllerLink, Host, HostError, Message, Opened, ShardEnv, ShardId};
 use crate::measure::traffic::Traffic;
+use crate::object_storage;
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::metadata::{DirectoryId, IncarnationId};
 use crate::protocol::partition::Partition;
 use crate::protocol::remote_wal::event::METADATA_TOPIC;
 use crate::storage::StorageError;
-use crate::store;
 use crate::types::{BrokerEpoch, BrokerId, ClockId, DurabilityMode, TopicPartition};
 
 /// What a shard is given.
@@ -36,7 +36,7 @@ pub struct SimPlace {
     /// For other shards.
     pub mail: Vec<(ShardId, Message)>,
     /// For the object store.
-    pub asked: Vec<store::Request>,
+    pub asked: Vec<object_storage::Request>,
     /// Left at a clean stop.
     mark: Option<BrokerEpoch>,
     /// What a client was last left for.
@@ -66,7 +66,7 @@ impl SimPlace {
     }
 }
 
-impl Place for SimPlace {
+impl ShardEnv for SimPlace {
     type Log = SimLog;
     type Events = ();
 
@@ -142,7 +142,7 @@ impl Place for SimPlace {
         &self.traffic
     }
 
-    fn ask_store(&mut self, request: store::Request) {
+    fn ask_store(&mut self, request: object_storage::Request) {
         self.asked.push(request);
     }
 

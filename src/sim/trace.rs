@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::agenda::{Node, Packet};
 use super::io::Address;
-use crate::store::Request;
+use crate::object_storage::Request;
 use crate::types::MonotonicTime;
 use crate::wire::ApiKey;
 

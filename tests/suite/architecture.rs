@@ -12,15 +12,15 @@ const IMPORTS: [(&str, &str); 27] = [
     ("measure", "types"),
     ("engine", "types measure"),
     ("storage", "types record engine measure config"),
-    ("store", "types measure"),
+    ("object_storage", "types measure"),
     ("experiment", "types"),
     ("config", "types experiment"),
     ("environment", "types measure storage engine config"),
     // Of `engine` and `storage` it knows what an event loop is asked for, and how logs fail.
-    ("host", "types record protocol wire measure engine storage store config"),
+    ("host", "types record protocol wire measure engine storage object_storage config"),
     // What the host is given on virtual time; the machines of `protocol` are what it watches.
-    ("sim", "types record protocol wire measure engine storage store config host"),
-    ("node", "types protocol record wire storage store engine measure config host"),
+    ("sim", "types record protocol wire measure engine storage object_storage config host"),
+    ("node", "types protocol record wire storage object_storage engine measure config host"),
     // `engine` is what its links dial with.
     ("client", "types protocol record wire engine measure"),
     ("checker", "types"),
@@ -39,7 +39,7 @@ const IMPORTS: [(&str, &str); 27] = [
     // `wire` is for asking a cluster about itself.
     (
         "scenario",
-        "types record wire engine storage store config environment node client driver checker \
+        "types record wire engine storage object_storage config environment node client driver checker \
          faults system measure results",
     ),
     ("live", "types measure driver scenario"),

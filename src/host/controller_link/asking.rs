@@ -4,9 +4,9 @@ use bytes::Bytes;
 
 use super::ControllerLink;
 use super::messages::{checked, is_not_controller, partition_answers};
+use crate::host::env::ShardEnv;
 use crate::host::message::{Message, Part};
-use crate::host::place::Place;
-use crate::host::shard::Surroundings;
+use crate::host::shard::Context;
 use crate::protocol::broker::{IsrProposalsInput, LifecycleInput};
 use crate::protocol::controller::HeartbeatReply;
 use crate::types::{BrokerEpoch, MonotonicTime};
@@ -38,9 +38,9 @@ impl Asked {
 
 impl ControllerLink {
     /// A frame that answers `asked`; whether it makes sense.
-    pub(super) fn request_answered<P: Place>(
+    pub(super) fn request_answered<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         asked: Asked,
         frame: Bytes,
     ) -> bool {
@@ -80,9 +80,9 @@ impl ControllerLink {
         true
     }
 
-    pub(super) fn ask<P: Place>(
+    pub(super) fn ask<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         asked: Asked,
         request: &Request,
     ) {

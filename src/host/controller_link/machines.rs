@@ -3,10 +3,10 @@
 use super::ControllerLink;
 use super::asking::Asked;
 use super::messages::{to_alter_partition, to_heartbeat, to_registration};
+use crate::host::env::ShardEnv;
 use crate::host::error::HostError;
 use crate::host::message::{Message, ShardId};
-use crate::host::place::Place;
-use crate::host::shard::Surroundings;
+use crate::host::shard::Context;
 use crate::protocol::broker::{
     IsrProposalsInput, IsrProposalsOutput, LifecycleInput, LifecycleOutput, LifecycleState,
 };
@@ -14,9 +14,9 @@ use crate::types::ErrorCode;
 use crate::wire::{self, Request};
 
 impl ControllerLink {
-    pub(super) fn step_lifecycle<P: Place>(
+    pub(super) fn step_lifecycle<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         input: LifecycleInput,
     ) {
         let Some(lifecycle) = &mut self.lifecycle else { return };
@@ -28,9 +28,9 @@ impl ControllerLink {
         self.lifecycle_outputs = outputs;
     }
 
-    fn carry_out_lifecycle<P: Place>(
+    fn carry_out_lifecycle<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         output: LifecycleOutput,
     ) {
         match output {
@@ -40,7 +40,7 @@ impl ControllerLink {
             }
             LifecycleOutput::Heartbeat(heartbeat) => {
                 let mut request = to_heartbeat(&heartbeat);
-                if let Some(resources) = at.place.resources() {
+                if let Some(resources) = at.env.resources() {
                     request = wire::with_resources(request, &resources);
                 }
                 let request = Request::BrokerHeartbeat(request);
@@ -66,9 +66,9 @@ impl ControllerLink {
         }
     }
 
-    pub(super) fn step_proposals<P: Place>(
+    pub(super) fn step_proposals<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         input: IsrProposalsInput,
     ) {
         let mut outputs = std::mem::take(&mut self.proposal_outputs);

@@ -4,9 +4,9 @@ use bytes::Bytes;
 
 use super::objects::Answered;
 use crate::engine::ConnectionId;
-use crate::host::place::Place;
-use crate::host::replicas::{Cargo, FetchedBatch, Replicas};
-use crate::host::shard::Surroundings;
+use crate::host::env::ShardEnv;
+use crate::host::replicas::{FetchedBatch, InputData, Replicas};
+use crate::host::shard::Context;
 use crate::protocol::fetch_session::{NO_SESSION, SESSIONLESS};
 use crate::protocol::partition::{BatchSpan, FollowerFetch, Input};
 use crate::record;
@@ -34,8 +34,8 @@ impl Appetite {
 }
 
 /// One request for all of `fetches`.
-pub(super) fn send_request<P: Place>(
-    at: &mut Surroundings<'_, P>,
+pub(super) fn send_request<P: ShardEnv>(
+    at: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,
     connection: ConnectionId,
     fetches: &[(TopicPartition, FollowerFetch)],
@@ -82,8 +82,8 @@ pub(super) fn send_request<P: Place>(
     at.io.send(connection, frame, &[]);
 }
 
-pub(super) fn take_answers<P: Place>(
-    at: &mut Surroundings<'_, P>,
+pub(super) fn take_answers<P: ShardEnv>(
+    at: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,
     answered: Vec<Answered>,
     received: MonotonicTime,
@@ -97,7 +97,7 @@ pub(super) fn take_answers<P: Place>(
         {
             input = Input::FetchFailed { request_leader_epoch: fetch.leader_epoch, error };
         }
-        replicas.step_with(at, slot, input, &Cargo::Fetched { batches: &batches, received });
+        replicas.step_with(at, slot, input, &InputData::Fetched { batches: &batches, received });
         let not_before = fetch.not_before;
         let is_known = |next: FollowerFetch| FollowerFetch { not_before, ..next } == fetch;
         if let Some(replica) = replicas.get_mut(slot).filter(|_| !has_news) {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{ListOffsetsRequest, TopicName};
 
-use crate::host::place::Log;
+use crate::host::env::Log;
 use crate::host::replicas::{Replica, Replicas};
 use crate::host::shard::Shard;
 use crate::host::slots::Slot;

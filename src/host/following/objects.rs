@@ -6,12 +6,12 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
+use crate::object_storage::format::check_version;
+use crate::object_storage::object::{Damage, Extent, Head};
+use crate::object_storage::tier::is_of_tier;
+use crate::object_storage::{Request, StoreError};
 use crate::protocol::partition::FollowerFetch;
 use crate::protocol::remote_wal::Location;
-use crate::store::format::check_version;
-use crate::store::object::{Damage, Head, Place};
-use crate::store::tier::is_of_tier;
-use crate::store::{Request, StoreError};
 use crate::types::{TopicPartition, UnsupportedVersion};
 use crate::wire::FetchPartitionResponse;
 
@@ -142,14 +142,14 @@ fn slice(
     let read = objects.get(&name(location)).ok_or_else(unread)?;
     let part = read.result.clone().ok_or_else(unread)??;
     let &Location { position, length, crc32c, .. } = location;
-    Ok(Place { position, length, crc32c }.cut(&part, read.range.start)?)
+    Ok(Extent { position, length, crc32c }.cut(&part, read.range.start)?)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::object::{Origin, Slice, lay_out};
-    use crate::store::tier::tier_key;
+    use crate::object_storage::object::{Origin, Slice, lay_out};
+    use crate::object_storage::tier::tier_key;
     use crate::types::{
         BrokerEpoch, BrokerId, LeaderEpoch, MonotonicTime, Offset, PartitionId, TopicId,
     };
@@ -193,7 +193,7 @@ mod tests {
                     lay_out(&origin, &partitions.iter().map(slice).collect::<Vec<_>>());
                 let key = origin.key("c");
                 for (partition, place) in partitions.into_iter().zip(places) {
-                    let Place { position, length, crc32c } = place;
+                    let Extent { position, length, crc32c } = place;
                     let (zone, key) = (None, key.clone());
                     let end_offset = Offset(1);
                     let location = Location { zone, key, position, length, crc32c, end_offset };
@@ -259,7 +259,7 @@ mod tests {
     fn an_object_of_the_slow_tier_has_no_head() {
         let (records, id) = (Bytes::from(vec![7; 50]), id(0));
         let key = tier_key("c", id, &(Offset::ZERO..Offset(1)), LeaderEpoch(0));
-        let Place { position, length, crc32c } = Place::of_all(std::slice::from_ref(&records));
+        let Extent { position, length, crc32c } = Extent::of_all(std::slice::from_ref(&records));
         let end_offset = Offset(1);
         let location = Location { zone: None, key, position, length, crc32c, end_offset };
         for (found, taken) in [(records.clone(), 1), (records.slice(1..), 0)] {

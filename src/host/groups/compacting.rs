@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use super::super::place::Place;
-use super::super::shard::Surroundings;
+use super::super::env::ShardEnv;
+use super::super::shard::Context;
 use super::{Asked, Groups};
 use crate::protocol::compaction::{Compaction, Step};
 use crate::record;
@@ -37,9 +37,9 @@ fn entries(batch: &[u8]) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
 impl Groups {
     /// An append has ended, at `base_offset` if it is committed. Returns the partition's new log start.
     /// One that failed counts for nothing, as for the coordinator, though the log may have it.
-    pub(super) fn compact<P: Place>(
+    pub(super) fn compact<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         id: TopicPartition,
         asked: Asked,
         base_offset: Option<Offset>,
@@ -56,7 +56,7 @@ impl Groups {
         match rule.step(keys, bytes_max) {
             Step::DeleteBefore(start) => return Some(start),
             Step::Copy(records) => {
-                self.batch.start(at.place.wall_ms());
+                self.batch.start(at.env.wall_ms());
                 records.into_iter().for_each(|(key, value)| self.batch.push(0, Some(key), value));
                 self.append_batch(at, id, Asked::Copy);
             }

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::super::env::ShardEnv;
 use super::super::message::{Allowance, FetchPart, Fetched, Question};
-use super::super::place::Place;
-use super::super::shard::Surroundings;
+use super::super::shard::Context;
 use super::{Asked, Groups};
 use crate::protocol::group::coordinator::Input;
 use crate::protocol::partition::{Fetch, Fetcher, Partition};
@@ -39,14 +39,14 @@ impl Load {
 
 impl Groups {
     /// Reads what comes next, or lets the coordinator serve.
-    pub(super) fn read_on<P: Place>(&mut self, at: &mut Surroundings<'_, P>, id: TopicPartition) {
+    pub(super) fn read_on<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, id: TopicPartition) {
         let Some(seat) = self.seats.get_mut(&id) else { return };
         let (Some(epoch), Some(load)) = (seat.epoch, &seat.load) else { return };
         let now = at.io.now();
         if load.next >= load.end {
             let (records, took) = (load.end.0 - load.start.0, now.since(load.began));
             if records > 0 {
-                at.place.tell(format_args!(
+                at.env.tell(format_args!(
                     "groups of offsets partition {}: {records} records read in {} ms",
                     id.partition,
                     took.as_millis()
@@ -77,9 +77,9 @@ impl Groups {
         self.ask_replica(at, id, Asked::Records, Question::Fetch(fetch));
     }
 
-    pub(super) fn take_records<P: Place>(
+    pub(super) fn take_records<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         id: TopicPartition,
         fetched: Fetched,
     ) {
@@ -104,19 +104,14 @@ impl Groups {
         self.read_on(at, id);
     }
 
-    fn replay<P: Place>(
-        &mut self,
-        at: &mut Surroundings<'_, P>,
-        id: TopicPartition,
-        batch: &Bytes,
-    ) {
+    fn replay<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, id: TopicPartition, batch: &Bytes) {
         let Some(seat) = self.seats.get_mut(&id) else { return };
         for entry in record::records(batch).into_iter().flatten().flatten() {
             let key = batch.slice_ref(entry.key.unwrap_or_default());
             let value = entry.value.map(|value| batch.slice_ref(value));
             match wire::decode_annotated_record(&key, value.as_ref()) {
                 Ok((record, annotation)) => seat.machine.replay(record, annotation),
-                Err(error) => at.place.tell(format_args!(
+                Err(error) => at.env.tell(format_args!(
                     "offsets partition {}: a record is passed over: {error}",
                     id.partition
                 )),

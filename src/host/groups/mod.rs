@@ -25,10 +25,10 @@ pub(super) use self::requests::{
 };
 pub(super) use self::topic::OffsetsTopic;
 use self::topic::offsets_topic;
+use super::env::ShardEnv;
 use super::message::{Answered, Message, Part, ProducePart, Question};
-use super::place::Place;
 use super::replicas::Replicas;
-use super::shard::{Shard, Surroundings};
+use super::shard::{Context, Shard};
 use crate::protocol::group::coordinator::{
     Answer, AppendId, Coordinator, Details, Input, Output, Record, Request, Settings,
 };
@@ -78,7 +78,7 @@ impl Groups {
         self.seats.values().filter_map(|seat| seat.machine.deadline()).min()
     }
 
-    pub(super) fn tick<P: Place>(&mut self, at: &mut Surroundings<'_, P>) {
+    pub(super) fn tick<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
         let now = at.io.now();
         let is_due = |seat: &Seat| seat.machine.deadline().is_some_and(|due| due <= now);
         let due = self.seats.iter().filter(|(_, seat)| is_due(seat)).map(|(id, _)| *id);
@@ -89,9 +89,9 @@ impl Groups {
 
     /// Roles may have changed: takes over the partitions that this broker leads now, lets go of the
     /// others.
-    pub(super) fn follow_roles<P: Place>(
+    pub(super) fn follow_roles<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &Replicas<P::Log>,
     ) {
         let partitions = offsets_topic(&at.shard.metadata).into_iter().flat_map(|topic| {
@@ -113,14 +113,14 @@ impl Groups {
         }
     }
 
-    fn pass_topics<P: Place>(&mut self, at: &mut Surroundings<'_, P>, id: TopicPartition) {
+    fn pass_topics<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, id: TopicPartition) {
         let topics = Arc::clone(&self.topics);
         self.drive(at, id, |machine, now, out| machine.set_topics(now, &topics, out));
     }
 
-    fn take_seat<P: Place>(
+    fn take_seat<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         id: TopicPartition,
         led: Option<(LeaderEpoch, Load)>,
     ) {
@@ -151,9 +151,9 @@ impl Groups {
     // --- questions -------------------------------------------------------------------------------
 
     /// A part of a request, for a group of this partition.
-    pub(super) fn ask<P: Place>(
+    pub(super) fn ask<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         part: Part,
         id: TopicPartition,
         (group, request, details): (String, Request, Details),
@@ -167,9 +167,9 @@ impl Groups {
     }
 
     /// A part of a request for all groups.
-    pub(super) fn list<P: Place>(
+    pub(super) fn list<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         part: Part,
         id: TopicPartition,
     ) {
@@ -180,20 +180,20 @@ impl Groups {
     }
 
     /// The client is gone whose JoinGroup this was.
-    pub(super) fn abandoned<P: Place>(&mut self, at: &mut Surroundings<'_, P>, part: Part) {
+    pub(super) fn abandoned<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, part: Part) {
         for id in self.seats.keys().copied().collect::<Vec<_>>() {
             self.step(at, id, Input::Abandoned(part.into()));
         }
     }
 
-    fn step<P: Place>(&mut self, at: &mut Surroundings<'_, P>, id: TopicPartition, input: Input) {
+    fn step<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, id: TopicPartition, input: Input) {
         self.drive(at, id, |machine, now, out| machine.step(now, input, out));
     }
 
     /// Calls a coordinator and carries out what it outputs.
-    fn drive<P: Place>(
+    fn drive<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         id: TopicPartition,
         call: impl FnOnce(&mut Coordinator, MonotonicTime, &mut Vec<Output>),
     ) {
@@ -210,14 +210,14 @@ impl Groups {
 
     // --- the partition's replica -----------------------------------------------------------------
 
-    fn append<P: Place>(
+    fn append<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         id: TopicPartition,
         append: AppendId,
         records: &[Record],
     ) {
-        let wall_ms = at.place.wall_ms();
+        let wall_ms = at.env.wall_ms();
         let Some(seat) = self.seats.get(&id) else { return };
         self.batch.start(wall_ms);
         for record in records {
@@ -229,9 +229,9 @@ impl Groups {
     }
 
     /// Appends the batch that is being built.
-    fn append_batch<P: Place>(
+    fn append_batch<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         id: TopicPartition,
         asked: Asked,
     ) {
@@ -250,9 +250,9 @@ impl Groups {
         self.ask_replica(at, id, asked, Question::Produce(produce));
     }
 
-    fn ask_replica<P: Place>(
+    fn ask_replica<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         id: TopicPartition,
         asked: Asked,
         question: Question,
@@ -266,9 +266,9 @@ impl Groups {
 
     /// A replica has answered. What was asked under another leader epoch concerns nobody any more.
     /// Returns the new log start of a partition that compaction has moved.
-    pub(super) fn answered<P: Place>(
+    pub(super) fn answered<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         part: Part,
         answered: Answered,
     ) -> Option<(TopicPartition, Offset)> {

@@ -8,9 +8,9 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+use super::super::env::ShardEnv;
 use super::super::message::{Message, Part, ShardId, ToController};
-use super::super::place::Place;
-use super::super::shard::{Shard, Surroundings};
+use super::super::shard::{Context, Shard};
 use crate::protocol::group::coordinator::{OFFSETS_TOPIC, partition_of};
 use crate::protocol::metadata::{ClusterMetadata, TopicMetadata};
 use crate::types::{ErrorCode, TopicPartition};
@@ -43,9 +43,9 @@ pub(in crate::host) struct OffsetsTopic {
 
 impl OffsetsTopic {
     /// Who coordinates the groups asked for. Without an offsets topic nobody does yet.
-    pub(in crate::host) fn find_coordinator<P: Place>(
+    pub(in crate::host) fn find_coordinator<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         version: i16,
         request: &FindCoordinatorRequest,
     ) -> FindCoordinatorResponse {
@@ -66,7 +66,7 @@ impl OffsetsTopic {
         if version >= 1 { response.with_error_message(found.error_message) } else { response }
     }
 
-    fn create<P: Place>(&mut self, at: &mut Surroundings<'_, P>) {
+    fn create<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
         if std::mem::replace(&mut self.is_being_created, true) {
             return;
         }
@@ -89,9 +89,9 @@ impl OffsetsTopic {
     }
 
     /// The controller has answered, or could not be asked: the next who needs the topic asks again.
-    pub(in crate::host) fn created<P: Place>(
+    pub(in crate::host) fn created<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         response: Option<&Response>,
     ) {
         self.is_being_created = false;
@@ -100,7 +100,7 @@ impl OffsetsTopic {
             let error = ErrorCode::from_code(topic.error_code);
             if ![ErrorCode::None, ErrorCode::TopicAlreadyExists].contains(&error) {
                 let why = topic.error_message.as_deref().unwrap_or_default();
-                at.place.tell(format_args!("{OFFSETS_TOPIC} cannot be created: {error}: {why}"));
+                at.env.tell(format_args!("{OFFSETS_TOPIC} cannot be created: {error}: {why}"));
             }
         }
     }

@@ -10,14 +10,14 @@ use super::replies::TIER_PUT;
 use super::republishing::batches;
 use super::storing::heard;
 use crate::engine::OperationId;
-use crate::host::place::{Log, Place, Reading, Wanted};
+use crate::host::env::{Log, Reading, ShardEnv, Wanted};
 use crate::host::replicas::{Replica, Replicas};
-use crate::host::shard::Surroundings;
+use crate::host::shard::Context;
+use crate::object_storage::object::Extent;
+use crate::object_storage::tier::{TIER, tier_key};
+use crate::object_storage::{Request, StoreError};
 use crate::protocol::remote_wal::event::{AddedSlice, Tiered};
 use crate::protocol::remote_wal::{Copy, Led, Notice, Owner, Purpose, Slice};
-use crate::store::object::Place as Lies;
-use crate::store::tier::{TIER, tier_key};
-use crate::store::{Request, StoreError};
 use crate::types::{Offset, Replication, Republish, TopicId, TopicPartition};
 
 /// Batches that are being read for a copy.
@@ -43,9 +43,9 @@ fn led<L: Log>(replicas: &Replicas<L>, id: TopicPartition) -> Option<&Replica<L>
 
 impl<L: Log> RemoteWal<L> {
     /// Begins the next copy, if it is time.
-    pub(super) fn copy_next<P: Place>(
+    pub(super) fn copy_next<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<L>,
     ) {
         self.find_copies(at, replicas);
@@ -64,7 +64,7 @@ impl<L: Log> RemoteWal<L> {
     }
 
     /// Looks what there is to copy of all that is led here.
-    fn find_copies<P: Place>(&mut self, at: &mut Surroundings<'_, P>, replicas: &Replicas<L>) {
+    fn find_copies<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, replicas: &Replicas<L>) {
         let (now, config) = (at.io.now(), &at.shard.config);
         let hears = config.replication == Replication::RemoteWalTopic;
         if !hears || !self.uploads.catalogue.copies.is_due(now) {
@@ -88,7 +88,7 @@ impl<L: Log> RemoteWal<L> {
                 continue;
             }
             let start = match republish {
-                Republish::Comprehensive => replica.local_start_offset(at.place.wall_ms()),
+                Republish::Comprehensive => replica.local_start_offset(at.env.wall_ms()),
                 _ => replica.log.log_start_offset(),
             };
             let contents = replica.log.contents();
@@ -108,9 +108,9 @@ impl<L: Log> RemoteWal<L> {
     }
 
     /// Reads on until there is enough for an object.
-    fn read_copy<P: Place>(
+    fn read_copy<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<L>,
         mut copying: Copying<L>,
     ) {
@@ -149,9 +149,9 @@ impl<L: Log> RemoteWal<L> {
     }
 
     /// The disk read for a copy is done.
-    pub(in crate::host) fn read_done<P: Place>(
+    pub(in crate::host) fn read_done<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<L>,
         result: io::Result<BytesMut>,
     ) {
@@ -170,9 +170,9 @@ impl<L: Log> RemoteWal<L> {
     }
 
     /// Stores what was read for a copy, unless another broker leads meanwhile.
-    fn store_copy<P: Place>(
+    fn store_copy<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         copy: Copy,
         read: Vec<Bytes>,
         is_led: bool,
@@ -193,14 +193,14 @@ impl<L: Log> RemoteWal<L> {
         }
     }
 
-    fn store_in_tier<P: Place>(
+    fn store_in_tier<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         copy: Copy,
         read: Vec<Bytes>,
         slice: Slice,
     ) {
-        let Lies { position, length, crc32c } = Lies::of_all(&read);
+        let Extent { position, length, crc32c } = Extent::of_all(&read);
         let Slice { partition, publisher_epoch, offsets, epochs } = slice;
         let last = epochs.last().map_or(publisher_epoch, |(epoch, _)| *epoch);
         let key = tier_key(&at.shard.config.cluster_id, partition, &offsets, last);
@@ -216,22 +216,22 @@ impl<L: Log> RemoteWal<L> {
         };
         self.tiering.under_way = Some((copy, Tiered { key: key.clone(), slice }));
         let (number, zone) = (TIER_PUT, Some(TIER.to_owned()));
-        at.place.ask_store(Request::Put { number, zone, key, object: read });
+        at.env.ask_store(Request::Put { number, zone, key, object: read });
     }
 
     /// A PUT to the slow tier has ended.
-    pub(super) fn tiered<P: Place>(
+    pub(super) fn tiered<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         result: &Result<(), StoreError>,
     ) {
         let Some((copy, tiered)) = self.tiering.under_way.take() else { return };
         let had_failed = std::mem::replace(&mut self.tiering.has_failed, result.is_err());
         match result {
             Err(error) if !had_failed => {
-                at.place.tell(format_args!("slow tier: {error}: it is tried again each second"));
+                at.env.tell(format_args!("slow tier: {error}: it is tried again each second"));
             }
-            Ok(()) if had_failed => at.place.tell(format_args!("slow tier: well again")),
+            Ok(()) if had_failed => at.env.tell(format_args!("slow tier: well again")),
             _ => {}
         }
         let catalogue = &mut self.uploads.catalogue;
@@ -242,7 +242,7 @@ impl<L: Log> RemoteWal<L> {
             let zone = Some(TIER.to_owned());
             let (slice, location) = heard(&tiered.slice, zone.clone(), &tiered.key);
             catalogue.add(at.io.now(), slice, (Owner::Tier, zone, location));
-            self.telling.add(vec![Notice::Tiered(tiered)]);
+            self.object_events.add(vec![Notice::Tiered(tiered)]);
         }
     }
 }

@@ -2,15 +2,15 @@
 //!
 //! Replicas post a [`StoreEvent`] for each append, and for each follower fetch that objects may
 //! serve. In reading order: `replies` (responses by the request they belong to), `storing` (uploads,
-//! and their locations for followers), `telling` (the topic that announces objects), `republishing`
+//! and their locations for followers), `object_events` (the topic that announces objects), `republishing`
 //! (what a new leader uploads again), `copying` (copies from the log, also to the slow tier), `outage`.
 
 mod copying;
+pub(super) mod object_events;
 mod outage;
 mod replies;
 mod republishing;
 mod storing;
-pub(super) mod telling;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,14 +19,14 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use self::copying::{Copying, Tiering};
+use self::object_events::ObjectEvents;
 use self::outage::Outage;
 pub(super) use self::replies::{Reply, Routed, route};
 use self::republishing::Probes;
-use self::telling::Telling;
+use super::env::{Log, ShardEnv};
 use super::message::{Message, ShardId};
-use super::place::{Log, Place};
 use super::replicas::{Located, Replicas};
-use super::shard::{Shard, Surroundings};
+use super::shard::{Context, Shard};
 use super::slots::Slot;
 use crate::config::node::BrokerConfig;
 use crate::protocol::partition::{FetchAnswer, RequestId};
@@ -71,7 +71,7 @@ pub(super) struct RemoteWal<L: Log> {
     uploads: Uploads<Bytes, Location>,
     /// Whether other zones' buckets can be read.
     probes: Probes,
-    telling: Telling,
+    object_events: ObjectEvents,
     tiering: Tiering,
     copying: Option<Copying<L>>,
     /// As all shards meet it; shard 0's alone.
@@ -103,7 +103,7 @@ impl<L: Log> RemoteWal<L> {
                 is_told_first: config.replication == Replication::RemoteWalTopic,
             }),
             probes: Probes::default(),
-            telling: Telling::default(),
+            object_events: ObjectEvents::default(),
             tiering: Tiering::default(),
             copying: None,
             outage: Outage::default(),
@@ -116,13 +116,16 @@ impl<L: Log> RemoteWal<L> {
 
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         let given_up = self.waiting.values().map(|(_, until)| *until).min();
-        [self.uploads.deadline(), self.telling.deadline(), given_up].into_iter().flatten().min()
+        [self.uploads.deadline(), self.object_events.deadline(), given_up]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Handles an event, and starts the requests that it makes possible.
-    pub(super) fn on_event<P: Place<Log = L>>(
+    pub(super) fn on_event<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<L>,
         event: StoreEvent,
     ) {
@@ -145,7 +148,7 @@ impl<L: Log> RemoteWal<L> {
             StoreEvent::Tick => self.tick(now, at.shard, replicas),
             StoreEvent::Health(shard, health) => {
                 if let Some(news) = self.outage.hear(shard, health) {
-                    at.place.tell(format_args!("{news}"));
+                    at.env.tell(format_args!("{news}"));
                 }
             }
             StoreEvent::Heard(events) => {
@@ -181,9 +184,9 @@ impl<L: Log> RemoteWal<L> {
         }
     }
 
-    fn serve<P: Place<Log = L>>(
+    fn serve<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         replicas: &mut Replicas<L>,
         id: TopicPartition,
         request: RequestId,
@@ -200,7 +203,7 @@ impl<L: Log> RemoteWal<L> {
     }
 
     /// Returns the failure, if it is one that can take the store out of service.
-    fn replied<P: Place>(&mut self, at: &mut Surroundings<'_, P>, reply: Reply) -> Option<String> {
+    fn replied<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, reply: Reply) -> Option<String> {
         let now = at.io.now();
         match reply {
             Reply::Uploaded { sequence, result } => {
@@ -208,7 +211,7 @@ impl<L: Log> RemoteWal<L> {
                 return result.err().map(|error| error.to_string());
             }
             Reply::Announced { is_committed } => {
-                self.telling.told(at, is_committed, &mut self.uploads);
+                self.object_events.told(at, is_committed, &mut self.uploads);
                 return Some(format!("{METADATA_TOPIC} takes no record"));
             }
             Reply::Tiered(result) => self.tiered(at, &result),
@@ -236,7 +239,7 @@ impl<L: Log> RemoteWal<L> {
         let is_over = |id, epoch| shard.metadata.broker(id).is_some_and(|it| it.epoch > epoch);
         let notices = self.uploads.catalogue.look(now, role, is_over);
         if tells {
-            self.telling.add(notices);
+            self.object_events.add(notices);
         }
     }
 }

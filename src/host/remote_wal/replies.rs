@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 
+use crate::object_storage::{Answer, StoreError};
 use crate::protocol::remote_wal::Waste;
-use crate::store::{Answer, StoreError};
 
 /// The number of a PUT to the slow tier; other PUTs carry their object's sequence.
 pub(super) const TIER_PUT: u64 = u64::MAX;

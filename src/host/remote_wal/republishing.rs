@@ -6,16 +6,16 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::RemoteWal;
+use super::object_events::is_of_topic;
 use super::replies::FIRST_PROBE;
-use super::telling::is_of_topic;
 use crate::engine::OperationId;
-use crate::host::place::{Log, Place, Reading, Wanted};
+use crate::host::env::{Log, Reading, ShardEnv, Wanted};
 use crate::host::replicas::Replica;
-use crate::host::shard::Surroundings;
+use crate::host::shard::Context;
+use crate::object_storage::Request;
 use crate::protocol::remote_wal::index::end_at_election;
 use crate::protocol::remote_wal::{Batch, Known, Location, Outlook};
 use crate::record;
-use crate::store::Request;
 use crate::types::{LeaderEpoch, MonotonicTime, Offset};
 
 /// Reads that were asked for, each with its zone.
@@ -27,9 +27,9 @@ pub(super) struct Probes {
 
 impl<L: Log> RemoteWal<L> {
     /// Reads a byte of what lies in another zone.
-    pub(super) fn probe<P: Place>(
+    pub(super) fn probe<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         zone: String,
         location: Location,
     ) {
@@ -39,7 +39,7 @@ impl<L: Log> RemoteWal<L> {
         self.probes.under_way.insert(number, zone);
         let from = u64::from(location.position);
         let (zone, key) = (location.zone, location.key);
-        at.place.ask_store(Request::Get { number, zone, key, range: from..from + 1 });
+        at.env.ask_store(Request::Get { number, zone, key, range: from..from + 1 });
     }
 
     /// The store has answered.
@@ -51,9 +51,9 @@ impl<L: Log> RemoteWal<L> {
 
     /// A follower lacks the records from `from` on, and no bucket has them: those that earlier leaders
     /// appended are stored again, as far as memory has them.
-    pub(super) fn republish<P: Place>(
+    pub(super) fn republish<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         operation: OperationId,
         replica: &Replica<P::Log>,
         from: Offset,

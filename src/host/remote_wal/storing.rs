@@ -4,41 +4,41 @@
 use bytes::Bytes;
 
 use super::RemoteWal;
-use super::telling::is_of_topic;
+use super::object_events::is_of_topic;
 use crate::engine::OperationId;
-use crate::host::place::{Log, Place};
+use crate::host::env::{Log, ShardEnv};
 use crate::host::replicas::{Located, Replica};
-use crate::host::shard::{Shard, Surroundings};
+use crate::host::shard::{Context, Shard};
 use crate::host::slots::Slot;
+use crate::object_storage::object::{Life, Origin, Slice, lay_out};
+use crate::object_storage::tier::TIER;
+use crate::object_storage::{Request, StoreError};
 use crate::protocol::partition::{FetchAnswer, RequestId};
 use crate::protocol::remote_wal::event::{Added, AddedSlice, Event, Tiered};
 use crate::protocol::remote_wal::{
     Batch, Found, Location, Object, Owner, Slice as StoredSlice, Uploads, Waste,
 };
-use crate::store::object::{Life, Origin, Slice, lay_out};
-use crate::store::tier::TIER;
-use crate::store::{Request, StoreError};
 use crate::types::{BrokerEpoch, MonotonicTime, TopicPartition};
 
 impl<L: Log> RemoteWal<L> {
     /// Starts the PUTs and deletions that may start, and tells other brokers what there is to tell.
-    pub(super) fn ask<P: Place>(&mut self, at: &mut Surroundings<'_, P>) {
+    pub(super) fn ask<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
         // Without an epoch nobody leads.
         let Some(epoch) = at.shard.epoch else { return };
         while let Some(object) = self.uploads.next_put() {
             let sequence = object.sequence;
-            let (key, pieces, locations) = laid_out(at.shard, epoch, at.place.wall_ms(), object);
+            let (key, pieces, locations) = laid_out(at.shard, epoch, at.env.wall_ms(), object);
             self.laid_out.insert(sequence, locations);
             let (number, zone) = (sequence, at.shard.config.rack.clone());
-            at.place.ask_store(Request::Put { number, zone, key, object: pieces });
+            at.env.ask_store(Request::Put { number, zone, key, object: pieces });
         }
-        self.telling.tell(at, epoch, &mut self.uploads);
+        self.object_events.tell(at, epoch, &mut self.uploads);
         while let Some(waste) = self.uploads.catalogue.collector.next_due(at.io.now()) {
             if self.is_over {
                 continue;
             }
             let cluster = &at.shard.config.cluster_id;
-            at.place.ask_store(match waste {
+            at.env.ask_store(match waste {
                 Waste::Object(number) => {
                     let key = origin(at.shard, epoch, number, 0).key(cluster);
                     Request::Delete { number, key }
@@ -53,9 +53,9 @@ impl<L: Log> RemoteWal<L> {
     }
 
     /// The leader appended a batch.
-    pub(super) fn appended<P: Place>(
+    pub(super) fn appended<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         id: TopicPartition,
         batch: Batch<Bytes>,
     ) {
@@ -67,9 +67,9 @@ impl<L: Log> RemoteWal<L> {
     }
 
     /// What a follower gets that fetches what `answer` lets it from the replica at `slot`.
-    pub(super) fn locate<P: Place>(
+    pub(super) fn locate<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         (slot, replica): (Slot, &Replica<P::Log>),
         (request, operation): (RequestId, OperationId),
         answer: &FetchAnswer,
@@ -188,7 +188,7 @@ fn laid_out(
     let key = origin.key(&shard.config.cluster_id);
     let slices: Vec<Slice> = slices.collect();
     let (pieces, places) = lay_out(&origin, &slices);
-    let location = |(place, slice): (crate::store::object::Place, &Slice)| Location {
+    let location = |(place, slice): (crate::object_storage::object::Extent, &Slice)| Location {
         zone: shard.config.rack.clone(),
         key: key.clone(),
         position: place.position,

@@ -11,9 +11,9 @@ use bytes::{Bytes, BytesMut};
 
 use super::{Replicas, check};
 use crate::engine::OperationId;
+use crate::host::env::{Log, Reading, ShardEnv, Wanted};
 use crate::host::message::{Answered, Message, Moment, OffsetFound, Part};
-use crate::host::place::{Log, Place, Reading, Wanted};
-use crate::host::shard::Surroundings;
+use crate::host::shard::Context;
 use crate::host::slots::Slot;
 use crate::record::{self, BatchHeader};
 use crate::types::{ErrorCode, Offset, TopicPartition};
@@ -86,9 +86,9 @@ fn timestamps(
 
 impl<L: Log> Replicas<L> {
     /// Looks for a record of a partition that is led here; the answer follows.
-    pub(super) fn find_moment<P: Place<Log = L>>(
+    pub(super) fn find_moment<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         part: Part,
         id: TopicPartition,
         moment: Moment,
@@ -113,9 +113,9 @@ impl<L: Log> Replicas<L> {
     }
 
     /// A disk read is done, of a search if it was one.
-    pub(super) fn continue_search<P: Place<Log = L>>(
+    pub(super) fn continue_search<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         operation: OperationId,
         result: io::Result<BytesMut>,
     ) {
@@ -135,9 +135,9 @@ impl<L: Log> Replicas<L> {
 }
 
 /// Reads batch after batch until all is known, or the disk has to be waited for.
-fn go_on<L: Log, P: Place<Log = L>>(
+fn go_on<L: Log, P: ShardEnv<Log = L>>(
     replicas: &mut Replicas<L>,
-    at: &mut Surroundings<'_, P>,
+    at: &mut Context<'_, P>,
     mut search: Search,
 ) {
     // Retention goes on while the disk is read.

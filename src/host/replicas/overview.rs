@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use super::Replica;
 use super::tally::Tally;
 use crate::host::dues::Dues;
-use crate::host::place::Log;
+use crate::host::env::Log;
 use crate::host::slots::{Slot, Slots};
 use crate::types::MonotonicTime;
 

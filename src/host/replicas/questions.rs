@@ -1,13 +1,13 @@
 //! Parts of requests, answered by the machine of their partition. Fetches are in `serving`.
 
 use super::Replicas;
-use super::stepping::Cargo;
+use super::stepping::InputData;
+use crate::host::env::{Log, ShardEnv};
 use crate::host::log_info;
 use crate::host::message::{
     Answered, Message, OffsetFound, OffsetQuery, Part, ProducePart, Question,
 };
-use crate::host::place::{Log, Place};
-use crate::host::shard::{Shard, Surroundings};
+use crate::host::shard::{Context, Shard};
 use crate::protocol::group::coordinator as group;
 use crate::protocol::partition::{Input, Partition, Sequence};
 use crate::record::{self, BatchHeader};
@@ -17,9 +17,9 @@ use crate::types::{
 
 impl<L: Log> Replicas<L> {
     /// A part of a request, for a partition this shard owns.
-    pub(in crate::host) fn ask<P: Place<Log = L>>(
+    pub(in crate::host) fn ask<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         part: Part,
         question: Question,
     ) {
@@ -57,9 +57,9 @@ impl<L: Log> Replicas<L> {
         at.shard.post(part.origin, Message::Answer(part, answer));
     }
 
-    fn produce<P: Place<Log = L>>(
+    fn produce<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         part: Part,
         produce: &ProducePart,
     ) -> Result<(), ErrorCode> {
@@ -80,12 +80,12 @@ impl<L: Log> Replicas<L> {
             sequence,
             deadline: produce.deadline,
         };
-        let cargo = Cargo::Produced {
+        let input_data = InputData::Produced {
             part: produce,
             record_count: i64::from(header.record_count),
             append_started: at.io.now(),
         };
-        self.step_with(at, slot, input, &cargo);
+        self.step_with(at, slot, input, &input_data);
         Ok(())
     }
 

@@ -3,9 +3,9 @@
 
 use super::{Replica, Replicas, check};
 use crate::host::describe::is_internal;
+use crate::host::env::{Log, ShardEnv};
 use crate::host::message::{Answered, Message, OffsetFound, Part};
-use crate::host::place::{Log, Place};
-use crate::host::shard::{Shard, Surroundings};
+use crate::host::shard::{Context, Shard};
 use crate::host::slots::Slot;
 use crate::protocol::group::coordinator::OFFSETS_TOPIC;
 use crate::protocol::retention::{Progress, Schedule, Segment, end_of_older};
@@ -66,7 +66,7 @@ impl<L: Log> Replica<L> {
     }
 
     /// Checks the log if that is due. Returns whether it rolled.
-    fn expire(&mut self, now: MonotonicTime, place: &impl Place) -> bool {
+    fn expire(&mut self, now: MonotonicTime, env: &impl ShardEnv) -> bool {
         let progress = Progress {
             committed: self.machine.high_watermark().min(self.machine.durable_offset()),
             active_segment_start: self.log.active_segment_start(),
@@ -75,7 +75,7 @@ impl<L: Log> Replica<L> {
             return false;
         }
         let segments = self.segments();
-        let decision = self.retention.schedule.check(now, place.wall_ms(), &segments);
+        let decision = self.retention.schedule.check(now, env.wall_ms(), &segments);
         if let Some(start) = decision.delete_before {
             self.machine.raise_log_start(start);
         }
@@ -103,11 +103,7 @@ impl<L: Log> Replica<L> {
 
 impl<L: Log> Replicas<L> {
     /// Applies the topic's current settings. The next step acts on them.
-    pub(super) fn configure<P: Place<Log = L>>(
-        &mut self,
-        at: &mut Surroundings<'_, P>,
-        slot: Slot,
-    ) {
+    pub(super) fn configure<P: ShardEnv<Log = L>>(&mut self, at: &mut Context<'_, P>, slot: Slot) {
         let Some(replica) = self.get_mut(slot) else { return };
         let Shard { metadata, config, .. } = &*at.shard;
         let Some(topic) = metadata.topic(replica.id.topic) else { return };
@@ -130,7 +126,7 @@ impl<L: Log> Replicas<L> {
         };
         replica.retention.lacks_flush = !replica.log.set_flush(flush);
         if replica.retention.lacks_flush {
-            at.place.tell(format_args!(
+            at.env.tell(format_args!(
                 "{}: durability {} cannot follow the topic's flush.messages or flush.ms: produce \
                  requests are refused until these are removed",
                 replica.log.name(),
@@ -140,14 +136,14 @@ impl<L: Log> Replicas<L> {
     }
 
     /// After every input and deadline: applies retention, and moves the log's start to the machine's.
-    pub(super) fn retain<P: Place<Log = L>>(
+    pub(super) fn retain<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         slot: Slot,
         now: MonotonicTime,
     ) {
         let Some(replica) = self.get_mut(slot) else { return };
-        let has_rolled = replica.retention.schedule.has_limits() && replica.expire(now, at.place);
+        let has_rolled = replica.retention.schedule.has_limits() && replica.expire(now, at.env);
         let start = replica.machine.log_start_offset().min(replica.machine.durable_offset());
         let has_moved = start > replica.log.log_start_offset();
         if has_moved {
@@ -161,9 +157,9 @@ impl<L: Log> Replicas<L> {
     }
 
     /// Deletes the committed records before `start`.
-    pub(in crate::host) fn raise_log_start<P: Place<Log = L>>(
+    pub(in crate::host) fn raise_log_start<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         id: TopicPartition,
         start: Offset,
     ) {
@@ -175,9 +171,9 @@ impl<L: Log> Replicas<L> {
     }
 
     /// One partition of a DeleteRecords request; unless it is refused, the answer follows.
-    pub(super) fn delete_records<P: Place<Log = L>>(
+    pub(super) fn delete_records<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         part: Part,
         id: TopicPartition,
         before: Offset,

@@ -9,10 +9,10 @@ use bytes::{Bytes, BytesMut};
 use super::by_time::Searches;
 use super::{Replicas, check};
 use crate::engine::OperationId;
+use crate::host::env::{Log, Reading, ShardEnv, Wanted};
 use crate::host::message::{FetchPart, Fetched, Message, Part};
-use crate::host::place::{Log, Place, Reading, Wanted};
 use crate::host::remote_wal::StoreEvent;
-use crate::host::shard::{Shard, Surroundings};
+use crate::host::shard::{Context, Shard};
 use crate::host::slots::Slot;
 use crate::protocol::fetch_session::Marks;
 use crate::protocol::partition::{FetchAnswer, Fetcher, Input, Partition, RequestId};
@@ -98,9 +98,9 @@ impl<L: Log> Serving<L> {
 }
 
 impl<L: Log> Replicas<L> {
-    pub(in crate::host) fn fetch<P: Place<Log = L>>(
+    pub(in crate::host) fn fetch<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         part: Part,
         mut fetch: FetchPart,
     ) {
@@ -133,9 +133,9 @@ impl<L: Log> Replicas<L> {
 
     /// Gives the machine a fetch again that waited for an object. Returns `false` if it was answered
     /// meanwhile, or its topic is deleted.
-    pub(in crate::host) fn repeat_fetch<P: Place<Log = L>>(
+    pub(in crate::host) fn repeat_fetch<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         slot: Slot,
         request: RequestId,
     ) -> bool {
@@ -151,9 +151,9 @@ impl<L: Log> Replicas<L> {
     }
 
     /// Answers a parked fetch now, with what there is: another part of its request has news.
-    pub(in crate::host) fn finish_fetch<P: Place<Log = L>>(
+    pub(in crate::host) fn finish_fetch<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         part: Part,
     ) {
         let request = RequestId::from(part);
@@ -183,9 +183,9 @@ impl<L: Log> Replicas<L> {
 
     /// A machine answers a fetch: a consumer's after this event batch's writes and produce answers; a
     /// follower's too, unless the leader's write blocks or a producer waits for followers.
-    pub(in crate::host) fn answer_or_later<P: Place<Log = L>>(
+    pub(in crate::host) fn answer_or_later<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         slot: Slot,
         request: RequestId,
         answer: FetchAnswer,
@@ -205,15 +205,15 @@ impl<L: Log> Replicas<L> {
         !self.serving.later.is_empty()
     }
 
-    pub(in crate::host) fn serve_later<P: Place<Log = L>>(&mut self, at: &mut Surroundings<'_, P>) {
+    pub(in crate::host) fn serve_later<P: ShardEnv<Log = L>>(&mut self, at: &mut Context<'_, P>) {
         while let Some((request, (slot, answer))) = self.serving.later.pop_first() {
             self.answer_fetch(at, slot, request, answer);
         }
     }
 
-    fn answer_fetch<P: Place<Log = L>>(
+    fn answer_fetch<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         slot: Slot,
         request: RequestId,
         answer: FetchAnswer,
@@ -229,9 +229,9 @@ impl<L: Log> Replicas<L> {
     }
 
     /// Sends a fetch what `answer` lets it read.
-    pub(in crate::host) fn serve<P: Place<Log = L>>(
+    pub(in crate::host) fn serve<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         slot: Slot,
         request: RequestId,
         answer: FetchAnswer,
@@ -284,9 +284,9 @@ impl<L: Log> Replicas<L> {
         self.send_fetched(at, slot, part, &fetch, answer, Payload::records(records, end));
     }
 
-    fn send_fetched<P: Place<Log = L>>(
+    fn send_fetched<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         slot: Slot,
         part: Part,
         fetch: &FetchPart,
@@ -311,9 +311,9 @@ impl<L: Log> Replicas<L> {
     }
 
     /// A disk read is done.
-    pub(in crate::host) fn read_done<P: Place<Log = L>>(
+    pub(in crate::host) fn read_done<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         operation: OperationId,
         result: io::Result<BytesMut>,
     ) {

@@ -5,12 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{Replicas, check};
+use crate::host::env::{Log, Reading, ShardEnv, Wanted};
 use crate::host::error::HostError;
 use crate::host::isr_watch::IsrEvents;
 use crate::host::message::{Answered, Message, Part, ProducePart, ShardId, ToController};
-use crate::host::place::{Log, Place, Reading, Wanted};
 use crate::host::remote_wal::StoreEvent;
-use crate::host::shard::Surroundings;
+use crate::host::shard::Context;
 use crate::host::slots::Slot;
 use crate::protocol::partition::{BatchSpan, FollowerFetch, Input, Output, PartitionMetadata};
 use crate::protocol::remote_wal::Batch;
@@ -25,7 +25,7 @@ pub(in crate::host) struct FetchedBatch {
 }
 
 /// What the input at hand brought with it, for the outputs that refer to it.
-pub(in crate::host) enum Cargo<'a> {
+pub(in crate::host) enum InputData<'a> {
     Nothing,
     Produced { part: &'a ProducePart, record_count: i64, append_started: MonotonicTime },
     Fetched { batches: &'a [FetchedBatch], received: MonotonicTime },
@@ -33,21 +33,21 @@ pub(in crate::host) enum Cargo<'a> {
 
 impl<L: Log> Replicas<L> {
     /// Gives a machine one input and carries out its outputs.
-    pub(in crate::host) fn step<P: Place<Log = L>>(
+    pub(in crate::host) fn step<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         slot: Slot,
         input: Input,
     ) {
-        self.step_with(at, slot, input, &Cargo::Nothing);
+        self.step_with(at, slot, input, &InputData::Nothing);
     }
 
-    pub(in crate::host) fn step_with<P: Place<Log = L>>(
+    pub(in crate::host) fn step_with<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         slot: Slot,
         input: Input,
-        cargo: &Cargo<'_>,
+        input_data: &InputData<'_>,
     ) {
         if matches!(input, Input::Metadata(_) | Input::Settings(_) | Input::MetadataAndSettings(..))
         {
@@ -66,7 +66,7 @@ impl<L: Log> Replicas<L> {
         for output in outputs.drain(..) {
             may_change_isr |= matches!(output, Output::ProposeIsr(_));
             has_moved |= matches!(output, Output::HighWatermark(_));
-            self.carry_out(at, slot, output, cargo);
+            self.carry_out(at, slot, output, input_data);
         }
         self.outputs = outputs;
         if has_moved
@@ -77,22 +77,22 @@ impl<L: Log> Replicas<L> {
         }
         self.retain(at, slot, now);
         self.overview.update(slot, self.slots.get_mut(slot));
-        if at.place.events().is_open()
+        if at.env.events().is_open()
             && let Some(replica) = self.get_mut(slot)
         {
             match may_change_isr {
-                true => replica.isr_watch.changed(now, &replica.machine, at.place.events()),
-                false => replica.isr_watch.moved(now, &replica.machine, at.place.events()),
+                true => replica.isr_watch.changed(now, &replica.machine, at.env.events()),
+                false => replica.isr_watch.moved(now, &replica.machine, at.env.events()),
             }
         }
     }
 
-    fn carry_out<P: Place<Log = L>>(
+    fn carry_out<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         slot: Slot,
         output: Output,
-        cargo: &Cargo<'_>,
+        input_data: &InputData<'_>,
     ) {
         match output {
             Output::AnswerFetch { request, answer } => {
@@ -105,7 +105,8 @@ impl<L: Log> Replicas<L> {
         let Some(replica) = self.get_mut(slot) else { return };
         match output {
             Output::Append { request, base_offset, leader_epoch } => {
-                let Cargo::Produced { part, record_count, append_started, .. } = cargo else {
+                let InputData::Produced { part, record_count, append_started, .. } = input_data
+                else {
                     return;
                 };
                 let end = base_offset.plus(*record_count);
@@ -121,7 +122,7 @@ impl<L: Log> Replicas<L> {
                     self.upload(at, slot, BatchSpan { base_offset, end_offset: end, leader_epoch });
                 }
             }
-            Output::AppendFetched { count } => self.append_fetched(at, slot, count, cargo),
+            Output::AppendFetched { count } => self.append_fetched(at, slot, count, input_data),
             Output::AnswerProduce { request, result } => {
                 let stamps = replica.trace.take(request);
                 let part = Part::from(request);
@@ -139,7 +140,7 @@ impl<L: Log> Replicas<L> {
             }
             Output::Truncate { to } => {
                 replica.follower_trace.clear();
-                at.place.tell(format_args!(
+                at.env.tell(format_args!(
                     "{}: cut from log end offset {} to {to}, where the leader's log differs",
                     replica.log.name(),
                     replica.log.contents().log_end_offset,
@@ -154,7 +155,7 @@ impl<L: Log> Replicas<L> {
             }
             Output::Restart { at: offset } => {
                 replica.follower_trace.clear();
-                at.place.tell(format_args!(
+                at.env.tell(format_args!(
                     "{}: the leader's log does not continue this one, which ends at offset {}: \
                      restarting at {offset}",
                     replica.log.name(),
@@ -178,9 +179,9 @@ impl<L: Log> Replicas<L> {
     }
 
     /// Hands the batch that a leader just appended to the remote WAL, as the log has stamped it.
-    fn upload<P: Place<Log = L>>(
+    fn upload<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         slot: Slot,
         span: BatchSpan,
     ) {
@@ -217,7 +218,7 @@ impl<L: Log> Replicas<L> {
     }
 
     /// Machines and logs whose time has come.
-    pub(in crate::host) fn tick<P: Place<Log = L>>(&mut self, at: &mut Surroundings<'_, P>) {
+    pub(in crate::host) fn tick<P: ShardEnv<Log = L>>(&mut self, at: &mut Context<'_, P>) {
         let now = at.io.now();
         let hour_ends = self.hour_ends <= now;
         if hour_ends {
@@ -243,9 +244,9 @@ impl<L: Log> Replicas<L> {
     }
 
     /// The controller's word on a proposal that left at `sent`, as an input.
-    pub(in crate::host) fn decided<P: Place<Log = L>>(
+    pub(in crate::host) fn decided<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         id: TopicPartition,
         sent: MonotonicTime,
         input: Input,

@@ -4,7 +4,7 @@
 use std::ops::{AddAssign, SubAssign};
 
 use super::Replicas;
-use crate::host::place::Log;
+use crate::host::env::Log;
 use crate::protocol::partition::Partition;
 use crate::protocol::partition::high_watermark::{HighWatermark, Hold};
 

@@ -3,11 +3,11 @@
 
 use super::followed::Followed;
 use super::overview::Overview;
-use super::stepping::Cargo;
-use super::{OPERATION_BITS, Replicas, check, telling};
+use super::stepping::InputData;
+use super::{OPERATION_BITS, Replicas, check, object_events};
 use crate::engine::OperationId;
-use crate::host::place::{Log, Place};
-use crate::host::shard::Surroundings;
+use crate::host::env::{Log, ShardEnv};
+use crate::host::shard::Context;
 use crate::host::slots::Slot;
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::partition::{BatchSpan, Input};
@@ -25,9 +25,9 @@ impl<L: Log> Replicas<L> {
 
     /// Whether the log of a replica can take records: an error of its own if a limit is in the way, since
     /// everything else goes on.
-    pub(in crate::host) fn require_files<P: Place<Log = L>>(
+    pub(in crate::host) fn require_files<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         slot: Slot,
     ) -> Result<(), ErrorCode> {
         let Some(replica) = self.get_mut(slot) else { return Ok(()) };
@@ -38,13 +38,10 @@ impl<L: Log> Replicas<L> {
     }
 
     /// Starts what the last batch of events made possible.
-    pub(in crate::host) fn start_writes<P: Place<Log = L>>(
-        &mut self,
-        at: &mut Surroundings<'_, P>,
-    ) {
+    pub(in crate::host) fn start_writes<P: ShardEnv<Log = L>>(&mut self, at: &mut Context<'_, P>) {
         loop {
             self.queue_writes(at);
-            check(at.shard, at.place.commit(at.io, &mut self.ready));
+            check(at.shard, at.env.commit(at.io, &mut self.ready));
             while let Some(id) = self.ready.pop() {
                 self.slot(id).into_iter().for_each(|slot| self.mark_dirty(slot));
             }
@@ -55,11 +52,11 @@ impl<L: Log> Replicas<L> {
         self.overview.limit_memory(&mut self.slots, at.shard.config.memory_bytes_max);
     }
 
-    fn queue_writes<P: Place<Log = L>>(&mut self, at: &mut Surroundings<'_, P>) {
+    fn queue_writes<P: ShardEnv<Log = L>>(&mut self, at: &mut Context<'_, P>) {
         while let Some(slot) = self.dirty.pop() {
             let Some(replica) = self.slots.get_mut(slot) else { continue };
             replica.is_dirty = false;
-            let started = at.place.start_writes(
+            let started = at.env.start_writes(
                 replica.id,
                 &mut replica.log,
                 at.io,
@@ -74,9 +71,9 @@ impl<L: Log> Replicas<L> {
     }
 
     /// A write or sync is done.
-    pub(in crate::host) fn written<P: Place<Log = L>>(
+    pub(in crate::host) fn written<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         operation: OperationId,
         result: std::io::Result<()>,
         completed: MonotonicTime,
@@ -97,9 +94,9 @@ impl<L: Log> Replicas<L> {
         self.mark_dirty(slot);
     }
 
-    fn durable<P: Place<Log = L>>(
+    fn durable<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         slot: Slot,
         offset: Offset,
         when: MonotonicTime,
@@ -113,14 +110,14 @@ impl<L: Log> Replicas<L> {
         self.step(at, slot, Input::Durable(offset));
     }
 
-    pub(super) fn append_fetched<P: Place<Log = L>>(
+    pub(super) fn append_fetched<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         slot: Slot,
         count: usize,
-        cargo: &Cargo<'_>,
+        input_data: &InputData<'_>,
     ) {
-        let Cargo::Fetched { batches, received } = cargo else { return };
+        let InputData::Fetched { batches, received } = input_data else { return };
         let Some(replica) = self.get_mut(slot) else { return };
         let appended = batches.iter().take(count).try_for_each(|batch| {
             let BatchSpan { base_offset, end_offset, leader_epoch } = batch.span;
@@ -135,29 +132,29 @@ impl<L: Log> Replicas<L> {
         };
         replica.follower_trace.appended(end, stamps);
         check(at.shard, appended);
-        if telling::is_of_topic(at.shard, id) {
-            telling::hear(at, id.partition, &batches[..count]);
+        if object_events::is_of_topic(at.shard, id) {
+            object_events::hear(at, id.partition, &batches[..count]);
         }
         self.mark_dirty(slot);
     }
 
     /// Deletes a replica with its log, once nothing is in flight for it.
-    pub(in crate::host) fn delete<P: Place<Log = L>>(
+    pub(in crate::host) fn delete<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         id: TopicPartition,
     ) {
         let Some(slot) = self.by_partition.remove(&id) else { return };
         self.follow(slot, None);
         if let Some(replica) = self.slots.get_mut(slot) {
             replica.is_doomed = true;
-            check(at.shard, at.place.begin_delete(id, &mut replica.log, at.io));
-            replica.isr_watch.end(at.place.events());
+            check(at.shard, at.env.begin_delete(id, &mut replica.log, at.io));
+            replica.isr_watch.end(at.env.events());
         }
         self.bury(at, slot);
     }
 
-    fn bury<P: Place<Log = L>>(&mut self, at: &mut Surroundings<'_, P>, slot: Slot) {
+    fn bury<P: ShardEnv<Log = L>>(&mut self, at: &mut Context<'_, P>, slot: Slot) {
         let is_idle = self.slots.get(slot).is_some_and(|replica| replica.log.in_flight() == 0);
         if is_idle && let Some(replica) = self.slots.remove(slot) {
             self.overview.forget(slot, &replica);
@@ -167,19 +164,19 @@ impl<L: Log> Replicas<L> {
 
     /// Closes every log with a checkpoint, so that the next start scans nothing; gives what may be
     /// vouched for.
-    pub(in crate::host) fn close<P: Place<Log = L>>(
+    pub(in crate::host) fn close<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
     ) -> Vec<VouchedLog> {
         let mut logs = Vec::new();
         for mut replica in std::mem::take(&mut self.slots).into_values() {
-            replica.isr_watch.end(at.place.events());
+            replica.isr_watch.end(at.env.events());
             logs.push((replica.id, replica.log));
         }
         self.by_partition.clear();
         self.overview = Overview::default();
         self.followed = Followed::default();
-        let closed = at.place.close_logs(logs, at.io);
+        let closed = at.env.close_logs(logs, at.io);
         closed.into_iter().filter_map(|closed| check(at.shard, closed)).collect()
     }
 }

@@ -5,10 +5,10 @@ use std::{fmt, io};
 
 use bytes::{Bytes, BytesMut};
 
+use crate::host::env::{Log, ShardEnv};
 use crate::host::message::{Message, ShardId, ToController};
-use crate::host::place::{Log, Place};
 use crate::host::replicas::{Replica, Replicas};
-use crate::host::shard::{Shard, Surroundings};
+use crate::host::shard::{Context, Shard};
 use crate::protocol::partition::{IsrProposal, PartitionMetadata};
 use crate::storage::StorageError;
 use crate::types::{Offset, TopicPartition};
@@ -19,9 +19,9 @@ const MEDIA_ERRORS: [i32; 4] = [libc::EIO, libc::ENODATA, libc::EBADMSG, libc::E
 impl<L: Log> Replica<L> {
     /// Pushes the batches of a completed disk read and returns the offset after the last. `None` if
     /// the read failed, which is then reported.
-    pub(in crate::host) fn finish_read<P: Place>(
+    pub(in crate::host) fn finish_read<P: ShardEnv>(
         &self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         read: &L::DiskRead,
         result: io::Result<BytesMut>,
         out: &mut Vec<Bytes>,
@@ -42,17 +42,17 @@ impl<L: Log> Replica<L> {
         None
     }
 
-    fn read_failed<P: Place>(
+    fn read_failed<P: ShardEnv>(
         &self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         error: &dyn fmt::Display,
         is_damage: bool,
     ) {
         if !is_damage {
-            return at.place.tell(format_args!("{}: read: {error}", self.log.name()));
+            return at.env.tell(format_args!("{}: read: {error}", self.log.name()));
         }
         if !at.shard.damaged.contains(self.id) {
-            at.place.tell(format_args!(
+            at.env.tell(format_args!(
                 "{}: damaged: {error}; another in-sync replica leads if there is one, and this log \
                  is rebuilt once min.insync.replicas others, at least 2, are in sync",
                 self.log.name()
@@ -76,8 +76,8 @@ fn send(shard: &mut Shard, id: TopicPartition, notice: IsrProposal) {
 }
 
 /// The partition and its state, if its log is damaged and is to be deleted now.
-pub(super) fn to_rebuild<P: Place>(
-    at: &mut Surroundings<'_, P>,
+pub(super) fn to_rebuild<P: ShardEnv>(
+    at: &mut Context<'_, P>,
     replicas: &Replicas<P::Log>,
     id: TopicPartition,
 ) -> Option<(TopicPartition, PartitionMetadata)> {
@@ -85,7 +85,6 @@ pub(super) fn to_rebuild<P: Place>(
     if !at.shard.damaged.may_rebuild(&at.shard.metadata, id, replica.machine.leader_epoch()) {
         return None;
     }
-    at.place
-        .tell(format_args!("{}: rebuilding the damaged log from the leader", replica.log.name()));
+    at.env.tell(format_args!("{}: rebuilding the damaged log from the leader", replica.log.name()));
     Some((id, at.shard.metadata.partition(id)?.to_partition_metadata()))
 }

@@ -10,15 +10,15 @@ use bytes::Bytes;
 
 use crate::engine::{ConnectionId, Io};
 use crate::host::Host;
-use crate::host::place::Place;
-use crate::host::shard::Surroundings;
+use crate::host::env::ShardEnv;
+use crate::host::shard::Context;
 use crate::protocol::metadata::Touched;
 use crate::types::MonotonicTime;
 
 /// Each connection's frames, and when they arrived.
 pub(super) type HeldRequests = BTreeMap<ConnectionId, Vec<(Bytes, MonotonicTime)>>;
 
-impl<P: Place> Host<P> {
+impl<P: ShardEnv> Host<P> {
     /// Takes roles without waiting for this broker's registration. Unsafe for the data: the
     /// simulator uses it to show why.
     pub(crate) fn take_roles_early(&mut self) {
@@ -50,8 +50,7 @@ impl<P: Place> Host<P> {
     pub(in crate::host) fn resume_waiting(&mut self, io: &mut dyn Io) {
         if !self.roles.postponed.is_empty() {
             let partitions = std::mem::take(&mut self.roles.postponed);
-            let at =
-                &mut Surroundings { io: &mut *io, shard: &mut self.shard, place: &mut self.place };
+            let at = &mut Context { io: &mut *io, shard: &mut self.shard, env: &mut self.env };
             self.roles.take_roles(
                 at,
                 &mut self.replicas,

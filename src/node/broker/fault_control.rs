@@ -9,8 +9,8 @@ use std::io::{self, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::object_storage::faults::{BucketFault, BucketFaults};
 use crate::storage::{DiskFault, DiskFaults};
-use crate::store::faults::{BucketFault, BucketFaults};
 
 /// What can be made to fail.
 #[derive(Clone, Debug, Default)]

@@ -44,11 +44,11 @@ use crate::measure::traffic::Traffic;
 use crate::measure::{clock, threads};
 use crate::node::clean_shutdown::{self, LastStop, LastStopError};
 use crate::node::data_directory::{self, DataDirectoryError, Owner};
+use crate::object_storage::bucket::Bucket;
+use crate::object_storage::service::{Buckets, Service, wait_for};
 use crate::protocol::controller::Registration;
 use crate::protocol::metadata::{DirectoryId, IncarnationId};
 use crate::storage::{self, Preparer, ShardStorage, StorageError, StorageOptions};
-use crate::store::bucket::Bucket;
-use crate::store::service::{Buckets, Service, wait_for};
 use crate::types::EngineKind;
 
 /// A controller that says nothing for so long, though asked, is given up: Kafka's

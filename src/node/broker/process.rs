@@ -17,16 +17,16 @@ use super::mailbox::Mailbox;
 use super::room::{self, OpenReplicas};
 use crate::config::node::BrokerConfig;
 use crate::engine::Io;
-use crate::host::{HostError, Message, Opened, Place, ShardId};
+use crate::host::{HostError, Message, Opened, ShardEnv, ShardId};
 use crate::measure::clock;
 use crate::measure::traffic::Traffic;
 use crate::node::{announce, clean_shutdown, tell};
+use crate::object_storage;
+use crate::object_storage::service::{Reply, Service};
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::controller::Resources;
 use crate::protocol::group::coordinator::OFFSETS_TOPIC;
 use crate::storage::{self, Recovery, ShardStorage, StorageError};
-use crate::store;
-use crate::store::service::{Reply, Service};
 use crate::types::{BrokerEpoch, MonotonicTime, Offset, TopicPartition};
 
 /// Connections closed for what they sent of which a shard tells.
@@ -140,7 +140,7 @@ fn tell_of_cut(directory: &Path, recovery: &Recovery) {
     }
 }
 
-impl Place for Process {
+impl ShardEnv for Process {
     type Log = Log;
     type Events = EventSink;
 
@@ -280,7 +280,7 @@ impl Place for Process {
         super::gauges::storage_report(&self.config, since)
     }
 
-    fn ask_store(&mut self, request: store::Request) {
+    fn ask_store(&mut self, request: object_storage::Request) {
         if let Some((service, reply)) = &self.store {
             service.ask(request, reply.clone());
         }

@@ -84,7 +84,7 @@ struct Member {
 
 /// A partition, as the group sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Place {
+struct PartitionState {
     /// Its topic has it. One that is no more stays here until it is given up.
     exists: bool,
     /// Who is to have it.
@@ -100,7 +100,7 @@ struct Place {
 pub struct Group {
     epoch: i32,
     members: BTreeMap<MemberId, Member>,
-    places: BTreeMap<GroupPartition, Place>,
+    places: BTreeMap<GroupPartition, PartitionState>,
     /// Counts what a successor has to know.
     changes: u64,
 }
@@ -254,8 +254,9 @@ impl Group {
     }
 
     fn held(&self, id: &MemberId, is_revoked: bool) -> Vec<GroupPartition> {
-        let is_wanted =
-            |place: &Place| place.holder.as_ref() == Some(id) && place.is_revoked == is_revoked;
+        let is_wanted = |place: &PartitionState| {
+            place.holder.as_ref() == Some(id) && place.is_revoked == is_revoked
+        };
         let held = self.places.iter().filter(|(_, place)| is_wanted(place));
         held.map(|(partition, _)| partition.clone()).collect()
     }

@@ -6,7 +6,7 @@
 //! (what brokers tell each other), [`reach`] (whether other zones' buckets can be read), [`planner`] (what
 //! a new leader stores again), [`copies`] (that, and what goes to the slow tier, piece by piece),
 //! [`catalogue`] (what followers may be told of), [`uploads`] (all together, and what a follower that asks
-//! is told). The store itself is `store`'s.
+//! is told). The store itself is `object_storage`'s.
 
 pub mod batcher;
 pub mod catalogue;

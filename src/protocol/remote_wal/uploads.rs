@@ -94,7 +94,7 @@ pub struct Uploads<D, T> {
     /// Stored, and other brokers are yet to be told.
     untold: VecDeque<Stored<T>>,
     /// How many of them they are being told of.
-    telling: usize,
+    announcing: usize,
     /// They could not be told.
     is_silent: bool,
     /// What followers may be told of.
@@ -116,7 +116,7 @@ impl<D, T> Uploads<D, T> {
             unsent_bytes: 0,
             publisher: Publisher::default(),
             untold: VecDeque::new(),
-            telling: 0,
+            announcing: 0,
             is_silent: false,
             catalogue: Catalogue::default(),
             pending: BTreeMap::new(),
@@ -259,15 +259,15 @@ impl<D, T> Uploads<D, T> {
             slices <= SLICES_MAX
         };
         let fitting = self.untold.iter().take_while(fits).count();
-        self.telling = fitting.max(1).min(self.untold.len());
-        self.untold.iter().take(self.telling)
+        self.announcing = fitting.max(1).min(self.untold.len());
+        self.untold.iter().take(self.announcing)
     }
 
     /// Other brokers will hear of what they were to be told, or could not be told.
     pub fn told(&mut self, now: MonotonicTime, is_told: bool) {
-        let telling = std::mem::take(&mut self.telling);
+        let announcing = std::mem::take(&mut self.announcing);
         self.is_silent = !is_told;
-        let told = if is_told { telling } else { 0 };
+        let told = if is_told { announcing } else { 0 };
         for stored in self.untold.drain(..told).collect::<Vec<_>>() {
             self.publish(now, stored);
         }

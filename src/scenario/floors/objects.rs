@@ -11,8 +11,8 @@ use crate::config::cells::Cell;
 use crate::config::workload::Workload;
 use crate::environment::Samples;
 use crate::measure::clock;
-use crate::store::service::{Buckets, Reply, Service};
-use crate::store::{Answer, Request};
+use crate::object_storage::service::{Buckets, Reply, Service};
+use crate::object_storage::{Answer, Request};
 use crate::types::{Acks, StorePlace, StoreProfile};
 
 /// Objects at the start whose times do not count.

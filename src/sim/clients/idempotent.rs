@@ -43,7 +43,7 @@ pub(super) struct Sequenced {
 
 /// Where a new batch belongs.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(super) struct BatchIdentity {
     pub(super) id: ProducerId,
     pub(super) epoch: ProducerEpoch,
     pub(super) base_sequence: i32,
@@ -66,9 +66,10 @@ impl Idempotent {
     }
 
     /// Where the next new batch of so many records goes, if there may be one.
-    pub(super) fn begin(&mut self, record_count: i32) -> Option<Place> {
+    pub(super) fn begin(&mut self, record_count: i32) -> Option<BatchIdentity> {
         let id = self.id.filter(|_| self.outstanding.len() < OUTSTANDING_MAX)?;
-        let place = Place { id, epoch: ProducerEpoch(0), base_sequence: self.next_sequence };
+        let place =
+            BatchIdentity { id, epoch: ProducerEpoch(0), base_sequence: self.next_sequence };
         self.next_sequence += record_count;
         Some(place)
     }

@@ -14,6 +14,9 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 
 use crate::engine::ConnectionId;
+use crate::object_storage::object::{Head, Listed};
+use crate::object_storage::tier::is_of_tier;
+use crate::object_storage::{Answer, Request, StoreError};
 use crate::protocol::partition::Partition;
 use crate::record;
 use crate::sim::agenda::Agenda;
@@ -23,9 +26,6 @@ use crate::sim::cluster::Cluster;
 use crate::sim::invariants::{Violation, expect};
 use crate::sim::io::{Action, Address};
 use crate::sim::random::Random;
-use crate::store::object::{Head, Listed};
-use crate::store::tier::is_of_tier;
-use crate::store::{Answer, Request, StoreError};
 use crate::types::{BrokerId, LeaderEpoch, MonotonicTime, Offset, PartitionId, TopicPartition};
 use crate::wire::{self, ApiKey, Response};
 

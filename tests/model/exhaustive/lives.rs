@@ -11,7 +11,7 @@ use ackmark::sim::invariants::{self, Cause, MachineView, Present, Promises, Repl
 use ackmark::types::Offset;
 
 use super::cluster::{BROKERS, Cluster, PARTITION, Packet, TOPIC_NAME, broker_of, id, index};
-use super::replica::{self, Cargo};
+use super::replica::{self, InputData};
 
 impl Cluster {
     pub(super) fn heartbeat(&mut self, broker: usize, want_fence: bool, want_shut_down: bool) {
@@ -93,7 +93,7 @@ impl Cluster {
         let settings = || replica::settings(metadata);
         let inputs: Vec<Input> = touched.inputs(metadata, PARTITION, settings).collect();
         for input in inputs {
-            self.step(broker, input, Cargo::Nothing);
+            self.step(broker, input, InputData::Nothing);
         }
     }
 

@@ -9,18 +9,18 @@ use ackmark::sim::invariants::Violation;
 use ackmark::types::{Acks, MonotonicTime};
 
 use super::cluster::{Cluster, PARTITION, Packet, Process, id};
-use super::replica::{Cargo, Effect};
+use super::replica::{Effect, InputData};
 
 impl Cluster {
     pub(super) fn process_mut(&mut self, broker: usize) -> Option<&mut Process> {
         Arc::make_mut(&mut self.nodes[broker]).process.as_mut()
     }
 
-    pub(super) fn step(&mut self, broker: usize, input: Input, cargo: Cargo<'_>) {
+    pub(super) fn step(&mut self, broker: usize, input: Input, input_data: InputData<'_>) {
         let now = self.now;
         let Some(process) = self.process_mut(broker) else { return };
         let mut effects = Vec::new();
-        process.replica.step(now, input, cargo, &mut effects);
+        process.replica.step(now, input, input_data, &mut effects);
         if process.replica.machine().leader().is_none_or(|leader| leader == id(broker)) {
             process.next_fetch = None;
         }
@@ -64,10 +64,10 @@ impl Cluster {
                 }
                 IsrProposalsOutput::Committed { proposal, committed, .. } => {
                     let input = Input::IsrCommitted { proposal, committed };
-                    self.step(broker, input, Cargo::Nothing);
+                    self.step(broker, input, InputData::Nothing);
                 }
                 IsrProposalsOutput::Refused { proposal, error, .. } => {
-                    self.step(broker, Input::IsrRefused { proposal, error }, Cargo::Nothing);
+                    self.step(broker, Input::IsrRefused { proposal, error }, InputData::Nothing);
                 }
                 IsrProposalsOutput::ForgetController => self.reconnect(broker),
             }
@@ -98,7 +98,7 @@ impl Cluster {
             Input::Produce { request, acks: Acks::All, record_count: 1, sequence: None, deadline };
         // The append is noted first: the answer may come in the same step.
         let history = Arc::clone(&self.history);
-        self.step(broker, input.clone(), Cargo::Produced(&batch));
+        self.step(broker, input.clone(), InputData::Produced(&batch));
         let appended = self.process(broker).map(|process| process.replica.disk());
         if let Some(disk) = appended.filter(|disk| Some(disk.end()) > before) {
             let end = disk.end();

@@ -8,7 +8,7 @@ use ackmark::protocol::partition::{FollowerFetch, Input, RequestId};
 use ackmark::types::{BrokerEpoch, ErrorCode};
 
 use super::cluster::{Cluster, PARTITION, Packet, broker_of, id};
-use super::replica::{Cargo, Effect, fetched_input, follower_fetch};
+use super::replica::{Effect, InputData, fetched_input, follower_fetch};
 
 impl Cluster {
     /// Hands a message over; gives the answer to a request.
@@ -25,7 +25,7 @@ impl Cluster {
                 let at = process.in_flight.iter().position(|call| *call == fetch)?;
                 process.in_flight.remove(at);
                 let input = fetched_input(&fetch, &answer, &batches);
-                self.step(to, input, Cargo::Fetched(&batches));
+                self.step(to, input, InputData::Fetched(&batches));
                 None
             }
             Packet::AskLog { to, query } => {
@@ -67,7 +67,7 @@ impl Cluster {
         let request = RequestId(u64::MAX);
         let mut effects = Vec::new();
         let input = Input::Fetch { request, fetch, deadline: now };
-        process.replica.step(now, input, Cargo::Nothing, &mut effects);
+        process.replica.step(now, input, InputData::Nothing, &mut effects);
         let mut answered = None;
         for effect in effects {
             if let Effect::Fetched { answer, batches, .. } = effect {
@@ -101,7 +101,7 @@ impl Cluster {
         });
         let error = ErrorCode::NetworkException;
         let input = Input::FetchFailed { request_leader_epoch: lost.leader_epoch, error };
-        self.step(broker, input, Cargo::Nothing);
+        self.step(broker, input, InputData::Nothing);
     }
 
     /// Requests on the old connection may still arrive, at any time; responses do not.
@@ -140,6 +140,6 @@ impl Cluster {
             },
             (None, None) => return,
         };
-        self.step(broker, input, Cargo::Nothing);
+        self.step(broker, input, InputData::Nothing);
     }
 }

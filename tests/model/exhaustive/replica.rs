@@ -31,7 +31,7 @@ pub struct Replica {
 
 /// What an input brought with it, for the outputs that refer to it.
 #[derive(Clone, Copy, Debug)]
-pub enum Cargo<'a> {
+pub enum InputData<'a> {
     /// Nothing.
     Nothing,
     /// The batch of [`Input::Produce`], not stamped yet.
@@ -106,14 +106,14 @@ impl Replica {
         &mut self,
         now: MonotonicTime,
         input: Input,
-        cargo: Cargo<'_>,
+        input_data: InputData<'_>,
         out: &mut Vec<Effect>,
     ) {
-        self.step_machine(now, input, cargo, out);
+        self.step_machine(now, input, input_data, out);
         let end = self.disk.end();
         // Appended is durable, though a power failure may take it: page cache.
         if self.machine.durable_offset() < end {
-            self.step_machine(now, Input::Durable(end), Cargo::Nothing, out);
+            self.step_machine(now, Input::Durable(end), InputData::Nothing, out);
         }
     }
 
@@ -121,13 +121,13 @@ impl Replica {
         &mut self,
         now: MonotonicTime,
         input: Input,
-        cargo: Cargo<'_>,
+        input_data: InputData<'_>,
         out: &mut Vec<Effect>,
     ) {
         let mut outputs = Vec::new();
         self.machine.step(now, input, &mut outputs);
         for output in outputs {
-            self.carry_out(output, cargo, out);
+            self.carry_out(output, input_data, out);
         }
         let (log_end, end) = (self.machine.log_end_offset(), self.disk.end());
         if log_end != end {
@@ -135,10 +135,10 @@ impl Replica {
         }
     }
 
-    fn carry_out(&mut self, output: Output, cargo: Cargo<'_>, out: &mut Vec<Effect>) {
+    fn carry_out(&mut self, output: Output, input_data: InputData<'_>, out: &mut Vec<Effect>) {
         match output {
             Output::Append { base_offset, leader_epoch, .. } => {
-                let Cargo::Produced(bytes) = cargo else { return };
+                let InputData::Produced(bytes) = input_data else { return };
                 let mut stamped = BytesMut::from(&bytes[..]);
                 record::stamp(&mut stamped, base_offset, leader_epoch);
                 let end_offset = base_offset.plus(i64::from(record_count(bytes)));
@@ -146,7 +146,7 @@ impl Replica {
                 self.disk.append(Batch { span, bytes: stamped.freeze() });
             }
             Output::AppendFetched { count } => {
-                let Cargo::Fetched(batches) = cargo else { return };
+                let InputData::Fetched(batches) = input_data else { return };
                 batches.iter().take(count).for_each(|batch| self.disk.append(batch.clone()));
             }
             Output::Truncate { to } => {

@@ -11,7 +11,7 @@ use ackmark::sim::invariants::Cause;
 use ackmark::types::MonotonicTime;
 
 use super::cluster::{BROKERS, Cluster, LAG, PARTITION, Packet, TOPIC_NAME, id, index};
-use super::replica::Cargo;
+use super::replica::InputData;
 
 /// One thing that happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -204,7 +204,7 @@ impl Cluster {
                 self.left.lags -= 1;
                 self.now = MonotonicTime(self.now.0).plus(2 * LAG);
             }
-            Step::Tick(broker) => self.step(broker, Input::Tick, Cargo::Nothing),
+            Step::Tick(broker) => self.step(broker, Input::Tick, InputData::Nothing),
             Step::SetMinIsr(value) => {
                 self.left.min_isrs -= 1;
                 let changes = vec![(topic_config::MIN_ISR.to_owned(), Some(value.to_string()))];

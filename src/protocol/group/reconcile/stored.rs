@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Group, Member, Patience, Place, State, Subscriber};
+use super::{Group, Member, PartitionState, Patience, State, Subscriber};
 use crate::protocol::group::{GroupPartition, MemberId};
 use crate::types::MonotonicTime;
 
@@ -57,7 +57,7 @@ impl Group {
             let id = id.as_ref()?;
             members.binary_search_by(|known| known.member.cmp(id)).ok()
         };
-        let partition = |(partition, place): (&GroupPartition, &Place)| StoredPartition {
+        let partition = |(partition, place): (&GroupPartition, &PartitionState)| StoredPartition {
             partition: partition.clone(),
             target: position(&place.target),
             holder: position(&place.holder),
@@ -73,11 +73,15 @@ impl Group {
         let place = |one: &StoredPartition| {
             let (target, holder) = (id(one.target), id(one.holder));
             let exists = target.is_some() || stored.members.is_empty();
-            (one.partition.clone(), Place { exists, target, holder, is_revoked: one.is_revoked })
+            (
+                one.partition.clone(),
+                PartitionState { exists, target, holder, is_revoked: one.is_revoked },
+            )
         };
-        let places: BTreeMap<GroupPartition, Place> = stored.partitions.iter().map(place).collect();
+        let places: BTreeMap<GroupPartition, PartitionState> =
+            stored.partitions.iter().map(place).collect();
         let member = |one: &StoredMember| {
-            let of_it = |place: &&Place| place.holder.as_ref() == Some(&one.member);
+            let of_it = |place: &&PartitionState| place.holder.as_ref() == Some(&one.member);
             let is_revoking = places.values().filter(of_it).any(|place| place.is_revoked);
             let revoked_at = now.plus(one.patience.rebalance_timeout);
             let member = Member {

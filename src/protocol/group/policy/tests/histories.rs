@@ -19,7 +19,7 @@ struct State {
 
 /// Where a partition is, or was.
 #[derive(Clone, Debug)]
-struct Place {
+struct LastOwner {
     member: String,
     unowned_since: Option<i64>,
 }
@@ -28,7 +28,7 @@ struct Place {
 struct History {
     is_eager: bool,
     members: BTreeMap<String, State>,
-    places: BTreeMap<GroupPartition, Place>,
+    places: BTreeMap<GroupPartition, LastOwner>,
     revocations: usize,
     transfers: usize,
     unowned_ms_max: i64,
@@ -106,7 +106,7 @@ impl History {
         for (id, owned) in vector["initial"]["members"].as_object().expect("members") {
             let owned = super::vectors::partitions(owned);
             for partition in &owned {
-                let place = Place { member: id.clone(), unowned_since: None };
+                let place = LastOwner { member: id.clone(), unowned_since: None };
                 history.places.insert(partition.clone(), place);
             }
             let state = State { owned, generation: Some(0), timer_at: None };

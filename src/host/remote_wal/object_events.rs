@@ -16,10 +16,10 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::StoreEvent;
+use crate::host::env::ShardEnv;
 use crate::host::message::{Message, Part, ProducePart, Question, ShardId, ToController};
-use crate::host::place::Place;
 use crate::host::replicas::FetchedBatch;
-use crate::host::shard::{Shard, Surroundings};
+use crate::host::shard::{Context, Shard};
 use crate::protocol::remote_wal::event::{Added, AddedSlice, Event, METADATA_TOPIC, Ranges};
 use crate::protocol::remote_wal::{Location, Notice, Slice, Stored, Uploads};
 use crate::record::{self, BatchBuilder};
@@ -44,7 +44,7 @@ const FRAMING_BYTES_MAX: usize = 32;
 
 /// See the module.
 #[derive(Default)]
-pub(super) struct Telling {
+pub(super) struct ObjectEvents {
     /// Beside objects.
     notices: Vec<Notice>,
     under_way: Option<UnderWay>,
@@ -61,7 +61,7 @@ struct UnderWay {
     notices: usize,
 }
 
-impl Telling {
+impl ObjectEvents {
     /// When to try again.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         self.retry_at
@@ -72,9 +72,9 @@ impl Telling {
     }
 
     /// Tells what there is to tell, unless that is under way. `epoch` is this broker's.
-    pub(super) fn tell<P: Place>(
+    pub(super) fn tell<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         epoch: BrokerEpoch,
         uploads: &mut Uploads<Bytes, Location>,
     ) {
@@ -84,7 +84,7 @@ impl Telling {
         if self.under_way.is_some() || waits {
             return;
         }
-        let (broker, event_ms) = (at.shard.config.node_id, at.place.wall_ms());
+        let (broker, event_ms) = (at.shard.config.node_id, at.env.wall_ms());
         let mut events: Vec<Event> = Vec::new();
         for stored in uploads.tell() {
             let age_ms = i64::try_from(now.since(stored.since).as_millis()).unwrap_or(i64::MAX);
@@ -107,9 +107,9 @@ impl Telling {
     }
 
     /// Appends what one batch may hold.
-    fn append<P: Place>(
+    fn append<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         uploads: &mut Uploads<Bytes, Location>,
     ) {
         let Some(under_way) = &mut self.under_way else { return };
@@ -118,7 +118,7 @@ impl Telling {
             return self.told(at, false, uploads);
         };
         let now = at.io.now();
-        self.batch.start(at.place.wall_ms());
+        self.batch.start(at.env.wall_ms());
         fill(&mut self.batch, &mut under_way.left, at.shard.config.log.message_bytes_max);
         let produce = ProducePart {
             partition,
@@ -135,9 +135,9 @@ impl Telling {
     }
 
     /// An append has ended.
-    pub(super) fn told<P: Place>(
+    pub(super) fn told<P: ShardEnv>(
         &mut self,
-        at: &mut Surroundings<'_, P>,
+        at: &mut Context<'_, P>,
         is_told: bool,
         uploads: &mut Uploads<Bytes, Location>,
     ) {
@@ -239,7 +239,7 @@ fn led(shard: &Shard) -> Option<TopicPartition> {
 /// The topic is created when the first object is stored; later this broker's own partition may have
 /// another leader, from a time when this one was away. Or it has none, since it joined after the topic was
 /// created: then the topic is made anew. What it told has been heard.
-fn ask_for_partition<P: Place>(at: &mut Surroundings<'_, P>) {
+fn ask_for_partition<P: ShardEnv>(at: &mut Context<'_, P>) {
     let (metadata, own) = (&at.shard.metadata, at.shard.config.node_id);
     let topic = metadata.topic_id(METADATA_TOPIC).and_then(|id| metadata.topic(id));
     let (version, request) = match topic {
@@ -303,8 +303,8 @@ pub(in crate::host) fn is_of_topic(shard: &Shard, id: TopicPartition) -> bool {
 }
 
 /// Another broker's records were taken in: all shards hear what they say.
-pub(in crate::host) fn hear<P: Place>(
-    at: &mut Surroundings<'_, P>,
+pub(in crate::host) fn hear<P: ShardEnv>(
+    at: &mut Context<'_, P>,
     partition: PartitionId,
     batches: &[FetchedBatch],
 ) {
@@ -314,7 +314,7 @@ pub(in crate::host) fn hear<P: Place>(
             let value = bytes.slice_ref(entry.value.unwrap_or_default());
             match wire::decode_object_event(&value) {
                 Ok(event) => events.push(event),
-                Err(error) => at.place.tell(format_args!(
+                Err(error) => at.env.tell(format_args!(
                     "{METADATA_TOPIC}-{partition}: a record is passed over: {error}"
                 )),
             }

@@ -1,4 +1,4 @@
-//! What a shard is given beside its connections: logs, its process, and ears for what it has to tell.
+//! A shard's environment besides its connections: logs, its process, and sinks for events.
 
 use std::fmt;
 use std::io;
@@ -11,14 +11,14 @@ use super::isr_watch::IsrEvents;
 use super::message::{Message, ShardId};
 use crate::engine::{Io, OperationId};
 use crate::measure::traffic::Traffic;
+use crate::object_storage;
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::controller::Resources;
 use crate::storage::{Contents, SegmentSummary, StorageError};
-use crate::store;
 use crate::types::{BrokerEpoch, Flush, LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 
 /// See the module. One for each shard.
-pub trait Place {
+pub trait ShardEnv {
     /// A replica's log.
     type Log: Log;
     /// Who is told of what happens to ISRs.
@@ -50,7 +50,7 @@ pub trait Place {
         Ok(Vec::new())
     }
 
-    /// Deletes the log of `id`, if it is one of [`Place::stored_logs`] and has not been opened.
+    /// Deletes the log of `id`, if it is one of [`ShardEnv::stored_logs`] and has not been opened.
     ///
     /// # Errors
     /// Its name may still be taken.
@@ -58,7 +58,7 @@ pub trait Place {
         Ok(())
     }
 
-    /// As [`Place::delete_stored_log`], but keeps the files under another name.
+    /// As [`ShardEnv::delete_stored_log`], but keeps the files under another name.
     ///
     /// # Errors
     /// Its name may still be taken.
@@ -66,7 +66,7 @@ pub trait Place {
         Ok(())
     }
 
-    /// [`Log::start_writes`], for a place whose logs are committed together.
+    /// [`Log::start_writes`], for an environment whose logs are committed together.
     ///
     /// # Errors
     /// See [`Log`].
@@ -80,7 +80,7 @@ pub trait Place {
         log.start_writes(io, next_operation)
     }
 
-    /// Commits what the logs have queued, and pushes those that need [`Place::start_writes`] again
+    /// Commits what the logs have queued, and pushes those that need [`ShardEnv::start_writes`] again
     /// to `ready`.
     ///
     /// # Errors
@@ -153,7 +153,7 @@ pub trait Place {
     }
 
     /// Asks the object store; [`Message::Store`] brings the answer.
-    fn ask_store(&mut self, request: store::Request);
+    fn ask_store(&mut self, request: object_storage::Request);
 
     /// Sink for ISR events.
     fn events(&mut self) -> &mut Self::Events;

@@ -89,7 +89,7 @@ pub(super) fn reason(error: &object_store::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::s3_service::{BUCKET, KEY_ID, SECRET, Service};
+    use crate::object_storage::s3_service::{BUCKET, KEY_ID, SECRET, Service};
 
     #[tokio::test]
     async fn what_is_missing_is_said_in_a_line() {

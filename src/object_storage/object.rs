@@ -90,9 +90,12 @@ pub struct Slice {
     pub batches: Vec<Bytes>,
 }
 
-/// Where a slice lies.
+#[doc(hidden)]
+pub use self::Extent as Place;
+
+/// The byte range of a slice in its object, with its checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct Extent {
     /// From the object's start.
     pub position: u32,
     /// Of its bytes.
@@ -101,12 +104,12 @@ pub struct Place {
     pub crc32c: u32,
 }
 
-impl Place {
+impl Extent {
     /// Of an object that is one slice, in these pieces.
-    pub fn of_all(pieces: &[Bytes]) -> Place {
+    pub fn of_all(pieces: &[Bytes]) -> Extent {
         let length = pieces.iter().map(Bytes::len).sum::<usize>() as u32;
         let crc32c = pieces.iter().fold(0, |crc, piece| crc32c::crc32c_append(crc, piece));
-        Place { position: 0, length, crc32c }
+        Extent { position: 0, length, crc32c }
     }
 
     /// The slice, out of what there is of the object from its byte `start` on.
@@ -142,7 +145,7 @@ pub struct Listed {
     /// Exclusive.
     pub end_offset: Offset,
     /// Where its batches are.
-    pub place: Place,
+    pub place: Extent,
 }
 
 /// How an object differs from what was stored under its name.
@@ -204,7 +207,7 @@ impl Listed {
             publisher_epoch: LeaderEpoch(head.get_i32()),
             base_offset: Offset(head.get_i64()),
             end_offset: Offset(head.get_i64().saturating_add(1)),
-            place: Place {
+            place: Extent {
                 position: head.get_u32(),
                 length: head.get_u32(),
                 crc32c: head.get_u32(),
@@ -214,7 +217,7 @@ impl Listed {
 }
 
 /// The object in pieces, the head first, and where each slice lies.
-pub fn lay_out(origin: &Origin, slices: &[Slice]) -> (Vec<Bytes>, Vec<Place>) {
+pub fn lay_out(origin: &Origin, slices: &[Slice]) -> (Vec<Bytes>, Vec<Extent>) {
     let head_bytes = FIXED_BYTES + slices.len() * SLICE_BYTES + CRC_BYTES;
     let mut head = BytesMut::with_capacity(head_bytes);
     head.put_slice(MAGIC);
@@ -228,8 +231,8 @@ pub fn lay_out(origin: &Origin, slices: &[Slice]) -> (Vec<Bytes>, Vec<Place>) {
     let mut position = head_bytes as u32;
     let mut places = Vec::with_capacity(slices.len());
     for slice in slices {
-        let Place { length, crc32c, .. } = Place::of_all(&slice.batches);
-        places.push(Place { position, length, crc32c });
+        let Extent { length, crc32c, .. } = Extent::of_all(&slice.batches);
+        places.push(Extent { position, length, crc32c });
         head.put_slice(&slice.partition.topic.0);
         head.put_i32(slice.partition.partition.0);
         head.put_i32(slice.publisher_epoch.0);

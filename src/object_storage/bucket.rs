@@ -206,8 +206,8 @@ mod tests {
     use tokio::task::JoinSet;
 
     use super::*;
-    use crate::store::object::Origin;
-    use crate::store::s3_service::{BUCKET, KEY_ID, SECRET, Service};
+    use crate::object_storage::object::Origin;
+    use crate::object_storage::s3_service::{BUCKET, KEY_ID, SECRET, Service};
     use crate::types::{BrokerEpoch, BrokerId};
 
     fn object(of: u8) -> Vec<Bytes> {
