@@ -1,12 +1,11 @@
 //! `ackmark report`: stored runs as tables on the terminal, or as one HTML file.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 
 use crate::compare::{replication, systems, within};
+use crate::measure::atomic_file;
 use crate::model::trial;
 use crate::report::bars::{self, Bar};
 use crate::report::html::{self, Source};
@@ -121,47 +120,13 @@ pub fn on_terminal(result: &RunResult) -> String {
     text
 }
 
-/// Why the page was not written.
-#[derive(Debug, thiserror::Error)]
-enum PageError {
-    /// A mistyped command must not cost a result.
-    #[error("--html {}: must end in .html or .htm, or be -", file.display())]
-    Name { file: PathBuf },
-    #[error("cannot {operation} {}", path.display())]
-    Write {
-        operation: &'static str,
-        path: PathBuf,
-        #[source]
-        source: io::Error,
-    },
-}
-
-/// Writes the page beside its name, then renames it there: whole, or not at all.
+/// The extension is checked so that a mistyped command cannot overwrite a result.
 fn write(file: &Path, page: &[u8]) -> Result<(), Failure> {
     let extension = file.extension().map(|extension| extension.to_string_lossy().to_lowercase());
     if !matches!(extension.as_deref(), Some("html" | "htm")) {
-        return Err(Failure::usage(&PageError::Name { file: file.to_owned() }));
+        let message = format!("--html {}: must end in .html or .htm, or be -", file.display());
+        return Err(Failure::unusable(message));
     }
-    let mut hidden_name = file.file_name().unwrap_or_default().to_owned();
-    hidden_name.push(format!(".{}.part", std::process::id()));
-    let hidden = file.with_file_name(hidden_name);
-    let outcome = fill(&hidden, page)
-        .and_then(|()| fs::rename(&hidden, file).map_err(|source| failed("write", file, source)));
-    if outcome.is_err() {
-        // The first error is the one to report.
-        let _ = fs::remove_file(&hidden);
-    }
-    outcome.map_err(|error| Failure::usage(&error))
-}
-
-fn fill(hidden: &Path, page: &[u8]) -> Result<(), PageError> {
-    let mut handle = File::create(hidden).map_err(|source| failed("create", hidden, source))?;
-    handle
-        .write_all(page)
-        .and_then(|()| handle.sync_all())
-        .map_err(|source| failed("write", hidden, source))
-}
-
-fn failed(operation: &'static str, path: &Path, source: io::Error) -> PageError {
-    PageError::Write { operation, path: path.to_owned(), source }
+    atomic_file::replace(file, page)
+        .map_err(|error| Failure::unusable(format!("cannot write {}: {error}", file.display())))
 }

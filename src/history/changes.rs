@@ -78,12 +78,9 @@ pub fn find(values: &[f64], same_within: f64, seed: u64) -> Vec<Change> {
     changes
 }
 
-/// The middle value, or the mean of the two middle ones.
+/// The middle value, or the mean of the two middle ones; NaN without values.
 pub fn median(values: &[f64]) -> f64 {
-    let mut sorted = values.to_vec();
-    sorted.sort_by(f64::total_cmp);
-    let middle = sorted.len() / 2;
-    if sorted.len() % 2 == 1 { sorted[middle] } else { sorted[middle - 1].midpoint(sorted[middle]) }
+    crate::types::median::median(values.iter().copied()).unwrap_or(f64::NAN)
 }
 
 fn part(values: &[f64], offset: usize, random: &mut ChaCha8Rng, points: &mut Vec<usize>) {

@@ -8,6 +8,7 @@
 //! which is how the product starts its own; and `traffic` (bytes between processes).
 
 pub mod around;
+pub(crate) mod atomic_file;
 pub mod clock;
 pub mod clocks;
 pub mod dues;

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
@@ -16,6 +16,7 @@ use uuid::Uuid;
 
 use super::clean_shutdown;
 use super::controller::METADATA_LOG_DIRECTORY;
+use crate::measure::atomic_file;
 use crate::protocol::metadata::DirectoryId;
 use crate::types::{BrokerId, Format};
 
@@ -177,12 +178,8 @@ fn found(
         }
     }
     let temporary = data_dir.join(format!("{META_FILE}.tmp"));
-    let written = File::create(&temporary).and_then(|mut file| {
-        writeln!(file, "{}", lines(owner, id, "\n"))?;
-        file.sync_all()
-    });
-    at(&temporary, written)?;
-    at(&path, fs::rename(&temporary, &path))?;
+    let text = lines(owner, id, "\n") + "\n";
+    at(&path, atomic_file::replace_via(&path, &temporary, text.as_bytes(), File::sync_all))?;
     at(data_dir, File::open(data_dir).and_then(|directory| directory.sync_all()))?;
     Ok(DirectoryId(id.into_bytes()))
 }

@@ -1,6 +1,7 @@
 //! What faults cost a cell, in words: how long no leader answered, and what was lost.
 
 use crate::results::schema::{Cell, Check};
+use crate::types::median::middle_pair;
 
 use super::numbers;
 
@@ -23,10 +24,8 @@ pub fn failover(cell: &Cell) -> Option<String> {
     let none = (leaderless > 0).then(|| format!("{leaderless} none"));
     let successors: Vec<String> = successors.chain(none).collect();
     let median = |name: &str| {
-        let mut took: Vec<u64> =
-            losses.iter().filter_map(|loss| loss.took_ns.get(name).copied()).collect();
-        took.sort_unstable();
-        took.get(took.len() / 2).copied()
+        let took = losses.iter().filter_map(|loss| Some(*loss.took_ns.get(name)? as f64));
+        middle_pair(took).map(|(_, upper)| upper as u64)
     };
     let shown = |name: &str, label: &str| {
         let interval = cell.failover.iter().find(|interval| interval.name == name)?;

@@ -214,7 +214,7 @@ fn fill(folder: &Path, result: &RunResult) -> Result<(), WriteError> {
 }
 
 /// Writes a file that is not there yet.
-pub(super) fn write_synced(file: &Path, bytes: &[u8]) -> Result<(), WriteError> {
+fn write_synced(file: &Path, bytes: &[u8]) -> Result<(), WriteError> {
     let mut handle = File::create_new(file).map_err(failed("create", file))?;
     handle.write_all(bytes).map_err(failed("write", file))?;
     handle.sync_all().map_err(failed("sync", file))

@@ -10,6 +10,7 @@ use crate::measure::group::reading::{Gap, Reading};
 use crate::measure::group::window::Class;
 use crate::measure::histogram::LatencyHistogram;
 use crate::types::ErrorCode;
+use crate::types::median::lower_median;
 
 use super::measured::{latency, rounded};
 use super::schema::{self, GroupCell, GroupRepeat};
@@ -150,14 +151,12 @@ pub(super) fn cell<'a>(repeats: impl Iterator<Item = &'a Watched> + Clone) -> Op
     for (api, took_ns) in repeats.clone().flat_map(|repeat| &repeat.account.answers_ns) {
         answers.entry(*api).or_default().extend(took_ns);
     }
-    answers.values_mut().for_each(|took_ns| took_ns.sort_unstable());
-    let mut transferred: Vec<u64> = repeats
+    let transferred: Vec<u64> = repeats
         .flat_map(|repeat| &repeat.account.costs)
         .flat_map(|cost| &cost.felt)
         .filter(|felt| felt.class == Class::Transferred)
         .map(|felt| felt.pause_ns)
         .collect();
-    transferred.sort_unstable();
     let pauses = pauses.into_iter().map(|(event, class, histogram)| schema::Pauses {
         event,
         class: class.to_owned(),
@@ -171,7 +170,7 @@ pub(super) fn cell<'a>(repeats: impl Iterator<Item = &'a Watched> + Clone) -> Op
     Some(GroupCell {
         pauses: pauses.collect(),
         answers: answered.collect(),
-        floor: floor(&group, &answers, median(&transferred)),
+        floor: floor(&group, &answers, p50_ns(&transferred)),
     })
 }
 
@@ -201,7 +200,7 @@ fn floor(
     answers: &BTreeMap<GroupApi, Vec<u64>>,
     pause_ns: Option<u64>,
 ) -> Option<schema::Floor> {
-    let part = |api: GroupApi| median(answers.get(&api)?);
+    let part = |api: GroupApi| p50_ns(answers.get(&api)?);
     let (round_trip, commit) = (part(GroupApi::Heartbeat)?, part(GroupApi::Commit)?);
     let poll = match group.followup_poll.is_zero() {
         true => group.heartbeat_interval,
@@ -230,9 +229,8 @@ fn floor(
     })
 }
 
-/// Of values in order.
-fn median(sorted: &[u64]) -> Option<u64> {
-    sorted.get(sorted.len().saturating_sub(1) / 2).copied()
+fn p50_ns(times_ns: &[u64]) -> Option<u64> {
+    lower_median(times_ns.iter().map(|ns| *ns as f64)).map(|ns| ns as u64)
 }
 
 fn named(api: GroupApi) -> &'static str {

@@ -12,6 +12,7 @@ use flate2::write::GzEncoder;
 
 use super::folder::{self, LoadError, WriteError, failed};
 use super::percentiles;
+use crate::measure::atomic_file;
 
 /// What the name of a compressed file has behind that of the plain one.
 pub const EXTENSION: &str = "gz";
@@ -109,14 +110,7 @@ pub(super) fn with_extension(file: &Path) -> PathBuf {
 
 /// Writes a file under another name first: whole, or not at all.
 fn put(file: &Path, bytes: &[u8]) -> Result<(), WriteError> {
-    let hidden = PathBuf::from(format!("{}.{}.part", file.display(), std::process::id()));
-    let outcome = folder::write_synced(&hidden, bytes)
-        .and_then(|()| fs::rename(&hidden, file).map_err(failed("create", file)));
-    if outcome.is_err() {
-        // The first error is the one to report.
-        let _ = fs::remove_file(&hidden);
-    }
-    outcome?;
+    atomic_file::replace(file, bytes).map_err(failed("create", file))?;
     folder::sync_folder(file.parent().filter(|parent| *parent != "").unwrap_or(Path::new(".")))
 }
 

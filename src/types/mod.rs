@@ -11,6 +11,7 @@ mod error_code;
 mod format;
 mod ids;
 mod log_layout;
+pub(crate) mod median;
 mod producer;
 mod recovery;
 mod replication;

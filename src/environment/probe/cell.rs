@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::measure::clock;
 use crate::types::DurabilityMode;
+use crate::types::median::lower_median;
 
 use super::super::DeviceCounters;
 use super::super::fio::{self, FioEnd, FioPattern, FioResult};
@@ -99,7 +100,7 @@ pub(super) fn measure(
         }
     }
     let fio = compare(&ours, &theirs);
-    let iops = median(ours.iter().map(|round| round.iops)).unwrap_or(0.0);
+    let iops = lower_median(ours.iter().map(|round| round.iops)).unwrap_or(0.0);
     let times: Vec<WriteTime> = ours.into_iter().flat_map(|round| round.times).collect();
     let of = |part: fn(&WriteTime) -> Duration| times.iter().map(part).collect::<Samples>();
     Ok(ProbeCell {
@@ -159,22 +160,15 @@ fn tight(file: &mut PatternFile) -> io::Result<Round> {
 fn compare(ours: &[Round], theirs: &[FioResult]) -> Option<FioCell> {
     let quantile = |quantile: f64| {
         let of_round = |round: &FioResult| Some(round.total.quantile_ns(quantile)? as f64);
-        median(theirs.iter().filter_map(of_round)).map(|ns| ns as u64)
+        lower_median(theirs.iter().filter_map(of_round)).map(|ns| ns as u64)
     };
     let ratios = ours.iter().zip(theirs).map(|(our, their)| our.iops / their.iops);
     Some(FioCell {
-        iops: median(theirs.iter().map(|round| round.iops))?,
+        iops: lower_median(theirs.iter().map(|round| round.iops))?,
         p50_ns: quantile(0.5)?,
         p99_ns: quantile(0.99)?,
-        ratio: median(ratios)?,
+        ratio: lower_median(ratios)?,
     })
-}
-
-/// The middle value, the lower of two.
-fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
-    let mut values: Vec<f64> = values.collect();
-    values.sort_by(f64::total_cmp);
-    values.get(values.len().saturating_sub(1) / 2).copied()
 }
 
 impl ProbeCell {
@@ -256,14 +250,6 @@ pub(super) fn microseconds(ns: Option<u64>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_median_of_an_even_number_is_the_lower_middle() {
-        assert_eq!(median([].into_iter()), None);
-        assert_eq!(median([3.0].into_iter()), Some(3.0));
-        assert_eq!(median([9.0, 1.0, 5.0].into_iter()), Some(5.0));
-        assert_eq!(median([4.0, 1.0].into_iter()), Some(1.0));
-    }
 
     #[test]
     fn times_keep_a_tenth_only_where_it_shows() {

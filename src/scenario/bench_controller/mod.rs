@@ -23,9 +23,10 @@ use crate::environment::scratch::{Scratch, ScratchError};
 use crate::node::controller::{SeedError, seed};
 use crate::system::child::{Child, ChildError, Launch, free_addresses};
 use crate::system::node_files::CONTROLLER_ADDRESS;
+use crate::types::median::median_of_rounds;
 use crate::types::{BrokerId, ErrorCode};
 
-use self::parts::{Loopback, SyncedFile, cold_read, median, median_ratio, timed};
+use self::parts::{Loopback, SyncedFile, cold_read, median_ratio, timed};
 
 pub use render::render;
 
@@ -197,10 +198,10 @@ fn latencies(nodes: &Nodes<'_>, rounds: usize) -> Result<BenchController> {
         rounds,
         one_voter_ratio: median_ratio(&one, &floor),
         three_voters_ratio: median_ratio(&three, &floor),
-        write_sync_us: median(write_sync),
-        loopback_us: median(round_trip),
-        one_voter_us: median(one),
-        three_voters_us: median(three),
+        write_sync_us: median_of_rounds(write_sync),
+        loopback_us: median_of_rounds(round_trip),
+        one_voter_us: median_of_rounds(one),
+        three_voters_us: median_of_rounds(three),
         changes_per_s,
         three_voters_changes_per_s,
         snapshot_bytes: 0,
@@ -253,8 +254,8 @@ fn starts(nodes: &Nodes<'_>, found: &mut BenchController) -> Result<()> {
         controller.stopped(Instant::now() + PATIENCE);
     }
     found.start_ratio = median_ratio(&starts, &reads);
-    found.read_ms = median(reads);
-    found.start_ms = median(starts);
+    found.read_ms = median_of_rounds(reads);
+    found.start_ms = median_of_rounds(starts);
     Ok(())
 }
 

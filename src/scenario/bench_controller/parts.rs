@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use rustix::fs::{Advice, fadvise};
 
 use crate::measure::threads;
+use crate::types::median::median_of_rounds;
 
 use super::{BenchControllerError, Result, floor};
 
@@ -21,22 +22,12 @@ pub(super) fn timed(count: usize, mut act: impl FnMut() -> Result<()>) -> Result
         act()?;
         times.push(started.elapsed().as_secs_f64() * 1e6);
     }
-    Ok(median(times))
-}
-
-/// Not of nothing.
-pub(super) fn median(mut figures: Vec<f64>) -> f64 {
-    figures.sort_unstable_by(f64::total_cmp);
-    let middle = figures.len() / 2;
-    match figures.len() % 2 {
-        0 => (figures[middle - 1] + figures[middle]) / 2.0,
-        _ => figures[middle],
-    }
+    Ok(median_of_rounds(times))
 }
 
 /// The median of the ratios, turn by turn.
 pub(super) fn median_ratio(ours: &[f64], floor: &[f64]) -> f64 {
-    median(ours.iter().zip(floor).map(|(ours, floor)| ours / floor).collect())
+    median_of_rounds(ours.iter().zip(floor).map(|(ours, floor)| ours / floor))
 }
 
 /// A file that grows by one write at a time, each synced, as the metadata log does.

@@ -1,4 +1,4 @@
-use super::parts::{median, median_ratio};
+use super::parts::median_ratio;
 use super::{BenchController, render};
 
 fn good() -> BenchController {
@@ -35,8 +35,6 @@ fn every_bar_is_said_when_it_is_missed() {
 }
 
 #[test]
-fn medians_are_of_the_middle() {
-    assert_eq!(median(vec![3.0, 1.0, 2.0]), 2.0);
-    assert_eq!(median(vec![4.0, 1.0, 2.0, 3.0]), 2.5);
+fn a_ratio_is_the_median_over_the_rounds() {
     assert_eq!(median_ratio(&[2.0, 9.0, 4.0], &[1.0, 3.0, 1.0]), 3.0);
 }

@@ -27,6 +27,7 @@ use crate::environment::{
     Contamination, DirectIoUnavailable, HostSample, NotEnoughSpace, direct_io, require_free_space,
 };
 use crate::storage::default_route;
+use crate::types::median::median_of_rounds;
 use crate::types::{CommitRoute, DurabilityMode, EngineKind, Preparation};
 
 pub use render::render;
@@ -216,7 +217,9 @@ impl Cell<'_> {
             mode: self.mode,
             write_bytes: self.write_bytes,
             route: routes[index],
-            iops_ratio: median(pairs_of(uring, &fio).map(|(our, their)| our.iops / their.iops)),
+            iops_ratio: median_of_rounds(
+                pairs_of(uring, &fio).map(|(our, their)| our.iops / their.iops),
+            ),
             p99_ratio: p99_ratio(uring, &fio),
             uring: medians(uring),
             fio: medians(&fio),
@@ -284,27 +287,15 @@ fn pairs_of<'a>(
 fn p99_ratio(ours: &[Side], theirs: &[Side]) -> Option<f64> {
     let ratio = |(our, their): (&Side, &Side)| Some(our.p99_ns? as f64 / their.p99_ns? as f64);
     let ratios: Option<Vec<f64>> = pairs_of(ours, theirs).map(ratio).collect();
-    ratios.map(|ratios| median(ratios.into_iter()))
+    ratios.map(median_of_rounds)
 }
 
 fn medians(sides: &[Side]) -> Side {
     let p99_ns: Option<Vec<f64>> =
         sides.iter().map(|side| side.p99_ns.map(|ns| ns as f64)).collect();
     Side {
-        iops: median(sides.iter().map(|side| side.iops)),
-        p50_ns: median(sides.iter().map(|side| side.p50_ns as f64)) as u64,
-        p99_ns: p99_ns.map(|values| median(values.into_iter()) as u64),
+        iops: median_of_rounds(sides.iter().map(|side| side.iops)),
+        p50_ns: median_of_rounds(sides.iter().map(|side| side.p50_ns as f64)) as u64,
+        p99_ns: p99_ns.map(|values| median_of_rounds(values) as u64),
     }
-}
-
-/// The middle value; the mean of the two middle ones of an even number.
-///
-/// # Panics
-/// Without a value.
-fn median(values: impl Iterator<Item = f64>) -> f64 {
-    let mut values: Vec<f64> = values.collect();
-    values.sort_by(f64::total_cmp);
-    let upper = values.len() / 2;
-    let lower = (values.len() - 1) / 2;
-    (values[lower] + values[upper]) / 2.0
 }

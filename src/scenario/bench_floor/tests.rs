@@ -52,12 +52,6 @@ fn the_better_of_two_routes_counts() {
 }
 
 #[test]
-fn medians_of_even_and_odd_numbers() {
-    assert_eq!(median([3.0, 1.0, 2.0].into_iter()), 2.0);
-    assert_eq!(median([4.0, 1.0].into_iter()), 2.5);
-}
-
-#[test]
 fn the_log_writer_measures_a_buffered_log_and_leaves_nothing() {
     let directory = tempfile::tempdir().unwrap();
     for engine in [EngineKind::Uring, EngineKind::Glommio] {

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use bytes::{Bytes, BytesMut};
@@ -14,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::entry::{SNAPSHOT_HEADER, control_batch, control_record, entry_id, log_id};
 use super::replay::{restore, restore_while_reading};
 use super::{LogId, SnapshotMeta, StoredMembership};
+use crate::measure::atomic_file;
 use crate::node::controller::metadata_log::{
     self, EntryId, MetadataLogError, SnapshotPoint, at, sync_directory,
 };
@@ -127,13 +127,12 @@ pub(super) fn load(
 /// Makes a snapshot durable, then removes the ones before it.
 pub(super) fn store(directory: &Path, snapshot: &Snapshot) -> Result<(), MetadataLogError> {
     let path = directory.join(snapshot.file_stem()).with_extension(EXTENSION);
-    let aside = path.with_extension("new");
-    let written = File::create(&aside).and_then(|mut file| {
-        file.write_all(&snapshot.bytes)?;
-        file.sync_all()
-    });
-    at(&aside, "write", written)?;
-    at(&path, "rename", fs::rename(&aside, &path))?;
+    let temporary = path.with_extension("new");
+    at(
+        &path,
+        "replace",
+        atomic_file::replace_via(&path, &temporary, &snapshot.bytes, File::sync_all),
+    )?;
     sync_directory(directory)?;
     for old in files(directory)? {
         if old < path {

@@ -1,12 +1,13 @@
 //! The vote of this voter, in the file where Kafka keeps its own: written aside, synced, renamed.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
 use super::{NodeId, Vote};
+use crate::measure::atomic_file;
 use crate::node::controller::metadata_log::{MetadataLogError, at, sync_directory};
 use crate::node::json_version;
 use crate::types::Format;
@@ -75,13 +76,12 @@ impl VoteFile {
         let stored = Stored { version: FORMAT.newest, leader_epoch: term, voted_id };
         let text = serde_json::json!(stored).to_string();
         let path = self.directory.join(FILE_NAME);
-        let aside = path.with_extension("new");
-        let written = File::create(&aside).and_then(|mut file| {
-            file.write_all(text.as_bytes())?;
-            file.sync_all()
-        });
-        at(&aside, "write", written)?;
-        at(&path, "rename", fs::rename(&aside, &path))?;
+        let temporary = path.with_extension("new");
+        at(
+            &path,
+            "replace",
+            atomic_file::replace_via(&path, &temporary, text.as_bytes(), File::sync_all),
+        )?;
         sync_directory(&self.directory)?;
         self.stored = Some(vote);
         Ok(())
