@@ -41,8 +41,8 @@ for name in "$@"; do
           "$ackmark" report "$results/$name" | sed -n '/^Apache Kafka beside/,/^$/p' | sed '/^$/d'
           echo '```'; } > "$out/table"
         replace "$name" "$out/table"
+        "$ackmark" report --bars "$results/$name"
     fi
     rm -rf "$out"
 done
-[ -n "$quick" ] || awk -f scripts/kafka_bars.awk "$page"
 exit "$status"

@@ -98,20 +98,17 @@ const SEED: u64 = 1;
 /// Every bar of a run, with its workload.
 fn bars_of(result: &RunResult) -> Vec<Bar> {
     let bars = rebalance::bars(&result.cells).into_iter().chain(replication::bars(result, SEED));
-    let bars = bars.chain(scale::bars(result)).chain(trial::bars(result));
+    let bars = bars
+        .chain(scale::bars(result))
+        .chain(trial::bars(result))
+        .chain(systems::bars(result, SEED));
     let named = |bar: Bar| Bar { of: format!("{}: {}", result.workload.name, bar.of), ..bar };
     bars.map(named).collect()
 }
 
-/// The tables, the bars of followers that read objects and of many partitions, systems side by
-/// side, and the bounds of null results.
+/// The tables, systems side by side, and the bounds of null results.
 pub fn on_terminal(result: &RunResult) -> String {
     let mut text = terminal::render(result);
-    let of_scale = scale::bars(result);
-    let bars = bars::table(&[replication::bars(result, SEED), of_scale].concat());
-    if !bars.is_empty() {
-        text = format!("{text}\nBars of this experiment\n{bars}");
-    }
     for part in [systems::text(result, SEED), within::text(result, SEED)] {
         if !part.is_empty() {
             text = format!("{text}\n{part}");

@@ -6,7 +6,9 @@
 use serde_json::Value;
 
 use crate::measure::histogram::{PERCENTILES, Percentile};
+use crate::report::bars::Bar;
 use crate::report::table::laid_out;
+use crate::report::targets::{Measured, TARGETS};
 use crate::report::{claims, numbers};
 use crate::results::schema::{Cell, Factors, Failover, Repeat, RunResult};
 
@@ -71,6 +73,23 @@ impl Sides<'_> {
 /// Every figure that both systems have.
 pub fn rows(result: &RunResult, seed: u64) -> Vec<Row> {
     with_ratios(result, seed).into_iter().map(|(row, _)| row).collect()
+}
+
+/// The project's targets for the comparison with Kafka that apply to `result`.
+pub(crate) fn bars(result: &RunResult, seed: u64) -> Vec<Bar> {
+    let judge = |row: Row| {
+        let figure = format!("{} {}", row.figure, row.percentile).trim_end().to_owned();
+        let cell = row.cell.replace(" ackmark", "");
+        let kafka = TARGETS.kafka.iter().find(|it| {
+            it.workload == result.workload.name
+                && cell.contains(&it.cell)
+                && it.figures.contains(&figure)
+        })?;
+        let ratio = row.kafka / row.own;
+        let shown = format!("{figure} {}x", numbers::significant(ratio));
+        Some(kafka.target.judge(&cell, Measured::Interval(ratio, row.interval), shown))
+    };
+    rows(result, seed).into_iter().filter_map(judge).collect()
 }
 
 fn with_ratios(result: &RunResult, seed: u64) -> Vec<(Row, Vec<f64>)> {

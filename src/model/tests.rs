@@ -133,6 +133,7 @@ fn a_wrong_prediction_is_said_to_be_wrong() {
 
 #[test]
 fn a_run_that_holds_out_enough_has_a_bar() {
+    assert_eq!(crate::report::targets::TARGETS.model.limit(), super::trial::ERROR_MAX);
     let met =
         |result: &RunResult| -> Vec<bool> { bars(result).iter().map(|bar| bar.is_met).collect() };
     assert_eq!(met(&run(&RATES, &PARTITIONS, |_| 1.0)), [true]);

@@ -1,6 +1,7 @@
 //! What was predicted of cells that had no part in the prices, and what they turned out to be.
 
 use crate::report::bars::Bar;
+use crate::report::targets::{Measured, TARGETS};
 use crate::results::schema::RunResult;
 
 use super::costs::{Costs, Estimate, Refusal};
@@ -70,15 +71,10 @@ pub fn bars(result: &RunResult) -> Vec<Bar> {
         let predictions = predictions(&group, &Costs::of(&group.seen).ok()?);
         let right = predictions.iter().filter(|one| one.is_right()).count();
         let count = predictions.len();
-        (count >= PREDICTIONS_MIN).then(|| Bar {
-            of: group.name,
-            expected: format!(
-                "the brokers' CPU time at settings that were held out is predicted within {:.0} %",
-                100.0 * ERROR_MAX
-            ),
-            measured: format!("{right} of {count}"),
-            is_met: right == count,
-        })
+        let errors = predictions.iter().map(|one| one.error().map_or(f64::INFINITY, f64::abs));
+        let worst = Measured::Exact(errors.max_by(f64::total_cmp)?);
+        (count >= PREDICTIONS_MIN)
+            .then(|| TARGETS.model.judge(&group.name, worst, format!("{right} of {count}")))
     };
     // Most results are not made for this.
     groups(std::slice::from_ref(result))

@@ -16,5 +16,6 @@ pub mod scale;
 pub mod stages;
 mod storage;
 pub mod table;
+pub(crate) mod targets;
 pub mod terminal;
 pub mod traffic;

@@ -61,6 +61,19 @@ pub fn repeats(cell: &Cell) -> impl Iterator<Item = &GroupRepeat> {
     cell.repeats.iter().filter_map(|repeat| repeat.group.as_ref())
 }
 
+/// What the members did to records and offsets, a line for each cell with a group.
+pub(super) fn delivery(cells: &[Cell]) -> Vec<String> {
+    let line = |cell: &Cell| {
+        let skipped: u64 = repeats(cell).map(|repeat| repeat.skipped_records).sum();
+        let doubled: u64 = repeats(cell).map(|repeat| repeat.double_processed_records).sum();
+        let lost: Option<u64> = repeats(cell).map(|repeat| repeat.lost_offset_partitions).sum();
+        let lost = lost.map_or("unknown".to_owned(), |lost| lost.to_string());
+        let records = format!("{skipped} records skipped, {doubled} processed by two owners");
+        format!("{}: {records}; committed offsets lost: {lost}", cell.name)
+    };
+    cells.iter().filter(|cell| cell.group.is_some()).map(line).collect()
+}
+
 impl EventRow<'_> {
     /// In the order of [`COLUMNS`].
     pub fn figures(&self) -> Vec<String> {

@@ -3,23 +3,11 @@
 
 use serde_json::Value;
 
-use super::bars::{Bar, bar};
+use super::bars::Bar;
+use super::targets::{Measured, TARGETS};
 use super::{claims, numbers};
 use crate::experiment::units;
 use crate::results::schema::{Cell, Factors, RunResult};
-
-/// Partitions from which on a topic is one of many.
-const MANY: u32 = 1_000;
-/// The p50 of a topic of many partitions, over that of one partition at the same rate.
-const P50_MAX: f64 = 1.5;
-/// Brokers' CPU time for a record, over that without idle partitions.
-const CPU_MAX: f64 = 1.2;
-/// Memory of a broker for each idle partition, in KiB.
-const IDLE_KIB_MAX: f64 = 16.0;
-/// From the begin of a broker's process until it is unfenced.
-const START_MAX_US: u64 = 5_000_000;
-/// From the fencing of a broker until it leads nothing any more.
-const ELECTED_MAX_NS: u64 = 2_000_000_000;
 
 /// All bars that the result has figures for; none where no cell has many partitions or idle ones.
 pub fn bars(result: &RunResult) -> Vec<Bar> {
@@ -28,10 +16,11 @@ pub fn bars(result: &RunResult) -> Vec<Bar> {
         let single = twin(Factors { partitions: 1, ..cell.factors.clone() });
         let quiet = twin(Factors { idle_partitions: 0, ..cell.factors.clone() });
         let idle = cell.factors.idle_partitions > 0;
-        let of_many = single.filter(|_| cell.factors.partitions >= MANY);
+        let of_many =
+            single.filter(|_| f64::from(cell.factors.partitions) >= TARGETS.scale.p50.applies_from);
         let of_idle = quiet.filter(|quiet| idle && cell.is_steady() && quiet.is_steady());
         [
-            of_many.and_then(|single| median(cell, single)),
+            of_many.and_then(|single| latency(cell, single)),
             of_idle.and_then(|quiet| cpu(result, cell, quiet)),
             of_idle.and_then(|quiet| memory(cell, quiet)),
             start(cell).filter(|_| idle),
@@ -41,26 +30,26 @@ pub fn bars(result: &RunResult) -> Vec<Bar> {
     result.cells.iter().flat_map(of_cell).flatten().collect()
 }
 
-fn median(cell: &Cell, single: &Cell) -> Option<Bar> {
+fn latency(cell: &Cell, single: &Cell) -> Option<Bar> {
     let p50 = |cell: &Cell| cell.latency.acknowledged.percentiles_ns.get("p50").copied();
     let (many_ns, one_ns) = p50(cell).zip(p50(single))?;
     let ratio = many_ns as f64 / one_ns.max(1) as f64;
-    let expected = format!("the p50 is at most {P50_MAX}x that of one partition at the same rate");
     let measured =
         format!("{ratio:.2}x: {} over {}", numbers::latency(many_ns), numbers::latency(one_ns));
-    let ratios = claims::ratios(cell, single, |cell| Some(p50(cell)? as f64));
-    Some(bar(cell, expected, measured, ratio <= P50_MAX)?.unless_crossed(&ratios, ..=P50_MAX))
+    let ratios =
+        claims::paired(cell, single, |many, one| Some(p50(many)? as f64 / p50(one)? as f64));
+    Some(TARGETS.scale.p50.judge(&cell.name, Measured::Repeats(ratio, &ratios), measured))
 }
 
 fn cpu(result: &RunResult, cell: &Cell, quiet: &Cell) -> Option<Bar> {
     let (own_us, quiet_us) = cpu_us(result, cell).zip(cpu_us(result, quiet))?;
     let ratio = own_us / quiet_us;
-    let expected =
-        format!("a record takes at most {CPU_MAX}x the brokers' CPU time without idle partitions");
-    let ratios = claims::ratios(cell, quiet, |cell| cpu_us(result, cell));
+    let ratios = claims::paired(cell, quiet, |own, quiet| {
+        Some(cpu_us(result, own)? / cpu_us(result, quiet)?)
+    });
     let [own, quiet] = [own_us, quiet_us].map(numbers::significant);
-    bar(cell, expected, format!("{ratio:.2}x: {own} us over {quiet} us"), ratio <= CPU_MAX)
-        .map(|bar| bar.unless_crossed(&ratios, ..=CPU_MAX))
+    let measured = format!("{ratio:.2}x: {own} us over {quiet} us");
+    Some(TARGETS.scale.idle_cpu.judge(&cell.name, Measured::Repeats(ratio, &ratios), measured))
 }
 
 /// All brokers' CPU time for one record of a cell, the warm-up's included, in microseconds.
@@ -76,12 +65,17 @@ pub(super) fn cpu_us(result: &RunResult, cell: &Cell) -> Option<f64> {
 fn memory(cell: &Cell, quiet: &Cell) -> Option<Bar> {
     let idle = f64::from(cell.factors.idle_partitions - quiet.factors.idle_partitions);
     let (own, without) = memory_bytes(cell).zip(memory_bytes(quiet))?;
-    let each_kib = (own - without) / 1024.0 / idle;
-    let expected =
-        format!("a broker has at most {IDLE_KIB_MAX} KiB of memory for each idle partition");
+    let kib = |own: &Cell, quiet: &Cell| {
+        Some((memory_bytes(own)? - memory_bytes(quiet)?) / 1024.0 / idle)
+    };
+    let (each_kib, repeats) = (kib(cell, quiet)?, claims::paired(cell, quiet, kib));
     let [own, without] = [own, without].map(numbers::mebibytes);
     let measured = format!("{each_kib:.1} KiB: {own} against {without}");
-    bar(cell, expected, measured, each_kib <= IDLE_KIB_MAX)
+    Some(TARGETS.scale.idle_memory.judge(
+        &cell.name,
+        Measured::Repeats(each_kib, &repeats),
+        measured,
+    ))
 }
 
 /// What a broker's process holds at the end of a repeat, on average.
@@ -108,27 +102,24 @@ fn start(cell: &Cell) -> Option<Bar> {
     if took.is_empty() {
         return None;
     }
-    let expected = format!("a broker is there {} s after its start", START_MAX_US / 1_000_000);
+    let judge = |value, shown| Some(TARGETS.scale.start.judge(&cell.name, value, shown));
     let Some(all_us) = took.into_iter().collect::<Option<Vec<u64>>>() else {
-        return bar(cell, expected, "one was not seen to come back".to_owned(), false);
+        return judge(Measured::Missing, "one was not seen to come back".to_owned());
     };
     let longest_us = all_us.into_iter().max()?;
     let measured = numbers::latency(1_000 * longest_us);
-    bar(cell, expected, measured, longest_us <= START_MAX_US)
+    judge(Measured::Exact(longest_us as f64 / 1e6), measured)
 }
 
 fn elections(cell: &Cell) -> Option<Bar> {
     let interval = cell.failover.iter().find(|interval| interval.name == "all_elected")?;
     let longest_ns = interval.latency.max_ns?;
     let lost: usize = cell.repeats.iter().map(|repeat| repeat.failovers.len()).sum();
-    let expected = format!(
-        "{} s after a broker is fenced all its partitions have other leaders",
-        ELECTED_MAX_NS / 1_000_000_000
-    );
+    let judge = |value, shown| Some(TARGETS.scale.elections.judge(&cell.name, value, shown));
     if interval.latency.count < lost as u64 {
-        return bar(cell, expected, "one was not seen to lose them all".to_owned(), false);
+        return judge(Measured::Missing, "one was not seen to lose them all".to_owned());
     }
-    bar(cell, expected, numbers::latency(longest_ns), longest_ns <= ELECTED_MAX_NS)
+    judge(Measured::Exact(longest_ns as f64 / 1e9), numbers::latency(longest_ns))
 }
 
 #[cfg(test)]
@@ -152,6 +143,10 @@ mod tests {
         let mut twin = cell.clone();
         change(&mut twin);
         result.cells.push(twin);
+        for cell in &mut result.cells {
+            cell.repeats[0].acknowledged = cell.latency.acknowledged.clone();
+            cell.repeats.push(cell.repeats[0].clone());
+        }
         result
     }
 
@@ -174,9 +169,12 @@ mod tests {
                 *p50 = (*p50 as f64 * slower) as u64;
             })
         };
-        assert_eq!(met(&with(MANY, 1.4)), [true]);
-        assert_eq!(met(&with(MANY, 1.6)), [false]);
+        assert_eq!(met(&with(1_000, 1.4)), [true]);
+        assert_eq!(met(&with(1_000, 1.6)), [false]);
         assert!(met(&with(10, 1.6)).is_empty());
+        let mut once = with(1_000, 1.4);
+        once.cells[1].repeats.truncate(1);
+        assert_eq!(met(&once), [false], "one repeat has no interval");
     }
 
     #[test]

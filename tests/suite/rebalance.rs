@@ -58,7 +58,7 @@ fn a_cooperative_group_touches_only_what_has_to_move() {
     let of_newcomer = newcomers.filter(|owner| owner.member == 3).count();
     assert_eq!(of_newcomer, 2, "it has its share, and none again after it was killed");
     let report = ackmark::report::terminal::render(&result);
-    assert!(report.contains("Bars of this experiment"), "{report}");
+    assert_eq!(report.matches(": 0 records skipped").count(), 3, "{report}");
 }
 
 #[test]

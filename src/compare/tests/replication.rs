@@ -4,7 +4,7 @@ use super::reports::{STEADY, result, scaled, set_levels};
 use crate::compare::replication::bars;
 use crate::report::bars::Bar;
 use crate::results::schema::{Cell, Check, Event, Failover, Floor, RunResult};
-use crate::results::sweeps::{Saturation, Sweep};
+use crate::results::sweeps::{Probe, Saturation, Sweep};
 use crate::results::traffic::Flow;
 
 /// A cell whose followers fetch, and its twin, whose followers read objects: `slower` so many times.
@@ -105,6 +105,9 @@ fn a_lost_leader_costs_no_record_and_little_more_time() {
         let mut result = twins("all", 1.0);
         disturb(&mut result.cells[0], "kill", 0, Some(100));
         disturb(&mut result.cells[1], "kill", lost, Some(took_ns));
+        assert_eq!(is_met(&result, words), Some(false), "one failover has no interval");
+        disturb(&mut result.cells[0], "kill", 0, Some(100));
+        disturb(&mut result.cells[1], "kill", lost, Some(took_ns));
         assert_eq!(is_met(&result, words), Some(expected));
         assert_eq!(is_met(&result, "is lost"), Some(expected));
         assert_eq!(is_met(&result, "while a bucket is down"), None);
@@ -127,14 +130,22 @@ fn followers_that_read_objects_keep_up_with_a_good_part_of_the_load() {
     let sweep = |cell: usize, rate_per_s| Sweep {
         name: format!("cell {cell}"),
         cells: vec![cell],
-        saturation: Some(Saturation { rate_per_s: Some(rate_per_s), probes: Vec::new() }),
+        saturation: Some(Saturation {
+            rate_per_s: Some(rate_per_s),
+            probes: vec![Probe {
+                asked_per_s: Some(rate_per_s + 100),
+                achieved_per_s: 0.0,
+                sustained: false,
+            }],
+        }),
         knee: None,
         knee_absent_reason: None,
     };
     let mut result = twins("all", 1.0);
     // Half of another saturation is another rate.
     result.cells[1].factors.rate_per_s = Some(700);
-    for (rate_per_s, expected) in [(700, true), (500, false)] {
+    // 620 is above 0.6 x 1,000, but direct fetch may sustain up to 1,100.
+    for (rate_per_s, expected) in [(700, true), (620, false), (500, false)] {
         result.sweeps = vec![sweep(0, 1_000), sweep(1, rate_per_s)];
         assert_eq!(is_met(&result, "it sustains"), Some(expected));
     }

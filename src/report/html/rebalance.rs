@@ -1,6 +1,5 @@
 //! What rebalances cost: a table of the run, and for each cell who had which partition when.
 
-use crate::report::bars::Bar;
 use crate::report::rebalance::{self, COLUMNS, EventRow};
 use crate::results::schema::{Cell, GroupRepeat, PartitionTimeline, RunResult};
 
@@ -15,14 +14,14 @@ const DELAY_ROOM: f64 = 0.45;
 /// Between two values of a partition's delay, seconds.
 const DELAY_STEP_S: f64 = 0.25;
 
-/// All events of a run, and its bars.
+/// All events of a run.
 pub struct RebalancesView {
     /// Of the figures.
     pub columns: Vec<String>,
     /// Cell, event, figures.
     pub rows: Vec<(String, String, Vec<String>)>,
-    /// What was expected.
-    pub bars: Vec<Bar>,
+    /// Skipped and doubly processed records, by cell.
+    pub delivery: Vec<String>,
 }
 
 /// `None` without a consumer group.
@@ -35,7 +34,7 @@ pub fn view(result: &RunResult) -> Option<RebalancesView> {
             .map(|column| column.replace("-\n", "").replace('\n', " "))
             .collect(),
         rows: rows.iter().map(row).collect(),
-        bars: rebalance::bars(&result.cells),
+        delivery: rebalance::delivery(&result.cells),
     })
 }
 

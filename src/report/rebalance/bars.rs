@@ -3,20 +3,9 @@
 use super::{EventRow, quantile, repeats, rows, waits};
 use crate::report::bars::Bar;
 use crate::report::numbers;
+use crate::report::targets::{Measured, TARGETS};
 use crate::results::schema::{Cell, EventCost, GroupRepeat};
-
-/// Longest wait for the reader of a partition that nobody touches, over that without an event.
-const UNTOUCHED_TO_QUIET_MAX: f64 = 1.5;
-/// How much shorter than under the eager policy it is at least.
-const UNTOUCHED_BELOW_EAGER_MIN: f64 = 10.0;
-/// Largest median pause of a transferred partition, over the least that it can be.
-const TRANSFERRED_TO_FLOOR_MAX: f64 = 1.5;
-/// Largest time that partitions lose to a rolling bounce, over what their members were away.
-const ROLLING_TO_AWAY_MAX: f64 = 1.2;
-/// How much less than under the eager policy it is at least.
-const ROLLING_BELOW_EAGER_MIN: f64 = 3.0;
-/// Rounds that the loss of the coordinator may cost beside its partition's failover.
-const COORDINATOR_ROUNDS: u64 = 2;
+use crate::types::median::lower_median;
 
 /// Policies under which every member gives up everything.
 const EAGER: [&str; 3] = ["eager", "eager-sticky", "static"];
@@ -80,30 +69,18 @@ fn untouched(row: &EventRow<'_>, rows: &[EventRow<'_>]) -> Vec<Bar> {
         quiet.sort_unstable();
         p99(&quiet)
     });
-    let mut bars = vec![Bar {
-        of: of.clone(),
-        expected: format!(
-            "untouched partitions wait for their reader (p99) at most {UNTOUCHED_TO_QUIET_MAX}x as \
-             long as without an event"
-        ),
-        measured: format!("{ratio:.2}x: {} over {}", shown(wait_us), shown(quiet_us)),
-        is_met: ratio <= UNTOUCHED_TO_QUIET_MAX,
-    }.unless_crossed(&divided(&own, &quiet), ..=UNTOUCHED_TO_QUIET_MAX)];
+    let measured = format!("{ratio:.2}x: {} over {}", shown(wait_us), shown(quiet_us));
+    let (targets, ratios) = (&TARGETS.group, divided(&own, &quiet));
+    let mut bars = vec![targets.untouched.judge(&of, Measured::Repeats(ratio, &ratios), measured)];
     let stopped = |row: &EventRow<'_>| row.waits_us(&["returned", "transferred"]);
     if let Some(eager) = under_eager(row, rows)
         && let Some(eager_us) = quantile(&stopped(eager), 0.99)
     {
         let ratios = divided(&by_repeat(eager, |row| p99(&stopped(row))), &own);
         let ratio = eager_us as f64 / wait_us.max(1) as f64;
-        bars.push(Bar {
-            of,
-            expected: format!(
-                "untouched partitions wait (p99) at least {UNTOUCHED_BELOW_EAGER_MIN}x less than \
-                 partitions of members that stay do under eager"
-            ),
-            measured: format!("{ratio:.1}x: {} against {}", shown(wait_us), shown(eager_us)),
-            is_met: ratio >= UNTOUCHED_BELOW_EAGER_MIN,
-        }.unless_crossed(&ratios, UNTOUCHED_BELOW_EAGER_MIN..));
+        let measured = format!("{ratio:.1}x: {} against {}", shown(wait_us), shown(eager_us));
+        let value = Measured::Repeats(ratio, &ratios);
+        bars.push(targets.untouched_vs_eager.judge(&of, value, measured));
     }
     bars
 }
@@ -111,14 +88,14 @@ fn untouched(row: &EventRow<'_>, rows: &[EventRow<'_>]) -> Vec<Bar> {
 fn transferred(cell: &Cell) -> Option<Bar> {
     let floor = cell.group.as_ref()?.floor.as_ref()?;
     let ratio = floor.ratio.filter(|_| is_cooperative(cell))?;
-    Some(Bar {
-        of: cell.name.clone(),
-        expected: format!(
-            "a transferred partition pauses (p50) at most {TRANSFERRED_TO_FLOOR_MAX}x the floor"
-        ),
-        measured: format!("{ratio:.2}x of {}", numbers::latency(floor.floor_ns)),
-        is_met: ratio <= TRANSFERRED_TO_FLOOR_MAX,
-    })
+    let of_repeat = |repeat: &GroupRepeat| {
+        let pauses = repeat.events.iter().flat_map(|event| &event.felt);
+        let pauses = pauses.filter(|felt| felt.class == "transferred");
+        Some(1e3 * lower_median(pauses.map(|felt| felt.pause_us as f64))? / floor.floor_ns as f64)
+    };
+    let ratios = Vec::from_iter(repeats(cell).filter_map(of_repeat));
+    let measured = format!("{ratio:.2}x of {}", numbers::latency(floor.floor_ns));
+    Some(TARGETS.group.transferred.judge(&cell.name, Measured::Repeats(ratio, &ratios), measured))
 }
 
 /// For the policy that waits for members to come back. Against `eager` only where they go without a
@@ -137,38 +114,20 @@ fn rolling(row: &EventRow<'_>, rows: &[EventRow<'_>]) -> Vec<Bar> {
     let ratio = lost_us / away_us.max(1.0);
     let lost = |row| by_repeat(row, |row| Some(row.mean(|cost| cost.lost_partition_us)));
     let away = by_repeat(row, |row| Some(row.mean(|cost| cost.away_partition_us)));
+    let moves = format!("{transfers:.1} transfers, {revocations:.1} revocations");
+    let pause = format!("{ratio:.2}x: {} over {}", sum(lost_us), sum(away_us));
+    let (targets, ratios) = (&TARGETS.group, divided(&lost(row), &away));
     let mut bars = vec![
-        Bar {
-            of: of.clone(),
-            expected: "a rolling bounce moves and revokes nothing".to_owned(),
-            measured: format!("{transfers:.1} transfers, {revocations:.1} revocations"),
-            is_met: transfers + revocations == 0.0,
-        },
-        Bar {
-            of: of.clone(),
-            expected: format!(
-                "partitions lose at most {ROLLING_TO_AWAY_MAX}x the time their members are away"
-            ),
-            measured: format!("{ratio:.2}x: {} over {}", sum(lost_us), sum(away_us)),
-            is_met: ratio <= ROLLING_TO_AWAY_MAX,
-        }
-        .unless_crossed(&divided(&lost(row), &away), ..=ROLLING_TO_AWAY_MAX),
+        targets.rolling_moves.judge(&of, Measured::Exact(transfers + revocations), moves),
+        targets.rolling_pause.judge(&of, Measured::Repeats(ratio, &ratios), pause),
     ];
     let eager = under_eager(row, rows).filter(|_| row.kind == "rolling-kill");
     if let Some(eager) = eager {
         let eager_us = eager.mean(|cost| cost.lost_partition_us);
         let ratio = eager_us / lost_us.max(1.0);
-        bars.push(
-            Bar {
-                of,
-                expected: format!(
-                    "partitions lose at least {ROLLING_BELOW_EAGER_MIN}x less than under eager"
-                ),
-                measured: format!("{ratio:.1}x: {} against {}", sum(lost_us), sum(eager_us)),
-                is_met: ratio >= ROLLING_BELOW_EAGER_MIN,
-            }
-            .unless_crossed(&divided(&lost(eager), &lost(row)), ROLLING_BELOW_EAGER_MIN..),
-        );
+        let measured = format!("{ratio:.1}x: {} against {}", sum(lost_us), sum(eager_us));
+        let ratios = divided(&lost(eager), &lost(row));
+        bars.push(targets.rolling_vs_eager.judge(&of, Measured::Repeats(ratio, &ratios), measured));
     }
     bars
 }
@@ -185,21 +144,13 @@ fn coordinator(row: &EventRow<'_>) -> Option<Bar> {
         latency.percentiles_ns.get("p50").copied().or(latency.max_ns)
     };
     let round_ns = answer_ns("JoinGroup")? + answer_ns("SyncGroup")?;
-    let allowed_ns = failover_ns + COORDINATOR_ROUNDS * round_ns;
+    let target = &TARGETS.group.coordinator;
+    let allowed_ns = failover_ns + (target.limit() * round_ns as f64) as u64;
     let longest_ns = 1_000 * *row.felt_us(None, |felt| felt.pause_us).last()?;
-    Some(Bar {
-        of: format!("{}, {}", row.cell.name, row.kind),
-        expected: format!(
-            "no partition pauses longer than its coordinator's failover and {COORDINATOR_ROUNDS} \
-             rounds"
-        ),
-        measured: format!(
-            "{}, {} allowed",
-            numbers::latency(longest_ns),
-            numbers::latency(allowed_ns)
-        ),
-        is_met: longest_ns <= allowed_ns,
-    })
+    let rounds = longest_ns.saturating_sub(failover_ns) as f64 / round_ns.max(1) as f64;
+    let [longest, allowed] = [longest_ns, allowed_ns].map(numbers::latency);
+    let of = format!("{}, {}", row.cell.name, row.kind);
+    Some(target.judge(&of, Measured::Exact(rounds), format!("{longest}, {allowed} allowed")))
 }
 
 /// What holds for records and offsets whatever happens to the group.
@@ -212,12 +163,7 @@ fn kept(cell: &Cell) -> Vec<Bar> {
     let skipped = total(|repeat| repeat.skipped_records);
     let lost = total(|repeat| repeat.lost_offset_partitions.unwrap_or(0));
     let untold = repeats(cell).any(|repeat| repeat.lost_offset_partitions.is_none());
-    let bar = |expected: &str, measured: String, is_met| Bar {
-        of: cell.name.clone(),
-        expected: expected.to_owned(),
-        measured,
-        is_met,
-    };
+    let (targets, of) = (&TARGETS.group, &cell.name);
     let is_fenced = cell.factors.group.get("fencing").is_none_or(|fencing| fencing != "none");
     let is_paused = repeats(cell)
         .flat_map(|repeat| &repeat.events)
@@ -226,16 +172,12 @@ fn kept(cell: &Cell) -> Vec<Bar> {
         true => "no coordinator told which offsets are committed".to_owned(),
         false => format!("{skipped} skipped, {lost} partitions went back"),
     };
-    let kept = skipped + lost == 0 && !untold;
-    let mut bars = vec![bar("no record is skipped, no committed offset lost", offsets, kept)];
+    let missing = if untold { Measured::Missing } else { Measured::Exact((skipped + lost) as f64) };
+    let mut bars = vec![targets.lost.judge(of, missing, offsets)];
     let processed = format!("{doubled} processed by two owners");
-    match (is_fenced, is_paused) {
-        (true, _) => bars.push(bar("no record has two owners", processed, doubled == 0)),
-        (false, true) => {
-            let expected = "without leases paused members process records that are another's";
-            bars.push(bar(expected, processed, doubled > 0));
-        }
-        (false, false) => {}
+    if is_fenced || is_paused {
+        let target = if is_fenced { &targets.fenced } else { &targets.unfenced };
+        bars.push(target.judge(of, Measured::Exact(doubled as f64), processed));
     }
     bars
 }

@@ -1,8 +1,7 @@
-//! What rebalances cost, a row for each kind of event and cell; then the bars, met or short.
+//! What rebalances cost, a row for each kind of event and cell.
 
 use comfy_table::Row;
 
-use crate::report::bars::Bar;
 use crate::report::rebalance::{self, COLUMNS, EventRow};
 use crate::report::table::laid_out;
 use crate::results::schema::RunResult;
@@ -30,15 +29,6 @@ pub(super) fn section(result: &RunResult) -> String {
         Row::from(names.chain(row.figures()).collect::<Vec<_>>())
     };
     let table = laid_out(header, rows.iter().map(row), |column| column > varying.len());
-    format!("Rebalances: pauses of partitions\n{table}{LEGEND}\n{}", bars(result))
-}
-
-fn bars(result: &RunResult) -> String {
-    let line = |bar: &Bar| {
-        let verdict = if bar.is_met { "pass " } else { "short" };
-        format!("{verdict} {}: {}: {}\n", bar.of, bar.expected, bar.measured)
-    };
-    let bars = rebalance::bars(&result.cells);
-    let lines: Vec<String> = bars.iter().map(line).collect();
-    format!("Bars of this experiment\n{}", lines.concat())
+    let delivery = rebalance::delivery(&result.cells).join("\n");
+    format!("Rebalances: pauses of partitions\n{table}{LEGEND}\n{delivery}\n")
 }
