@@ -177,6 +177,11 @@ compare-kafka: build kafka
 probe: build
 	$(ACKMARK) probe "$(DATA)"
 
+.PHONY: install-check
+# install from a package and from a git URL, and run a survey with each; BUDGET=SECONDS
+install-check:
+	CARGO="$(CARGO)" DATA="$(DATA)" scripts/install_check.sh
+
 # go through a CI job on a small workload: baseline, run, gate, trend, exports
 ci-demo: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/ci_demo.sh

@@ -1,23 +1,73 @@
-//! Tells the program which commit it was built from. Asks git and nobody else.
+//! Embeds the commit and the workloads of `fixtures/workloads` in the program.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{env, fs, io};
 
-fn main() {
-    // Without a tag in reach this is the abbreviated commit, `-dirty` if tracked files were changed.
-    let commit = git(&["describe", "--always", "--dirty", "--exclude=*", "--abbrev=12"]);
+const WORKLOADS: &str = "fixtures/workloads";
+/// Folders of `WORKLOADS` that hold test input.
+const NOT_SHIPPED: [&str; 2] = ["bad", "omb"];
+
+fn main() -> io::Result<()> {
+    for source in ["src", "build.rs", "Cargo.toml", "Cargo.lock", WORKLOADS] {
+        watch(source);
+    }
+    let commit = packaged_commit().or_else(checked_out_commit);
     println!("cargo::rustc-env=ACKMARK_COMMIT={}", commit.as_deref().unwrap_or("unknown"));
-    // The head's log grows with every commit and checkout; the sources decide whether it is dirty.
-    let head = ["HEAD", "logs/HEAD"].map(|file| git(&["rev-parse", "--git-path", file]));
-    let sources = ["src", "build.rs", "Cargo.toml", "Cargo.lock"].map(|file| Some(file.to_owned()));
-    for file in head.into_iter().chain(sources).flatten() {
-        if Path::new(&file).exists() {
-            println!("cargo::rerun-if-changed={file}");
-        }
+
+    let mut workloads = Vec::new();
+    collect_workloads(Path::new(WORKLOADS), "", &mut workloads)?;
+    workloads.sort();
+    let out = env::var_os("OUT_DIR").ok_or_else(|| io::Error::other("OUT_DIR is not set"))?;
+    fs::write(PathBuf::from(out).join("workloads.rs"), format!("&{workloads:?}"))
+}
+
+/// Cargo would rebuild every time for a path that does not exist.
+fn watch(path: &str) {
+    if Path::new(path).exists() {
+        println!("cargo::rerun-if-changed={path}");
     }
 }
 
-/// What git answers, in one line; nothing if there is no git or no repository.
+/// Name and text of each workload. The name is its path without `experiments/` and `.toml`.
+fn collect_workloads(
+    folder: &Path,
+    prefix: &str,
+    found: &mut Vec<(String, String)>,
+) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        let name = format!("{prefix}{}", entry.file_name().display());
+        let kind = entry.file_type()?;
+        if kind.is_dir() && !NOT_SHIPPED.contains(&name.as_str()) {
+            collect_workloads(&entry.path(), &format!("{name}/"), found)?;
+        } else if let Some(name) = name.strip_suffix(".toml").filter(|_| kind.is_file()) {
+            let name = name.trim_start_matches("experiments/");
+            found.push((name.to_owned(), fs::read_to_string(entry.path())?));
+        }
+    }
+    Ok(())
+}
+
+/// The commit that `cargo package` recorded.
+fn packaged_commit() -> Option<String> {
+    let json = fs::read_to_string(".cargo_vcs_info.json").ok()?.replace(char::is_whitespace, "");
+    let commit = json.split_once(r#""sha1":""#)?.1.get(..12)?;
+    let dirty = if json.contains(r#""dirty":true"#) { "-dirty" } else { "" };
+    Some(format!("{commit}{dirty}"))
+}
+
+/// The abbreviated commit, with `-dirty` if tracked files were changed.
+fn checked_out_commit() -> Option<String> {
+    // Sources unpacked inside another repository must not take its commit.
+    fs::metadata(".git").ok()?;
+    // The reflog grows with every commit and checkout.
+    for file in ["HEAD", "logs/HEAD"] {
+        watch(&git(&["rev-parse", "--git-path", file])?);
+    }
+    git(&["describe", "--always", "--dirty", "--exclude=*", "--abbrev=12"])
+}
+
 fn git(arguments: &[&str]) -> Option<String> {
     let output = Command::new("git").args(arguments).output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?.trim().to_owned();

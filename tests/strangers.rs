@@ -1,10 +1,10 @@
-//! Bytes that somebody else made: each way in (`fuzz/src/lib.rs`) takes the inputs that are kept, and
+//! Bytes that somebody else made: each way in (`.fuzz/src/lib.rs`) takes the inputs that are kept, and
 //! seeded changes of them, without a panic and without memory out of proportion.
 //!
 //! `SEED=n` for other changes. In a binary of its own, for its allocator.
 #![expect(clippy::unwrap_used, reason = "in a test a failed step is a failed test")]
 
-#[path = "../fuzz/src/lib.rs"]
+#[path = "../.fuzz/src/lib.rs"]
 mod ways_in;
 
 use std::alloc::{GlobalAlloc, Layout, System};
