@@ -1,7 +1,7 @@
 #!/bin/sh
 # Runs experiments: scripts/experiments.sh NAME... ; each NAME is described in docs/experiments.md and one
 # or more workloads, NAME.toml and NAME-*.toml. Results replace the ones in results/experiments,
-# packed.
+# packed; those of a quick run go to target/quick-experiments.
 # From the environment: ACKMARK (the program), DATA (where brokers keep their data), QUICK=1.
 set -eu
 
@@ -10,6 +10,7 @@ data=${DATA:-.}
 workloads=fixtures/workloads/experiments
 results=results/experiments
 quick=${QUICK:+--quick}
+[ -z "$quick" ] || results=target/quick-experiments
 
 status=0
 for name in "$@"; do
