@@ -1,4 +1,4 @@
-//! Public paths of release 1722c1f that have since moved or been replaced.
+//! Public paths of earlier releases that have since moved or been replaced.
 
 use std::path::{Path, PathBuf};
 
@@ -10,6 +10,12 @@ use crate::config::workload::Workload;
 #[deprecated(note = "use `system::child`")]
 pub mod child {
     pub use crate::system::child::{Child, ChildError, Launch, free_addresses, stop_all};
+}
+
+/// The former name of `scenario::member_hosts`.
+pub mod crew {
+    #[doc(hidden)]
+    pub use crate::scenario::member_hosts::MemberHostError as CrewError;
 }
 
 /// The cluster of a run.

@@ -31,10 +31,10 @@ use crate::system::member::Member;
 use crate::types::{MonotonicTime, PartitionId, UncleanRecovery};
 use crate::wire::{ElectLeadersRequest, ElectLeadersTopic, Request, Response, millis};
 
-use super::crew::Lodging;
+use super::group_run::GroupRun;
 use super::injector::Injector;
 use super::leader_watch;
-use super::party::Party;
+use super::member_hosts::LaunchPaths;
 use super::progress::Progress;
 use super::run::RunError;
 
@@ -84,20 +84,21 @@ pub(super) fn drive(
     progress: &Progress,
 ) -> Result<Driven, RunError> {
     cluster.await_complete(COMPLETE_PATIENCE)?;
-    let party = workload.group.as_ref().zip(group);
+    let group_run = workload.group.as_ref().zip(group);
     let folder = cluster.folder().to_owned();
-    let lodging = Lodging { executable, folder: &folder };
-    let mut party = party.map(|(experiment, group)| Party::new(experiment, group, spec, lodging));
+    let paths = LaunchPaths { executable, folder: &folder };
+    let mut group_run =
+        group_run.map(|(experiment, group)| GroupRun::new(experiment, group, spec, paths));
     let mut injector = Injector::new(workload, spec, progress);
     let controllers: Vec<SocketAddr> =
         cluster.controllers().iter().filter_map(Member::address).collect();
     let is_over = AtomicBool::new(false);
     let ((outcome, load), watched) = thread::scope(|scope| {
         // Of a group what counts is where its coordinator goes.
-        let topic = if party.is_some() { OFFSETS_TOPIC } else { &spec.topic };
+        let topic = if group_run.is_some() { OFFSETS_TOPIC } else { &spec.topic };
         let watch = || leader_watch::watch(&controllers, topic, &is_over);
         let watch = threads::start_in(scope, "leader watch", watch).map_err(RunError::Thread)?;
-        let outcome = load(cluster, spec, (&mut injector, party.as_mut()), stop, progress);
+        let outcome = load(cluster, spec, (&mut injector, group_run.as_mut()), stop, progress);
         let needs_operator = workload.cluster.unclean_recovery == UncleanRecovery::Manual;
         if outcome.is_ok() && needs_operator {
             operate(cluster, spec, &mut injector);
@@ -109,12 +110,12 @@ pub(super) fn drive(
     watched.notes.into_iter().for_each(|words| injector.note("metadata-log", words));
     let decisions = &watched.decisions;
     // The driver saw what became of the topic under load, not of the offsets.
-    let marks = if party.is_some() { &Marks::default() } else { &outcome.leaders };
+    let marks = if group_run.is_some() { &Marks::default() } else { &outcome.leaders };
     let failovers = leader_watch::failovers(injector.losses(), decisions, marks);
-    let group = match party {
-        Some(party) => {
+    let group = match group_run {
+        Some(group_run) => {
             let until = outcome.measured_from.plus(spec.duration);
-            party.end(cluster, injector.happenings(), until)?
+            group_run.end(cluster, injector.happenings(), until)?
         }
         None => None,
     };
@@ -126,7 +127,7 @@ pub(super) fn drive(
 fn load(
     cluster: &mut Cluster,
     spec: &CellSpec,
-    (injector, mut party): (&mut Injector<'_>, Option<&mut Party<'_>>),
+    (injector, mut group_run): (&mut Injector<'_>, Option<&mut GroupRun<'_>>),
     stop: &AtomicBool,
     progress: &Progress,
 ) -> Result<(CellOutcome, LoadEvidence), RunError> {
@@ -142,15 +143,15 @@ fn load(
         while !cell.is_finished() {
             let step = match measured_from {
                 Some(from) => {
-                    if let Some(party) = &mut party {
-                        progress.group(|| party.look(Instant::now()));
+                    if let Some(group_run) = &mut group_run {
+                        progress.group(|| group_run.look(Instant::now()));
                     }
-                    act(injector, party.as_deref_mut(), cluster, from)
+                    act(injector, group_run.as_deref_mut(), cluster, from)
                 }
                 None => {
                     measured_from = told.recv_timeout(POLL).ok();
-                    if let (Some(party), Some(_)) = (&mut party, measured_from) {
-                        party.begin(bootstrap)?;
+                    if let (Some(group_run), Some(_)) = (&mut group_run, measured_from) {
+                        group_run.begin(bootstrap)?;
                     }
                     cluster.check_running().map_err(|error| ClusterError::from(error).into())
                 }
@@ -239,7 +240,7 @@ fn run_and_tell(
 /// Does what is due and sleeps until more may be.
 fn act(
     injector: &mut Injector<'_>,
-    mut party: Option<&mut Party<'_>>,
+    mut group_run: Option<&mut GroupRun<'_>>,
     cluster: &mut Cluster,
     measured_from: MonotonicTime,
 ) -> Result<(), RunError> {
@@ -247,18 +248,18 @@ fn act(
     while due_in(injector.next_at()).is_some_and(|left| left.is_zero()) {
         injector.step(cluster, measured_from)?;
     }
-    let mut party_due_in = None;
-    if let Some(party) = &mut party {
-        while due_in(party.next_at()).is_some_and(|left| left.is_zero()) {
-            if let Some((kind, what)) = party.step()? {
+    let mut group_due_in = None;
+    if let Some(group_run) = &mut group_run {
+        while due_in(group_run.next_at()).is_some_and(|left| left.is_zero()) {
+            if let Some((kind, what)) = group_run.step()? {
                 injector.note(kind, what);
             }
         }
-        party_due_in = due_in(party.next_at());
+        group_due_in = due_in(group_run.next_at());
     }
     cluster.look()?;
     cluster.check_running().map_err(ClusterError::from)?;
-    let next = [due_in(injector.next_at()), party_due_in, Some(POLL)];
+    let next = [due_in(injector.next_at()), group_due_in, Some(POLL)];
     thread::sleep(next.into_iter().flatten().min().unwrap_or(POLL));
     Ok(())
 }

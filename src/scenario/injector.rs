@@ -23,8 +23,8 @@ use crate::system::embedded::{Cluster, ClusterError};
 use crate::system::member::Member;
 use crate::types::{BrokerId, MonotonicTime};
 
+use super::group_run;
 use super::operator::Setting;
-use super::party;
 use super::progress::Progress;
 use super::roles::{Roles, named};
 use links::held;
@@ -114,7 +114,7 @@ impl<'a> Injector<'a> {
             roles: Roles {
                 seed: spec.seed,
                 topic: &spec.topic,
-                group: workload.group.as_ref().map(|_| party::id(&spec.topic)),
+                group: workload.group.as_ref().map(|_| group_run::id(&spec.topic)),
             },
             cluster: &workload.cluster,
             length: spec.duration,

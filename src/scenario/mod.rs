@@ -5,7 +5,7 @@
 //! what the driver is told → what results keep), [`floors`] (the least this machine allows,
 //! measured in the run), `faulted`, `injector` and `roles` (what goes wrong meanwhile),
 //! `leader_watch` (what followed a lost leader), `idle` (partitions beside those under load),
-//! `party` (the consumer group and who comes and goes) with its `crew`, `audit` (whether anything
+//! `group_run` (the consumer group and its events) with its `member_hosts`, `audit` (whether anything
 //! was lost) by [`replica_log`], `traffic` (what crossed zones), [`links`] (how far other hosts
 //! are), `cpu_use` (how busy processes were), `objects` (those at a service, and their end),
 //! [`progress`] (what is told meanwhile) with [`partitions`] (as the cluster tells them, through
@@ -21,21 +21,21 @@ mod block;
 mod book;
 pub mod cell;
 mod cpu_use;
-pub mod crew;
 mod deprecated;
 mod evidence;
 mod faulted;
 pub mod floors;
+mod group_run;
 mod idle;
 mod injector;
 mod isr_events;
 mod leader_watch;
 mod level;
 pub mod links;
+pub mod member_hosts;
 mod objects;
 mod operator;
 pub mod partitions;
-mod party;
 mod place;
 pub mod progress;
 pub mod reason;
@@ -47,5 +47,7 @@ mod space;
 pub mod subject;
 mod traffic;
 
+#[doc(hidden)]
+pub use deprecated::crew;
 #[allow(deprecated, reason = "keeps released paths")]
 pub use deprecated::{child, cluster, drive, local_cluster};

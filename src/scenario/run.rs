@@ -21,10 +21,10 @@ use crate::system::hosts::{HostError, Hosts};
 
 use super::block::Run;
 use super::book::{Book, Origin};
-use super::crew::CrewError;
 #[allow(deprecated, reason = "keeps a released path")]
 pub use super::deprecated::preflight;
 use super::floors::RunFloors;
+use super::member_hosts::MemberHostError;
 use super::objects::RunObjects;
 use super::place::Place;
 use super::progress::Progress;
@@ -75,7 +75,7 @@ pub enum RunError {
     Driver(#[from] DriverError),
     /// Members of a consumer group cannot be started, or what they saw is lost.
     #[error(transparent)]
-    Crew(#[from] CrewError),
+    Crew(#[from] MemberHostError),
     /// A rate cannot be kept.
     #[error(transparent)]
     Rate(#[from] RateError),

@@ -1,4 +1,4 @@
-//! One connection that asks the cluster where things are, for all members of a crowd: who leads the
+//! One connection that asks the cluster where things are, for all members of a loop: who leads the
 //! topic's partitions, and who coordinates the group.
 
 use std::net::SocketAddr;

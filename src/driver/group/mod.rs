@@ -5,13 +5,13 @@
 //! connections, its records, and what it notes of them. Reading order: `spec` (what a member is
 //! told), `asking` (requests and answers as bytes), `coordinator` (a member's three connections),
 //! `directory` (who leads, who coordinates), `reader` (records of a partition), `member` (all of it
-//! together), `crowd` (the program for an engine), `run` (the door).
+//! together), `member_loop` (the program for an engine), `run` (the door).
 
 mod asking;
 mod coordinator;
-mod crowd;
 mod directory;
 mod member;
+mod member_loop;
 mod reader;
 pub mod run;
 pub mod spec;

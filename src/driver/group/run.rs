@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use crossbeam::channel::{Receiver, Sender, unbounded};
 
-pub use super::crowd::Order;
-use super::crowd::{Crowd, Notes};
 pub use super::member::{Place, Standing};
+pub use super::member_loop::Order;
+use super::member_loop::{MemberLoop, Notes};
 use super::spec::GroupSpec;
 use crate::driver::error::DriverError;
 use crate::engine::{Limits, Manner, Waker, uring};
@@ -48,8 +48,9 @@ impl Members {
         let (orders, ordered) = unbounded();
         let (wakers, woken) = unbounded();
         let (tells, standings) = unbounded();
-        let crowd = Crowd::new((spec, bootstrap), ordered, (wakers, tells), Notes::Kept);
-        let thread = threads::start("members", move || run(crowd)).map_err(DriverError::Thread)?;
+        let member_loop = MemberLoop::new((spec, bootstrap), ordered, (wakers, tells), Notes::Kept);
+        let thread =
+            threads::start("members", move || run(member_loop)).map_err(DriverError::Thread)?;
         match woken.recv() {
             Ok(waker) => Ok(Members { orders, waker, standings, thread: Some(thread) }),
             Err(_) => Err(joined(thread).err().unwrap_or(DriverError::Stopped)),
@@ -96,12 +97,12 @@ pub fn run_alone(
 ) -> Result<(), DriverError> {
     let (tells, _) = unbounded();
     let notes = Notes::File(BufWriter::new(notes));
-    run(Crowd::new((spec, bootstrap), orders, (wakers, tells), notes)).map(|_| ())
+    run(MemberLoop::new((spec, bootstrap), orders, (wakers, tells), notes)).map(|_| ())
 }
 
-fn run(crowd: Crowd) -> Result<Vec<Observed>, DriverError> {
+fn run(member_loop: MemberLoop) -> Result<Vec<Observed>, DriverError> {
     let _ = clock::use_finest_timers();
     let limits =
         Limits { frame_bytes_max: FRAME_BYTES_MAX, half_frame_idle_max: HALF_FRAME_IDLE_MAX };
-    Ok(uring::run(crowd, limits, Manner::default())?.observed)
+    Ok(uring::run(member_loop, limits, Manner::default())?.observed)
 }

@@ -22,7 +22,7 @@ const LEAVE_PATIENCE: Duration = Duration::from_secs(15);
 
 /// Why members cannot be had.
 #[derive(Debug, thiserror::Error)]
-pub enum CrewError {
+pub enum MemberHostError {
     /// On a thread.
     #[error(transparent)]
     Driver(#[from] DriverError),
@@ -45,7 +45,7 @@ pub enum CrewError {
 
 /// Where processes come from, and where their files are.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Lodging<'a> {
+pub(super) struct LaunchPaths<'a> {
     /// This program.
     pub(super) executable: &'a Path,
     /// The cluster's folder.
@@ -53,25 +53,25 @@ pub(super) struct Lodging<'a> {
 }
 
 /// See the module.
-pub(super) enum Crew {
+pub(super) enum MemberHosts {
     Tasks(Members),
     Processes(Box<Processes>),
 }
 
-impl Crew {
+impl MemberHosts {
     /// Nobody yet.
     pub(super) fn start(
         bootstrap: SocketAddr,
         spec: &GroupSpec,
-        lodging: Lodging<'_>,
-    ) -> Result<Crew, CrewError> {
+        paths: LaunchPaths<'_>,
+    ) -> Result<MemberHosts, MemberHostError> {
         Ok(match spec.group.host {
-            MemberHost::Task => Crew::Tasks(Members::start(bootstrap, spec.clone())?),
-            MemberHost::Process => Crew::Processes(Box::new(Processes {
+            MemberHost::Task => MemberHosts::Tasks(Members::start(bootstrap, spec.clone())?),
+            MemberHost::Process => MemberHosts::Processes(Box::new(Processes {
                 bootstrap,
                 spec: spec.clone(),
-                executable: lodging.executable.to_owned(),
-                folder: lodging.folder.to_owned(),
+                executable: paths.executable.to_owned(),
+                folder: paths.folder.to_owned(),
                 children: BTreeMap::new(),
                 leaving: Vec::new(),
                 notes: Vec::new(),
@@ -81,10 +81,10 @@ impl Crew {
     }
 
     /// Has one member do something.
-    pub(super) fn order(&mut self, order: Order) -> Result<(), CrewError> {
+    pub(super) fn order(&mut self, order: Order) -> Result<(), MemberHostError> {
         match self {
-            Crew::Tasks(members) => members.order(order),
-            Crew::Processes(processes) => processes.order(order)?,
+            MemberHosts::Tasks(members) => members.order(order),
+            MemberHosts::Processes(processes) => processes.order(order)?,
         }
         Ok(())
     }
@@ -92,16 +92,16 @@ impl Crew {
     /// How members stand that have changed, as far as is known.
     pub(super) fn standings(&self) -> Vec<(u32, Standing)> {
         match self {
-            Crew::Tasks(members) => members.standings().collect(),
-            Crew::Processes(processes) => processes.standings(),
+            MemberHosts::Tasks(members) => members.standings().collect(),
+            MemberHosts::Processes(processes) => processes.standings(),
         }
     }
 
     /// Has all leave; what they saw, in order of time.
-    pub(super) fn finish(self) -> Result<Vec<Observed>, CrewError> {
+    pub(super) fn finish(self) -> Result<Vec<Observed>, MemberHostError> {
         match self {
-            Crew::Tasks(members) => Ok(members.finish()?),
-            Crew::Processes(processes) => processes.finish(),
+            MemberHosts::Tasks(members) => Ok(members.finish()?),
+            MemberHosts::Processes(processes) => processes.finish(),
         }
     }
 }
@@ -121,7 +121,7 @@ pub(super) struct Processes {
 }
 
 impl Processes {
-    fn order(&mut self, order: Order) -> Result<(), CrewError> {
+    fn order(&mut self, order: Order) -> Result<(), MemberHostError> {
         match order {
             Order::Join(number) => {
                 let child = self.launch(number)?;
@@ -162,7 +162,7 @@ impl Processes {
         Ok(())
     }
 
-    fn launch(&mut self, number: u32) -> Result<Child, CrewError> {
+    fn launch(&mut self, number: u32) -> Result<Child, MemberHostError> {
         let topic = &self.spec.topic;
         let name = format!("{topic}-member-{number}-{}", self.notes.len());
         let config = self.folder.join(format!("{name}.toml"));
@@ -177,7 +177,7 @@ impl Processes {
             group: self.spec.group,
         };
         fs::write(&config, told.to_toml()?)
-            .map_err(|source| CrewError::Files { path: config.clone(), source })?;
+            .map_err(|source| MemberHostError::Files { path: config.clone(), source })?;
         self.notes.push((number, self.folder.join(notes)));
         let name = format!("member-{number}");
         Ok(Child::start(Launch::node(&self.executable, "member", &name, &config))?)
@@ -205,7 +205,7 @@ impl Processes {
         self.children.keys().filter_map(last).collect()
     }
 
-    fn finish(mut self) -> Result<Vec<Observed>, CrewError> {
+    fn finish(mut self) -> Result<Vec<Observed>, MemberHostError> {
         self.order(Order::Finish)?;
         let deadline = Instant::now() + LEAVE_PATIENCE;
         for child in std::mem::take(&mut self.leaving) {
@@ -218,7 +218,7 @@ impl Processes {
                 Ok(text) => text,
                 // It was killed before it could begin.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                Err(source) => return Err(CrewError::Files { path: path.clone(), source }),
+                Err(source) => return Err(MemberHostError::Files { path: path.clone(), source }),
             };
             // Of a killed member the last line may be cut off.
             let line = |line| serde_json::from_str::<Observed>(line).ok();

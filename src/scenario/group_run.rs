@@ -20,7 +20,7 @@ use crate::system::embedded::Cluster;
 use crate::system::member::Member;
 use crate::types::MonotonicTime;
 
-use super::crew::{Crew, CrewError, Lodging};
+use super::member_hosts::{LaunchPaths, MemberHostError, MemberHosts};
 use super::progress::SNAPSHOT_INTERVAL;
 
 /// How long the coordinator may take to tell what is committed.
@@ -30,11 +30,11 @@ const ASK_PATIENCE: Duration = Duration::from_secs(5);
 const MEMBERS_NAMED_MAX: usize = 16;
 
 /// The group of one cell on its way.
-pub(super) struct Party<'a> {
+pub(super) struct GroupRun<'a> {
     events: &'a [GroupEvent],
     spec: GroupSpec,
-    lodging: Lodging<'a>,
-    crew: Option<Crew>,
+    paths: LaunchPaths<'a>,
+    hosts: Option<MemberHosts>,
     /// By number, of those that joined.
     standings: BTreeMap<u32, Standing>,
     paused: Vec<u32>,
@@ -45,15 +45,15 @@ pub(super) struct Party<'a> {
     happenings: BTreeMap<usize, Happening>,
 }
 
-impl<'a> Party<'a> {
+impl<'a> GroupRun<'a> {
     /// The `group` of the cell of `spec`; nobody is there yet.
     pub(super) fn new(
         experiment: &'a GroupExperiment,
         group: Group,
         spec: &CellSpec,
-        lodging: Lodging<'a>,
-    ) -> Party<'a> {
-        Party {
+        paths: LaunchPaths<'a>,
+    ) -> GroupRun<'a> {
+        GroupRun {
             events: &experiment.events,
             spec: GroupSpec {
                 id: id(&spec.topic),
@@ -61,8 +61,8 @@ impl<'a> Party<'a> {
                 partitions: spec.partitions,
                 group,
             },
-            lodging,
-            crew: None,
+            paths,
+            hosts: None,
             standings: BTreeMap::new(),
             paused: Vec::new(),
             looks_at: Instant::now(),
@@ -75,14 +75,14 @@ impl<'a> Party<'a> {
     /// Its first members join; the topic is there.
     ///
     /// # Errors
-    /// [`CrewError`] if they cannot be started.
-    pub(super) fn begin(&mut self, bootstrap: SocketAddr) -> Result<(), CrewError> {
-        let mut crew = Crew::start(bootstrap, &self.spec, self.lodging)?;
+    /// [`MemberHostError`] if they cannot be started.
+    pub(super) fn begin(&mut self, bootstrap: SocketAddr) -> Result<(), MemberHostError> {
+        let mut hosts = MemberHosts::start(bootstrap, &self.spec, self.paths)?;
         for number in 0..u32::try_from(self.spec.group.members).unwrap_or(u32::MAX) {
             self.standings.insert(number, Standing::Member(Place::default()));
-            crew.order(Order::Join(number))?;
+            hosts.order(Order::Join(number))?;
         }
-        self.crew = Some(crew);
+        self.hosts = Some(hosts);
         Ok(())
     }
 
@@ -92,7 +92,7 @@ impl<'a> Party<'a> {
             return None;
         }
         self.looks_at = now + SNAPSHOT_INTERVAL;
-        self.standings.extend(self.crew.as_ref()?.standings());
+        self.standings.extend(self.hosts.as_ref()?.standings());
         let members = self.standings.iter().filter_map(|(number, standing)| match standing {
             Standing::Member(place) => Some((number, place)),
             Standing::Gone => None,
@@ -112,12 +112,12 @@ impl<'a> Party<'a> {
     /// Takes the next step, which is due; says what it did, if anything, and to what end.
     ///
     /// # Errors
-    /// [`CrewError`] if a member cannot be started.
-    pub(super) fn step(&mut self) -> Result<Option<(&'static str, String)>, CrewError> {
-        let (Some(step), Some(crew)) = (self.steps.pop_front(), &self.crew) else {
+    /// [`MemberHostError`] if a member cannot be started.
+    pub(super) fn step(&mut self) -> Result<Option<(&'static str, String)>, MemberHostError> {
+        let (Some(step), Some(hosts)) = (self.steps.pop_front(), &self.hosts) else {
             return Ok(None);
         };
-        self.standings.extend(crew.standings());
+        self.standings.extend(hosts.standings());
         let event = self.events[step.event];
         let key = (step.event, step.member);
         let number = match (step.act, self.hit.get(&key)) {
@@ -131,8 +131,8 @@ impl<'a> Party<'a> {
         };
         let now = clock::now();
         let order = order(event.kind, step.act, number);
-        if let Some(crew) = &mut self.crew {
-            crew.order(order)?;
+        if let Some(hosts) = &mut self.hosts {
+            hosts.order(order)?;
         }
         match order {
             Order::Join(_) => {
@@ -197,16 +197,16 @@ impl<'a> Party<'a> {
     /// `until` is when its load ended.
     ///
     /// # Errors
-    /// [`CrewError`] if what they saw is lost.
+    /// [`MemberHostError`] if what they saw is lost.
     pub(super) fn end(
         mut self,
         cluster: &Cluster,
         faults: Vec<Happening>,
         until: MonotonicTime,
-    ) -> Result<Option<Watched>, CrewError> {
-        let Some(crew) = self.crew.take() else { return Ok(None) };
+    ) -> Result<Option<Watched>, MemberHostError> {
+        let Some(hosts) = self.hosts.take() else { return Ok(None) };
         let coordinator_memory_bytes = self.coordinator_memory_bytes(cluster);
-        let observed = crew.finish()?;
+        let observed = hosts.finish()?;
         let readings = Reading::of_all(&observed, self.spec.partitions as usize);
         let mut happenings: Vec<Happening> =
             std::mem::take(&mut self.happenings).into_values().chain(faults).collect();

@@ -53,7 +53,7 @@ struct Seat {
 }
 
 /// The program.
-pub(super) struct Crowd {
+pub(super) struct MemberLoop {
     pub(super) spec: GroupSpec,
     pub(super) bootstrap: SocketAddr,
     pub(super) orders: Receiver<Order>,
@@ -69,14 +69,14 @@ pub(super) struct Crowd {
     ends_at: Option<MonotonicTime>,
 }
 
-impl Crowd {
+impl MemberLoop {
     pub(super) fn new(
         (spec, bootstrap): (GroupSpec, SocketAddr),
         orders: Receiver<Order>,
         (wakers, standings): (Sender<Waker>, Sender<(u32, Standing)>),
         notes: Notes,
-    ) -> Crowd {
-        Crowd {
+    ) -> MemberLoop {
+        MemberLoop {
             spec,
             bootstrap,
             orders,
@@ -190,10 +190,10 @@ fn deliver(member: &mut Member, turn: &mut Turn<'_>, event: Event) {
     }
 }
 
-impl App for Crowd {
+impl App for MemberLoop {
     fn start(&mut self, io: &mut dyn Io) {
         self.directory = Some(Directory::open(io, self.bootstrap, &self.spec));
-        // Who ordered the crowd waits for it.
+        // The thread that started the loop waits for this.
         let _ = self.wakers.send(io.waker());
     }
 
