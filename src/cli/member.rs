@@ -7,6 +7,7 @@ use clap::Args;
 use crossbeam::channel::unbounded;
 
 use crate::config::member_file::MemberConfig;
+use crate::config::workload::Offers;
 use crate::driver::group::run::{self, Order};
 use crate::driver::group::spec::GroupSpec;
 use crate::engine::Waker;
@@ -25,6 +26,9 @@ pub struct MemberArguments {
     /// Stop as at SIGTERM when standard input ends: whoever holds its other end is gone then
     #[arg(long)]
     stop_with_stdin: bool,
+    /// Protocols to offer, for a rolling upgrade: eager, policy (that of group.policy) or both
+    #[arg(long, value_name = "WHICH", default_value = "policy", value_parser = Offers::parse)]
+    offers: Offers,
 }
 
 /// `ackmark member`
@@ -55,7 +59,7 @@ pub fn run(arguments: &MemberArguments) -> Result<Exit, Failure> {
         partitions: config.partitions,
         group: config.group,
     };
-    run::run_alone(config.bootstrap, spec, notes, ordered, wakers)
+    run::run_alone_offering(config.bootstrap, spec, notes, ordered, wakers, arguments.offers)
         .map_err(|error| Failure::failed(&error))?;
     Ok(Exit::Done)
 }

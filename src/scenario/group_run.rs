@@ -7,8 +7,10 @@ use std::time::{Duration, Instant};
 
 use crate::client::glance;
 use crate::config::workload::event::{self, Act, Step};
-use crate::config::workload::{Group, GroupEvent, GroupEventKind, GroupExperiment, MemberRole};
-use crate::driver::group::run::{Order, Place, Standing};
+use crate::config::workload::{
+    Group, GroupEvent, GroupEventKind, GroupExperiment, MemberRole, Offers,
+};
+use crate::driver::group::run::{Membership, Order, Standing};
 use crate::driver::group::spec::GroupSpec;
 use crate::driver::spec::CellSpec;
 use crate::environment::ProcessUse;
@@ -79,8 +81,8 @@ impl<'a> GroupRun<'a> {
     pub(super) fn begin(&mut self, bootstrap: SocketAddr) -> Result<(), MemberHostError> {
         let mut hosts = MemberHosts::start(bootstrap, &self.spec, self.paths)?;
         for number in 0..u32::try_from(self.spec.group.members).unwrap_or(u32::MAX) {
-            self.standings.insert(number, Standing::Member(Place::default()));
-            hosts.order(Order::Join(number))?;
+            self.standings.insert(number, Standing::Member(Membership::default()));
+            hosts.order(Order::Join(number), Offers::at(self.events, None))?;
         }
         self.hosts = Some(hosts);
         Ok(())
@@ -94,12 +96,12 @@ impl<'a> GroupRun<'a> {
         self.looks_at = now + SNAPSHOT_INTERVAL;
         self.standings.extend(self.hosts.as_ref()?.standings());
         let members = self.standings.iter().filter_map(|(number, standing)| match standing {
-            Standing::Member(place) => Some((number, place)),
+            Standing::Member(membership) => Some((number, membership)),
             Standing::Gone => None,
         });
-        let members: Vec<(&u32, &Place)> = members.collect();
-        let generation = members.iter().map(|(_, place)| place.generation).max()?;
-        let is_stable = members.iter().all(|(_, place)| place.generation == generation);
+        let members: Vec<(&u32, &Membership)> = members.collect();
+        let generation = members.iter().map(|(_, membership)| membership.generation).max()?;
+        let is_stable = members.iter().all(|(_, membership)| membership.generation == generation);
         let state = if is_stable { "stable" } else { "in a round" };
         Some(format!("group in generation {generation}, {state}; {}", shares(&members)))
     }
@@ -132,11 +134,11 @@ impl<'a> GroupRun<'a> {
         let now = clock::now();
         let order = order(event.kind, step.act, number);
         if let Some(hosts) = &mut self.hosts {
-            hosts.order(order)?;
+            hosts.order(order, Offers::at(self.events, Some(step.at)))?;
         }
         match order {
             Order::Join(_) => {
-                self.standings.insert(number, Standing::Member(Place::default()));
+                self.standings.insert(number, Standing::Member(Membership::default()));
             }
             Order::Pause(_) => self.paused.push(number),
             Order::Resume(_) => self.paused.retain(|paused| *paused != number),
@@ -155,6 +157,10 @@ impl<'a> GroupRun<'a> {
     /// Notes that `event` befell member `number`.
     fn happened(&mut self, index: usize, event: &GroupEvent, number: u32, now: MonotonicTime) {
         let kind = match event.target {
+            _ if event.kind == GroupEventKind::Upgrade => {
+                let is_first = Offers::at(self.events, Some(event.at)) == Offers::Both;
+                if is_first { "upgrade-1" } else { "upgrade-2" }.to_owned()
+            }
             MemberRole::GroupLeader => format!("{} {}", event.kind.name(), event.target.name()),
             MemberRole::Member => event.kind.name().to_owned(),
         };
@@ -183,7 +189,7 @@ impl<'a> GroupRun<'a> {
             self.hit.iter().any(|(&(event, _), hit)| event == index && *hit == number)
         };
         let there = self.standings.iter().rev().filter_map(|(&number, standing)| match standing {
-            Standing::Member(place) => Some((number, place.is_leader)),
+            Standing::Member(membership) => Some((number, membership.is_leader)),
             Standing::Gone => None,
         });
         let free = |(number, _): &(u32, bool)| !was_hit(*number) && !self.paused.contains(number);
@@ -244,13 +250,14 @@ impl<'a> GroupRun<'a> {
 }
 
 /// How many partitions each member has.
-fn shares(members: &[(&u32, &Place)]) -> String {
-    let shares = members.iter().map(|(_, place)| place.partitions);
+fn shares(members: &[(&u32, &Membership)]) -> String {
+    let shares = members.iter().map(|(_, membership)| membership.partitions);
     if members.len() > MEMBERS_NAMED_MAX {
         let (fewest, most) = (shares.clone().min().unwrap_or(0), shares.max().unwrap_or(0));
         return format!("{} members with {fewest} to {most} partitions each", members.len());
     }
-    let owners = members.iter().map(|(number, place)| format!("{number}: {}", place.partitions));
+    let owners =
+        members.iter().map(|(number, membership)| format!("{number}: {}", membership.partitions));
     format!("partitions by member {}", owners.collect::<Vec<_>>().join(", "))
 }
 
@@ -260,12 +267,13 @@ pub(super) fn id(topic: &str) -> String {
 }
 
 fn order(kind: GroupEventKind, act: Act, number: u32) -> Order {
-    use GroupEventKind::{Bounce, Join, Kill, Leave, Pause, Rolling, RollingKill};
+    use GroupEventKind::{Bounce, Join, Kill, Leave, Pause, Rolling, RollingKill, Upgrade};
     match (kind, act) {
-        (Join, Act::Begin) | (Leave | Bounce | Rolling | Kill | RollingKill, Act::End) => {
+        (Join, Act::Begin)
+        | (Leave | Bounce | Rolling | Upgrade | Kill | RollingKill, Act::End) => {
             Order::Join(number)
         }
-        (Leave | Bounce | Rolling, Act::Begin) | (Join, Act::End) => Order::Leave(number),
+        (Leave | Bounce | Rolling | Upgrade, Act::Begin) | (Join, Act::End) => Order::Leave(number),
         (Kill | RollingKill, Act::Begin) => Order::Kill(number),
         (Pause, Act::Begin) => Order::Pause(number),
         (Pause, Act::End) => Order::Resume(number),

@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crate::config::member_file::MemberConfig;
+use crate::config::workload::Offers;
 use crate::config::{ConfigError, workload::MemberHost};
 use crate::driver::error::DriverError;
-use crate::driver::group::run::{Members, Order, Place, Standing};
+use crate::driver::group::run::{Members, Membership, Order, Standing};
 use crate::driver::group::spec::GroupSpec;
 use crate::measure::clock;
 use crate::measure::group::observed::{Observed, Sight};
@@ -80,11 +81,11 @@ impl MemberHosts {
         })
     }
 
-    /// Has one member do something.
-    pub(super) fn order(&mut self, order: Order) -> Result<(), MemberHostError> {
+    /// Has one member do something; one that joins offers `offers`.
+    pub(super) fn order(&mut self, order: Order, offers: Offers) -> Result<(), MemberHostError> {
         match self {
-            MemberHosts::Tasks(members) => members.order(order),
-            MemberHosts::Processes(processes) => processes.order(order)?,
+            MemberHosts::Tasks(members) => members.order_offering(order, offers),
+            MemberHosts::Processes(processes) => processes.order(order, offers)?,
         }
         Ok(())
     }
@@ -121,10 +122,10 @@ pub(super) struct Processes {
 }
 
 impl Processes {
-    fn order(&mut self, order: Order) -> Result<(), MemberHostError> {
+    fn order(&mut self, order: Order, offers: Offers) -> Result<(), MemberHostError> {
         match order {
             Order::Join(number) => {
-                let child = self.launch(number)?;
+                let child = self.launch(number, offers)?;
                 self.leaving.extend(self.children.insert(number, child));
             }
             Order::Leave(number) => {
@@ -162,7 +163,7 @@ impl Processes {
         Ok(())
     }
 
-    fn launch(&mut self, number: u32) -> Result<Child, MemberHostError> {
+    fn launch(&mut self, number: u32, offers: Offers) -> Result<Child, MemberHostError> {
         let topic = &self.spec.topic;
         let name = format!("{topic}-member-{number}-{}", self.notes.len());
         let config = self.folder.join(format!("{name}.toml"));
@@ -180,7 +181,12 @@ impl Processes {
             .map_err(|source| MemberHostError::Files { path: config.clone(), source })?;
         self.notes.push((number, self.folder.join(notes)));
         let name = format!("member-{number}");
-        Ok(Child::start(Launch::node(&self.executable, "member", &name, &config))?)
+        let mut launch = Launch::node(&self.executable, "member", &name, &config);
+        // The executable may be an earlier release, which lacks the flag.
+        if offers != Offers::Policy {
+            launch.arguments.extend(["--offers".into(), offers.name().into()]);
+        }
+        Ok(Child::start(launch)?)
     }
 
     /// From what each has noted of its last life.
@@ -188,25 +194,25 @@ impl Processes {
         let last = |number: &u32| {
             let (_, path) = self.notes.iter().rev().find(|(of, _)| of == number)?;
             let text = fs::read_to_string(path).ok()?;
-            let mut place = Place::default();
+            let mut membership = Membership::default();
             // The others are many.
             for line in text.lines().filter(|line| !line.contains("Processed")) {
                 match serde_json::from_str::<Observed>(line).map(|one| one.what) {
                     Ok(Sight::Applied { is_leader, generation, .. }) => {
-                        (place.is_leader, place.generation) = (is_leader, generation);
+                        (membership.is_leader, membership.generation) = (is_leader, generation);
                     }
-                    Ok(Sight::Started { .. }) => place.partitions += 1,
-                    Ok(Sight::Stopped { .. }) => place.partitions -= 1,
+                    Ok(Sight::Started { .. }) => membership.partitions += 1,
+                    Ok(Sight::Stopped { .. }) => membership.partitions -= 1,
                     Ok(_) | Err(_) => {}
                 }
             }
-            Some((*number, Standing::Member(place)))
+            Some((*number, Standing::Member(membership)))
         };
         self.children.keys().filter_map(last).collect()
     }
 
     fn finish(mut self) -> Result<Vec<Observed>, MemberHostError> {
-        self.order(Order::Finish)?;
+        self.order(Order::Finish, Offers::Policy)?;
         let deadline = Instant::now() + LEAVE_PATIENCE;
         for child in std::mem::take(&mut self.leaving) {
             // One that is killed for it has noted no end: that is seen in what it had.

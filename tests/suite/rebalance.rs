@@ -91,3 +91,58 @@ fn members_that_the_coordinator_refuses_are_told_of() {
         assert!(result.cells[0].warnings.contains(&told), "{:?}", result.cells[0].warnings);
     }
 }
+
+/// Offsets are committed only on revocation, so that a handover without a commit repeats records.
+fn upgrade(settings: &str, duration: &str, events: &str) -> String {
+    format!(
+        "name = \"t\"\n[cluster]\nsegment_bytes = \"2MiB\"\n\
+         [load]\nwarmup = \"1500ms\"\nduration = \"{duration}\"\nrepeats = 1\n\
+         [matrix]\npartitions = [6]\nrate = [\"120/s\"]\nrecord_bytes = [64]\n\
+         [group]\nsession_timeout = \"10s\"\ncommit_interval = \"1h\"\n{settings}\n\
+         [[group_event]]\nkind = \"upgrade\"\nat = \"500ms\"\nevery = \"700ms\"\nfor = \"200ms\"\n\
+         {events}"
+    )
+}
+
+#[test]
+fn a_rolling_upgrade_makes_an_eager_group_cooperative_and_repeats_no_record() {
+    let events = "[[group_event]]\nkind = \"join\"\nat = \"2200ms\"\nfor = \"800ms\"\n\
+                  [[group_event]]\nkind = \"upgrade\"\nat = \"3500ms\"\nevery = \"700ms\"\n\
+                  for = \"200ms\"\n\
+                  [[group_event]]\nkind = \"join\"\nat = \"5500ms\"\n";
+    let run = |settings: &str| {
+        let result = run_workload(&upgrade(&format!("members = 2\n{settings}"), "7s", events));
+        let result = result.result();
+        let group = group(&result.cells[0]);
+        assert_eq!((group.duplicate_records, group.double_processed_records), (0, 0));
+        let kinds: Vec<&str> = group.events.iter().map(|event| event.kind.as_str()).collect();
+        assert_eq!(kinds, ["upgrade-1", "join", "upgrade-2", "join"]);
+        let (between, after) = (&group.events[1], &group.events[3]);
+        assert!(!classes(between).contains_key("untouched"), "still eager: {between:?}");
+        assert_eq!((after.members, after.revocations), (3, 2), "{after:?}");
+        assert_eq!(classes(after), [("transferred", 2), ("untouched", 4)].into(), "{after:?}");
+        assert!(group.partitions.iter().all(|one| one.delay_us.iter().any(|delay| *delay > 0)));
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| run("policy = \"kafka-cooperative-sticky\"\nhost = \"process\""));
+        run("policy = \"coop-immediate\"");
+    });
+}
+
+#[test]
+fn an_upgrade_restarts_a_draining_member_only_after_its_commit() {
+    let result = run_workload(&upgrade("members = 1\ndrain = \"heavy\"", "4s", "")).result();
+    let group = group(&result.cells[0]);
+    assert_eq!(group.duplicate_records, 0);
+    assert!(group.partitions.iter().all(|one| one.owners.len() == 2), "{:?}", group.partitions);
+}
+
+#[test]
+fn an_upgrade_to_an_eager_policy_is_refused() {
+    let text = upgrade("policy = \"static\"", "7s", "");
+    let read = ackmark::config::workload::Workload::from_text("t.toml".as_ref(), &text);
+    let message = read.unwrap_err().to_string();
+    for part in ["t.toml:", "group_event.kind", "coop-immediate", "not static"] {
+        assert!(message.contains(part), "{message}");
+    }
+}

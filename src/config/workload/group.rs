@@ -11,6 +11,7 @@ use crate::config::typed::{MatrixReader, Raw, RawLists, Reader};
 use crate::config::units;
 use crate::experiment::rebalance::event::{GroupEvent, GroupEventKind, MemberRole};
 use crate::experiment::rebalance::group::{Group, OffsetsTopic, Policy};
+use crate::experiment::rebalance::upgrade;
 use crate::experiment::rebalance::varied::Varied;
 
 use super::fault::RawFault;
@@ -92,6 +93,13 @@ pub(super) fn read(
     let faults = raw.faults.iter().filter(|fault| is_of_members(fault.get_ref()));
     let faults = faults.map(|fault| fault_of(source, fault, load));
     let mut events: Vec<GroupEvent> = events.chain(faults).collect::<Result<_, _>>()?;
+    for (index, table) in raw.events.iter().enumerate() {
+        let problem =
+            upgrade::problem(&events, index, group.members, &varied.policy, load.duration);
+        if let (Some(problem), Some(kind)) = (problem, &table.get_ref().kind) {
+            return Err(source.refused("group_event.kind", kind.span(), kind.get_ref(), problem));
+        }
+    }
     events.sort_by_key(|event| event.at);
     Ok(GroupExperiment { group, varied, events })
 }

@@ -16,6 +16,7 @@ pub use crate::experiment::rebalance::event::{self, GroupEvent, GroupEventKind, 
 pub use crate::experiment::rebalance::group::{
     Drain, Fencing, Group, MemberHost, OffsetsTopic, OnStateLoss, Policy, ReturnMode,
 };
+pub(crate) use crate::experiment::rebalance::upgrade::Offers;
 pub use crate::experiment::replication::cluster::{Cluster, CommitRouteChoice};
 pub use crate::experiment::replication::load::{Arrival, Load, Mode, Pacing, Retry};
 pub use crate::experiment::replication::matrix::Matrix;

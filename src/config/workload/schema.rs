@@ -68,7 +68,7 @@ fn group_events() -> Value {
     let roles = MemberRole::ALL.map(|(name, _)| name);
     let keys = [
         ("kind", "What befalls members.", json!({ "type": "string", "enum": kinds })),
-        ("target", "Which, for all but join, rolling and rolling-kill.", json!({ "enum": roles })),
+        ("target", "Which, for all but join and the rolling events.", json!({ "enum": roles })),
         ("count", "How many.", json!({ "type": "integer", "minimum": 1, "maximum": 1000 })),
         ("at", "The first, from the begin of the measured part.", time().schema()),
         ("every", "From one member to the next; without it together.", time().schema()),

@@ -13,6 +13,7 @@ use super::asking::Names;
 use super::coordinator::Coordinator;
 use super::reader::Reader;
 use super::spec::GroupSpec;
+use crate::config::workload::Offers;
 use crate::driver::fetcher::Fetchers;
 use crate::driver::metadata::View;
 use crate::engine::{ConnectionId, Io};
@@ -31,14 +32,14 @@ const FETCH_PATIENCE: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
     /// It is in the group, or on its way.
-    Member(Place),
+    Member(Membership),
     /// It is gone.
     Gone,
 }
 
 /// A member's place in its group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Place {
+pub struct Membership {
     /// Whether it computed the last assignment.
     pub is_leader: bool,
     /// The generation whose assignment is in force; 0 before the first.
@@ -68,8 +69,8 @@ pub(super) struct Member {
     generation: i32,
     id: Option<MemberId>,
     leader: Option<MemberId>,
-    is_leaving: bool,
-    place: Place,
+    pub(super) is_leaving: bool,
+    membership: Membership,
     pub(super) standing: Standing,
 }
 
@@ -81,7 +82,7 @@ pub(super) struct Turn<'a> {
 
 impl Member {
     /// Number `number`, which has not joined yet.
-    pub(super) fn new(spec: &GroupSpec, number: u32) -> Member {
+    pub(super) fn new(spec: &GroupSpec, number: u32, offers: Offers) -> Member {
         Member {
             number,
             names: Names {
@@ -89,7 +90,7 @@ impl Member {
                 topic: spec.topic.as_str().into(),
                 topic_id: Uuid::nil(),
             },
-            machine: Machine::new(spec.settings(number)),
+            machine: Machine::new(spec.settings(number, offers)),
             coordinator: None,
             committing: Vec::new(),
             is_looking: false,
@@ -103,8 +104,8 @@ impl Member {
             id: None,
             leader: None,
             is_leaving: false,
-            place: Place::default(),
-            standing: Standing::Member(Place::default()),
+            membership: Membership::default(),
+            standing: Standing::Member(Membership::default()),
         }
     }
 
@@ -255,7 +256,7 @@ impl Member {
         }
         if self.standing != Standing::Gone {
             self.standing =
-                Standing::Member(Place { partitions: self.readers.len(), ..self.place });
+                Standing::Member(Membership { partitions: self.readers.len(), ..self.membership });
         }
         let readers = &self.readers;
         let next_offset = |partition: usize| {
@@ -357,7 +358,8 @@ impl Member {
             }
             Output::Applied { generation, protocol_violations } => {
                 let is_leader = self.id.is_some() && self.id == self.leader;
-                self.place = Place { is_leader, generation: generation.0, ..self.place };
+                self.membership =
+                    Membership { is_leader, generation: generation.0, ..self.membership };
                 let violations = u32::try_from(protocol_violations).unwrap_or(u32::MAX);
                 let generation = generation.0;
                 self.note(turn, Sight::Applied { generation, is_leader, violations });

@@ -6,11 +6,12 @@ use std::io::{BufWriter, Write as _};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crossbeam::channel::{Receiver, Sender};
+use crossbeam::channel::Sender;
 
 use super::directory::{Directory, Found};
 use super::member::{Member, Standing, Turn};
 use super::spec::GroupSpec;
+use crate::config::workload::Offers;
 use crate::driver::metadata::View;
 use crate::engine::{App, Event, Io, Waker};
 use crate::measure::group::observed::Observed;
@@ -36,6 +37,9 @@ pub enum Order {
     Finish,
 }
 
+/// Polls for the next order, which comes with the protocols that a joining member offers.
+pub(super) type Orders = Box<dyn FnMut() -> Option<(Order, Offers)> + Send>;
+
 /// Where goes what is noted.
 pub enum Notes {
     /// It is kept.
@@ -50,13 +54,15 @@ struct Seat {
     /// What waits for it while it stands still.
     held: Option<VecDeque<Event>>,
     told: Standing,
+    /// The member starts again with these once it has left.
+    restart: Option<Offers>,
 }
 
 /// The program.
 pub(super) struct MemberLoop {
     pub(super) spec: GroupSpec,
     pub(super) bootstrap: SocketAddr,
-    pub(super) orders: Receiver<Order>,
+    pub(super) orders: Orders,
     /// Hears once how to wake this loop after an order.
     pub(super) wakers: Sender<Waker>,
     /// Hears how each member stands, whenever that changes.
@@ -72,7 +78,7 @@ pub(super) struct MemberLoop {
 impl MemberLoop {
     pub(super) fn new(
         (spec, bootstrap): (GroupSpec, SocketAddr),
-        orders: Receiver<Order>,
+        orders: Orders,
         (wakers, standings): (Sender<Waker>, Sender<(u32, Standing)>),
         notes: Notes,
     ) -> MemberLoop {
@@ -91,20 +97,28 @@ impl MemberLoop {
         }
     }
 
-    fn obey(&mut self, io: &mut dyn Io, order: Order) {
+    fn obey(&mut self, io: &mut dyn Io, order: Order, offers: Offers) {
         let turn = &mut Turn { io, observed: &mut self.observed };
         let seat = |seats: &mut Vec<Seat>, number: u32| {
             seats.iter().position(|seat| seat.member.number() == number)
         };
         match order {
             Order::Join(number) => {
-                let mut member = Member::new(&self.spec, number);
+                // Cutting a clean shutdown short would lose its last commit.
+                if let Some(at) = seat(&mut self.seats, number)
+                    && self.seats[at].member.is_leaving
+                    && self.seats[at].member.standing != Standing::Gone
+                {
+                    self.seats[at].restart = Some(offers);
+                    return;
+                }
+                let mut member = Member::new(&self.spec, number, offers);
                 if let Some(view) = &self.view {
                     member.on_view(turn, view);
                 }
                 let told = member.standing;
                 let _ = self.standings.send((number, told));
-                let new = Seat { member, held: None, told };
+                let new = Seat { member, held: None, told, restart: None };
                 match seat(&mut self.seats, number) {
                     Some(at) => {
                         self.seats[at].member.end(turn);
@@ -115,11 +129,13 @@ impl MemberLoop {
             }
             Order::Leave(number) => {
                 if let Some(at) = seat(&mut self.seats, number) {
+                    self.seats[at].restart = None;
                     self.seats[at].member.leave(turn);
                 }
             }
             Order::Kill(number) => {
                 if let Some(at) = seat(&mut self.seats, number) {
+                    self.seats[at].restart = None;
                     self.seats[at].member.end(turn);
                 }
             }
@@ -138,8 +154,22 @@ impl MemberLoop {
                 self.ends_at = Some(turn.io.now().plus(LEAVE_PATIENCE));
                 for seat in &mut self.seats {
                     seat.held = None;
+                    seat.restart = None;
                     seat.member.leave(turn);
                 }
+            }
+        }
+    }
+
+    /// Starts the members whose restart waited for their shutdown.
+    fn restart_stopped(&mut self, io: &mut dyn Io) {
+        for at in 0..self.seats.len() {
+            let seat = &self.seats[at];
+            if let (Standing::Gone, Some(offers)) = (seat.member.standing, seat.restart) {
+                let number = seat.member.number();
+                self.obey(io, Order::Join(number), offers);
+                // Its first turn must not wait for an event.
+                io.waker().wake();
             }
         }
     }
@@ -235,8 +265,8 @@ impl App for MemberLoop {
     }
 
     fn on_batch_end(&mut self, io: &mut dyn Io) {
-        while let Ok(order) = self.orders.try_recv() {
-            self.obey(io, order);
+        while let Some((order, offers)) = (self.orders)() {
+            self.obey(io, order, offers);
         }
         let now = io.now();
         for seat in self.seats.iter_mut().filter(|seat| seat.held.is_none()) {
@@ -257,6 +287,7 @@ impl App for MemberLoop {
             let turn = &mut Turn { io, observed: &mut self.observed };
             self.seats.iter_mut().for_each(|seat| seat.member.end(turn));
         }
+        self.restart_stopped(io);
         self.tell();
     }
 

@@ -8,10 +8,13 @@ use std::time::Duration;
 
 use crossbeam::channel::{Receiver, Sender, unbounded};
 
-pub use super::member::{Place, Standing};
+#[doc(hidden)]
+pub use super::member::Membership as Place;
+pub use super::member::{Membership, Standing};
 pub use super::member_loop::Order;
 use super::member_loop::{MemberLoop, Notes};
 use super::spec::GroupSpec;
+use crate::config::workload::Offers;
 use crate::driver::error::DriverError;
 use crate::engine::{Limits, Manner, Waker, uring};
 use crate::measure::group::observed::Observed;
@@ -24,7 +27,7 @@ const HALF_FRAME_IDLE_MAX: Duration = Duration::from_secs(30);
 
 /// Members on a thread of their own.
 pub struct Members {
-    orders: Sender<Order>,
+    orders: Sender<(Order, Offers)>,
     waker: Waker,
     standings: Receiver<(u32, Standing)>,
     /// Until it is joined.
@@ -46,6 +49,7 @@ impl Members {
     /// Errors: [`DriverError`] if the system gives no thread or no ring.
     pub fn start(bootstrap: SocketAddr, spec: GroupSpec) -> Result<Members, DriverError> {
         let (orders, ordered) = unbounded();
+        let ordered = Box::new(move || ordered.try_recv().ok());
         let (wakers, woken) = unbounded();
         let (tells, standings) = unbounded();
         let member_loop = MemberLoop::new((spec, bootstrap), ordered, (wakers, tells), Notes::Kept);
@@ -59,8 +63,13 @@ impl Members {
 
     /// Orders; they are obeyed in turn.
     pub fn order(&self, order: Order) {
+        self.order_offering(order, Offers::Policy);
+    }
+
+    /// As [`Members::order`], with the protocols that a joining member offers.
+    pub(crate) fn order_offering(&self, order: Order, offers: Offers) {
         // A thread that has ended says why in the end.
-        let _ = self.orders.send(order);
+        let _ = self.orders.send((order, offers));
         self.waker.wake();
     }
 
@@ -95,6 +104,19 @@ pub fn run_alone(
     orders: Receiver<Order>,
     wakers: Sender<Waker>,
 ) -> Result<(), DriverError> {
+    run_alone_offering(bootstrap, spec, notes, orders, wakers, Offers::Policy)
+}
+
+/// As [`run_alone`], with the protocols that the member offers.
+pub(crate) fn run_alone_offering(
+    bootstrap: SocketAddr,
+    spec: GroupSpec,
+    notes: File,
+    orders: Receiver<Order>,
+    wakers: Sender<Waker>,
+    offers: Offers,
+) -> Result<(), DriverError> {
+    let orders = Box::new(move || orders.try_recv().ok().map(|order| (order, offers)));
     let (tells, _) = unbounded();
     let notes = Notes::File(BufWriter::new(notes));
     run(MemberLoop::new((spec, bootstrap), orders, (wakers, tells), notes)).map(|_| ())

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::workload::{self, Drain, Group, OnStateLoss, Policy as Chosen};
+use crate::config::workload::{self, Drain, Group, Offers, OnStateLoss, Policy as Chosen};
 use crate::measure::clock;
 use crate::protocol::group::MemberId;
 use crate::protocol::group::member::{Fencing, Settings};
@@ -31,14 +31,14 @@ pub struct GroupSpec {
 
 impl GroupSpec {
     /// What member number `number` is told.
-    pub(super) fn settings(&self, number: u32) -> Settings {
+    pub(super) fn settings(&self, number: u32, offers: Offers) -> Settings {
         let Group { session_timeout, rebalance_timeout, heartbeat_interval, .. } = self.group;
         let is_static = self.group.policy == Chosen::Static;
         let is_reconciled = self.group.policy == Chosen::ServerReconcile;
         Settings {
             topics: vec![Arc::from(self.topic.as_str())],
             instance_id: is_static.then(|| Arc::from(format!("member-{number}"))),
-            offers: vec![offer(&self.group)],
+            offers: offered(&self.group, offers),
             reconciled_as: is_reconciled.then(|| {
                 // A member that is back is another one.
                 let id = format!("{}-{number}-{}", self.id, clock::now().0);
@@ -72,6 +72,22 @@ impl GroupSpec {
 /// of the golden ratio lie apart, however many there are.
 fn phase(number: u32) -> f64 {
     (f64::from(number) * 0.618_033_988_75).fract()
+}
+
+/// In order of preference.
+fn offered(group: &Group, offers: Offers) -> Vec<Offer> {
+    let own = offer(group);
+    // All protocols of a group have one protocol type.
+    let protocol = match own.protocol {
+        EmbeddedProtocol::KafkaCooperativeSticky => EmbeddedProtocol::KafkaRange,
+        _ => EmbeddedProtocol::Eager,
+    };
+    let eager = Offer { protocol, policy: Policy::Eager(Assignor::Range), backoff: None };
+    match offers {
+        Offers::Eager => vec![eager],
+        Offers::Both => vec![own, eager],
+        Offers::Policy => vec![own],
+    }
 }
 
 fn offer(group: &Group) -> Offer {
@@ -118,4 +134,25 @@ fn offer(group: &Group) -> Offer {
     let has_timers = protocol == EmbeddedProtocol::Cooperative2;
     let backs_off = has_timers && (group.backoff || group.policy == Chosen::Connect);
     Offer { protocol, policy, backoff: backs_off.then_some(group.max_delay) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_upgrade_adds_the_cooperative_protocol_and_then_drops_the_eager_one() {
+        for (policy, eager, cooperative) in [
+            (Chosen::CoopDeferred, "ackmark-eager", "ackmark-coop-2"),
+            (Chosen::KafkaCooperativeSticky, "range", "cooperative-sticky"),
+        ] {
+            let group = Group { policy, ..Group::plain() };
+            let names = |offers| -> Vec<&str> {
+                offered(&group, offers).iter().map(|offer| offer.protocol.name()).collect()
+            };
+            assert_eq!(names(Offers::Eager), [eager]);
+            assert_eq!(names(Offers::Both), [cooperative, eager]);
+            assert_eq!(names(Offers::Policy), [cooperative]);
+        }
+    }
 }

@@ -36,11 +36,14 @@ pub enum GroupEventKind {
     Rolling,
     /// As `Rolling`, without a word: each is missed only when its session is over.
     RollingKill,
+    /// As `Rolling`, in a group that starts eager: after the first such event members also offer
+    /// the policy's cooperative protocol, after the second only that (KIP-429).
+    Upgrade,
 }
 
 impl GroupEventKind {
     /// Every kind by its name in a workload.
-    pub const ALL: [(&'static str, GroupEventKind); 7] = [
+    pub const ALL: [(&'static str, GroupEventKind); 8] = [
         ("join", GroupEventKind::Join),
         ("leave", GroupEventKind::Leave),
         ("kill", GroupEventKind::Kill),
@@ -48,6 +51,7 @@ impl GroupEventKind {
         ("bounce", GroupEventKind::Bounce),
         ("rolling", GroupEventKind::Rolling),
         ("rolling-kill", GroupEventKind::RollingKill),
+        ("upgrade", GroupEventKind::Upgrade),
     ];
 
     /// As written in a workload.
@@ -62,7 +66,10 @@ impl GroupEventKind {
 
     /// Whether it befalls every member.
     pub fn takes_all(self) -> bool {
-        matches!(self, GroupEventKind::Rolling | GroupEventKind::RollingKill)
+        matches!(
+            self,
+            GroupEventKind::Rolling | GroupEventKind::RollingKill | GroupEventKind::Upgrade
+        )
     }
 }
 

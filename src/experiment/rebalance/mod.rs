@@ -6,6 +6,7 @@
 
 pub mod event;
 pub mod group;
+pub(crate) mod upgrade;
 pub mod varied;
 
 use super::factor::Factor;
