@@ -15,7 +15,13 @@ EXPERIMENTS ?= durability isr-gate heartbeat-partition failover last-replica-sta
 	premature-expansion fetch-pipeline rolling-restart remote-wal scale model idempotence
 # Those on consumer groups, each alone by `make experiment-NAME` too; `rebalance` is the one to begin with.
 GROUP_EXPERIMENTS ?= rebalance group-bounce group-defaults group-scale group-drain group-leader \
-	group-coordinator group-durability group-heartbeat group-size
+	group-coordinator group-durability group-heartbeat group-size group-policies group-upgrade
+# Maps the names of merged workloads to their successors.
+successors = $(foreach name,$1,$(or \
+	$(if $(filter group-bounce-processes,$(name)),group-bounce), \
+	$(if $(filter group-drain-1 group-drain-4,$(name)),group-drain), \
+	$(if $(filter $(addprefix group-durability-,page page-cache fsync direct direct-dsync),$(name)),group-durability), \
+	$(name)))
 QUICK ?=
 # Which of fixtures/workloads/vs-kafka `make compare-kafka` runs.
 COMPARE ?= latency throughput failover
@@ -40,7 +46,7 @@ API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
 # list the targets
 help:
 	@awk '/^# / { text = substr($$0, 3) } \
-	      /^[a-z-]+:/ && text { sub(":.*", ""); printf "  make %-14s %s\n", $$0, text } \
+	      /^[a-z0-9-]+:/ && text { sub(":.*", ""); printf "  make %-14s %s\n", $$0, text } \
 	      !/^#/ { text = "" }' $(MAKEFILE_LIST)
 
 # measure acks 1 and all under every durability mode, in under two minutes
@@ -138,16 +144,40 @@ torture: build
 
 # run all experiments of docs/experiments.md into results/experiments; QUICK=1 for a look
 experiments: build
-	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(EXPERIMENTS)
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$(EXPERIMENTS))
 
-# run the experiments on consumer groups: over three hours; QUICK=1 for a look
+# run the experiments on consumer groups: about 35 minutes; QUICK=1 for a look
 group-experiments: build
-	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(GROUP_EXPERIMENTS)
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$(GROUP_EXPERIMENTS))
 
 experiment-%: build
-	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $*
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$*)
 
-# predict CPU time at other settings from measured ones, and see how wrong that is (seven minutes)
+.PHONY: results results-plan doc-tables experiment-s3
+WEED = target/seaweedfs/bin/weed
+MEASURE = ACKMARK=$(ACKMARK) scripts/results/measure.py --data "$(DATA)" --kafka "$(KAFKA)" --weed "$(WEED)" $(if $(QUICK),--quick)
+
+# measure and publish all results in about two hours; resumes; ONLY="NAME...", QUICK=1
+results: build kafka $(WEED)
+	$(MEASURE) $(ONLY)
+
+# list what `make results` measures, with estimated times
+results-plan:
+	@$(MEASURE) --list $(ONLY)
+
+# generate the tables of the docs from the published results
+doc-tables: build
+	ACKMARK=$(ACKMARK) scripts/results/doc_tables.py --write
+
+# run the remote WAL on SeaweedFS, an S3 server started on loopback; needs micromamba
+experiment-s3: build $(WEED)
+	$(MEASURE) s3
+
+target/seaweedfs/bin/weed:
+	@command -v micromamba >/dev/null || { echo "installing SeaweedFS needs micromamba; or set WEED=/path/to/weed" >&2; exit 1; }
+	micromamba create --yes --prefix "$(CURDIR)/target/seaweedfs" --override-channels --channel conda-forge seaweedfs=4.18
+
+# predict CPU time at other settings from measured ones, and see how wrong that is (two minutes)
 model-check: experiment-model
 	$(ACKMARK) model results/experiments/model --at rate=1M/s --at partitions=100000
 

@@ -31,6 +31,7 @@ mod metrics;
 mod moves;
 mod object_store;
 mod observed;
+mod published;
 mod quorum;
 mod rebalance;
 mod recovery;

@@ -1,0 +1,242 @@
+#!/usr/bin/env python3
+"""Measure the published results with a release build of the current commit.
+
+Finished experiments are kept in STAGE/COMMIT and skipped by the next call. Once all are there they
+replace results/, and the tables in the docs are generated. A result is kept whatever it shows;
+delete its folder to measure it again. ACKMARK names the program.
+Exit status: 1 if an experiment left no result or its run failed, 2 for bad arguments.
+"""
+
+import argparse
+import re
+import resource
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+from contextlib import ExitStack
+from os import environ
+from pathlib import Path
+
+import doc_tables
+import plan
+import seaweedfs
+from plan import Step
+from stored import OUTPUT, RESULT, ROOT, Json, load, program
+
+STATUS = "exit-status"
+INTERRUPTED = 130
+S3 = "experiments/s3"
+
+
+class NotMeasured(Exception):
+    """A step left no result."""
+
+
+def output(*command: str | Path) -> str:
+    return subprocess.check_output(command, cwd=ROOT, text=True).strip()
+
+
+def clean_commit() -> str:
+    """The current commit, provided that the sources and the program are exactly it."""
+    if changed := output("git", "status", "--porcelain", "--", ".", ":!results", ":!docs"):
+        raise SystemExit(f"commit or stash these changes first, or use QUICK=1:\n{changed}")
+    commit, version = (
+        output("git", "rev-parse", "--short=12", "HEAD"),
+        output(program(), "--version"),
+    )
+    if f"({commit})" not in version:
+        raise SystemExit(
+            f"{program()} is {version}, not a clean build of {commit}: "
+            "commit all changes, then run `touch build.rs && make build`"
+        )
+    return commit
+
+
+def best_candidate(stage: Path) -> str:
+    rates: dict[str, float] = {}
+    for name in plan.KAFKA_CANDIDATES:
+        folder = stage / f"vs-kafka/settings-{name}"
+        if not folder.exists():
+            raise NotMeasured(f"needs vs-kafka/settings-{name} first")
+        if (result := load(folder))["status"] == "complete":
+            rates[name] = result["cells"][0]["rate"]["achieved_per_s"]
+    if not rates:
+        raise NotMeasured("no run of vs-kafka/settings is complete")
+    return max(rates, key=rates.__getitem__)
+
+
+def call(command: list[str], environment: dict[str, str] | None) -> int:
+    """Runs ackmark, and lets it stop its nodes and delete their data if this is interrupted."""
+    process = subprocess.Popen(command, env=environment, process_group=0)
+    try:
+        status = process.wait()
+    finally:
+        process.terminate()
+        process.wait()
+    if status == INTERRUPTED:
+        raise KeyboardInterrupt
+    return status
+
+
+def run_workload(step: Step, options: argparse.Namespace, stage: Path, out: Path) -> int:
+    command = [program(), "run", str(step.workload), "--plain"]
+    command += [f"--data={options.data}", f"--out={out.parent}/run"]
+    if options.quick:
+        command.append("--quick")
+    if options.quick or step.uses_kafka:
+        command.append("--no-floors")
+    if step.uses_kafka:
+        candidate = step.candidate or ("default" if options.quick else best_candidate(stage))
+        heap, properties = plan.KAFKA_CANDIDATES[candidate]
+        command += [f"--kafka={options.kafka}", f'--set=cluster.kafka_heap_bytes="{heap}"']
+        command.append(f'--set=cluster.kafka_properties="{properties}"')
+    with ExitStack() as services:
+        environment = None
+        if step.name == S3:
+            url, environment = services.enter_context(seaweedfs.server(options.weed, options.data))
+            command.append(f'--set=cluster.buckets="{url}"')
+        status = call(command, environment)
+    files = list(out.parent.glob("run/*/*/result.json"))
+    if status < 0 or not files:
+        raise NotMeasured(f"ackmark ended with status {status}")
+    output(program(), "pack", files[0].parent)
+    files[0].with_name(RESULT).rename(out / RESULT)
+    if not options.quick and (build := load(out)["tool"]["build"]) != "release":
+        raise SystemExit(f"{program()} is a {build} build: results need a release build")
+    return status
+
+
+def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
+    environment = {
+        **environ,
+        "ACKMARK": str(Path(shutil.which(program()) or program()).resolve()),
+        "DATA": str(options.data.resolve()),
+    }
+    ended = subprocess.run(
+        step.command, cwd=ROOT, env=environment, stdout=subprocess.PIPE, text=True, check=False
+    )
+    print(ended.stdout)
+    # Status 1 is a missed target, which is a result.
+    if ended.returncode not in (0, 1) or not ended.stdout:
+        raise NotMeasured(f"{' '.join(step.command)} ended with status {ended.returncode}")
+    cpu = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())[:1]
+    head = ", ".join([output(program(), "--version"), *cpu, output("uname", "-srm")])
+    figures = re.sub(r"; results in .*", "", ended.stdout)
+    (out / OUTPUT).write_text(f"{head}\n$ {' '.join(step.command)}\n{figures}")
+    return ended.returncode
+
+
+def measure(steps: list[Step], options: argparse.Namespace, stage: Path) -> list[str]:
+    """Runs the steps that `stage` lacks. Returns the failures, those of earlier calls too."""
+    failures = []
+    for step in steps:
+        folder = stage / step.name
+        if not folder.exists():
+            left = sum(it.seconds for it in steps if not (stage / it.name).exists())
+            print(f"== {step.name} ({left / 60:.0f} min left at full length)", flush=True)
+            folder.parent.mkdir(parents=True, exist_ok=True)
+            with tempfile.TemporaryDirectory(dir=stage) as scratch:
+                out = Path(scratch, "out")
+                out.mkdir()
+                try:
+                    if step.workload:
+                        status = run_workload(step, options, stage, out)
+                    else:
+                        status = run_command(step, options, out)
+                except (NotMeasured, OSError, subprocess.CalledProcessError) as error:
+                    failures.append(f"{step.name}: not measured: {error}")
+                    continue
+                (out / STATUS).write_text(str(status))
+                out.rename(folder)
+        if status := int((folder / STATUS).read_text()):
+            failures.append(f"{step.name}: kept, but its run ended with status {status}")
+    return failures
+
+
+def machine(result: Json) -> str:
+    """The folder of a machine's baseline, such as epyc-2cpu-virtio-ext4."""
+    cpu, device, filesystem = (result["environment"][it] for it in ("cpu", "device", "filesystem"))
+    model = re.sub(r"\(\w+\)|amd|intel", "", cpu["model"].lower()).split()[0]
+    driver = device["driver"].split("_")[0] if isinstance(device, dict) else "unknown"
+    return f"{model}-{cpu['allowed_count']}cpu-{driver}-{filesystem['kind']}"
+
+
+def publish(steps: list[Step], stage: Path, results: Path) -> None:
+    """Copies the results of `steps`, and removes those of workloads that no longer exist."""
+    for step in steps:
+        name = step.name
+        if step.matches("baselines"):
+            name = name.replace("/", f"/{machine(load(stage / name))}/")
+        ignore = shutil.ignore_patterns(STATUS)
+        shutil.copytree(stage / step.name, results / name, ignore=ignore, dirs_exist_ok=True)
+    current = {results / step.name for step in steps}
+    for section in ("experiments", "vs-kafka"):
+        for file in list(results.glob(f"{section}/*/{RESULT}")):
+            if file.parent not in current:
+                shutil.rmtree(file.parent)
+
+
+def parse_arguments(steps: list[Step]) -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    add = parser.add_argument
+    add("only", nargs="*", metavar="NAME", help="experiments or sections (default: all)")
+    add("--list", action="store_true", help="print the experiments with estimated times")
+    add("--quick", action="store_true", help="short runs of any build; only prints the tables")
+    add("--data", type=Path, default=".", help="a directory on the device to measure")
+    add("--kafka", type=Path, default=ROOT / "target/kafka", help="holds Apache Kafka's jars")
+    add("--weed", type=Path, default=ROOT / "target/seaweedfs/bin/weed", help="SeaweedFS")
+    add("--stage", type=Path, default=ROOT / "results/staged", help="keeps finished experiments")
+    options = parser.parse_args()
+    for word in options.only:
+        if not any(step.matches(word) for step in steps):
+            parser.error(f"experiment {word!r}: must be one that `make results-plan` lists")
+    if not options.data.is_dir():
+        parser.error(f"--data {options.data}: must be a directory")
+    if not options.list and not shutil.which(program()):
+        parser.error(f"ACKMARK={program()}: must be an executable; `make build` builds it")
+    return options
+
+
+def main() -> int:
+    everything = plan.steps()
+    options = parse_arguments(everything)
+    steps = [it for it in everything if not options.only or any(map(it.matches, options.only))]
+    if options.list:
+        for step in steps:
+            print(f"{step.name:45}{step.seconds:5.0f} s")
+        print(f"estimated: {sum(step.seconds for step in steps) / 60:.0f} minutes, without builds")
+        return 0
+    stage = options.stage.resolve() / ("quick" if options.quick else clean_commit())
+    if options.quick and stage.exists():
+        shutil.rmtree(stage)
+    # A thousand group members need more than the usual soft limit.
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    failures = measure(steps, options, stage)
+    for name in doc_tables.NAMES:
+        if table := doc_tables.render(name, stage):
+            print(f"\n== {name}\n{table}", end="")
+    done = sum((stage / step.name).exists() for step in everything)
+    if options.quick or done < len(everything):
+        print(f"\n{done} of {len(everything)} experiments are in {stage}; nothing is published")
+    else:
+        publish(everything, stage, ROOT / "results")
+        doc_tables.write()
+        print(
+            "\npublished: check the text around the tables and the README's findings, then commit"
+        )
+    for failure in failures:
+        print(failure, file=sys.stderr)
+    return 1 if failures else 0
+
+
+if __name__ == "__main__":
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        print("interrupted: finished experiments are kept", file=sys.stderr)
+        sys.exit(INTERRUPTED)
