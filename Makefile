@@ -39,7 +39,7 @@ ACKMARK = target/release/ackmark
 API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
 
 .DEFAULT_GOAL := help
-.PHONY: help run quick test check report-check fix bench bench-floor bench-journal bench-controller bench-engines throughput \
+.PHONY: help run quick test check report-check fix bench bench-floor bench-journal bench-controller bench-driver bench-engines throughput \
 	test-nvme compat lint-scripts bench-storage \
 	sim model model-check experiments group-experiments ci-demo gate-calibration histogram-check probe kafka peer test-peers compare-kafka deploy-check clean build
 
@@ -129,6 +129,10 @@ bench-journal: build
 # set the controller path against a sync and a round trip alone
 bench-controller: build
 	$(ACKMARK) bench-controller --data "$(DATA)"
+
+# measure the driver's CPU time per record against a sink that only acknowledges
+bench-driver: build
+	$(ACKMARK) bench-driver
 
 # compare the uring and glommio engines
 bench-engines: build

@@ -5,6 +5,7 @@
 mod access;
 mod admin;
 mod bench_controller;
+mod bench_driver;
 mod bench_floor;
 mod bench_journal;
 mod cluster;
@@ -125,6 +126,8 @@ enum Command {
     ReadLog(read_log::ReadLogArguments),
     #[command(hide = true)]
     BenchJournal(bench_journal::BenchJournalArguments),
+    #[command(hide = true)]
+    BenchDriver(bench_driver::BenchDriverArguments),
     BenchFloor(bench_floor::BenchFloorArguments),
     Cluster(cluster::ClusterArguments),
     Peer(peer::PeerArguments),
@@ -183,6 +186,7 @@ pub fn main() -> ExitCode {
         Command::Cluster(arguments) => cluster::run(&arguments),
         Command::Peer(arguments) => peer::run(&arguments),
         Command::BenchFloor(arguments) => bench_floor::run(&arguments),
+        Command::BenchDriver(arguments) => bench_driver::run(&arguments),
         Command::BenchJournal(arguments) => bench_journal::run(&arguments),
         Command::Topics(arguments) => admin::run_topics(&arguments),
         Command::ElectLeaders(arguments) => admin::run_elect_leaders(&arguments),

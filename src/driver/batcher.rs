@@ -56,12 +56,12 @@ impl Batcher {
         self.builder.start(self.began_wall_ms + (now_ns / 1_000_000) as i64);
         let mut first_sequence = None;
         self.times.clear();
-        load.take_batch(now_ns, |due| {
+        load.take_keyed_batch(now_ns, |due, key| {
             let intended = MonotonicTime(self.began.0 + due.intended_ns);
             first_sequence.get_or_insert(due.sequence);
             self.times.push(intended);
             self.payload.write(due.sequence, intended, &mut self.value);
-            self.builder.push(0, None, &self.value);
+            self.builder.push(0, key, &self.value);
         });
         let facts = BatchFacts {
             partition,

@@ -1,9 +1,11 @@
-//! One measured cell as an [`App`]: creates its topic, connects, and takes the load through its
+//! One thread's part of a measured cell as an [`App`]: connects and takes the load through its
 //! phases.
 //!
 //! Phases: describing → connecting → running (warm-up, then the measured part) → draining →
 //! finished. All connections are up before the load begins, so that every partition enters each
 //! phase together (spec/measurement.md M11, M12).
+
+mod setup;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,24 +19,25 @@ use crate::driver::error::DriverError;
 use crate::driver::fetched::Fetched;
 use crate::driver::fetcher::Fetchers;
 use crate::driver::load::LoadMode;
+use crate::driver::merge::{self, Part};
 use crate::driver::metadata::{MetadataClient, View};
-use crate::driver::outcome::CellOutcome;
-use crate::driver::payload::Payload;
 use crate::driver::producer::{Producers, Round};
 use crate::driver::progress::{Phase, Progress};
 use crate::driver::recorder::{CellFacts, Recorder};
+use crate::driver::role::Role;
 use crate::driver::spec::CellSpec;
-use crate::driver::tracker::Tracker;
+use crate::driver::timeline::Exchange;
+use crate::driver::trackers::Trackers;
 use crate::engine::{App, CloseReason, ConnectionId, Event, Io};
 use crate::measure::clock;
 use crate::measure::evidence::LoadEvidence;
-use crate::types::{Acks, MonotonicTime, PartitionId};
+use crate::types::{MonotonicTime, PartitionId};
 
-/// From the last connection's coming up to the load's begin: lets what connecting started settle.
-const BEGIN_PAUSE: Duration = Duration::from_millis(5);
+/// How often a thread looks whether another is ready to start, or has finished.
+const POLL: Duration = Duration::from_millis(1);
 
 /// How often a stop is looked for, progress told, and a connection attempt looked after.
-const TICK: Duration = Duration::from_millis(100);
+pub(super) const TICK: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug)]
 struct Times {
@@ -44,19 +47,31 @@ struct Times {
     drain_until: MonotonicTime,
 }
 
+impl Times {
+    fn new(began: MonotonicTime, warmup: Duration, spec: &CellSpec) -> Times {
+        let measured_from = began.plus(warmup);
+        let load_until = measured_from.plus(spec.duration);
+        Times { began, measured_from, load_until, drain_until: load_until.plus(spec.drain_timeout) }
+    }
+}
+
 /// One cell on its way.
-pub struct CellRun<'a> {
+pub(super) struct CellRun<'a> {
     spec: &'a CellSpec,
+    role: &'a Role,
     bootstrap: SocketAddr,
     stop: &'a AtomicBool,
     progress: &'a mut dyn FnMut(Progress<'_>),
     phase: Phase,
-    setup_until: MonotonicTime,
+    /// Set while this thread looks for leaders or connects.
+    setup_until: Option<MonotonicTime>,
+    /// Set while it waits for another thread.
+    poll_at: Option<MonotonicTime>,
     tick_at: MonotonicTime,
     metadata: Option<MetadataClient>,
     producers: Producers,
     fetchers: Option<Fetchers>,
-    trackers: Vec<Tracker>,
+    trackers: Trackers,
     fetched: Fetched,
     recorder: Recorder,
     batcher: Option<Batcher>,
@@ -72,16 +87,15 @@ enum End {
 }
 
 impl<'a> CellRun<'a> {
-    /// A cell that has not started.
-    ///
-    /// Errors: [`DriverError::Spec`].
-    pub fn new(
+    /// A cell that has not started; `spec` has been checked.
+    pub(super) fn new(
         bootstrap: SocketAddr,
         spec: &'a CellSpec,
+        role: &'a Role,
+        exchange: Option<Exchange>,
         stop: &'a AtomicBool,
         progress: &'a mut dyn FnMut(Progress<'_>),
-    ) -> Result<CellRun<'a>, DriverError> {
-        spec.check()?;
+    ) -> CellRun<'a> {
         let facts = CellFacts {
             duration: spec.duration,
             acks: spec.acks,
@@ -90,62 +104,55 @@ impl<'a> CellRun<'a> {
             consume: spec.consume,
         };
         let mut recorder = Recorder::new(facts, spec.clocks.clone());
-        recorder.lingering = (!spec.linger.is_zero()).then(|| spec.batching());
+        recorder.lingering = (!spec.linger.is_zero()).then_some(role.shared.partitioning.batching);
+        recorder.slicer.exchange = exchange;
         if spec.keep_history {
             recorder.keep_history(spec.partitions);
         }
-        let tracked = if spec.consume { spec.partitions } else { 0 };
-        Ok(CellRun {
+        CellRun {
             spec,
+            role,
             bootstrap,
             stop,
             progress,
             phase: Phase::Describing,
-            setup_until: MonotonicTime::ZERO,
+            setup_until: None,
+            poll_at: None,
             tick_at: MonotonicTime::ZERO,
             metadata: None,
-            producers: Producers::new(spec),
-            fetchers: spec.consume.then(|| Fetchers::new(&spec.topic, spec.request_timeout)),
-            trackers: (0..tracked).map(|_| Tracker::new()).collect(),
+            producers: Producers::new(spec, role),
+            fetchers: role.consumes.then(|| Fetchers::new(&spec.topic, spec.request_timeout)),
+            trackers: Trackers::new(role, spec.partitions),
             fetched: Fetched::new(spec),
             recorder,
             batcher: None,
             times: None,
             unready: None,
             end: None,
-        })
+        }
     }
 
-    /// What it observed of its own load.
-    pub(super) fn evidence(&self) -> LoadEvidence {
-        let Some(End::Measured { at, .. }) = self.end else { return LoadEvidence::default() };
+    /// What it measured, and what it observed of its own load.
+    pub(super) fn into_result(self) -> Result<Part, DriverError> {
+        let (at, interrupted) = match self.end {
+            Some(End::Measured { at, interrupted }) => (at, interrupted),
+            Some(End::Failed(error)) => return Err(error),
+            None => return Err(DriverError::Stopped),
+        };
         let mut consumer = self.fetched.evidence(at);
         consumer.has_own_records = self.recorder.has_seen;
         if let Some(fetchers) = &self.fetchers {
             fetchers.add_to(&mut consumer);
         }
-        LoadEvidence { producer: self.producers.evidence(), consumer }
-    }
-
-    /// What came of it.
-    pub fn into_result(self) -> Result<CellOutcome, DriverError> {
         let asked_records_per_s = match self.spec.load {
             LoadMode::OpenLoop { rate, .. } => Some(rate.records_per_s()),
             LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => None,
         };
-        match self.end {
-            Some(End::Measured { at, interrupted }) => {
-                let mut outcome = self.recorder.finish(at, asked_records_per_s, interrupted);
-                // Without acknowledgements only the high watermark shows what arrived.
-                let delivered = self.fetched.evidence(at).committed_per_s;
-                if let Some(rate) = delivered.filter(|_| self.spec.acks == Acks::None) {
-                    outcome.achieved_records_per_s = outcome.achieved_records_per_s.min(rate);
-                }
-                Ok(outcome)
-            }
-            Some(End::Failed(error)) => Err(error),
-            None => Err(DriverError::Stopped),
-        }
+        let mut outcome = self.recorder.finish(at, asked_records_per_s, interrupted);
+        merge::limit_to_delivered(self.spec, &mut outcome, &consumer);
+        let producer = self.producers.evidence();
+        let evidence = LoadEvidence { producer, consumer, ..LoadEvidence::default() };
+        Ok(Part { outcome, evidence })
     }
 
     fn fail(&mut self, error: DriverError) {
@@ -153,7 +160,7 @@ impl<'a> CellRun<'a> {
         self.end = Some(End::Failed(error));
     }
 
-    fn on_view(&mut self, io: &mut dyn Io, view: View) {
+    fn on_view(&mut self, io: &mut dyn Io, mut view: View) {
         let now = io.now();
         let Some(metadata) = &mut self.metadata else { return };
         if self.phase == Phase::Describing && !view.not_ready.is_empty() {
@@ -167,6 +174,7 @@ impl<'a> CellRun<'a> {
         if let Some(leaders) = self.recorder.leaders(PartitionId(0)) {
             leaders.learned(view.leaders.first().copied().flatten(), now);
         }
+        self.role.restrict(&mut view);
         self.producers.apply(io, &view);
         if let Some(fetchers) = &mut self.fetchers {
             fetchers.apply(io, &view);
@@ -198,10 +206,11 @@ impl<'a> CellRun<'a> {
             let mut round = Round { io, recorder, trackers: &mut self.trackers };
             self.producers.on_frame(&mut round, connection, frame, received);
         } else if let Some(fetchers) = &mut self.fetchers {
+            self.trackers.catch_up();
             let broker = fetchers.broker_of(connection);
             for partition in fetchers.on_frame(io, connection, frame, received) {
                 self.fetched.record(&partition, received);
-                if let Some(tracker) = self.trackers.get_mut(partition.partition.0 as usize) {
+                if let Some(tracker) = self.trackers.local.get_mut(partition.partition.0 as usize) {
                     let seed = self.spec.seed;
                     let recorder = &mut self.recorder;
                     if let (Some(leaders), Some(broker), Some(told)) =
@@ -213,7 +222,7 @@ impl<'a> CellRun<'a> {
                 }
             }
             for (partition, log_start) in fetchers.take_out_of_range() {
-                if let Some(tracker) = self.trackers.get_mut(partition.0 as usize) {
+                if let Some(tracker) = self.trackers.local.get_mut(partition.0 as usize) {
                     tracker.resume_at(log_start);
                 }
             }
@@ -245,58 +254,6 @@ impl<'a> CellRun<'a> {
         }
     }
 
-    /// Work before the load: connections, and the end of patience.
-    fn set_up(&mut self, io: &mut dyn Io, now: MonotonicTime) {
-        if now >= self.setup_until {
-            let error = self.setup_failure();
-            self.fail(error);
-            return;
-        }
-        if self.phase != Phase::Connecting {
-            return;
-        }
-        self.producers.reopen(io, now);
-        if let Some(fetchers) = &mut self.fetchers {
-            fetchers.reopen(io, now);
-        }
-        let fetchers_are_up = self.fetchers.as_ref().is_none_or(Fetchers::are_up);
-        if self.producers.are_up() && fetchers_are_up {
-            self.begin(now.plus(BEGIN_PAUSE));
-        }
-    }
-
-    fn setup_failure(&self) -> DriverError {
-        let (topic, waited) = (self.spec.topic.clone(), self.spec.setup_timeout);
-        if self.phase == Phase::Connecting {
-            return DriverError::Unreachable { topic, waited };
-        }
-        let unready = self.unready.as_ref().and_then(|view| view.not_ready.first());
-        match (unready, &self.metadata) {
-            (Some(partition), _) => DriverError::NotReady { topic, partition: *partition, waited },
-            (None, Some(metadata)) => DriverError::Bootstrap {
-                address: self.bootstrap,
-                waiting_for: metadata.waiting_for(),
-                waited,
-            },
-            (None, None) => DriverError::Stopped,
-        }
-    }
-
-    fn begin(&mut self, at: MonotonicTime) {
-        let measured_from = at.plus(self.spec.warmup);
-        let load_until = measured_from.plus(self.spec.duration);
-        let drain_until = load_until.plus(self.spec.drain_timeout);
-        self.times = Some(Times { began: at, measured_from, load_until, drain_until });
-        let payload = Payload::new(self.spec.seed, self.spec.record_bytes, self.spec.compressible);
-        self.batcher = Some(Batcher::new(payload, self.spec.batch_bytes, at));
-        self.producers.begin(at);
-        self.recorder.begin(measured_from);
-        self.fetched.begin(measured_from..load_until);
-        // Told at once: whoever acts along with the load takes its zero from there.
-        self.tick_at = at;
-        self.phase = Phase::WarmUp;
-    }
-
     /// Work while the load runs or drains.
     fn run(&mut self, io: &mut dyn Io, now: MonotonicTime, times: Times) {
         let fetchers_are_stale = self.fetchers.as_mut().is_some_and(Fetchers::take_is_stale);
@@ -314,30 +271,46 @@ impl<'a> CellRun<'a> {
             self.producers.pump(&mut round, batcher);
         }
         if let Some(fetchers) = &mut self.fetchers {
-            fetchers.pump(io, |partition| self.trackers[partition].next_offset(), now);
+            self.trackers.catch_up();
+            fetchers.pump(io, |partition| self.trackers.local[partition].next_offset(), now);
         }
         self.phase = match self.phase {
             Phase::WarmUp if now >= times.measured_from => Phase::Measuring,
             Phase::WarmUp | Phase::Measuring if now >= times.load_until => Phase::Draining,
             phase => phase,
         };
-        if self.phase == Phase::Draining && (self.is_drained(now) || now >= times.drain_until) {
-            self.finish(now, false);
+        if self.phase == Phase::Draining {
+            self.poll_at = (!self.role.produces).then(|| now.plus(POLL));
+            let is_drained =
+                self.producers.is_done(now) && self.trackers.are_drained(self.spec.acks);
+            if is_drained || now >= times.drain_until {
+                self.finish(now, false);
+            }
         }
     }
 
-    /// Whether nothing is left to wait for: all answered, and all that must arrive has arrived.
-    fn is_drained(&self, now: MonotonicTime) -> bool {
-        let is_consumed = |tracker: &Tracker| match self.spec.acks {
-            Acks::None => tracker.has_all_sent(),
-            Acks::Leader | Acks::All => tracker.has_all_acknowledged(),
-        };
-        self.producers.is_done(now) && self.trackers.iter().all(is_consumed)
+    /// Starts the measured part anew if the warm-up was extended.
+    fn follow_warmup(&mut self) {
+        let Some(before) = self.times else { return };
+        let warmup = self.role.shared.warmup(self.spec);
+        if before.began.plus(warmup) <= before.measured_from {
+            return;
+        }
+        let times = *self.times.insert(Times::new(before.began, warmup, self.spec));
+        self.producers.extend_to(times.load_until);
+        self.recorder.restart(times.measured_from);
+        self.fetched.begin(times.measured_from..times.load_until);
+        (self.phase, self.poll_at) = (Phase::WarmUp, None);
+    }
+
+    fn warmup(&self) -> Duration {
+        self.times.map_or(self.spec.warmup, |times| times.measured_from.since(times.began))
     }
 
     fn finish(&mut self, now: MonotonicTime, interrupted: bool) {
-        let warmup_ns = u64::try_from(self.spec.warmup.as_nanos()).unwrap_or(u64::MAX);
+        let warmup_ns = u64::try_from(self.warmup().as_nanos()).unwrap_or(u64::MAX);
         self.producers.abandon(&mut self.recorder, warmup_ns);
+        self.trackers.close();
         let fetch_errors = self.fetchers.as_ref().map_or(0, Fetchers::error_count);
         self.recorder.fetches_failed(fetch_errors);
         self.phase = Phase::Finished;
@@ -345,20 +318,25 @@ impl<'a> CellRun<'a> {
     }
 
     fn on_tick(&mut self, now: MonotonicTime) {
-        self.tick_at = now.plus(TICK);
         let began = self.times.map_or(now, |times| times.began);
+        // All threads tick at the same instants, so that their counts add up.
+        let ticks = now.since(began).as_nanos() / TICK.as_nanos() + 1;
+        self.tick_at = began.plus(TICK * u32::try_from(ticks).unwrap_or(u32::MAX));
+        self.recorder.publish(now);
+        let load_length = self.warmup() + self.spec.duration;
         let counts = self.recorder.counts();
         (self.progress)(Progress {
             phase: self.phase,
             elapsed: now.since(began),
-            load_length: self.spec.warmup + self.spec.duration,
+            load_length,
             records_sent: counts.records_sent,
             records_acknowledged: counts.records_acknowledged,
             records_failed: counts.records_failed,
             in_flight_batches: self.producers.in_flight_batches(),
             acknowledged: self.recorder.acknowledged_latency(),
         });
-        if self.stop.load(Ordering::Relaxed) {
+        if self.stop.load(Ordering::Relaxed) || self.role.shared.has_failed.load(Ordering::Relaxed)
+        {
             match self.times {
                 Some(_) => self.finish(now, true),
                 None => self.fail(DriverError::Stopped),
@@ -370,12 +348,11 @@ impl<'a> CellRun<'a> {
 impl App for CellRun<'_> {
     fn start(&mut self, io: &mut dyn Io) {
         let now = io.now();
-        self.setup_until = now.plus(self.spec.setup_timeout);
         self.tick_at = now.plus(TICK);
         if let Some(tls) = &self.spec.access.tls {
             io.encrypt(tls.clone());
         }
-        self.metadata = Some(MetadataClient::create_topic(io, self.bootstrap, self.spec));
+        self.set_up(io, now);
     }
 
     fn on_event(&mut self, io: &mut dyn Io, event: Event) {
@@ -411,6 +388,7 @@ impl App for CellRun<'_> {
             self.fail(error);
             return;
         }
+        self.follow_warmup();
         match self.times {
             Some(times) => self.run(io, now, times),
             None => self.set_up(io, now),
@@ -423,7 +401,7 @@ impl App for CellRun<'_> {
     fn deadline(&self) -> Option<MonotonicTime> {
         let metadata = self.metadata.as_ref().and_then(MetadataClient::deadline);
         let Some(times) = self.times else {
-            return [Some(self.setup_until), Some(self.tick_at), metadata]
+            return [self.setup_until, self.poll_at, Some(self.tick_at), metadata]
                 .into_iter()
                 .flatten()
                 .min();
@@ -437,7 +415,7 @@ impl App for CellRun<'_> {
             return [Some(times.began), metadata].into_iter().flatten().min();
         }
         let fetchers = self.fetchers.as_ref().and_then(Fetchers::deadline);
-        let load = [self.producers.deadline(), fetchers, metadata];
+        let load = [self.producers.deadline(), fetchers, metadata, self.poll_at];
         load.into_iter().flatten().chain([phase_end, self.tick_at]).min()
     }
 

@@ -35,6 +35,7 @@ impl Fetched {
 
     pub(super) fn begin(&mut self, measured: Range<MonotonicTime>) {
         self.measured = measured;
+        self.committed_in_time = 0;
     }
 
     pub(super) fn record(&mut self, response: &FetchPartitionResponse, at: MonotonicTime) {

@@ -8,8 +8,10 @@
 //! before it left: one timer per batch, whatever the rate. Records are not made before they are
 //! sent: a backlog is a position in the schedule, not memory.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use crate::driver::partitioner::Slots;
 use crate::driver::schedule::{Arrivals, Rate, Schedule, Share};
 
 /// How load is offered.
@@ -70,6 +72,8 @@ pub struct PartitionLoad {
     end_ns: u64,
     taken: u64,
     source: Source,
+    /// `None` for round-robin.
+    slots: Option<Arc<Slots>>,
 }
 
 #[expect(
@@ -93,15 +97,27 @@ impl PartitionLoad {
         seed: u64,
         end_ns: u64,
     ) -> PartitionLoad {
+        PartitionLoad::with_slots(mode, batching, share, seed, end_ns, None)
+    }
+
+    /// As [`PartitionLoad::new`], with the records that a partitioner assigned to it.
+    pub(super) fn with_slots(
+        mode: LoadMode,
+        batching: Batching,
+        share: Share,
+        seed: u64,
+        end_ns: u64,
+        slots: Option<Arc<Slots>>,
+    ) -> PartitionLoad {
         assert!(batching.records_max > 0, "a batch holds at least one record");
         let source = match mode {
             LoadMode::OpenLoop { rate, arrivals } => Source::Scheduled {
-                next: Schedule::new(rate, arrivals, share, seed),
+                next: Schedule::with_slots(rate, arrivals, share, seed, slots.clone()),
                 closes_ns: None,
             },
             LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => Source::Immediate,
         };
-        let mut load = PartitionLoad { share, batching, end_ns, taken: 0, source };
+        let mut load = PartitionLoad { share, batching, end_ns, taken: 0, source, slots };
         load.plan();
         load
     }
@@ -118,6 +134,15 @@ impl PartitionLoad {
     /// Calls `put` with each record of the batch that has closed, oldest first, and moves on to
     /// the next batch. Nothing if none has closed by `now_ns`.
     pub fn take_batch(&mut self, now_ns: u64, mut put: impl FnMut(Due)) {
+        self.take_keyed_batch(now_ns, |due, _| put(due));
+    }
+
+    /// As [`PartitionLoad::take_batch`], with each record's key.
+    pub(super) fn take_keyed_batch(
+        &mut self,
+        now_ns: u64,
+        mut put: impl FnMut(Due, Option<&[u8]>),
+    ) {
         if self.closes_ns(now_ns).is_none_or(|closes_ns| closes_ns > now_ns) {
             return;
         }
@@ -134,10 +159,19 @@ impl PartitionLoad {
                 }
             };
             let sequence = u64::from(self.share.partition) + self.taken * u64::from(self.share.of);
+            let key = self.slots.as_ref().and_then(|slots| slots.key(self.taken));
             self.taken += 1;
-            put(Due { sequence, intended_ns });
+            put(Due { sequence, intended_ns }, key);
         }
         self.plan();
+    }
+
+    /// Moves the end to `end_ns`. A load that ended at 0 stays empty.
+    pub(super) fn extend_to(&mut self, end_ns: u64) {
+        if self.end_ns > 0 {
+            self.end_ns = end_ns;
+            self.plan();
+        }
     }
 
     /// Records that were due from `from_ns` on and never taken. Counts them off: call it last.
@@ -166,15 +200,8 @@ impl PartitionLoad {
             *closes_ns = Some(oldest_ns);
             return;
         }
-        let mut ahead = next.clone();
-        for _ in 1..self.batching.records_max {
-            ahead.advance();
-            if ahead.next_ns() >= lingered_ns || ahead.next_ns() >= self.end_ns {
-                *closes_ns = Some(lingered_ns);
-                return;
-            }
-        }
-        *closes_ns = Some(ahead.next_ns());
+        let full_ns = next.ahead_ns(self.batching.records_max - 1, lingered_ns.min(self.end_ns));
+        *closes_ns = Some(full_ns.unwrap_or(lingered_ns));
     }
 }
 

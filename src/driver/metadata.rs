@@ -102,6 +102,7 @@ pub struct MetadataClient {
     asked: Option<Asked>,
     ask_at: MonotonicTime,
     create_attempts: u32,
+    has_topic: bool,
     is_idempotent: bool,
     producer_id: Option<ProducerId>,
     request_timeout: Duration,
@@ -126,10 +127,32 @@ impl MetadataClient {
             asked: None,
             ask_at: MonotonicTime::ZERO,
             create_attempts: 0,
+            has_topic: false,
             is_idempotent: spec.idempotent,
             producer_id: None,
             request_timeout: spec.request_timeout,
             tls: spec.access.tls.clone(),
+        }
+    }
+
+    /// Connects for a further producer of the existing topic of `spec`.
+    pub fn produce_to_topic(
+        io: &mut dyn Io,
+        bootstrap: SocketAddr,
+        spec: &CellSpec,
+    ) -> MetadataClient {
+        MetadataClient { has_topic: true, ..MetadataClient::create_topic(io, bootstrap, spec) }
+    }
+
+    /// Connects for a consumer of the existing topic of `spec`.
+    pub fn describe_topic(
+        io: &mut dyn Io,
+        bootstrap: SocketAddr,
+        spec: &CellSpec,
+    ) -> MetadataClient {
+        MetadataClient {
+            is_idempotent: false,
+            ..MetadataClient::produce_to_topic(io, bootstrap, spec)
         }
     }
 
@@ -307,7 +330,7 @@ impl MetadataClient {
                 fetch: newest(ApiKey::Fetch, FETCH)?,
             },
         };
-        self.step = Step::Create;
+        self.step = if self.has_topic { self.after_create() } else { Step::Create };
         self.ask_at = now;
         Ok(())
     }

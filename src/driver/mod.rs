@@ -7,6 +7,9 @@
 //! `progress` (what is told meanwhile), `leaders` (when a partition changed hands), `cell` (all of
 //! it as one program for an engine), `inspect` (what is found in a log), `run` (the door). [`group`]
 //! has the members of a consumer group.
+//!
+//! `partitioner` assigns records to partitions and `role` partitions to `threads`; `merge` and
+//! `timeline` combine what these measure.
 
 mod address;
 mod batcher;
@@ -20,17 +23,25 @@ pub mod inspect;
 mod leaders;
 pub mod load;
 mod log_starts;
+mod merge;
 mod messages;
 mod metadata;
+pub(crate) mod options;
 pub mod outcome;
+mod partitioner;
 pub mod payload;
 mod producer;
 mod progress;
 mod recorder;
+mod role;
 pub mod run;
 pub mod schedule;
+pub(crate) mod sink;
 pub mod spec;
+mod threads;
+mod timeline;
 mod tracker;
+mod trackers;
 
 pub use batcher::Batcher;
 pub use producer::PUMP_BATCHES_MAX;

@@ -162,3 +162,15 @@ pub struct CellOutcome {
     /// When the first partition was seen to change hands; empty without a history.
     pub leaders: Marks,
 }
+
+impl CellOutcome {
+    pub(super) fn count_failures(&mut self, more: FailureCount) {
+        match self.failures.iter_mut().find(|count| count.failure == more.failure) {
+            Some(count) => {
+                count.batches += more.batches;
+                count.records += more.records;
+            }
+            None => self.failures.push(more),
+        }
+    }
+}

@@ -83,9 +83,13 @@ impl Payload {
         value[24..28].copy_from_slice(&(self.value_bytes as u32).to_le_bytes());
         let checksum = crc32c::crc32c(&value[0..28]);
         value[28..32].copy_from_slice(&checksum.to_le_bytes());
-        for (index, chunk) in value[HEADER_BYTES..self.random_end].chunks_mut(8).enumerate() {
-            chunk.copy_from_slice(&self.word(sequence, index)[..chunk.len()]);
+        // Whole words are plain stores; a copy of variable length would be a call for each.
+        let (words, tail) = value[HEADER_BYTES..self.random_end].as_chunks_mut::<8>();
+        for (index, word) in words.iter_mut().enumerate() {
+            *word = self.word(sequence, index);
         }
+        let tail_bytes = tail.len();
+        tail.copy_from_slice(&self.word(sequence, words.len())[..tail_bytes]);
         value[self.random_end..].fill(0);
     }
 

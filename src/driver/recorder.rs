@@ -12,19 +12,16 @@ use std::time::Duration;
 use crate::checker::history::History;
 use crate::driver::leaders::LeaderWatch;
 use crate::driver::load::Batching;
-use crate::driver::outcome::{CellOutcome, Counts, EndPoint, Failure, FailureCount, Interval};
+use crate::driver::outcome::{CellOutcome, Counts, EndPoint, Failure, FailureCount};
+use crate::driver::timeline::Slicer;
 use crate::measure::around::{Span, Spans};
+use crate::measure::chunked::Chunked;
 use crate::measure::clocks::Clocks;
 use crate::measure::dues::Dues;
 use crate::measure::failover::Marks;
-use crate::measure::histogram::{LatencyHistogram, PERCENTILES, Percentile};
+use crate::measure::histogram::LatencyHistogram;
 use crate::measure::stage::{self, StageHistograms, Trace};
 use crate::types::{Acks, BrokerStamps, ClockId, MonotonicTime, Offset, PartitionId};
-
-/// The percentiles of an [`Interval`], named in its fields.
-const P50: &Percentile = &PERCENTILES[0];
-const P99: &Percentile = &PERCENTILES[3];
-const INTERVAL: Duration = Duration::from_secs(1);
 
 /// One batch on its way.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,10 +63,9 @@ pub struct Recorder {
     from: MonotonicTime,
     until: MonotonicTime,
     outcome: CellOutcome,
-    interval: LatencyHistogram,
-    interval_second: u64,
-    interval_records: u64,
-    interval_batches: u64,
+    pub(super) slicer: Slicer,
+    acknowledged_spans: Chunked<Span>,
+    committed_spans: Chunked<Span>,
     /// Records acknowledged (`acks=0`: sent) by wall time within the measured part.
     records_in_time: u64,
     leaders: Option<LeaderWatch>,
@@ -98,7 +94,7 @@ impl Recorder {
             counts: Counts::default(),
             warmup_failures: 0,
             fetch_errors: 0,
-            intervals: Vec::with_capacity(cell.duration.as_secs() as usize + 64),
+            intervals: Vec::new(),
             measured_from: MonotonicTime::ZERO,
             wall: Duration::ZERO,
             interrupted: false,
@@ -111,10 +107,9 @@ impl Recorder {
             from: MonotonicTime(u64::MAX),
             until: MonotonicTime(u64::MAX),
             outcome,
-            interval: LatencyHistogram::new(),
-            interval_second: 0,
-            interval_records: 0,
-            interval_batches: 0,
+            slicer: Slicer::new(cell.duration.as_secs() as usize + 64),
+            acknowledged_spans: Chunked::default(),
+            committed_spans: Chunked::default(),
             records_in_time: 0,
             leaders: None,
             clocks,
@@ -143,8 +138,25 @@ impl Recorder {
     /// The measured part begins at `from`.
     pub fn begin(&mut self, from: MonotonicTime) {
         self.from = from;
+        self.slicer.from = from;
         self.until = from.plus(self.cell.duration);
         self.outcome.measured_from = from;
+    }
+
+    /// Drops what was measured; the measured part now begins at `from`.
+    pub(super) fn restart(&mut self, from: MonotonicTime) {
+        let old = std::mem::replace(self, Recorder::new(self.cell, self.clocks.clone()));
+        let failures: u64 = old.outcome.failures.iter().map(|count| count.batches).sum();
+        self.outcome.warmup_failures = old.outcome.warmup_failures + failures;
+        self.outcome.history = old.outcome.history;
+        self.slicer.exchange = old.slicer.exchange;
+        (self.leaders, self.has_seen, self.lingering) = (old.leaders, old.has_seen, old.lingering);
+        self.begin(from);
+    }
+
+    /// Hands the samples so far to the coordinating thread, if there is one.
+    pub(super) fn publish(&mut self, now: MonotonicTime) {
+        self.slicer.publish(now);
     }
 
     /// Whether a record due at `intended` is measured.
@@ -224,7 +236,7 @@ impl Recorder {
         self.outcome.acknowledged_latency.record(&dues, batch.first_sent, at);
         if self.outcome.history.is_some() {
             let dues = dues.clone();
-            self.outcome.spans.acknowledged.push(Span { dues, until: at });
+            self.acknowledged_spans.push(Span { dues, until: at });
         }
         self.count_in_interval(&dues, at);
         self.record_stages(batch, &dues, broker, at);
@@ -247,13 +259,7 @@ impl Recorder {
             self.outcome.counts.records_failed += records;
         }
         self.outcome.failed_latency.record_batch(dues.iter(), at);
-        match self.outcome.failures.iter_mut().find(|count| count.failure == failure) {
-            Some(count) => {
-                count.batches += 1;
-                count.records += records;
-            }
-            None => self.outcome.failures.push(FailureCount { failure, batches: 1, records }),
-        }
+        self.outcome.count_failures(FailureCount { failure, batches: 1, records });
     }
 
     /// A batch the consumer was waiting for was in a fetch answer read at `at`.
@@ -292,7 +298,7 @@ impl Recorder {
         if let Some(dues) = self.measured(dues) {
             self.outcome.committed_latency.record(&dues, sent, at);
             if self.outcome.history.is_some() {
-                self.outcome.spans.committed.push(Span { dues, until: at });
+                self.committed_spans.push(Span { dues, until: at });
             }
         }
     }
@@ -327,10 +333,13 @@ impl Recorder {
         asked_records_per_s: Option<f64>,
         interrupted: bool,
     ) -> CellOutcome {
-        self.close_interval();
+        self.slicer.cut();
         let elapsed = now.since(self.from);
         let measured = elapsed.min(self.cell.duration);
         let outcome = &mut self.outcome;
+        outcome.intervals = self.slicer.intervals;
+        outcome.spans.acknowledged = self.acknowledged_spans.into_vec();
+        outcome.spans.committed = self.committed_spans.into_vec();
         outcome.leaders = self.leaders.map(LeaderWatch::into_marks).unwrap_or_default();
         outcome.counts.records_due = outcome.counts.records_sent + outcome.counts.records_unsent;
         outcome.asked_records_per_s = asked_records_per_s;
@@ -349,32 +358,10 @@ impl Recorder {
     }
 
     fn count_in_interval(&mut self, dues: &Dues, at: MonotonicTime) {
-        let second = at.since(self.from).as_nanos() / INTERVAL.as_nanos();
-        let second = u64::try_from(second).unwrap_or(u64::MAX);
-        if second > self.interval_second {
-            self.close_interval();
-            self.interval_second = second;
-        }
-        self.interval.record_batch(dues.iter(), at);
-        self.interval_records += u64::from(dues.records());
-        self.interval_batches += 1;
-    }
-
-    fn close_interval(&mut self) {
-        if self.interval.is_empty() {
-            return;
-        }
-        self.outcome.intervals.push(Interval {
-            second: self.interval_second,
-            batches: self.interval_batches,
-            records: self.interval_records,
-            p50_ns: self.interval.percentile_ns(P50),
-            p99_ns: self.interval.percentile_ns(P99),
-            max_ns: self.interval.max_ns(),
-        });
-        self.interval.clear();
-        self.interval_records = 0;
-        self.interval_batches = 0;
+        let slice = self.slicer.at(at);
+        slice.acknowledged.record_batch(dues.iter(), at);
+        slice.records += u64::from(dues.records());
+        slice.batches += 1;
     }
 
     fn record_stages(

@@ -7,12 +7,18 @@ use std::time::Duration;
 use crate::client::logged_in::LoggedIn;
 use crate::driver::cell::CellRun;
 use crate::driver::error::DriverError;
+use crate::driver::merge::Part;
+use crate::driver::options::Options;
 use crate::driver::outcome::CellOutcome;
-use crate::driver::progress::Progress;
+use crate::driver::progress::{Phase, Progress};
+use crate::driver::role::Role;
 use crate::driver::spec::CellSpec;
+use crate::driver::threads;
+use crate::driver::timeline::Exchange;
+use crate::engine::affinity::allowed_cpus;
 use crate::engine::{Limits, Manner, uring};
-use crate::measure::clock;
-use crate::measure::evidence::LoadEvidence;
+use crate::measure::evidence::{LoadEvidence, ThreadEvidence};
+use crate::measure::{clock, pages};
 
 /// Twice what a fetch asks for: an answer may exceed that by one batch.
 const FRAME_BYTES_MAX: usize = 64 << 20;
@@ -29,28 +35,101 @@ pub fn run_cell(
     stop: &AtomicBool,
     progress: &mut dyn FnMut(Progress<'_>),
 ) -> Result<CellOutcome, DriverError> {
-    observe_cell(bootstrap, spec, stop, progress).map(|(outcome, _)| outcome)
+    run_roles(bootstrap, spec, &Options::default(), stop, progress).map(|part| part.outcome)
 }
 
-/// As [`run_cell`], with what the driver observed of its own load.
+/// As [`run_cell`], on the threads that `options` ask for, and with what the driver observed of
+/// its own load. `progress` is called on the calling thread.
 pub(crate) fn observe_cell(
     bootstrap: SocketAddr,
     spec: &CellSpec,
+    options: &Options,
     stop: &AtomicBool,
     progress: &mut dyn FnMut(Progress<'_>),
 ) -> Result<(CellOutcome, LoadEvidence), DriverError> {
-    let cell = CellRun::new(bootstrap, spec, stop, progress)?;
+    pages::avoid_huge_pages();
+    run_roles(bootstrap, spec, options, stop, progress).map(|part| (part.outcome, part.evidence))
+}
+
+fn run_roles(
+    bootstrap: SocketAddr,
+    spec: &CellSpec,
+    options: &Options,
+    stop: &AtomicBool,
+    progress: &mut dyn FnMut(Progress<'_>),
+) -> Result<Part, DriverError> {
+    spec.check()?;
+    let roles = Role::all(spec, options);
+    if let [role] = &roles[..] {
+        return run_role(bootstrap, spec, role, None, None, stop, progress);
+    }
+    let cpus = allowed_cpus().map_err(DriverError::Thread)?;
+    let pinned = cpus.get(..roles.len()).filter(|_| options.pin).unwrap_or_default();
+    let mut whole = threads::run(bootstrap, spec, &roles, pinned, stop, progress)?;
+    let used = &mut whole.evidence.threads;
+    used.busy = used.busy.map(|busiest| busiest.max(used.cpus / cpus.len() as f64));
+    Ok(whole)
+}
+
+/// Runs one thread's part of a cell on the calling thread.
+pub(super) fn run_role(
+    bootstrap: SocketAddr,
+    spec: &CellSpec,
+    role: &Role,
+    cpu: Option<usize>,
+    exchange: Option<Exchange>,
+    stop: &AtomicBool,
+    progress: &mut dyn FnMut(Progress<'_>),
+) -> Result<Part, DriverError> {
+    let mut meter = CpuMeter::default();
+    let mut tick = |now: Progress<'_>| {
+        meter.sample(&now);
+        progress(now);
+    };
+    let cell = CellRun::new(bootstrap, spec, role, exchange, stop, &mut tick);
     // Where the kernel refuses, timers fire some 50 us late, which the schedule lag shows.
     let _ = clock::use_finest_timers();
+    let manner = Manner { cpu, ..Manner::default() };
     let cell = match &spec.access.login {
-        None => uring::run(cell, limits(spec), Manner::default())?,
+        None => uring::run(cell, limits(spec), manner)?,
         Some(login) => {
-            uring::run(LoggedIn::new(cell, login.clone()), limits(spec), Manner::default())?
-                .into_app()
+            uring::run(LoggedIn::new(cell, login.clone()), limits(spec), manner)?.into_app()
         }
     };
-    let evidence = cell.evidence();
-    Ok((cell.into_result()?, evidence))
+    let mut part = cell.into_result()?;
+    part.evidence.threads = ThreadEvidence {
+        producers: role.produces.into(),
+        consumers: (!role.produces).into(),
+        cpus: meter.share.unwrap_or(0.0),
+        busy: meter.share,
+    };
+    Ok(part)
+}
+
+/// How busy the calling thread is during the measured part.
+#[derive(Default)]
+pub(crate) struct CpuMeter {
+    /// Elapsed time and CPU time.
+    first: Option<(Duration, Duration)>,
+    /// Of one CPU; `None` before the second sample.
+    pub(crate) share: Option<f64>,
+}
+
+impl CpuMeter {
+    pub(crate) fn sample(&mut self, now: &Progress<'_>) {
+        if now.phase == Phase::WarmUp {
+            *self = CpuMeter::default();
+        }
+        if now.phase != Phase::Measuring {
+            return;
+        }
+        let used = clock::thread_cpu_time();
+        let (from, used_before) = *self.first.get_or_insert((now.elapsed, used));
+        if now.elapsed > from {
+            self.share =
+                Some(used.saturating_sub(used_before).div_duration_f64(now.elapsed - from));
+        }
+    }
 }
 
 fn limits(spec: &CellSpec) -> Limits {

@@ -7,9 +7,17 @@
 //! `p + 2n` … of a uniform schedule, and an independent Poisson process of rate `1/n` of a Poisson
 //! one (the sum of independent Poisson processes is one). Each partition can so walk its own
 //! schedule without memory, however far the cluster falls behind.
+//!
+//! Under another partitioner, record `i` of the uniform schedule belongs to the partition that has
+//! slot `i`. With Poisson arrivals that partition has all records between the uniform times `i` and
+//! `i + 1`, one on average, which again adds up to one Poisson process.
+
+use std::sync::Arc;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+
+use crate::driver::partitioner::Slots;
 
 /// Micro-records per record: the resolution of a [`Rate`].
 const MICRO: u128 = 1_000_000;
@@ -88,6 +96,8 @@ pub struct Share {
 pub struct Schedule {
     next_ns: u64,
     walk: Walk,
+    /// If set, `walk` runs over these slots alone.
+    slots: Option<Arc<Slots>>,
 }
 
 #[expect(
@@ -104,19 +114,30 @@ impl Schedule {
     /// The schedule of `share` at `rate` over all shares. Only Poisson arrivals use the seed; each
     /// partition draws from a stream of its own.
     pub fn new(rate: Rate, arrivals: Arrivals, share: Share, seed: u64) -> Schedule {
+        Schedule::with_slots(rate, arrivals, share, seed, None)
+    }
+
+    pub(super) fn with_slots(
+        rate: Rate,
+        arrivals: Arrivals,
+        share: Share,
+        seed: u64,
+        slots: Option<Arc<Slots>>,
+    ) -> Schedule {
         assert!(share.partition < share.of, "partition {} of {}", share.partition, share.of);
+        let (first, step) = if slots.is_some() { (0, 1) } else { (share.partition, share.of) };
         let walk = match arrivals {
             Arrivals::Uniform => {
-                Walk::Uniform { rate, index: u64::from(share.partition), step: u64::from(share.of) }
+                Walk::Uniform { rate, index: u64::from(first), step: u64::from(step) }
             }
             Arrivals::Poisson => {
                 let mut random = ChaCha8Rng::seed_from_u64(seed);
                 random.set_stream(u64::from(share.partition));
-                let mean_ns = 1e9 * f64::from(share.of) / rate.records_per_s();
+                let mean_ns = 1e9 * f64::from(step) / rate.records_per_s();
                 Walk::Poisson { mean_ns, at_ns: 0.0, random }
             }
         };
-        let mut schedule = Schedule { next_ns: 0, walk };
+        let mut schedule = Schedule { next_ns: 0, walk, slots };
         schedule.look_up();
         schedule
     }
@@ -136,14 +157,37 @@ impl Schedule {
         self.look_up();
     }
 
+    /// When the record so many after the next is due, if that is before `limit_ns`.
+    pub(super) fn ahead_ns(&self, records: u64, limit_ns: u64) -> Option<u64> {
+        let mut ahead = self.clone();
+        if let Walk::Uniform { index, step, .. } = &mut ahead.walk {
+            *index += records * *step;
+            ahead.look_up();
+        } else {
+            for _ in 0..records {
+                ahead.advance();
+                if ahead.next_ns >= limit_ns {
+                    break;
+                }
+            }
+        }
+        (ahead.next_ns < limit_ns).then_some(ahead.next_ns)
+    }
+
     fn look_up(&mut self) {
         self.next_ns = match &mut self.walk {
-            Walk::Uniform { rate, index, .. } => rate.due_ns(*index),
+            Walk::Uniform { rate, index, .. } => {
+                rate.due_ns(self.slots.as_ref().map_or(*index, |slots| slots.index(*index)))
+            }
             Walk::Poisson { mean_ns, at_ns, random } => {
                 // 1 - u is in (0, 1], so the logarithm is finite.
                 let uniform: f64 = random.random();
                 *at_ns -= *mean_ns * (1.0 - uniform).ln();
-                *at_ns as u64
+                let skipped = self.slots.as_ref().map_or(0, |slots| {
+                    let number = (*at_ns / *mean_ns) as u64;
+                    slots.index(number) - number
+                });
+                (*at_ns + skipped as f64 * *mean_ns) as u64
             }
         };
     }

@@ -38,7 +38,7 @@ pub struct CellSpec {
     pub acks: Acks,
     /// How load is offered.
     pub load: LoadMode,
-    /// Bytes of a record's value; there is no key. At least 32.
+    /// Bytes of a record's value. At least 32.
     pub record_bytes: usize,
     /// Largest encoded batch. A record that alone exceeds it makes a batch of its own.
     pub batch_bytes: usize,
@@ -92,7 +92,7 @@ pub struct SpecError {
 }
 
 /// Bytes of a record besides its value and the varint lengths: attributes, timestamp delta (always
-/// 0), key length (no key), header count.
+/// 0), key length (below 64), header count.
 const RECORD_FIXED_BYTES: usize = 4;
 /// Largest encoded offset delta: enough for 2^27 records, more than the largest batch holds.
 const OFFSET_DELTA_BYTES_MAX: usize = 4;
@@ -156,10 +156,18 @@ impl CellSpec {
 
     /// When batches close: the most records that surely fit into `batch_bytes`, and the linger.
     pub fn batching(&self) -> Batching {
-        let value_length_bytes = varint::size_of_i64(self.record_bytes as i64);
-        let body_bytes =
-            RECORD_FIXED_BYTES + OFFSET_DELTA_BYTES_MAX + value_length_bytes + self.record_bytes;
-        let record_bytes = varint::size_of_i64(body_bytes as i64) + body_bytes;
+        self.batching_with_key(0)
+    }
+
+    /// Most bytes that a record takes in a batch.
+    pub(super) fn encoded_record_bytes(&self, key_bytes: usize) -> usize {
+        let value_bytes = varint::size_of_i64(self.record_bytes as i64) + self.record_bytes;
+        let body_bytes = RECORD_FIXED_BYTES + OFFSET_DELTA_BYTES_MAX + key_bytes + value_bytes;
+        varint::size_of_i64(body_bytes as i64) + body_bytes
+    }
+
+    pub(super) fn batching_with_key(&self, key_bytes: usize) -> Batching {
+        let record_bytes = self.encoded_record_bytes(key_bytes);
         let fitting = self.batch_bytes.saturating_sub(record::HEADER_BYTES) / record_bytes;
         let records_max = match self.load {
             LoadMode::ClosedLoop { .. } => 1,

@@ -158,9 +158,10 @@ impl Tracker {
     }
 
     /// Resent batches come out of order, so the match need not be the first; those before it may
-    /// still come.
+    /// still come, or have failed and never will. First attempts are in sequence order.
     fn take_sent(&mut self, first_sequence: u64) -> Option<Sent> {
-        let index = self.sent.iter().position(|sent| sent.first_sequence == first_sequence)?;
+        let index =
+            self.sent.binary_search_by_key(&first_sequence, |sent| sent.first_sequence).ok()?;
         self.sent.remove(index)
     }
 }

@@ -5,7 +5,7 @@
 
 use std::io;
 use std::sync::OnceLock;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use crate::types::{ClockId, MonotonicTime};
 
@@ -21,6 +21,15 @@ pub fn now() -> MonotonicTime {
     let status = unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC, &mut time) };
     assert_eq!(status, 0, "CLOCK_MONOTONIC cannot be read: {}", io::Error::last_os_error());
     MonotonicTime(time.tv_sec.unsigned_abs() * 1_000_000_000 + time.tv_nsec.unsigned_abs())
+}
+
+/// User and system time of the calling thread. A system call.
+pub(crate) fn thread_cpu_time() -> Duration {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: `time` is a valid, writable timespec for the whole call.
+    let status = unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &mut time) };
+    assert_eq!(status, 0, "the thread's CPU time cannot be read: {}", io::Error::last_os_error());
+    Duration::new(time.tv_sec.unsigned_abs(), time.tv_nsec as u32)
 }
 
 /// Milliseconds of the Unix epoch, for timestamps that people or Kafka clients read. Steps when the

@@ -7,13 +7,57 @@ use std::collections::BTreeSet;
 pub(crate) struct LoadEvidence {
     pub(crate) producer: ProducerEvidence,
     pub(crate) consumer: ConsumerEvidence,
+    pub(crate) threads: ThreadEvidence,
+}
+
+impl LoadEvidence {
+    /// Adds what another thread saw.
+    pub(crate) fn merge(&mut self, other: LoadEvidence) {
+        let LoadEvidence { producer, consumer, threads } = other;
+        let own = &mut self.producer;
+        own.sockets += producer.sockets;
+        own.used_per_leader.extend(producer.used_per_leader);
+        own.requests += producer.requests;
+        own.window_full += producer.window_full;
+        own.in_flight_batches_max += producer.in_flight_batches_max;
+        own.throttle.merge(producer.throttle);
+
+        let own = &mut self.consumer;
+        own.committed_per_s =
+            own.committed_per_s.into_iter().chain(consumer.committed_per_s).reduce(|a, b| a + b);
+        own.committed_records = own.committed_records.saturating_add(consumer.committed_records);
+        own.fetched_records += consumer.fetched_records;
+        own.has_own_records |= consumer.has_own_records;
+        own.value_bytes = own.value_bytes.or(consumer.value_bytes);
+        own.has_producer_id = own.has_producer_id.or(consumer.has_producer_id);
+        own.problems.extend(consumer.problems);
+        own.throttle.merge(consumer.throttle);
+
+        let own = &mut self.threads;
+        own.producers += threads.producers;
+        own.consumers += threads.consumers;
+        own.cpus += threads.cpus;
+        own.busy = own.busy.into_iter().chain(threads.busy).reduce(f64::max);
+    }
+}
+
+/// The threads that carried the load.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct ThreadEvidence {
+    pub(crate) producers: usize,
+    /// Threads that only consumed.
+    pub(crate) consumers: usize,
+    /// CPUs that they kept busy together.
+    pub(crate) cpus: f64,
+    /// Utilisation of the busiest thread, or of the CPUs that all share if that is higher; 0 to 1.
+    pub(crate) busy: Option<f64>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ProducerEvidence {
     /// Sockets that were established; a reconnection counts once.
     pub(crate) sockets: usize,
-    /// For each broker that was sent a request, the connections that carried one.
+    /// For each thread and each broker that it sent a request, the connections that carried one.
     pub(crate) used_per_leader: Vec<usize>,
     pub(crate) requests: u64,
     /// Requests after which an in-flight limit or a full socket held the next one back.
@@ -52,6 +96,11 @@ pub(crate) struct Throttle {
 }
 
 impl Throttle {
+    fn merge(&mut self, other: Throttle) {
+        self.responses += other.responses;
+        self.longest_ms = self.longest_ms.max(other.longest_ms);
+    }
+
     pub(crate) fn record(&mut self, throttle_time_ms: i32) {
         self.responses += u64::from(throttle_time_ms > 0);
         self.longest_ms = self.longest_ms.max(throttle_time_ms);

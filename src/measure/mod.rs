@@ -9,6 +9,7 @@
 
 pub mod around;
 pub(crate) mod atomic_file;
+pub(crate) mod chunked;
 pub mod clock;
 pub mod clocks;
 pub mod dues;
@@ -19,6 +20,7 @@ pub mod group;
 pub mod histogram;
 pub mod isr;
 pub(crate) mod machine;
+pub(crate) mod pages;
 pub mod stage;
 pub(crate) mod storage;
 pub(crate) mod store_health;

@@ -324,6 +324,16 @@ impl StageHistograms {
         }
     }
 
+    /// Adds the batches of another thread, before stalls are split off.
+    pub(crate) fn merge(&mut self, other: StageHistograms) {
+        self.stages.iter_mut().zip(&other.stages).for_each(|(own, other)| own.merge(other));
+        self.sum.merge(&other.sum);
+        self.composition.merge(&other.composition);
+        self.anomaly_count += other.anomaly_count;
+        self.untraced_count += other.untraced_count;
+        self.transfers.merge(other.transfers);
+    }
+
     /// The histogram of one stage; empty where the stage was not on any batch's path.
     pub fn get(&self, stage: Stage) -> &LatencyHistogram {
         &self.stages[stage as usize]

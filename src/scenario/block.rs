@@ -110,7 +110,8 @@ impl<'a> Run<'a> {
         let is_warm = rested.is_some();
         // What there is not is told before each cell.
         let _ = self.make_room(2 * self.settings.workload.planned_bytes());
-        let cluster = rested.map_or_else(|| Cluster::start(&plan), Ok)?;
+        let driver_threads = self.settings.workload.load.threads;
+        let cluster = rested.map_or_else(|| Cluster::start_beside(&plan, driver_threads), Ok)?;
         let _confined = cluster.confine_driver()?;
         let files_folder = cluster.folder().to_owned();
         let system = System::Embedded(cluster);

@@ -157,7 +157,8 @@ pub(super) fn flushes_needed(workload: &Workload, cell: &Cell, counts: &Counts) 
     }
     let Workload { cluster, load, .. } = workload;
     let of_request = (cell.partitions as usize).min(PUMP_BATCHES_MAX);
-    let in_flight = cluster.brokers * cell.connections * load.in_flight_max * of_request;
+    let in_flight =
+        cluster.brokers * load.threads * cell.connections * load.in_flight_max * of_request;
     counts.batches_acknowledged.div_ceil(in_flight.max(1) as u64)
 }
 

@@ -17,6 +17,7 @@ use crate::client::glance::PartitionDescription;
 use crate::client::groups::OFFSETS_TOPIC;
 use crate::config::workload::{Group, Workload};
 use crate::driver::error::DriverError;
+use crate::driver::options::Options;
 use crate::driver::outcome::CellOutcome;
 use crate::driver::run::observe_cell;
 use crate::driver::spec::CellSpec;
@@ -77,7 +78,7 @@ impl Driven {
 /// [`RunError`]: the cell could not be run, or a node does not come back.
 pub(super) fn drive(
     cluster: &mut Cluster,
-    spec: &CellSpec,
+    (spec, options): (&CellSpec, &Options),
     (workload, group): (&Workload, Option<Group>),
     executable: &Path,
     stop: &AtomicBool,
@@ -98,7 +99,8 @@ pub(super) fn drive(
         let topic = if group_run.is_some() { OFFSETS_TOPIC } else { &spec.topic };
         let watch = || leader_watch::watch(&controllers, topic, &is_over);
         let watch = threads::start_in(scope, "leader watch", watch).map_err(RunError::Thread)?;
-        let outcome = load(cluster, spec, (&mut injector, group_run.as_mut()), stop, progress);
+        let outcome =
+            load(cluster, (spec, options), (&mut injector, group_run.as_mut()), stop, progress);
         let needs_operator = workload.cluster.unclean_recovery == UncleanRecovery::Manual;
         if outcome.is_ok() && needs_operator {
             operate(cluster, spec, &mut injector);
@@ -126,7 +128,7 @@ pub(super) fn drive(
 /// The load and the faults, until all brokers are back.
 fn load(
     cluster: &mut Cluster,
-    spec: &CellSpec,
+    (spec, options): (&CellSpec, &Options),
     (injector, mut group_run): (&mut Injector<'_>, Option<&mut GroupRun<'_>>),
     stop: &AtomicBool,
     progress: &Progress,
@@ -136,7 +138,7 @@ fn load(
     let (outcome, failure) = thread::scope(|scope| {
         let (tells, told) = mpsc::channel();
         let halt = &halt;
-        let run = move || run_and_tell(bootstrap, spec, halt, progress, &tells);
+        let run = move || run_and_tell(bootstrap, spec, options, halt, progress, &tells);
         let cell = threads::start_in(scope, "driver", run).map_err(RunError::Thread)?;
         let mut failure = None;
         let mut measured_from = None;
@@ -219,6 +221,7 @@ fn elect_longest_log(
 fn run_and_tell(
     bootstrap: SocketAddr,
     spec: &CellSpec,
+    options: &Options,
     halt: &AtomicBool,
     progress: &Progress,
     tells: &mpsc::Sender<MonotonicTime>,
@@ -234,7 +237,7 @@ fn run_and_tell(
             is_told = true;
         }
     };
-    observe_cell(bootstrap, spec, halt, &mut hear)
+    observe_cell(bootstrap, spec, options, halt, &mut hear)
 }
 
 /// Does what is due and sleeps until more may be.

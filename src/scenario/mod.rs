@@ -15,6 +15,7 @@
 
 mod audit;
 pub mod bench_controller;
+pub(crate) mod bench_driver;
 pub mod bench_floor;
 pub(crate) mod bench_journal;
 mod block;

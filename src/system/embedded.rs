@@ -111,13 +111,19 @@ impl Cluster {
     /// # Errors
     /// [`ClusterError`], with the failed node's own words; then no process is left.
     pub fn start(plan: &Plan<'_>) -> Result<Cluster, ClusterError> {
+        Cluster::start_beside(plan, 1)
+    }
+
+    /// As [`Cluster::start`]; pinning leaves cores for so many producer threads.
+    pub(crate) fn start_beside(plan: &Plan<'_>, threads: usize) -> Result<Cluster, ClusterError> {
         let folder = &plan.folder;
         fs::create_dir(folder)
             .map_err(|source| ClusterError::Files { path: folder.clone(), source })?;
         let mut placement = Placement::default();
         if plan.settings.pin && plan.hosts.is_none() {
             let cores = allowed_cores().map_err(cannot_pin)?;
-            placement = Placement::plan(&cores, plan.settings.brokers, plan.variant.shards);
+            placement =
+                Placement::plan(&cores, plan.settings.brokers, plan.variant.shards, threads);
         }
         let mut cluster = Cluster {
             system: plan.kafka.map_or(SystemKind::Ackmark, |_| SystemKind::Kafka),

@@ -51,11 +51,12 @@ const IMPORTS: [(&str, &str); 27] = [
 ];
 
 /// Files and folders under `src` that may say `unsafe`; each is small and says why it is sound.
-const UNSAFE: [&str; 6] = [
+const UNSAFE: [&str; 7] = [
     "engine/",
     "storage/aligned.rs",
     "environment/",
     "measure/clock.rs",
+    "measure/pages.rs",
     "system/child.rs",
     // unshare(2) and the file system's shutdown ioctl.
     "faults/loop_disk.rs",

@@ -18,7 +18,9 @@ pub use crate::experiment::rebalance::group::{
 };
 pub(crate) use crate::experiment::rebalance::upgrade::Offers;
 pub use crate::experiment::replication::cluster::{Cluster, CommitRouteChoice};
-pub use crate::experiment::replication::load::{Arrival, Load, Mode, Pacing, Retry};
+pub use crate::experiment::replication::load::{
+    Arrival, ConsumerThread, Load, Mode, Pacing, Partitioner, Retry,
+};
 pub use crate::experiment::replication::matrix::Matrix;
 pub use fault::{Fault, FaultKind};
 pub use group::GroupExperiment;

@@ -10,6 +10,7 @@ use crate::driver::messages;
 use crate::driver::outcome::Failure;
 use crate::driver::recorder::{BatchFacts, Recorder};
 use crate::driver::spec::Retry;
+use crate::driver::trackers::Produced;
 use crate::engine::ConnectionId;
 use crate::types::{ErrorCode, MonotonicTime};
 use crate::wire::ProducePartitionResponse;
@@ -100,9 +101,8 @@ impl Producers {
         self.on_batch_ended(index_of(facts.partition));
         let received = self.held_back(round, facts, received);
         round.recorder.acknowledged(facts, base_offset, answer.stamps, received);
-        if let Some(tracker) = round.trackers.get_mut(index_of(facts.partition)) {
-            tracker.acknowledged(base_offset.plus(i64::from(facts.dues.records())));
-        }
+        let end = base_offset.plus(i64::from(facts.dues.records()));
+        round.trackers.announce(index_of(facts.partition), Produced::Acknowledged { end });
     }
 
     /// When an answer read at `received` counts as read: then, but for an injected slowdown.

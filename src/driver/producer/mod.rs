@@ -26,9 +26,9 @@ use crate::driver::batcher::Batcher;
 use crate::driver::load::{LoadMode, PartitionLoad};
 use crate::driver::messages::PRODUCE;
 use crate::driver::recorder::{BatchFacts, Recorder};
-use crate::driver::schedule::Share;
+use crate::driver::role::Role;
 use crate::driver::spec::{CellSpec, Retry};
-use crate::driver::tracker::Tracker;
+use crate::driver::trackers::Trackers;
 use crate::engine::{ConnectionId, Io};
 use crate::measure::evidence::ProducerEvidence;
 use crate::types::{Acks, BrokerId, MonotonicTime, PartitionId};
@@ -49,8 +49,8 @@ pub struct Round<'a> {
     pub io: &'a mut dyn Io,
     /// Where results go.
     pub recorder: &'a mut Recorder,
-    /// What consumers wait for, by partition; empty without consumers.
-    pub trackers: &'a mut [Tracker],
+    /// What consumers wait for.
+    pub(super) trackers: &'a mut Trackers,
 }
 
 #[derive(Debug)]
@@ -149,15 +149,15 @@ pub struct Producers {
 }
 
 impl Producers {
-    /// Producers for `spec`, without connections yet.
-    pub fn new(spec: &CellSpec) -> Producers {
+    /// Producers for the partitions of `role`, without connections yet.
+    pub(super) fn new(spec: &CellSpec, role: &Role) -> Producers {
         let load_length = spec.warmup + spec.duration;
         let end_ns = u64::try_from(load_length.as_nanos()).unwrap_or(u64::MAX);
-        let batching = spec.batching();
+        let partitions = if role.produces { spec.partitions } else { 0 };
         let batch_bytes = spec.batch_bytes.max(spec.record_bytes);
-        let load = |partition| {
-            let share = Share { partition, of: spec.partitions };
-            PartitionLoad::new(spec.load, batching, share, spec.seed, end_ns)
+        let load = |partition: u32| {
+            let end_ns = if role.owns(partition as usize) { end_ns } else { 0 };
+            role.shared.partitioning.load(spec, partition, end_ns)
         };
         let partition = |partition| Partition {
             load: load(partition),
@@ -172,7 +172,7 @@ impl Producers {
             in_flight_max: usize::MAX,
         };
         let window_total = match spec.load {
-            LoadMode::ClosedLoop { in_flight } => Some(in_flight),
+            LoadMode::ClosedLoop { in_flight } => Some(role.part_of(in_flight)),
             LoadMode::OpenLoop { .. } | LoadMode::MaxThroughput => None,
         };
         Producers {
@@ -191,11 +191,11 @@ impl Producers {
                 window: window_total.unwrap_or(spec.in_flight_max),
                 window_total: window_total.unwrap_or(usize::MAX),
                 unsent_bytes_max: (spec.in_flight_max.saturating_mul(spec.batch_bytes))
-                    .div_ceil(spec.connections.div_ceil(spec.partitions as usize)),
+                    .div_ceil(spec.connections.div_ceil(role.part_of(spec.partitions as usize))),
                 injected_slowdown: spec.injected_slowdown,
             },
             began: MonotonicTime::ZERO,
-            partitions: (0..spec.partitions).map(partition).collect(),
+            partitions: (0..partitions).map(partition).collect(),
             producers: Vec::new(),
             by_connection: BTreeMap::new(),
             active: VecDeque::new(),
@@ -221,6 +221,17 @@ impl Producers {
     /// The load begins at `at`; not to be pumped before.
     pub fn begin(&mut self, at: MonotonicTime) {
         self.began = at;
+    }
+
+    /// The load goes on to `until`, and its measured part is yet to begin.
+    pub fn extend_to(&mut self, until: MonotonicTime) {
+        let end_ns = self.elapsed_ns(until);
+        for index in 0..self.partitions.len() {
+            self.partitions[index].load.extend_to(end_ns);
+            self.line_up(index);
+        }
+        self.evidence = ProducerEvidence { throttle: self.evidence.throttle, ..Default::default() };
+        self.producers.iter_mut().for_each(|producer| producer.was_used = false);
     }
 
     /// Whether it was pumped since the load began.

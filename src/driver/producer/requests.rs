@@ -6,6 +6,7 @@ use crate::driver::batcher::Batcher;
 use crate::driver::messages;
 use crate::driver::recorder::BatchFacts;
 use crate::driver::spec::Retry;
+use crate::driver::trackers::Produced;
 use crate::engine::ConnectionId;
 use crate::types::{Acks, PartitionId};
 
@@ -103,15 +104,17 @@ impl Producers {
         let frame = messages::produce(correlation_id, *version, topic, *acks, *timeout_ms, parts);
         let Some((head, payload)) = frame.split_first() else { return };
         let sent = round.io.now();
+        for (facts, _) in batches.iter().filter(|(facts, _)| facts.attempts == 0) {
+            let (first_sequence, dues) = (facts.first_sequence, facts.dues.clone());
+            let produced = Produced::Sent { first_sequence, dues, at: sent };
+            round.trackers.announce(index_of(facts.partition), produced);
+        }
         round.io.send(connection, head.clone(), payload);
         let batches = batches.into_iter().map(|(mut facts, batch)| {
             facts.attempts += 1;
             facts.sent = sent;
             if facts.attempts == 1 {
                 facts.first_sent = sent;
-                if let Some(tracker) = round.trackers.get_mut(index_of(facts.partition)) {
-                    tracker.sent(facts.first_sequence, facts.dues.clone(), sent);
-                }
             }
             round.recorder.sent(&facts, batch.len());
             if *acks != Acks::None

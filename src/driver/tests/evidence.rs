@@ -5,12 +5,8 @@ use crate::measure::evidence::LoadEvidence;
 use crate::measure::stage::Stage;
 
 fn observe(fake: &mut Fake, spec: &CellSpec) -> (CellOutcome, LoadEvidence) {
-    let stop = AtomicBool::new(false);
-    let mut progress = |_: Progress| {};
-    let cell = CellRun::new(fake.address(0), spec, &stop, &mut progress).unwrap();
-    let cell = fake.run(cell);
-    let evidence = cell.evidence();
-    (cell.into_result().unwrap(), evidence)
+    let part = run_with(fake, spec, &Options::default()).unwrap();
+    (part.outcome, part.evidence)
 }
 
 #[test]

@@ -3,8 +3,10 @@
 mod door;
 mod evidence;
 mod fake;
+mod partitioners;
 mod retries;
 mod tcp;
+mod threads;
 
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -14,8 +16,11 @@ use super::cell::CellRun;
 use super::error::DriverError;
 use super::inspect::Inspector;
 use super::load::LoadMode;
+use super::merge::Part;
+use super::options::Options;
 use super::outcome::{CellOutcome, Failure};
 use super::progress::Progress;
+use super::role::Role;
 use super::schedule::{Arrivals, Rate};
 use super::spec::{CellSpec, Retry};
 use crate::checker::replica::Replica;
@@ -67,9 +72,15 @@ fn spec() -> CellSpec {
 }
 
 fn run(fake: &mut Fake, spec: &CellSpec) -> Result<CellOutcome, DriverError> {
+    run_with(fake, spec, &Options::default()).map(|part| part.outcome)
+}
+
+fn run_with(fake: &mut Fake, spec: &CellSpec, options: &Options) -> Result<Part, DriverError> {
+    spec.check()?;
+    let roles = Role::all(spec, options);
     let stop = AtomicBool::new(false);
     let mut progress = |_: Progress| {};
-    let cell = CellRun::new(fake.address(0), spec, &stop, &mut progress)?;
+    let cell = CellRun::new(fake.address(0), spec, &roles[0], None, &stop, &mut progress);
     fake.run(cell).into_result()
 }
 
@@ -565,8 +576,9 @@ fn an_interrupted_cell_gives_what_it_has() {
     };
     let spec = spec();
     let mut fake = Fake::new(1);
-    let cell = CellRun::new(fake.address(0), &spec, &stop, &mut progress).unwrap();
-    let outcome = fake.run(cell).into_result().unwrap();
+    let roles = Role::all(&spec, &Options::default());
+    let cell = CellRun::new(fake.address(0), &spec, &roles[0], None, &stop, &mut progress);
+    let outcome = fake.run(cell).into_result().unwrap().outcome;
     assert!(outcome.interrupted);
     let samples = outcome.acknowledged_latency.response.count();
     assert!((300..500).contains(&samples), "{samples}");

@@ -23,8 +23,8 @@ use crate::engine::ConnectionId;
 use crate::measure::clock;
 use crate::types::{Acks, ErrorCode};
 
-struct Server {
-    fake: Fake,
+pub(super) struct Server {
+    pub(super) fake: Fake,
     /// Whether who connects must log in first.
     has_door: bool,
     sockets: BTreeMap<ConnectionId, TcpStream>,
@@ -55,7 +55,7 @@ fn serve(server: &Mutex<Server>, connection: ConnectionId, mut socket: TcpStream
 }
 
 /// A broker on a port of its own, for as long as the test runs.
-fn listen(has_door: bool) -> Arc<Mutex<Server>> {
+pub(super) fn listen(has_door: bool) -> Arc<Mutex<Server>> {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let mut fake = Fake::new(1);
     fake.port = listener.local_addr().unwrap().port();

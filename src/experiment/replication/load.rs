@@ -33,7 +33,7 @@ keys! {
         repeats: usize = key(2, count(1..=1000));
         /// Seed of payloads and arrivals.
         seed: u64 = key(1, count(0..=UNBOUNDED));
-        /// Producer connections per leader.
+        /// Producer connections per leader and driver thread.
         connections: usize = key(1, count(1..=1024));
         /// Unanswered produce requests per connection.
         // Kafka's 5 would turn an open loop into a closed one.
@@ -59,6 +59,15 @@ keys! {
         mode: Mode = key(Mode::Open, choice(&Mode::ALL));
         /// Gaps between the records of an open loop.
         arrival: Arrival = key(Arrival::Uniform, choice(&Arrival::ALL));
+        /// Producer threads of the driver; a cell uses at most one per partition.
+        threads: usize = key(1, count(1..=256));
+        /// Whether each producer thread has a separate consumer thread; auto: if there are CPUs for
+        /// both.
+        consumer_thread: ConsumerThread = key(ConsumerThread::Auto, choice(&ConsumerThread::ALL));
+        /// How records are assigned to partitions.
+        partitioner: Partitioner = key(Partitioner::RoundRobin, choice(&Partitioner::ALL));
+        /// Distinct keys under key-round-robin and key-random.
+        key_count: usize = key(10_000, count(1..=1_000_000));
     }
     besides {
         /// Delay of each acknowledgement, as a share of its latency: to show that a gate notices.
@@ -107,6 +116,49 @@ impl Mode {
     /// Every mode by its name in a workload.
     pub const ALL: [(&'static str, Mode); 3] =
         [("open", Mode::Open), ("closed", Mode::Closed), ("max", Mode::Max)];
+}
+
+/// `load.consumer_thread`: where the measuring consumer runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ConsumerThread {
+    /// `Separate` if the driver has two CPUs per producer thread, else `Shared`.
+    Auto,
+    /// On the producer threads.
+    Shared,
+    /// On one further thread per producer thread.
+    Separate,
+}
+
+impl ConsumerThread {
+    const ALL: [(&'static str, ConsumerThread); 3] = [
+        ("auto", ConsumerThread::Auto),
+        ("shared", ConsumerThread::Shared),
+        ("separate", ConsumerThread::Separate),
+    ];
+}
+
+/// `load.partitioner`: how records are assigned to partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Partitioner {
+    /// No keys; each record goes to the next partition.
+    RoundRobin,
+    /// No keys; a random partition gets at least a batch's worth of bytes at a time (KIP-794).
+    Sticky,
+    /// Keys in turn, hashed with murmur2.
+    KeyRoundRobin,
+    /// Keys in random order, hashed with murmur2.
+    KeyRandom,
+}
+
+impl Partitioner {
+    const ALL: [(&'static str, Partitioner); 4] = [
+        ("round-robin", Partitioner::RoundRobin),
+        ("sticky", Partitioner::Sticky),
+        ("key-round-robin", Partitioner::KeyRoundRobin),
+        ("key-random", Partitioner::KeyRandom),
+    ];
 }
 
 /// `load.retry`: what becomes of a batch whose produce request failed.

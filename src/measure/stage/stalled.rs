@@ -5,6 +5,7 @@
 use std::iter::once;
 
 use super::{Gaps, Stage, StageHistograms};
+use crate::measure::chunked::Chunked;
 use crate::measure::dues::Dues;
 use crate::measure::histogram::LatencyHistogram;
 use crate::measure::storage::stalls::StalledRead;
@@ -22,7 +23,7 @@ const DOUBLING_BYTES: usize = 8 << 20;
 pub(super) struct Transfers {
     /// [`TRANSFERS`] and the stall, of the batches that are not kept. Empty once stalls are split off.
     histograms: Vec<LatencyHistogram>,
-    slow: Vec<SlowBatch>,
+    slow: Chunked<SlowBatch>,
     kept_bytes: usize,
 }
 
@@ -38,7 +39,14 @@ struct SlowBatch {
 impl Transfers {
     pub(super) fn new() -> Transfers {
         let histograms = vec![LatencyHistogram::new(); TRANSFERS.len() + 1];
-        Transfers { histograms, slow: Vec::with_capacity(4_096), kept_bytes: 0 }
+        Transfers { histograms, slow: Chunked::default(), kept_bytes: 0 }
+    }
+
+    pub(super) fn merge(&mut self, other: Transfers) {
+        self.histograms.iter_mut().zip(&other.histograms).for_each(|(own, other)| own.merge(other));
+        self.slow.append(other.slow);
+        // Both have kept everything from the higher threshold on.
+        self.kept_bytes = self.kept_bytes.max(other.kept_bytes);
     }
 
     fn threshold_ns(&self) -> u64 {
@@ -89,7 +97,7 @@ impl StageHistograms {
         reads.sort_unstable();
         reads.dedup();
         let mut transfers = std::mem::take(&mut self.transfers);
-        for batch in std::mem::take(&mut transfers.slow) {
+        for batch in std::mem::take(&mut transfers.slow).into_vec() {
             let stalled = batch.spans.map(|span| span.map_or(0, |span| stalled_ns(&reads, span)));
             transfers.count(batch.spans, stalled, &batch.dues);
             for (due, records) in batch.dues.iter() {

@@ -3,7 +3,7 @@
 use super::{Context, Observation, Verdict};
 use crate::results::measured::ACHIEVED_SHARE_MIN;
 
-/// The driver is one thread: from this share of a CPU on it has no headroom.
+/// From this share of a CPU on, a driver thread has no headroom.
 const DRIVER_CPUS_MAX: f64 = 0.9;
 /// A median schedule lag below this is timer and wake-up latency.
 const LAG_NOTED_NS: u64 = 1_000_000;
@@ -53,6 +53,12 @@ pub(super) fn connections(context: &Context<'_>) -> Observation {
         "; there were too few requests to use them all"
     };
     context.compared(fewest, format!("{detail}{cause}"))
+}
+
+pub(super) fn threads(context: &Context<'_>) -> Observation {
+    let used = context.evidence.load.threads.producers;
+    let detail = "at most one per partition, and in a closed loop one per connection";
+    context.compared(used, detail)
 }
 
 pub(super) fn idempotent(context: &Context<'_>) -> Observation {
@@ -188,14 +194,26 @@ pub(super) fn driver(context: &Context<'_>) -> Observation {
     let Some(lag_ns) = measured.schedule_lag.value_at_quantile(0.5) else {
         return context.unobserved("nothing was sent");
     };
-    let cpus = context.evidence.driver_cpus;
+    let threads = context.evidence.load.threads;
+    let cpus = threads.busy.or(context.evidence.driver_cpus);
     let busy = cpus.map(|cpus| format!(" at {:.0} % of a CPU", 100.0 * cpus)).unwrap_or_default();
-    let observed = format!("a median schedule lag of {:.2} ms{busy}", lag_ns as f64 / 1e6);
+    let layout = match (threads.producers, threads.consumers) {
+        (0 | 1, 0) => String::new(),
+        (both, 0) => format!(" (busiest of {both} threads)"),
+        (producers, consumers) => {
+            format!(" (busiest of {producers} producer and {consumers} consumer threads)")
+        }
+    };
+    let observed = format!("a median schedule lag of {:.2} ms{busy}{layout}", lag_ns as f64 / 1e6);
     // Behind a full window or a lost leader, the lag is the cluster's.
     let was_free = producer.window_full == 0 && measured.errors.is_empty() && !context.has_faults();
     let service_ns = measured.acknowledged_service.value_at_quantile(0.5).unwrap_or(0);
     if cpus.is_some_and(|cpus| cpus >= DRIVER_CPUS_MAX) {
-        context.judged(false, observed, "the driver is the limit: its one thread was saturated")
+        context.judged(
+            false,
+            observed,
+            "the driver is the limit: a thread was saturated (see load.threads)",
+        )
     } else if was_free && lag_ns > LAG_NOTED_NS.max(service_ns) {
         context.judged(false, observed, "the driver is the limit: it sent late with a free window")
     } else {

@@ -5,7 +5,7 @@ use super::evidence::{PlacementEvidence, StoreEvidence, TopicEvidence};
 use super::table::{RULES, Source};
 use super::*;
 use crate::experiment;
-use crate::measure::evidence::{ConsumerEvidence, LoadEvidence, ProducerEvidence};
+use crate::measure::evidence::{ConsumerEvidence, LoadEvidence, ProducerEvidence, ThreadEvidence};
 use crate::results::measured::{self, tests::repeat};
 use crate::results::storage::Storage;
 use crate::results::traffic::Flow;
@@ -43,7 +43,11 @@ fn observed(tables: &str, change: impl FnOnce(&mut Measured, &mut Evidence)) -> 
     let cpus = [("broker-1".to_owned(), vec![0, 1, 3]), ("driver".to_owned(), vec![0])].into();
     let mut evidence = Evidence {
         system: SystemKind::Ackmark,
-        load: LoadEvidence { producer, consumer },
+        load: LoadEvidence {
+            producer,
+            consumer,
+            threads: ThreadEvidence { producers: 1, ..Default::default() },
+        },
         driver_cpus: Some(0.1),
         brokers: vec![settings.clone(); 3],
         store: Some(StoreEvidence::default()),
@@ -119,8 +123,9 @@ fn any_setting_that_the_cluster_reports_otherwise_marks_the_row() {
 #[test]
 fn each_departure_is_marked_with_its_cause() {
     type Change = fn(&mut Measured, &mut Evidence);
-    let cases: [(&str, Change, &str, &str); 12] = [
+    let cases: [(&str, Change, &str, &str); 14] = [
         ("connections = 9", |_, _| {}, "connections", "asked for 9, observed 1"),
+        ("threads = 4", |_, _| {}, "threads", "asked for 4, observed 1"),
         ("idempotent = true", |_, _| {}, "idempotent", "observed false"),
         ("[matrix]\npartitions = [4]", |_, _| {}, "partitions", "observed 1"),
         ("[matrix]\nrecord_bytes = [64]", |_, _| {}, "record_bytes", "observed 1024"),
@@ -139,6 +144,7 @@ fn each_departure_is_marked_with_its_cause() {
         ("[matrix]\nisr_wait = [\"controller\", \"none\"]", |_, _| {}, "isr_wait", "compare noise"),
         ("", |_, it| it.topic.as_mut().unwrap().in_sync = 2, "replication_factor", "smallest ISR"),
         ("", |_, it| it.load.producer.window_full = 900, "mode", "paced by responses"),
+        ("", |_, it| it.load.threads.busy = Some(0.97), "driver", "load.threads"),
         ("", |_, it| it.driver_cpus = Some(0.97), "driver", "saturated"),
         (
             "",

@@ -7,10 +7,12 @@ use std::time::{Duration, Instant};
 use super::{Cells, Run};
 use crate::config::workload::Group;
 use crate::driver::error::DriverError;
+use crate::driver::options::Options;
 use crate::driver::outcome::CellOutcome;
 use crate::driver::run::observe_cell;
 use crate::driver::spec::CellSpec;
 use crate::driver::{self, Phase};
+use crate::engine::allowed_cpus;
 use crate::measure::evidence::LoadEvidence;
 use crate::scenario::faulted::{self, Driven};
 use crate::scenario::place::Place;
@@ -25,12 +27,25 @@ const REGISTER_PATIENCE: Duration = Duration::from_secs(20);
 const REGISTER_POLL: Duration = Duration::from_millis(20);
 
 impl Cells<'_, '_> {
+    fn driver_options(&self) -> Options {
+        let workload = &self.run.settings.workload;
+        let is_local = self.system.seen().is_some() && self.run.place.hosts().is_none();
+        let pin = is_local && workload.cluster.pin;
+        // Pinned, this thread is confined to the driver's CPUs already. The most shards of any cell
+        // count, so that all cells of a run have the same driver.
+        let shards = workload.matrix.shards.iter().copied().max().unwrap_or(1);
+        let taken = if is_local && !pin { workload.cluster.brokers * shards + 1 } else { 0 };
+        let cpus = allowed_cpus().map_or(1, |cpus| cpus.len());
+        Options::new(&workload.load, cpus.saturating_sub(taken), pin)
+    }
+
     pub(super) fn drive_under_faults(
         &mut self,
         spec: &CellSpec,
         group: Option<Group>,
     ) -> Result<Driven, RunError> {
         let workload = &self.run.settings.workload;
+        let options = self.driver_options();
         if !(workload.faults.is_empty() && group.is_none())
             && let Some(cluster) = self.system.seen_mut()
         {
@@ -38,7 +53,14 @@ impl Cells<'_, '_> {
             let Run { place, stop, progress, .. } = &*self.run;
             if let Place::Here { premises, .. } = place {
                 let executable = &premises.executable;
-                return faulted::drive(cluster, spec, experiment, executable, stop, progress);
+                return faulted::drive(
+                    cluster,
+                    (spec, &options),
+                    experiment,
+                    executable,
+                    stop,
+                    progress,
+                );
             }
         }
         self.drive(spec).map(Driven::undisturbed)
@@ -49,6 +71,7 @@ impl Cells<'_, '_> {
         &mut self,
         spec: &CellSpec,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
+        let options = self.driver_options();
         let Cells { run: Run { progress, stop, .. }, system, cpu, .. } = self;
         let deadline = Instant::now() + REGISTER_PATIENCE;
         let bootstrap = system.bootstrap();
@@ -69,7 +92,7 @@ impl Cells<'_, '_> {
                 let lost = setting_up && running.is_err();
                 halt.store(lost || stop.load(Ordering::Relaxed), Ordering::Relaxed);
             };
-            let error = match observe_cell(bootstrap, spec, &halt, &mut show) {
+            let error = match observe_cell(bootstrap, spec, &options, &halt, &mut show) {
                 Ok(outcome) => return Ok(outcome),
                 Err(error) => error,
             };

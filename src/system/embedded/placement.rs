@@ -21,10 +21,11 @@ impl Placement {
         brokers * shards + 2
     }
 
-    /// `cores` are ordered by NUMA node.
-    pub(super) fn plan(cores: &[Core], brokers: usize, shards: usize) -> Placement {
+    /// `cores` are ordered by NUMA node. Cores that no shard needs go to the driver first, up to
+    /// two for each of its producer `threads`: the second is for a consumer thread.
+    pub(super) fn plan(cores: &[Core], brokers: usize, shards: usize, threads: usize) -> Placement {
         if cores.len() < Placement::cores_needed(brokers, shards) {
-            return Placement::shared(cores, brokers, shards);
+            return Placement::shared(cores, brokers, shards, threads);
         }
         // Brokers take cores from the end: CPU 0 tends to serve interrupts and housekeeping.
         let within_nodes = |each: usize| {
@@ -33,7 +34,7 @@ impl Placement {
                 nodes.flat_map(|node| node.rchunks_exact(each)).take(brokers).collect();
             (groups.len() == brokers).then_some(groups)
         };
-        let most = (cores.len() - 2) / brokers;
+        let most = (cores.len().saturating_sub(1 + 2 * threads) / brokers).max(shards);
         let groups = (shards..=most).rev().find_map(within_nodes);
         let groups = groups.unwrap_or_else(|| cores.rchunks_exact(most).take(brokers).collect());
         let brokers: Vec<Vec<usize>> = groups.into_iter().map(first_threads).collect();
@@ -42,13 +43,13 @@ impl Placement {
         Placement { driver: controllers.split_off(1), controllers, brokers }
     }
 
-    fn shared(cores: &[Core], brokers: usize, shards: usize) -> Placement {
+    fn shared(cores: &[Core], brokers: usize, shards: usize, threads: usize) -> Placement {
         let mut cpus = first_threads(cores);
         cpus.extend(cores.iter().flat_map(|core| &core.cpus[1..]));
         let mut next = cpus.iter().copied().cycle();
         let mut take = |count: usize| next.by_ref().take(count).collect::<Vec<_>>();
         let brokers = (0..brokers).map(|_| take(shards)).collect();
-        Placement { brokers, driver: take(1), controllers: take(1) }
+        Placement { brokers, driver: take(threads.min(cpus.len())), controllers: take(1) }
     }
 
     /// Of the broker at `index`, from 0.
@@ -78,7 +79,7 @@ mod tests {
         for (nodes, each, brokers, shards) in
             [(1, 5, 3, 1), (1, 8, 3, 2), (2, 8, 3, 2), (4, 3, 2, 4), (2, 32, 5, 4), (1, 3, 1, 1)]
         {
-            let plan = Placement::plan(&machine(nodes, each), brokers, shards);
+            let plan = Placement::plan(&machine(nodes, each), brokers, shards, 1);
             assert!(!plan.driver.is_empty() && !plan.controllers.is_empty(), "{plan:?}");
             assert!((0..brokers).all(|index| plan.broker(index).len() >= shards), "{plan:?}");
             let all = [plan.brokers.concat(), plan.driver, plan.controllers].concat();
@@ -87,14 +88,22 @@ mod tests {
     }
 
     #[test]
+    fn driver_threads_get_the_cores_that_shards_leave() {
+        for (cores, threads, expected) in [(5, 4, 1), (6, 1, 2), (8, 4, 4), (18, 4, 8)] {
+            let plan = Placement::plan(&machine(1, cores), 3, 1, threads);
+            assert_eq!(plan.driver.len(), expected, "{plan:?}");
+        }
+    }
+
+    #[test]
     fn a_broker_stays_within_a_numa_node() {
-        let plan = Placement::plan(&machine(2, 7), 3, 1);
+        let plan = Placement::plan(&machine(2, 7), 3, 1, 1);
         assert_eq!(plan.brokers, [[22, 24, 26], [16, 18, 20], [8, 10, 12]]);
     }
 
     #[test]
     fn too_few_cores_are_shared_evenly_siblings_last() {
-        let plan = Placement::plan(&machine(1, 2), 3, 1);
+        let plan = Placement::plan(&machine(1, 2), 3, 1, 1);
         assert_eq!(plan.brokers, [[0], [2], [1]]);
         assert_eq!((plan.driver, plan.controllers), (vec![3], vec![0]));
     }

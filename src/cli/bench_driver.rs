@@ -1,0 +1,71 @@
+//! `ackmark bench-driver`, which `make bench-driver` calls.
+
+use clap::{Args, value_parser};
+
+use super::exit::{Exit, Failure};
+use crate::scenario::bench_driver::{Cost, RECORD_BYTES, Trial};
+use crate::types::median::median;
+
+const THREADS: [u64; 2] = [1, 4];
+/// The targets: payload per CPU second on one thread, and CPU per record of four against one.
+const GB_PER_CPU_SECOND_MIN: f64 = 1.5;
+const CPU_RATIO_MAX: f64 = 1.15;
+
+/// Measure the driver's CPU time per 1 KiB record against a sink that only acknowledges
+#[derive(Debug, Args)]
+pub(super) struct BenchDriverArguments {
+    /// Interleaved runs with one and with four threads; medians are reported
+    #[arg(long, default_value_t = 5, value_parser = value_parser!(u64).range(1..=100))]
+    rounds: u64,
+    /// Measured time of each run
+    #[arg(long, default_value_t = 1, value_parser = value_parser!(u64).range(1..=3600))]
+    seconds: u64,
+    /// Records per second of the open loop
+    #[arg(long, default_value_t = 500_000, value_parser = value_parser!(u64).range(1..=10_000_000))]
+    rate: u64,
+    /// Partitions of the topic
+    #[arg(long, default_value_t = 16, value_parser = value_parser!(u64).range(4..=1_000))]
+    partitions: u64,
+    /// Largest record batch
+    #[arg(long, default_value_t = 65_536, value_parser = value_parser!(u64).range(2_048..=1_048_576))]
+    batch_bytes: u64,
+    /// Unanswered requests per thread
+    #[arg(long, default_value_t = 5, value_parser = value_parser!(u64).range(1..=1_024))]
+    in_flight: u64,
+}
+
+pub(super) fn run(arguments: &BenchDriverArguments) -> Result<Exit, Failure> {
+    let BenchDriverArguments { rounds, seconds, rate, partitions, batch_bytes, in_flight } =
+        *arguments;
+    super::print("mode  threads  records/s  CPU ns/record  GB/CPU s  against 1 thread\n")?;
+    let mut is_met = true;
+    for (mode, rate) in [("max", None), ("open", Some(rate))] {
+        let mut costs: [Vec<Cost>; 2] = Default::default();
+        for _ in 0..rounds {
+            for (threads, costs) in THREADS.into_iter().zip(&mut costs) {
+                let trial = Trial { threads, rate, partitions, batch_bytes, in_flight, seconds };
+                costs.push(trial.run().map_err(|error| Failure::failed(&*error))?);
+            }
+        }
+        let of = |costs: &[Cost], value: fn(&Cost) -> f64| {
+            median(costs.iter().map(value)).unwrap_or(f64::NAN)
+        };
+        let single_ns = of(&costs[0], |cost| cost.cpu_ns_per_record);
+        is_met &= RECORD_BYTES as f64 / single_ns >= GB_PER_CPU_SECOND_MIN;
+        for (threads, costs) in THREADS.into_iter().zip(&costs) {
+            let (rate, ns) =
+                (of(costs, |it| it.records_per_s), of(costs, |it| it.cpu_ns_per_record));
+            let (gb, ratio) = (RECORD_BYTES as f64 / ns, ns / single_ns);
+            is_met &= ratio <= CPU_RATIO_MAX;
+            super::print(&format!(
+                "{mode:4}{threads:9}{rate:11.0}{ns:15.0}{gb:10.2}{ratio:17.2}x\n"
+            ))?;
+        }
+    }
+    let (verdict, exit) = if is_met { ("PASS", Exit::Done) } else { ("SHORT", Exit::Short) };
+    super::print(&format!(
+        "driver: {verdict} (targets: at least {GB_PER_CPU_SECOND_MIN} GB per CPU second, at most \
+         {CPU_RATIO_MAX}x with four threads)\n"
+    ))?;
+    Ok(exit)
+}

@@ -1,0 +1,65 @@
+//! How a cell's load is spread over threads and partitions.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use crate::config::workload::{ConsumerThread, Load, Partitioner};
+use crate::driver::load::LoadMode;
+use crate::driver::spec::CellSpec;
+
+/// Complements a [`CellSpec`]. The default is one thread and keyless round-robin.
+#[derive(Clone, Debug)]
+pub(crate) struct Options {
+    /// Producer threads asked for; at least 1.
+    pub(crate) threads: usize,
+    /// Whether each of them has a consumer thread beside it.
+    pub(crate) separate_consumers: bool,
+    /// Whether each thread gets one of the caller's CPUs, if there are enough.
+    pub(crate) pin: bool,
+    pub(crate) partitioner: Partitioner,
+    /// At least 1.
+    pub(crate) key_count: usize,
+    /// Raised while the cell runs, extends the warm-up to this length: what was measured is dropped
+    /// and the load continues. The new warm-up must end in the future.
+    pub(crate) warmup_ns: Arc<AtomicU64>,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            threads: 1,
+            separate_consumers: false,
+            pin: false,
+            partitioner: Partitioner::RoundRobin,
+            key_count: 1,
+            warmup_ns: Arc::default(),
+        }
+    }
+}
+
+impl Options {
+    /// For `load`, where the cluster leaves `free_cpus` to the driver.
+    pub(crate) fn new(load: &Load, free_cpus: usize, pin: bool) -> Options {
+        Options {
+            threads: load.threads,
+            separate_consumers: match load.consumer_thread {
+                ConsumerThread::Auto => free_cpus >= 2 * load.threads,
+                ConsumerThread::Shared => false,
+                ConsumerThread::Separate => true,
+            },
+            pin,
+            partitioner: load.partitioner,
+            key_count: load.key_count,
+            warmup_ns: Arc::default(),
+        }
+    }
+
+    /// Producer threads that have work: each needs a partition, and in a closed loop a request.
+    pub(super) fn producer_threads(&self, spec: &CellSpec) -> usize {
+        let threads = self.threads.min(spec.partitions as usize);
+        match spec.load {
+            LoadMode::ClosedLoop { in_flight } => threads.min(in_flight),
+            LoadMode::OpenLoop { .. } | LoadMode::MaxThroughput => threads,
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! One thread's part of a cell, and how the threads of a cell start together.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use crate::driver::metadata::View;
+use crate::driver::options::Options;
+use crate::driver::partitioner::Partitioning;
+use crate::driver::spec::CellSpec;
+use crate::driver::trackers::Handover;
+use crate::types::MonotonicTime;
+
+/// From the last connection's coming up to the start of the load: lets the cluster settle and all
+/// threads learn of the start.
+const BEGIN_PAUSE: Duration = Duration::from_millis(5);
+
+/// What the threads of a cell share. The hot path writes none of it.
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) partitioning: Partitioning,
+    /// The first thread has created the topic, and it is ready.
+    pub(super) has_topic: AtomicBool,
+    /// A thread has failed, so the others stop.
+    pub(super) has_failed: AtomicBool,
+    /// The zero of every thread's schedule.
+    pub(super) began: OnceLock<MonotonicTime>,
+    warmup_ns: Arc<AtomicU64>,
+    connecting: AtomicUsize,
+}
+
+impl Shared {
+    /// That of `spec`, unless it was extended through [`Options::warmup_ns`].
+    pub(super) fn warmup(&self, spec: &CellSpec) -> Duration {
+        spec.warmup.max(Duration::from_nanos(self.warmup_ns.load(Ordering::Relaxed)))
+    }
+
+    /// Each thread calls this once, when its connections are up; the last one starts the load.
+    pub(super) fn connected(&self, now: MonotonicTime) {
+        if self.connecting.fetch_sub(1, Ordering::AcqRel) == 1 {
+            self.began.get_or_init(|| now.plus(BEGIN_PAUSE));
+        }
+    }
+}
+
+/// A thread serves the partitions whose index is `rank` modulo `ranks`.
+#[derive(Clone, Debug)]
+pub(super) struct Role {
+    pub(super) rank: usize,
+    pub(super) ranks: usize,
+    pub(super) produces: bool,
+    pub(super) consumes: bool,
+    /// Set if producer and consumer of these partitions are different threads.
+    pub(super) handover: Option<Arc<Handover>>,
+    pub(super) shared: Arc<Shared>,
+}
+
+impl Role {
+    /// One for each thread of a checked cell, producers first.
+    pub(super) fn all(spec: &CellSpec, options: &Options) -> Vec<Role> {
+        let ranks = options.producer_threads(spec);
+        let is_split = spec.consume && options.separate_consumers;
+        let shared = Arc::new(Shared {
+            partitioning: Partitioning::new(spec, options),
+            has_topic: AtomicBool::new(false),
+            has_failed: AtomicBool::new(false),
+            began: OnceLock::new(),
+            warmup_ns: Arc::clone(&options.warmup_ns),
+            connecting: AtomicUsize::new(if is_split { 2 * ranks } else { ranks }),
+        });
+        let producer = |rank| Role {
+            rank,
+            ranks,
+            produces: true,
+            consumes: spec.consume && !is_split,
+            handover: is_split.then(Arc::default),
+            shared: Arc::clone(&shared),
+        };
+        let mut roles: Vec<Role> = (0..ranks).map(producer).collect();
+        if is_split {
+            let consumer = |role| Role { produces: false, consumes: true, ..role };
+            let producers = roles.clone();
+            roles.extend(producers.into_iter().map(consumer));
+        }
+        roles
+    }
+
+    pub(super) fn creates_topic(&self) -> bool {
+        self.produces && self.rank == 0
+    }
+
+    pub(super) fn owns(&self, partition: usize) -> bool {
+        partition % self.ranks == self.rank
+    }
+
+    /// This thread's part of `total`; the parts of all ranks add up to it.
+    pub(super) fn part_of(&self, total: usize) -> usize {
+        total / self.ranks + usize::from(self.rank < total % self.ranks)
+    }
+
+    /// Removes the leaders of other threads' partitions, so that nothing is sent to or for them.
+    pub(super) fn restrict(&self, view: &mut View) {
+        for (partition, leader) in view.leaders.iter_mut().enumerate() {
+            *leader = leader.filter(|_| self.owns(partition));
+        }
+    }
+
+    pub(super) fn thread_name(&self) -> String {
+        format!("{}-{}", if self.produces { "producer" } else { "consumer" }, self.rank)
+    }
+}

@@ -1,0 +1,83 @@
+//! Tells the consumer's [`Tracker`]s what the producer did, on the same thread or across two.
+//!
+//! A batch is announced before it is handed to the socket, and the consumer takes announcements in
+//! before it reads a response. So it knows every batch it receives, and nobody has to be woken.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crossbeam::queue::SegQueue;
+
+use crate::driver::role::Role;
+use crate::driver::tracker::Tracker;
+use crate::measure::dues::Dues;
+use crate::types::{Acks, MonotonicTime, Offset};
+
+/// What happened to a batch.
+#[derive(Debug)]
+pub(super) enum Produced {
+    Sent { first_sequence: u64, dues: Dues, at: MonotonicTime },
+    Acknowledged { end: Offset },
+}
+
+/// From a producer thread to its consumer thread.
+#[derive(Debug, Default)]
+pub(super) struct Handover {
+    queue: SegQueue<(usize, Produced)>,
+    is_closed: AtomicBool,
+}
+
+pub(super) struct Trackers {
+    /// By partition; empty if this thread does not consume.
+    pub(super) local: Vec<Tracker>,
+    outbox: Option<Arc<Handover>>,
+    inbox: Option<Arc<Handover>>,
+}
+
+impl Trackers {
+    pub(super) fn new(role: &Role, partitions: u32) -> Trackers {
+        let tracked = if role.consumes { partitions } else { 0 };
+        Trackers {
+            local: (0..tracked).map(|_| Tracker::new()).collect(),
+            outbox: role.handover.clone().filter(|_| role.produces),
+            inbox: role.handover.clone().filter(|_| role.consumes),
+        }
+    }
+
+    pub(super) fn announce(&mut self, partition: usize, produced: Produced) {
+        if let Some(outbox) = &self.outbox {
+            outbox.queue.push((partition, produced));
+        } else if let Some(tracker) = self.local.get_mut(partition) {
+            match produced {
+                Produced::Sent { first_sequence, dues, at } => {
+                    tracker.sent(first_sequence, dues, at)
+                }
+                Produced::Acknowledged { end } => tracker.acknowledged(end),
+            }
+        }
+    }
+
+    /// Takes in what the producer thread has announced.
+    pub(super) fn catch_up(&mut self) {
+        while let Some((partition, produced)) = self.inbox.as_ref().and_then(|it| it.queue.pop()) {
+            self.announce(partition, produced);
+        }
+    }
+
+    /// Nothing more will be announced.
+    pub(super) fn close(&self) {
+        if let Some(outbox) = &self.outbox {
+            outbox.is_closed.store(true, Ordering::Release);
+        }
+    }
+
+    /// Whether all that must arrive has arrived.
+    pub(super) fn are_drained(&self, acks: Acks) -> bool {
+        let is_over = |it: &Handover| it.is_closed.load(Ordering::Acquire) && it.queue.is_empty();
+        let is_consumed = |tracker: &Tracker| match acks {
+            Acks::None => tracker.has_all_sent(),
+            Acks::Leader | Acks::All => tracker.has_all_acknowledged(),
+        };
+        self.inbox.as_deref().is_none_or(is_over) && self.local.iter().all(is_consumed)
+    }
+}
