@@ -7,6 +7,7 @@ use clap::Args;
 
 use crate::config::units;
 use crate::system::child::keep::{Keeper, SILENCE_MAX};
+use crate::system::embedded::Placement;
 
 use super::exit::{Exit, Failure};
 
@@ -26,6 +27,9 @@ pub struct KeepArguments {
     /// How long standard input may be silent
     #[arg(long, value_name = "TIME", value_parser = units::duration_from_str)]
     silence: Option<Duration>,
+    /// Confine the node to its share of this host's cores
+    #[arg(long, value_names = ["RANK", "BROKERS", "SHARDS"])]
+    pin: Vec<u16>,
 }
 
 /// `ackmark keep`
@@ -38,6 +42,14 @@ pub fn run(arguments: &KeepArguments) -> Result<Exit, Failure> {
         folder: arguments.folder.clone(),
         silence_max: arguments.silence.unwrap_or(SILENCE_MAX),
     };
+    let confined = match arguments.pin[..] {
+        [rank, brokers, shards] => {
+            let broker = (arguments.role == "broker").then_some(rank.into());
+            Placement::confine_remote(broker, brokers.into(), shards.into())
+        }
+        _ => Ok(None),
+    };
+    let _confined = confined.map_err(|error| Failure::failed(&error))?;
     let status = keeper.keep().map_err(|error| Failure::failed(&error))?;
     Ok(Exit::AsNode(status))
 }

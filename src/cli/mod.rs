@@ -20,6 +20,7 @@ mod live;
 mod man;
 mod member;
 mod model;
+mod monitor;
 mod node;
 mod pack;
 mod peer;
@@ -121,6 +122,8 @@ enum Command {
     #[command(hide = true)]
     Keep(keep::KeepArguments),
     #[command(hide = true)]
+    Monitor(monitor::MonitorArguments),
+    #[command(hide = true)]
     Links(links::LinksArguments),
     #[command(hide = true)]
     ReadLog(read_log::ReadLogArguments),
@@ -181,6 +184,7 @@ pub fn main() -> ExitCode {
         Command::Broker(arguments) => node::run_broker(&arguments),
         Command::Member(arguments) => member::run(&arguments),
         Command::Keep(arguments) => keep::run(&arguments),
+        Command::Monitor(arguments) => monitor::run(&arguments),
         Command::Links(arguments) => links::run(&arguments),
         Command::ReadLog(arguments) => read_log::run(&arguments),
         Command::Cluster(arguments) => cluster::run(&arguments),

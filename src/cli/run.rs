@@ -7,6 +7,7 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
 use crate::config::hosts::HostFile;
+use crate::config::units::{Scalar, size_in};
 use crate::config::workload::Workload;
 use crate::results::schema::{RunResult, Status};
 use crate::results::{folder, time};
@@ -30,9 +31,15 @@ pub struct RunArguments {
     /// workload: acks 1 and all under each durability mode
     #[arg(value_name = "WORKLOAD.toml")]
     workload: Option<PathBuf>,
-    /// Holds the brokers' data during the run; what the run made in it is removed at the end
+    /// Directory for the nodes' data, which is removed afterwards. Repeat it for a device per broker;
+    /// one more than there are brokers holds the controller
     #[arg(long, value_name = "DIR", default_value = ".")]
-    data: PathBuf,
+    data: Vec<PathBuf>,
+    /// Fill the brokers' file systems and write twice their size first, or only a file of SIZE twice.
+    /// This wears the drives
+    #[arg(long, value_name = "SIZE", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "all", value_parser = ballast_limit)]
+    precondition: Option<u64>,
     /// Holds the results, as OUT/NAME/TIME
     #[arg(long, value_name = "DIR", default_value = "results")]
     out: PathBuf,
@@ -68,10 +75,19 @@ pub(super) fn engine_parser() -> impl TypedValueParser<Value = EngineKind> {
     })
 }
 
+fn ballast_limit(text: &str) -> Result<u64, String> {
+    match text {
+        "all" => Ok(u64::MAX),
+        size => size_in(4 << 20..=1 << 50)(&Scalar::Text(size.to_owned())),
+    }
+}
+
 /// `ackmark run`
 pub fn run(arguments: &RunArguments) -> Result<Exit, Failure> {
     let stop = signals::stop_flag()?;
     let mut workload = workload(arguments)?;
+    workload.cluster.more_data_dirs = arguments.data[1..].to_vec();
+    workload.cluster.precondition_bytes = arguments.precondition;
     let hosts = arguments.hosts.as_deref().map(HostFile::from_file).transpose();
     let hosts = hosts.map_err(|error| Failure::usage(&error))?;
     if let Some(file) = &hosts {
@@ -90,7 +106,7 @@ pub fn run(arguments: &RunArguments) -> Result<Exit, Failure> {
     let settings = Settings {
         workload,
         subject: Subject::Embedded(Premises {
-            data_dir: arguments.data.clone(),
+            data_dir: arguments.data[0].clone(),
             executable: executable()?,
             floors: !arguments.no_floors,
             metrics: arguments.live.nodes_listen_after(),

@@ -113,10 +113,11 @@ fn host(source: &Source<'_>, table: &Spanned<Raw<HostTable>>) -> Result<Host, Co
     };
     let rack = if host.rack.is_empty() { address.to_string() } else { host.rack };
     // The home directory is that host's, and ssh starts commands in it.
-    let data = match host.data.strip_prefix('~') {
+    let at_home = |path: &str| match path.strip_prefix('~') {
         Some(rest) if rest.is_empty() || rest.starts_with('/') => format!(".{rest}"),
-        _ => host.data,
+        _ => path.to_owned(),
     };
+    let data = Vec::from_iter(host.data.split(Host::SEPARATOR).map(at_home)).join(Host::SEPARATOR);
     Ok(Host { rack, data, ..host })
 }
 
@@ -166,6 +167,14 @@ mod tests {
         assert_eq!([1, 2, 3].map(of), [Some("192.0.2.1"), Some("r"), Some("192.0.2.1")]);
         assert_eq!(zones.home(), Some("driver"));
         assert_eq!([1, 3].map(|count| zones.of_controllers(count)), [Some("192.0.2.1"), None]);
+    }
+
+    #[test]
+    fn a_host_may_have_several_data_directories() {
+        let host = |data| read(&format!("[host]\nssh = 'a'\naddress = '192.0.2.1'\ndata = {data}"));
+        let file = host("['/a,b', '~/c']").expect("a good file");
+        assert_eq!(file.hosts[0].directories(), ["/a,b", "./c"].map(Path::new));
+        assert!(host("[]").is_err() && host("['/a', 1]").is_err());
     }
 
     #[test]

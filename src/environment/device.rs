@@ -1,6 +1,7 @@
 //! The block device behind a directory: what it is, how the kernel drives it, what it was sent.
 
 mod stack;
+pub(super) mod telemetry;
 #[cfg(test)]
 mod tests;
 

@@ -16,6 +16,7 @@ pub mod floor;
 pub mod flushes;
 pub mod kernel;
 pub mod limits;
+pub(crate) mod monitor;
 pub mod oom;
 mod pace;
 mod pattern;

@@ -53,7 +53,7 @@ impl AlignedBytes {
         &self.memory[self.start..self.start + self.length]
     }
 
-    fn as_mut_slice(&mut self) -> &mut [u8] {
+    pub(super) fn as_mut_slice(&mut self) -> &mut [u8] {
         &mut self.memory[self.start..self.start + self.length]
     }
 }

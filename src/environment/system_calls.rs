@@ -134,3 +134,44 @@ pub(super) fn cpu_time(pid: libc::pid_t) -> Option<Duration> {
     let (seconds, nanoseconds) = (time.tv_sec.try_into().ok()?, time.tv_nsec.try_into().ok()?);
     (result == 0).then(|| Duration::new(seconds, nanoseconds))
 }
+
+/// The SMART / Health Information log page of an NVMe controller; `None` if it is refused.
+pub(super) fn nvme_smart_log(controller: &File) -> Option<[u8; 512]> {
+    /// `struct nvme_passthru_cmd` of `linux/nvme_ioctl.h`.
+    #[derive(Default)]
+    #[repr(C)]
+    struct Command {
+        opcode: u8,
+        flags: u8,
+        reserved: u16,
+        namespace: u32,
+        dwords_2_3: [u32; 2],
+        metadata: u64,
+        data: u64,
+        metadata_bytes: u32,
+        data_bytes: u32,
+        dwords_10_15: [u32; 6],
+        timeout_ms: u32,
+        result: u32,
+    }
+    const _: () = assert!(size_of::<Command>() == 72);
+    const ADMIN_COMMAND: u32 = 0xc048_4e41;
+    const GET_LOG_PAGE: u8 = 2;
+    // 128 dwords of page 2.
+    const SMART_PAGE: u32 = (127 << 16) | 2;
+    let mut page = [0_u8; 512];
+    let mut command = Command {
+        opcode: GET_LOG_PAGE,
+        namespace: u32::MAX,
+        data: page.as_mut_ptr() as u64,
+        data_bytes: 512,
+        dwords_10_15: [SMART_PAGE, 0, 0, 0, 0, 0],
+        ..Command::default()
+    };
+    // SAFETY: `command` has the kernel's layout and points to `page`, which has the stated length;
+    // both are writable and outlive the call.
+    let status = unsafe {
+        libc::ioctl(controller.as_raw_fd(), ADMIN_COMMAND as libc::Ioctl, &raw mut command)
+    };
+    (status == 0).then_some(page)
+}

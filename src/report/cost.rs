@@ -176,7 +176,7 @@ pub fn month(result: &RunResult, cell: &Cell, list: &PriceList) -> Option<Month>
     let (cluster, factors) = (&result.workload.cluster, &cell.factors);
     let number = |key: &str| cluster.get(key)?.as_f64();
     let warmup = result.workload.load.get("warmup")?.as_str()?;
-    let warmup_s = units::duration_from_str(warmup).ok()?.as_secs_f64();
+    let warmup_s = cell.warmup_s().unwrap_or(units::duration_from_str(warmup).ok()?.as_secs_f64());
     let seconds: f64 = cell.repeats.iter().map(|repeat| warmup_s + repeat.measured_s).sum();
     // What is in a slow tier stays there, and costs more with each month.
     let is_tiered = factors.republish == Republish::Optimized.name();

@@ -4,6 +4,7 @@
 pub mod bars;
 pub(crate) mod claims;
 pub mod cost;
+mod devices;
 pub mod faults;
 pub mod growth;
 pub mod html;

@@ -55,7 +55,7 @@ fn cpu(result: &RunResult, cell: &Cell, quiet: &Cell) -> Option<Bar> {
 /// All brokers' CPU time for one record of a cell, the warm-up's included, in microseconds.
 pub(super) fn cpu_us(result: &RunResult, cell: &Cell) -> Option<f64> {
     let warmup = result.workload.load.get("warmup")?.as_str()?;
-    let warmup_s = units::duration_from_str(warmup).ok()?.as_secs_f64();
+    let warmup_s = cell.warmup_s().unwrap_or(units::duration_from_str(warmup).ok()?.as_secs_f64());
     let loaded = cell.repeats.iter().map(|one| one.achieved_per_s * (one.measured_s + warmup_s));
     let records: f64 = loaded.sum();
     let cpu_s: f64 = of_brokers(cell, "repeat_cpu_seconds")?.iter().sum();

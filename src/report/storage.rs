@@ -52,7 +52,7 @@ fn counted(cell: &Cell) -> Option<&Storage> {
     cell.storage.as_ref().filter(|storage| !storage.counts.is_empty())
 }
 
-fn wrapped(name: &str) -> String {
+pub(super) fn wrapped(name: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
     for word in name.split(' ') {
         match lines.last_mut() {

@@ -81,6 +81,9 @@ fn described_cluster(cluster: &Cluster) -> Described {
     // In words, unlike other sizes, since the first version of the schema.
     let fetch_bytes_max = show_size(cluster.replica_fetch_bytes_max as u64);
     described.insert("replica_fetch_bytes_max".to_owned(), fetch_bytes_max.into());
+    // From the command line; runs that differ in them are not comparable.
+    described.insert("data_directories".to_owned(), (cluster.more_data_dirs.len() + 1).into());
+    described.insert("preconditioned".to_owned(), cluster.precondition_bytes.is_some().into());
     described
 }
 
@@ -90,6 +93,9 @@ fn described_load(load: &Load) -> Described {
     described.retain(|key, _| !Matrix::KEYS.contains(&key.as_str()));
     if load.mode != Mode::Open {
         described.insert("arrival".to_owned(), Value::Null);
+    }
+    if load.until_steady {
+        described.insert("duration".to_owned(), "steady".into());
     }
     if load.injected_slowdown > 0.0 {
         described.insert("injected_slowdown".to_owned(), load.injected_slowdown.into());

@@ -157,6 +157,9 @@ pub fn cell(
         repeats: repeats.iter().map(repeat).collect(),
         warnings: Vec::new(),
         observed: Vec::new(),
+        devices: Vec::new(),
+        timeline: Vec::new(),
+        steady_state: None,
     };
     cell.warnings = warnings(&cell);
     cell.warnings.extend(group::warnings(repeats.iter().filter_map(|one| one.group.as_ref())));

@@ -18,8 +18,10 @@ pub use latency::{CellLatency, Floor, Latency, Reconciliation, Stage, StageBand}
 pub use repeat::{Check, Event, Failover, FailoverInterval, Interval, Node, Repeat};
 
 use super::clocks::Link;
+use super::devices::{DeviceUse, TimeSeries};
 use super::isr::Isr;
 use super::observed::Observation;
+use super::steady::SteadyState;
 use super::storage::Storage;
 use super::sweeps::Sweep;
 use super::traffic::Flow;
@@ -215,6 +217,15 @@ pub struct Cell {
     /// Every factor as asked for and as observed; absent in results of older releases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub observed: Vec<Observation>,
+    /// The block devices of its nodes; absent where they are not known.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub devices: Vec<DeviceUse>,
+    /// Dirty pages and devices by the second; a metric that cannot be read has no series.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub timeline: Vec<TimeSeries>,
+    /// Burst or steady; absent in results of older releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub steady_state: Option<SteadyState>,
 }
 
 impl Cell {

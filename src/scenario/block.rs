@@ -3,6 +3,7 @@
 mod storage;
 
 mod driving;
+pub(super) mod machine;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,9 +17,7 @@ use crate::config::cells::{Block, Cell};
 use crate::config::workload::{Fault, GroupExperiment, Pacing};
 use crate::driver::error::DriverError;
 use crate::driver::spec::CellSpec;
-use crate::environment::{
-    DeviceCounters, HostSample, ProcessUse, SyncPath, drop_cached, require_free_space, write_back,
-};
+use crate::environment::{DeviceCounters, HostSample, ProcessUse, drop_cached, write_back};
 use crate::measure::clocks::Clocks;
 use crate::measure::histogram::PERCENTILES;
 use crate::results::clocks::Link;
@@ -26,14 +25,16 @@ use crate::results::measured::Measured;
 use crate::results::{described, schema};
 use crate::system::System;
 use crate::system::embedded::{Cluster, ClusterError, Plan};
+use crate::system::layout::mirrored;
 use crate::system::rest::Rest;
 use crate::types::{DurabilityMode, SystemKind};
 
+use self::machine::Watch;
 use super::audit;
 use super::book::Book;
 use super::cell::{self, Surroundings};
 use super::cpu_use::CpuUse;
-use super::evidence::Baseline;
+use super::evidence::{Baseline, remote_placement};
 use super::faulted::Driven;
 use super::isr_events::IsrEvents;
 use super::links;
@@ -43,6 +44,8 @@ use super::reason::with_sources;
 use super::replica_log::Logs;
 use super::run::{RunError, Settings};
 use super::saturation;
+use super::space;
+use super::steady::Judge;
 use super::subject::{Premises, UnfitError};
 use super::traffic::flows;
 
@@ -141,8 +144,11 @@ impl<'a> Run<'a> {
         }
         if outcome.is_ok() {
             // The next has the same memory to begin with: pages that were never used cost a virtual machine more.
-            let _ = write_back(&files_folder).and_then(|()| drop_cached(&files_folder));
-            self.over.push(files_folder);
+            let more = plan.settings.more_data_dirs.iter().map(|it| mirrored(&files_folder, it));
+            for folder in more.chain([files_folder.clone()]) {
+                let _ = write_back(&folder).and_then(|()| drop_cached(&folder));
+                self.over.push(folder);
+            }
         }
         outcome
     }
@@ -150,15 +156,16 @@ impl<'a> Run<'a> {
     /// Sees to room for `bytes`. What clusters that are over have left goes only if it is in the way, or with
     /// the run's folder: the disk would stall over it in the middle of the next cell.
     fn make_room(&mut self, bytes: u64) -> Result<(), UnfitError> {
-        let Some(data_dir) = self.place.data_dir() else { return Ok(()) };
-        if !self.over.is_empty() && require_free_space(data_dir, bytes).is_err() {
+        let Place::Here { premises, hosts: None, .. } = self.place else { return Ok(()) };
+        let workload = &self.settings.workload;
+        if !self.over.is_empty() && space::require(premises, workload, bytes).is_err() {
             for folder in self.over.drain(..) {
                 let _ = fs::remove_dir_all(folder);
             }
-            let _ = write_back(data_dir);
+            self.book.devices.write_back();
             thread::sleep(REMOVAL_REST);
         }
-        Ok(require_free_space(data_dir, bytes)?)
+        Ok(space::require(premises, workload, bytes)?)
     }
 
     /// Whether the next round goes on with the cluster of `block`: Kafka's, if nothing broke it.
@@ -199,13 +206,22 @@ pub(super) struct Cells<'a, 'b> {
     pub(super) is_warm: bool,
     /// Of the cell at hand.
     cpu: CpuUse,
+    watch: Option<Watch<'b>>,
     /// The ways between brokers on hosts of their own.
     between: Vec<Link>,
 }
 
 impl<'a, 'b> Cells<'a, 'b> {
     fn new(run: &'a mut Run<'b>, system: System, repeat: usize, is_warm: bool) -> Cells<'a, 'b> {
-        Cells { run, system, repeat, is_warm, cpu: CpuUse::default(), between: Vec::new() }
+        Cells {
+            run,
+            system,
+            repeat,
+            is_warm,
+            cpu: CpuUse::default(),
+            watch: None,
+            between: Vec::new(),
+        }
     }
 
     /// All cells of the block. Gives the system back.
@@ -282,9 +298,7 @@ impl<'a, 'b> Cells<'a, 'b> {
     /// What was written before must not be written during the next cell. If that fails, the cell
     /// shows it: its brokers write to the same file system.
     fn settle(&self) {
-        if let Some(data_dir) = self.run.place.data_dir() {
-            let _ = write_back(data_dir);
-        }
+        self.run.book.devices.write_back();
     }
 
     /// `spec` as this system can be told it.
@@ -318,7 +332,13 @@ impl<'a, 'b> Cells<'a, 'b> {
         self.cpu = CpuUse::default();
         let seen = clocks(&access, self.system.bootstrap(), TRAFFIC_PATIENCE).unwrap_or_default();
         let spec = CellSpec { clocks: Clocks::new(seen.iter().map(|(_, one)| *one)), ..spec };
+        let judge = Judge::new(workload, planned);
+        let spec = CellSpec { warmup: judge.warmup, duration: judge.window, ..spec };
+        let (recording, samplers) = self.run.book.devices.record().map_err(RunError::Thread)?;
+        self.watch = Some(Watch { judge, recording: recording.clone() });
         let driven = self.drive_under_faults(&spec, planned.group);
+        drop(samplers);
+        let watch = self.watch.take();
         let Driven { mut outcome, load, events, failovers, group } = match driven {
             Ok(driven) => driven,
             Err(RunError::Driver(DriverError::Stopped)) => return Ok(None),
@@ -332,12 +352,9 @@ impl<'a, 'b> Cells<'a, 'b> {
         let unnamed = (zones.home(), controllers);
         let sent = sample(&self.run.place).zip(before.1).map(|(now, then)| now.since(&then));
         let needed = cell::flushes_needed(workload, planned, &outcome.counts);
-        let data_dir = self.run.place.data_dir().filter(|_| planned.durability.is_synced());
-        let doubt =
-            |dir: &Path| SyncPath::capture(dir).doubt(planned.durability, needed, sent.as_ref());
         let surroundings = Surroundings {
             nodes: self.system.seen().map(|it| self.nodes(it, &used)).unwrap_or_default(),
-            power_loss_doubt: data_dir.and_then(doubt),
+            power_loss_doubt: recording.power_loss_doubt(workload, planned, needed),
             device: sent.map_or_else(|| "unknown".into(), |sent| sent.to_json()),
             contamination: HostSample::sample().since(&before.0).to_json(),
             events,
@@ -349,10 +366,18 @@ impl<'a, 'b> Cells<'a, 'b> {
         };
         self.record_storage(planned, &storage, &spec.clocks, &mut outcome);
         self.run.book.clocks = seen;
-        let evidence = baseline.evidence(&self.system, &spec.topic, load, self.cpu.cpus("driver"));
+        if let Some(watch) = watch {
+            watch.finish(repeat, &outcome, &mut self.run.book.machine[planned.index]);
+        }
+        let mut evidence =
+            baseline.evidence(&self.system, &spec.topic, load, self.cpu.cpus("driver"));
+        evidence.placement = evidence.placement.or_else(|| {
+            let hosts = self.run.book.devices.remote_affinities()?;
+            remote_placement(&hosts, planned.cluster.shards, workload.cluster.pin)
+        });
         self.run.book.evidence[planned.index].push(evidence);
         let history = outcome.history.clone();
-        let mut measured = cell::measured(repeat, workload.load.duration, outcome, surroundings);
+        let mut measured = cell::measured(repeat, spec.duration, outcome, surroundings);
         if let (Some(history), Some(cluster)) = (history, self.system.audited()) {
             self.run.progress.note(&format!("{name}: reading every replica back"));
             let promise = audit::promise(workload, planned);

@@ -16,6 +16,8 @@ use crate::results::{described, schema, time};
 use crate::types::BrokerId;
 
 use super::audit;
+use super::block::machine::MachineUse;
+use super::devices::Devices;
 use super::floors::RunFloors;
 
 /// More than two readings of a clock on a loaded machine are apart.
@@ -43,6 +45,9 @@ pub(super) struct Book {
     pub(super) storage: Vec<Vec<Storage>>,
     /// One for each of `repeats`.
     pub(super) evidence: Vec<Vec<Evidence>>,
+    /// Per cell.
+    pub(super) machine: Vec<MachineUse>,
+    pub(super) devices: Devices,
     /// Per mode whose rates are shares: what was found.
     saturations: Vec<(Cell, Saturation)>,
     /// Per cell: why a repeat is missing.
@@ -63,6 +68,8 @@ impl Book {
             repeats: (0..cells).map(|_| Vec::new()).collect(),
             storage: vec![Vec::new(); cells],
             evidence: vec![Vec::new(); cells],
+            machine: vec![MachineUse::default(); cells],
+            devices: Devices::default(),
             saturations: Vec::new(),
             failures: vec![None; cells],
             power_loss_doubt: None,
@@ -124,6 +131,7 @@ impl Book {
             let mut cell = measured::cell(workload, planned, repeats, floors.of(workload, planned));
             cell.storage = Storage::merged(&self.storage[planned.index], &cell.counts);
             observed::apply(workload, &mut cell, repeats, &self.evidence[planned.index]);
+            self.machine[planned.index].apply(&mut cell, workload.load.until_steady);
             if !workload.faults.is_empty() {
                 cell.warnings.extend(audit::beyond_guarantee(workload, planned));
             }
@@ -202,7 +210,7 @@ impl Book {
                     Some(format!("{}: {}", cell.name, cell.status_reason.as_deref()?))
                 }),
             },
-            environment: environment.to_json(),
+            environment: self.devices.added_to(environment.to_json()),
             floors: floors.to_json(),
             workload: described::workload(workload),
             sweeps: sweeps(workload, &planned, &cells, |mode| self.saturation(mode).cloned()),

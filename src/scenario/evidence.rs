@@ -12,7 +12,7 @@ use super::reason::with_sources;
 use crate::client::blocking::Client;
 use crate::client::traffic::{BrokerStatus, statuses};
 use crate::engine::allowed_cpus;
-use crate::environment::cpu::topology::{cores_of, process_cpus};
+use crate::environment::cpu::topology::{Affinities, process_cpus};
 use crate::measure::evidence::LoadEvidence;
 use crate::measure::store_health::{FAILURES, FALLBACK_BYTES, LAST_ERROR};
 use crate::results::observed::evidence::{
@@ -146,19 +146,35 @@ fn topic_configs(system: &System, name: &str) -> Result<BTreeMap<String, String>
 
 fn placement(cluster: &Cluster, shards: usize) -> Option<PlacementEvidence> {
     cluster.processes().next()?;
-    let mut cpus = BTreeMap::from([("driver".to_owned(), allowed_cpus().ok()?)]);
+    let mut processes = vec![("driver".to_owned(), allowed_cpus().ok()?)];
     for (name, pid) in cluster.processes() {
-        let name = if name.starts_with("controller") { "controller" } else { name };
-        let known = cpus.entry(name.to_owned()).or_default();
-        known.extend(process_cpus(pid)?);
-        known.sort_unstable();
-        known.dedup();
+        processes.push((name.to_owned(), process_cpus(pid)?));
     }
-    let cores = cores_of(&cpus.values().flatten().copied().collect::<Vec<_>>()).len();
+    let Affinities { cpus, cores, shares_cores, .. } = Affinities::of(processes);
     Some(PlacementEvidence {
-        shares_cores: cpus.values().map(|cpus| cores_of(cpus).len()).sum::<usize>() > cores,
+        shares_cores,
         cores,
         cores_needed: Placement::cores_needed(cluster.brokers().len(), shards),
         cpus,
     })
+}
+
+/// The CPUs on all remote `hosts`, with the core counts of the one that is worst off.
+pub(super) fn remote_placement(
+    hosts: &[(&str, Affinities)],
+    shards: usize,
+    pin: bool,
+) -> Option<PlacementEvidence> {
+    let of_host = |(_, host): &(&str, Affinities)| {
+        let needs = |name: &String| if name == "controller" { 1 } else { shards };
+        let needed: usize = host.cpus.keys().map(needs).sum();
+        // Alone on its host, a node shares no core whether it is pinned or not.
+        (host.cores < needed, host.shares_cores || (!pin && host.is_unconfined), host.cores, needed)
+    };
+    let (is_short, shares_cores, cores, cores_needed) = hosts.iter().map(of_host).max()?;
+    let mut cpus = BTreeMap::new();
+    for (address, host) in hosts {
+        cpus.extend(host.cpus.iter().map(|(name, it)| (format!("{name}@{address}"), it.clone())));
+    }
+    Some(PlacementEvidence { cpus, shares_cores: shares_cores || is_short, cores, cores_needed })
 }

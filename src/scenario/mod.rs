@@ -23,6 +23,7 @@ mod book;
 pub mod cell;
 mod cpu_use;
 mod deprecated;
+mod devices;
 mod evidence;
 mod faulted;
 pub mod floors;
@@ -45,6 +46,7 @@ mod roles;
 pub mod run;
 mod saturation;
 mod space;
+mod steady;
 pub mod subject;
 mod traffic;
 

@@ -13,7 +13,7 @@ use crate::client::run_topics::RunTopics;
 use crate::config::workload::Workload;
 use crate::driver::error::DriverError;
 use crate::driver::schedule::RateError;
-use crate::environment::{Environment, FloorError, try_flushes};
+use crate::environment::{Environment, FloorError};
 use crate::measure::clock::BothClocks;
 use crate::results::schema;
 use crate::system::embedded::ClusterError;
@@ -23,6 +23,7 @@ use super::block::Run;
 use super::book::{Book, Origin};
 #[allow(deprecated, reason = "keeps a released path")]
 pub use super::deprecated::preflight;
+use super::devices;
 use super::floors::RunFloors;
 use super::member_hosts::MemberHostError;
 use super::objects::RunObjects;
@@ -195,24 +196,21 @@ fn in_folder(
         progress.note(&format!("copying this program to {} hosts", file.hosts.len()));
         let hosts = Hosts::prepare(file, &premises.executable, &settings.run_id)?;
         let place = Place::Here { premises, folder: folder.path(), hosts: Some(&hosts) };
-        let ran = run_rounds(&mut Run::new(settings, place, stop, progress, book));
+        let ran = {
+            let mut run = Run::new(settings, place, stop, progress, book);
+            devices::attach(&mut run).and_then(|()| run_rounds(&mut run))
+        };
         book.warnings.push(subject::elsewhere(file));
         book.warnings.extend(hosts.clear());
-        book.power_loss_doubt = Some("flushes on other hosts are not counted".to_owned());
         return ran.map(|()| (environment, RunFloors::default()));
     }
-    if workload.matrix.durabilities.iter().any(|mode| mode.is_synced()) {
-        book.power_loss_doubt = try_flushes(folder.path());
-        if let Some(doubt) = &book.power_loss_doubt {
-            progress.note(&format!("syncs are not shown to survive power loss: {doubt}"));
-        }
-    }
+    let place = Place::Here { premises, folder: folder.path(), hosts: None };
+    devices::attach(&mut Run::new(settings, place, stop, progress, book))?;
     let wants_floors = premises.floors;
     let before = match wants_floors {
         true => floors_before(workload, folder.path(), stop, progress)?,
         false => RunFloors::default(),
     };
-    let place = Place::Here { premises, folder: folder.path(), hosts: None };
     run_rounds(&mut Run::new(settings, place, stop, progress, book))?;
     if stop.load(Ordering::Relaxed) || !wants_floors {
         return Ok((environment, before));
@@ -246,6 +244,7 @@ fn floors_before(
 }
 
 fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
+    devices::precondition(run)?;
     for round in run.settings.workload.rounds() {
         for (index, block) in run.place.blocks(round.blocks).iter().enumerate() {
             if run.is_stopped() {

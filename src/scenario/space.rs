@@ -1,15 +1,37 @@
 //! Disk space of a run: a retention limit if it would not fit, and the directory of its journals.
 
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
 use crate::config::units::show_size;
-use crate::environment::{direct_io, require_free_space};
+use crate::config::workload::Workload;
+use crate::environment::{NotEnoughSpace, direct_io, require_free_space};
 
 use super::progress::Progress;
 use super::run::{RunError, Settings};
-use super::subject::{RunFolder, Subject, UnfitError};
+use super::subject::{Premises, RunFolder, Subject, UnfitError};
 
 /// What a run that chooses its own retention limit aims to stay within. It does not depend on the
 /// free space unless that is scarce, so that runs choose the same limit and can be compared.
 const BUDGET_BYTES: u64 = 6_000_000_000;
+
+/// Checks that each broker's file system has room for its share of `bytes`, which all replicas
+/// together take. A broker holds at most one replica of everything.
+pub(super) fn require(
+    premises: &Premises,
+    workload: &Workload,
+    bytes: u64,
+) -> Result<(), NotEnoughSpace> {
+    let (brokers, replicas) = (workload.cluster.brokers, workload.cluster.replication_factor);
+    let directories: Vec<&Path> =
+        premises.data_dirs(workload).into_iter().cycle().take(brokers).collect();
+    let filesystem = |directory: &Path| directory.metadata().map(|it| it.dev()).ok();
+    directories.iter().try_for_each(|directory| {
+        let here = directories.iter().filter(|it| filesystem(it) == filesystem(directory)).count();
+        let share = if here < replicas { bytes / replicas as u64 * here as u64 } else { bytes };
+        require_free_space(directory, share)
+    })
+}
 
 /// `settings`, with a retention limit if the workload has none and fits the disk only with one.
 pub(super) fn with_retention(settings: &Settings, progress: &Progress) -> Settings {
@@ -20,11 +42,11 @@ pub(super) fn with_retention(settings: &Settings, progress: &Progress) -> Settin
         && workload.cluster.retention_bytes.is_none()
         // Objects in local folders are not bounded by a topic's retention.
         && !workload.matrix.replications.iter().any(|replication| replication.has_store())
-        && let Err(short) = require_free_space(&premises.data_dir, workload.planned_bytes())
+        && let Err(short) = require(premises, workload, workload.planned_bytes())
     {
         let limit = workload.retention_within(BUDGET_BYTES.min(short.free_bytes / 2));
         workload.cluster.retention_bytes = Some(limit);
-        if require_free_space(&premises.data_dir, workload.planned_bytes()).is_err() {
+        if require(premises, workload, workload.planned_bytes()).is_err() {
             return settings.clone();
         }
         let note = format!(

@@ -11,7 +11,7 @@ use crate::config::hosts::HostFile;
 use crate::config::workload::{Fault, Workload};
 use crate::environment::{
     DirectIoUnavailable, LimitFacts, NotEnoughSpace, UringUnavailable, direct_io,
-    require_free_space, require_locked_memory, uring_available,
+    require_locked_memory, uring_available,
 };
 use crate::object_storage::StoreError;
 use crate::system::external::External;
@@ -122,7 +122,6 @@ impl Premises {
     /// # Errors
     /// [`UnfitError`], naming the directory and what is missing.
     pub(super) fn check(&self, workload: &Workload) -> Result<(), UnfitError> {
-        let data_dir = &self.data_dir;
         if self.hosts.is_some() {
             // What the nodes need their hosts have or lack: each says so itself when it starts.
             check_hosts(workload)?;
@@ -135,9 +134,17 @@ impl Premises {
         }
         if let Some(mode) = workload.matrix.durabilities.iter().find(|mode| mode.is_direct()) {
             let direct = |source| UnfitError::Direct { mode: mode.name(), source };
-            direct_io(data_dir).map_err(direct)?;
+            for directory in self.data_dirs(workload).into_iter().take(workload.cluster.brokers) {
+                direct_io(directory).map_err(direct)?;
+            }
         }
-        Ok(require_free_space(data_dir, workload.planned_bytes())?)
+        Ok(super::space::require(self, workload, workload.planned_bytes())?)
+    }
+
+    /// All local data directories, in order.
+    pub(super) fn data_dirs<'a>(&'a self, workload: &'a Workload) -> Vec<&'a Path> {
+        let all = [&self.data_dir].into_iter().chain(&workload.cluster.more_data_dirs);
+        all.map(PathBuf::as_path).collect()
     }
 }
 
@@ -155,6 +162,11 @@ fn check_hosts(workload: &Workload) -> Result<(), UnfitError> {
             workload.cluster.journal_directory.is_some(),
             "cluster.journal_directory",
             "which keeps all files of a node in its host's data directory",
+        ),
+        (
+            !workload.cluster.more_data_dirs.is_empty(),
+            "a second --data",
+            "whose file lists each host's directories: data = [\"/mnt/a\", \"/mnt/b\"]",
         ),
         (workload.group.is_some(), "group", "whose members are measured by one clock"),
         (
@@ -269,7 +281,7 @@ pub(super) fn warnings(external: &External) -> Vec<String> {
 pub(super) fn elsewhere(file: &HostFile) -> String {
     let names: Vec<&str> = file.hosts.iter().map(|host| host.ssh.as_str()).collect();
     format!(
-        "the nodes ran on {}: environment, device and interference are those of the machine that \
+        "the nodes ran on {}: environment (except data_directories) and interference are those of the machine that \
          drove, floors were not measured, and when a controller decided is told by its wall clock",
         names.join(", ")
     )
@@ -298,7 +310,10 @@ impl RunFolder {
     /// # Errors
     /// The system's.
     pub fn create(data_dir: &Path, run_id: &str) -> std::io::Result<RunFolder> {
-        let path = data_dir.join(format!("ackmark-run-{run_id}"));
+        RunFolder::at(data_dir.join(format!("ackmark-run-{run_id}")))
+    }
+
+    pub(super) fn at(path: PathBuf) -> std::io::Result<RunFolder> {
         std::fs::create_dir(&path).map(|()| RunFolder(path))
     }
 

@@ -251,6 +251,17 @@ impl Child {
         }
     }
 
+    /// Sends one line and returns the line it responds with. After a failure it is killed, so that
+    /// a late response is not taken for the next one.
+    pub(super) fn call(&mut self, line: &str, timeout: Duration) -> io::Result<String> {
+        let response =
+            self.line.say(line).ok().and_then(|()| self.said.lines.recv_timeout(timeout).ok());
+        response.ok_or_else(|| {
+            self.kill();
+            io::Error::other(format!("{} did not respond{}", self.name(), self.said()))
+        })
+    }
+
     /// Whether it still runs.
     ///
     /// # Errors

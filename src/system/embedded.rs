@@ -92,6 +92,8 @@ pub enum ClusterError {
 pub struct Cluster {
     system: SystemKind,
     folder: PathBuf,
+    /// Of the brokers; absolute, or relative to `folder`.
+    data_dirs: Box<[PathBuf]>,
     controllers: Vec<Member>,
     brokers: Vec<Member>,
     relay: Option<Relay>,
@@ -117,8 +119,7 @@ impl Cluster {
     /// As [`Cluster::start`]; pinning leaves cores for so many producer threads.
     pub(crate) fn start_beside(plan: &Plan<'_>, threads: usize) -> Result<Cluster, ClusterError> {
         let folder = &plan.folder;
-        fs::create_dir(folder)
-            .map_err(|source| ClusterError::Files { path: folder.clone(), source })?;
+        let data_dirs = plan.create_folders()?;
         let mut placement = Placement::default();
         if plan.settings.pin && plan.hosts.is_none() {
             let cores = allowed_cores().map_err(cannot_pin)?;
@@ -128,6 +129,7 @@ impl Cluster {
         let mut cluster = Cluster {
             system: plan.kafka.map_or(SystemKind::Ackmark, |_| SystemKind::Kafka),
             folder: folder.clone(),
+            data_dirs,
             controllers: Vec::new(),
             brokers: Vec::new(),
             relay: None,
@@ -149,7 +151,7 @@ impl Cluster {
         let seats = plan.broker_seats().map_err(ClusterError::Port)?;
         for (id, listen) in (1..).map(BrokerId).zip(seats) {
             if let Some(size_bytes) = plan.loop_disk_bytes {
-                let image = folder.join(format!("broker-{id}.image"));
+                let image = cluster.data_dir(id).with_extension("image");
                 let disk = LoopDisk::create(&image, &cluster.data_dir(id), size_bytes)?;
                 cluster.disks.push((id, disk));
             }
@@ -232,7 +234,7 @@ impl Cluster {
             let config = ControllerConfig {
                 node_id: id,
                 listen,
-                data_dir: PathBuf::from(&name),
+                data_dir: plan.data_dir(&name),
                 voters,
                 metrics_listen: plan.metrics_of(plan.settings.brokers + 1 + place, listen),
                 ..controller_config(plan)
@@ -301,7 +303,8 @@ impl Cluster {
 
     /// Holds a broker's partitions.
     pub fn data_dir(&self, broker: BrokerId) -> PathBuf {
-        self.folder.join(format!("broker-{broker}"))
+        let name = PathBuf::from(format!("broker-{broker}"));
+        self.folder.join(self.data_dirs.iter().find(|it| it.ends_with(&name)).unwrap_or(&name))
     }
 
     /// The disk of a broker, if it can lose its page cache.
@@ -422,9 +425,7 @@ fn start(
 ) -> Result<Member, ClusterError> {
     let config = plan.folder.join(format!("{name}.toml"));
     let launch = match plan.hosts {
-        Some(hosts) => {
-            hosts.launch(seat, (&plan.folder, role, name), file, config.with_extension("log"))
-        }
+        Some(hosts) => hosts.launch(seat, (plan, role, name), file, config.with_extension("log")),
         None => {
             fs::write(&config, file)
                 .map_err(|source| ClusterError::Files { path: config.clone(), source })?;

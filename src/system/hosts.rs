@@ -4,6 +4,7 @@
 //! Each has a folder for the run: this program, and the nodes' own folders. A node is started and kept
 //! over a connection of its own (`child::keep`); all else is one command after the other.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fmt;
 use std::fs::{self, File};
@@ -17,7 +18,10 @@ use crate::config::hosts::{Host, HostFile};
 use crate::types::BrokerId;
 
 use super::child::keep::NODES;
-use super::child::{Launch, banner};
+use super::child::{Child, ChildError, Launch, banner};
+use super::embedded::Plan;
+use super::layout;
+use super::monitor::Connection;
 use super::node_files::events_file;
 
 /// Controllers' ports begin so much after the brokers'.
@@ -72,10 +76,10 @@ impl Hosts {
     fn copy_to(&self, host: &Host, executable: &Path) -> Result<(), HostError> {
         let doing = "copy this program there";
         let program = File::open(executable).map_err(|error| self.failed(host, doing, error))?;
-        let [folder, nodes, copy] =
-            ["", NODES, "ackmark"].map(|name| quoted(&self.path(host).join(name)));
+        let (folders, nodes) = (self.in_each(host, ""), self.in_each(host, NODES));
+        let copy = quoted(&self.path(host).join("ackmark"));
         let script = format!(
-            "umask 077 && mkdir {folder} {nodes} && cat > {copy} && chmod 700 {copy} && \
+            "umask 077 && mkdir {folders} {nodes} && cat > {copy} && chmod 700 {copy} && \
              {copy} --version"
         );
         self.run(host, doing, &script, program.into()).map(drop)
@@ -85,18 +89,38 @@ impl Hosts {
     pub fn clear(&self) -> Vec<String> {
         let left = |host: &Host| {
             let error = self.clear_on(host).err()?;
-            Some(format!("{error}; {} is left there", self.path(host).display()))
+            Some(format!("{error}; {} is left there", self.in_each(host, "")))
         };
         self.file.hosts.iter().filter_map(left).collect()
     }
 
     fn clear_on(&self, host: &Host) -> Result<(), HostError> {
-        let script = format!("rm -rf {}", quoted(&self.path(host)));
+        let script = format!("rm -rf {}", self.in_each(host, ""));
         self.run(host, "remove the run's folder", &script, Stdio::null()).map(drop)
     }
 
+    /// The run's folder in each of the host's data directories.
+    fn paths(&self, host: &Host) -> Vec<PathBuf> {
+        host.directories().iter().map(|directory| directory.join(&self.folder)).collect()
+    }
+
+    /// The first, which holds the program.
     fn path(&self, host: &Host) -> PathBuf {
-        Path::new(&host.data).join(&self.folder)
+        self.paths(host).swap_remove(0)
+    }
+
+    /// `name` in each distinct one, as words of a shell.
+    fn in_each(&self, host: &Host, name: &str) -> String {
+        let paths = BTreeSet::from_iter(self.paths(host));
+        Vec::from_iter(paths.iter().map(|path| quoted(&path.join(name)))).join(" ")
+    }
+
+    /// Starts the monitor of the host's devices; its error output goes to `log`.
+    pub(crate) fn monitor(&self, host: &Host, log: PathBuf) -> Result<Connection, ChildError> {
+        let folders = Vec::from_iter(self.paths(host).iter().map(|path| quoted(path))).join(" ");
+        let name = format!("the monitor on {}", host.ssh);
+        let launch = self.command(host, &name, &format!("monitor {folders}"), "", log);
+        Ok(Connection::Remote(Box::new(Child::start(launch)?)))
     }
 
     /// Where broker `id` runs; the first has id 1.
@@ -120,25 +144,34 @@ impl Hosts {
         hosts.zip(after..).map(|(host, n)| SocketAddr::new(host.address, host.port + n)).collect()
     }
 
-    /// How the node that listens at `seat` is started, a member of the cluster `cluster`; its `file` is
+    /// How the node that listens at `seat` is started, a member of `plan`; its `file` is
     /// sent with it, its words are kept in `log`.
     pub(super) fn launch(
         &self,
         seat: SocketAddr,
-        (cluster, role, name): (&Path, &str, &str),
+        (plan, role, name): (&Plan<'_>, &str, &str),
         file: &str,
         log: PathBuf,
     ) -> Launch {
         let hosts = &self.file.hosts;
         let is_its = |host: &&Host| host.address == seat.ip();
         let host = hosts.iter().find(is_its).unwrap_or(&hosts[0]);
-        let path = self.path(host);
-        let script = format!(
-            "exec {} keep {role} {name} --run {} --folder {}",
-            quoted(&path.join("ackmark")),
-            quoted(&path),
-            quoted(Path::new(&node_folder(&folder_name(cluster), name))),
+        let paths = self.paths(host);
+        let slot = layout::slots(plan.settings, hosts.len()).into_iter().find(|it| it.name == name);
+        let mut command = format!(
+            "keep {role} {name} --run {} --folder {}",
+            quoted(&paths[slot.as_ref().map_or(0, |slot| slot.directory(paths.len()))]),
+            quoted(Path::new(&node_folder(&folder_name(&plan.folder), name))),
         );
+        if let Some(slot) = slot.filter(|_| plan.settings.pin) {
+            command += &format!(" --pin {} {} {}", slot.rank, slot.brokers, plan.variant.shards);
+        }
+        self.command(host, name, &command, file, log)
+    }
+
+    /// A subcommand of the copied program that lives as long as its connection.
+    fn command(&self, host: &Host, name: &str, command: &str, file: &str, log: PathBuf) -> Launch {
+        let script = format!("exec {} {command}", quoted(&self.path(host).join("ackmark")));
         Launch {
             name: name.to_owned(),
             executable: PathBuf::from("ssh"),
@@ -156,7 +189,7 @@ impl Hosts {
         let name = folder_name(cluster);
         let bring = |id: BrokerId| {
             let host = self.of_broker(id);
-            let folder = self.node_path(host, &name, &format!("broker-{id}"));
+            let folder = self.broker_path(&name, id);
             let events = quoted(&folder.join(events_file(id)));
             // One that is not there told nothing.
             let script = format!("if test -e {events}; then cat {events}; fi");
@@ -169,9 +202,10 @@ impl Hosts {
         let brought = ids.filter_map(|id| bring(id).err());
         let mut complaints: Vec<String> = brought.map(|error| error.to_string()).collect();
         complaints.extend(self.file.hosts.iter().filter_map(|host| {
-            let nodes = quoted(&self.path(host).join(NODES));
+            let nodes = self.in_each(host, NODES);
             // The name has no character that means something to a shell.
-            let script = format!("cd {nodes} && rm -rf {name}.*");
+            let script =
+                format!("for nodes in {nodes}; do rm -rf \"$nodes\"/{name}.* || exit; done");
             let removed = self.run(host, "remove the nodes' data", &script, Stdio::null());
             Some(removed.err()?.to_string())
         }));
@@ -204,7 +238,7 @@ impl Hosts {
     ) -> Result<Vec<u8>, HostError> {
         let host = self.of_broker(id);
         let name = format!("broker-{id}");
-        let data = self.node_path(host, &folder_name(cluster), &name).join(&name);
+        let data = self.broker_path(&folder_name(cluster), id).join(&name);
         let program = quoted(&self.path(host).join("ackmark"));
         let script = format!("{program} read-log {}", quoted(&data));
         let doing = "have a broker's log read";
@@ -216,8 +250,10 @@ impl Hosts {
         self.run(host, doing, &script, theirs.into())
     }
 
-    fn node_path(&self, host: &Host, cluster: &str, name: &str) -> PathBuf {
-        self.path(host).join(NODES).join(node_folder(cluster, name))
+    fn broker_path(&self, cluster: &str, id: BrokerId) -> PathBuf {
+        let paths = self.paths(self.of_broker(id));
+        let rank = usize::try_from(id.0 - 1).unwrap_or(0) / self.file.hosts.len();
+        paths[rank % paths.len()].join(NODES).join(node_folder(cluster, &format!("broker-{id}")))
     }
 
     fn arguments(&self, host: &Host, script: &str) -> Vec<OsString> {

@@ -17,13 +17,14 @@ use crate::types::BrokerId;
 
 use super::child::{Launch, end_with_parent};
 use super::embedded::ClusterError;
+use super::layout;
 
 /// 16 bytes as Kafka writes UUIDs.
 const CLUSTER_ID: &str = "YWNrbWFyay1rYWZrYS0wMQ";
-/// What Kafka's start script gives a node, with a heap that lets four share a host.
-const NODE_OPTIONS: [&str; 7] = [
-    "-Xms256m",
-    "-Xmx256m",
+/// The controller holds little metadata here.
+const CONTROLLER_HEAP_BYTES: u64 = 256 << 20;
+/// What Kafka's start script gives a node, besides the heap.
+const NODE_OPTIONS: [&str; 5] = [
     "-XX:+UseG1GC",
     "-XX:MaxGCPauseMillis=20",
     "-XX:InitiatingHeapOccupancyPercent=35",
@@ -125,7 +126,7 @@ impl Nodes<'_> {
         let (name, id) = ("controller", BrokerId(CONTROLLER_NODE_ID));
         let file = self.write_properties(name, id, &own)?;
         self.format(&file)?;
-        Ok(self.launch(name, &file, listen))
+        Ok(self.launch(name, &file, listen, CONTROLLER_HEAP_BYTES))
     }
 
     pub(super) fn broker(&self, id: BrokerId, listen: SocketAddr) -> Result<Launch, ClusterError> {
@@ -135,15 +136,22 @@ impl Nodes<'_> {
             ("inter.broker.listener.name", "PLAINTEXT".to_owned()),
         ];
         own.extend(self.settings.zones.of(id).map(|zone| ("broker.rack", zone.to_owned())));
+        own.extend(
+            self.settings.kafka_properties.iter().map(|(key, value)| (&**key, value.clone())),
+        );
         let name = format!("broker-{id}");
         let file = self.write_properties(&name, id, &own)?;
         // All that formatting gives a broker; a Java process for each takes seconds.
-        let data_dir = self.folder.join(&name);
+        let data_dir = self.data_dir(&name);
         fs::create_dir(&data_dir)
             .map_err(|source| ClusterError::Files { path: data_dir.clone(), source })?;
         let properties = format!("version=1\ncluster.id={CLUSTER_ID}\nnode.id={id}\n");
         write(&data_dir.join("meta.properties"), &properties)?;
-        Ok(self.launch(&name, &file, listen))
+        Ok(self.launch(&name, &file, listen, self.settings.kafka_heap_bytes))
+    }
+
+    fn data_dir(&self, name: &str) -> PathBuf {
+        self.folder.join(layout::data_dir(self.settings, self.folder, name))
     }
 
     fn logging(&self) -> PathBuf {
@@ -156,12 +164,18 @@ impl Nodes<'_> {
         id: BrokerId,
         own: &[(&str, String)],
     ) -> Result<PathBuf, ClusterError> {
-        let data_dir = self.folder.join(name);
+        let data_dir = self.data_dir(name);
         let node = [("node.id", id.to_string()), ("log.dirs", data_dir.display().to_string())];
         let shared = self.shared();
         let lines = own.iter().chain(&node).chain(&shared);
-        let text: String = lines.map(|(key, value)| format!("{key}={value}\n")).collect();
+        let text: String = lines.clone().map(|(key, value)| format!("{key}={value}\n")).collect();
         let file = self.folder.join(format!("{name}.properties"));
+        let mut seen = std::collections::BTreeSet::new();
+        if let Some(key) = lines.map(|(key, _)| key).find(|key| !seen.insert(*key)) {
+            let problem =
+                format!("cluster.kafka_properties must not set {key}, which the run sets");
+            return Err(ClusterError::Files { path: file, source: io::Error::other(problem) });
+        }
         write(&file, &text)?;
         Ok(file)
     }
@@ -206,11 +220,13 @@ impl Nodes<'_> {
         ]
     }
 
-    fn launch(&self, name: &str, properties: &Path, listen: SocketAddr) -> Launch {
+    fn launch(&self, name: &str, properties: &Path, listen: SocketAddr, heap_bytes: u64) -> Launch {
         let mut logging = OsString::from("-Dlog4j2.configurationFile=");
         logging.push(self.logging());
         let mut arguments: Vec<OsString> = NODE_OPTIONS.iter().map(OsString::from).collect();
         arguments.extend([
+            format!("-Xms{}m", heap_bytes >> 20).into(),
+            format!("-Xmx{}m", heap_bytes >> 20).into(),
             logging,
             format!("-Dackmark.listen={listen}").into(),
             "-cp".into(),
@@ -274,7 +290,8 @@ mod tests {
     #[test]
     fn a_broker_is_told_the_workload_s_settings_by_kafka_s_names() {
         let folder = tempfile::tempdir().expect("a temporary folder");
-        let text = "name = \"n\"\n[cluster]\nsession_timeout = \"2s\"\nheartbeat_interval = \"200ms\"\nzones = \"a\"";
+        let text = "name = \"n\"\n[cluster]\nsession_timeout = \"2s\"\nheartbeat_interval = \"200ms\"\nzones = \"a\"\n\
+                    kafka_heap_bytes = '2GiB'\nkafka_properties = 'num.io.threads=4, a = b'";
         let workload = Workload::from_text(Path::new("n.toml"), text).expect("a good one");
         let jars = Jars { folder: PathBuf::from("jars"), version: String::new() };
         let nodes = Nodes {
@@ -287,6 +304,10 @@ mod tests {
         let launch = nodes.broker(BrokerId(1), listen).expect("a writable folder");
         let file = folder.path().join("broker-1.properties");
         assert_eq!(launch.arguments.last(), Some(&file.clone().into_os_string()));
+        assert!(launch.arguments.contains(&"-Xmx2048m".into()), "{launch:?}");
+        let kafka_properties = vec![("log.dirs".to_owned(), "elsewhere".to_owned())];
+        let settings = &Settings { kafka_properties, ..Settings::plain() };
+        Nodes { settings, ..nodes }.broker(BrokerId(2), listen).expect_err("the run sets it");
         let told = fs::read_to_string(file).expect("it was written");
         let lines: Vec<&str> = told.lines().collect();
         for line in [
@@ -296,6 +317,8 @@ mod tests {
             "broker.session.timeout.ms=2000",
             "broker.heartbeat.interval.ms=200",
             "broker.rack=a",
+            "num.io.threads=4",
+            "a=b",
         ] {
             assert!(lines.contains(&line), "no {line} in\n{told}");
         }

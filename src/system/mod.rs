@@ -18,7 +18,9 @@ pub mod external;
 pub mod hosts;
 pub mod kafka;
 pub mod kept;
+pub(crate) mod layout;
 pub mod member;
+pub(crate) mod monitor;
 pub mod node_files;
 pub mod rest;
 

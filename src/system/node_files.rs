@@ -12,6 +12,7 @@ use crate::config::storage::StorageConfig;
 use crate::types::{BrokerId, StorePlace};
 
 use super::embedded::Plan;
+use super::layout;
 
 /// Controllers listen on a loopback address that no connection on this host starts from, so that
 /// none can take a controller's port while it is down.
@@ -60,7 +61,7 @@ pub(super) fn broker_config(plan: &Plan<'_>, id: BrokerId, doors: &Doors) -> Bro
         cluster_id: cluster_id(plan),
         listen: doors.listen,
         advertised: doors.advertised,
-        data_dir: PathBuf::from(format!("broker-{id}")),
+        data_dir: plan.data_dir(&format!("broker-{id}")),
         controllers: doors.controllers.clone(),
         rack: settings.zones.of(id).map(str::to_owned),
         metrics_listen: usize::try_from(id.0).ok().and_then(|id| plan.metrics_of(id, doors.listen)),
@@ -115,10 +116,7 @@ pub(super) fn broker_config(plan: &Plan<'_>, id: BrokerId, doors: &Doors) -> Bro
 /// `RUN/CLUSTER/broker-ID` below the workload's journal directory, as below the data directory.
 fn journal_directory(plan: &Plan<'_>, id: BrokerId) -> Option<PathBuf> {
     let parent = plan.settings.journal_directory.as_ref()?;
-    let mut path = std::path::absolute(parent).unwrap_or_else(|_| parent.clone());
-    path.extend(plan.folder.parent().and_then(|run| run.file_name()));
-    path.extend(plan.folder.file_name());
-    Some(path.join(format!("broker-{id}")))
+    Some(layout::mirrored(&plan.folder, parent).join(format!("broker-{id}")))
 }
 
 #[cfg(test)]

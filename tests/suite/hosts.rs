@@ -99,10 +99,14 @@ impl Lab {
              UserKnownHostsFile /dev/null\nLogLevel ERROR\n"
         );
         fs::write(self.path("ssh_config"), client).unwrap();
+        fs::create_dir(self.path("disk 0")).unwrap();
         let mut hosts = "ssh_config = \"ssh_config\"\n".to_owned();
         for host in HOSTS {
             let data = self.path(&format!("disk {host}"));
             fs::create_dir(&data).unwrap();
+            // The controller gets the first host's second directory.
+            let mut data = vec![data];
+            data.extend((host == 1).then(|| self.path("disk 0")));
             hosts.push_str(&format!(
                 "[[host]]\nssh = \"10.99.0.{host}\"\naddress = \"10.99.0.{host}\"\ndata = {data:?}\n"
             ));
@@ -163,7 +167,7 @@ impl Lab {
     }
 
     fn left(&self) -> Vec<PathBuf> {
-        let disks = HOSTS.map(|host| self.path(&format!("disk {host}")));
+        let disks = [0, 1, 2, 3].map(|host| self.path(&format!("disk {host}")));
         let entries = disks.iter().flat_map(|disk| fs::read_dir(disk).unwrap());
         entries.map(|entry| entry.unwrap().path()).collect()
     }
@@ -241,6 +245,16 @@ fn a_run_on_three_hosts_loses_nothing_and_says_how_sure_it_is() {
     }
     assert!(report.contains("round trips: driver to broker 2"), "{report}");
 
+    let directories = result.environment["data_directories"].as_array().unwrap();
+    let nodes: Vec<_> = directories.iter().map(|it| &it["nodes"][0]).collect();
+    assert_eq!(nodes, ["broker-1", "controller", "broker-2", "broker-3"]);
+    let devices = if directories[0]["device"] == "unknown" { 0 } else { HOSTS.len() };
+    assert_eq!(cell.devices.len(), devices, "{:?}", cell.devices);
+    assert!(!report.contains("replicas share a device"), "{report}");
+    let pin = cell.observed.iter().find(|it| it.factor == "pin").unwrap();
+    assert_eq!(pin.observed.as_deref(), Some("false"), "{pin:?}");
+    assert_eq!(pin.detail.matches("@10.99.0.").count(), 4, "{pin:?}");
+
     assert_eq!(lab.left(), [""; 0].map(PathBuf::from), "the run's folders are removed");
 }
 
@@ -249,14 +263,17 @@ fn nothing_is_left_on_any_host_when_the_driver_is_gone() {
     let Some(lab) = Lab::build("cut") else { return };
     let mut driver = lab.driving(&workload("600s", ""));
     let mut driver = driver.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-    // The controller is on the first, beside its keeper, its broker and that one's keeper.
+    // The controller is on the first, beside its keeper, its broker and that one's keeper. Each
+    // host has a monitor.
     lab.wait("nodes", || {
-        HOSTS.iter().all(|host| lab.nodes(*host).len() == if *host == 1 { 4 } else { 2 })
+        HOSTS.iter().all(|host| lab.nodes(*host).len() == if *host == 1 { 5 } else { 3 })
     });
+    let controller = lab.nodes(1).into_iter().find(|it| it.contains("controller --config"));
     driver.kill().unwrap();
     driver.wait().unwrap();
     lab.wait("end of the nodes", || HOSTS.iter().all(|host| lab.nodes(*host).is_empty()));
     lab.wait("end of their data", || lab.left().is_empty());
+    assert!(controller.is_some_and(|command| command.contains("/disk 0/")));
 }
 
 /// As after a cable was pulled: the line is open, and nobody speaks.

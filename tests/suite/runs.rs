@@ -2,6 +2,7 @@
 //!
 //! All in page-cache mode, so that any temporary folder will do.
 
+mod devices;
 mod storage;
 
 use std::fs;
@@ -52,6 +53,10 @@ impl Run {
 
     /// The same, with more in the environment.
     pub fn with(variables: &[(&str, &str)], workload: &str) -> Run {
+        Run::spawn(variables, &[], workload)
+    }
+
+    fn spawn(variables: &[(&str, &str)], arguments: &[&str], workload: &str) -> Run {
         let folder = tempfile::tempdir().expect("a temporary folder");
         fs::create_dir(folder.path().join("data")).expect("a writable folder");
         fs::write(folder.path().join("t.toml"), workload).expect("a writable folder");
@@ -59,6 +64,7 @@ impl Run {
         let process = Command::new("env")
             .args(["--default-signal=HUP", env!("CARGO_BIN_EXE_ackmark")])
             .args(["run", "t.toml", "--data", "data", "--out", "out"])
+            .args(arguments)
             .envs(variables.iter().copied())
             .current_dir(folder.path())
             .stdin(Stdio::null())

@@ -3,6 +3,8 @@
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use crate::experiment::hosts::Host;
+
 /// Arrays of tables; a single `[fault]` means `[[fault]]`.
 const REPEATED_TABLES: [&str; 3] = ["fault", "group_event", "host"];
 /// Keys that hold comma-separated text; a list of strings means the same.
@@ -24,7 +26,22 @@ pub(super) fn normalise(table: &mut DeTable<'_>) {
             }
             _ => {}
         }
+        if let ("host", DeValue::Array(hosts)) = (key, value.get_mut()) {
+            for host in hosts.iter_mut() {
+                join_directories(host.get_mut());
+            }
+        }
     }
+}
+
+/// `None` unless the host's `data` is a list of strings.
+fn join_directories(host: &mut DeValue<'_>) -> Option<()> {
+    let DeValue::Table(host) = host else { return None };
+    let data = host.get_mut("data")?.get_mut();
+    let items = data.as_array().filter(|items| !items.is_empty())?;
+    let paths: Option<Vec<_>> = items.iter().map(|item| item.get_ref().as_str()).collect();
+    *data = DeValue::String(paths?.join(Host::SEPARATOR).into());
+    Some(())
 }
 
 fn make_list(value: &mut Spanned<DeValue<'_>>) {

@@ -10,6 +10,7 @@ mod limits;
 mod omb;
 mod raw;
 mod schema;
+mod steady;
 mod target;
 
 pub use crate::experiment::rebalance::event::{self, GroupEvent, GroupEventKind, MemberRole};
@@ -91,6 +92,7 @@ impl Workload {
         self.load.saturation_probe = self.load.saturation_probe.min(duration);
         self.load.level_window = self.load.level_window.min(duration);
         self.load.repeats = 1;
+        self.load.until_steady = false;
         if self.group.is_none() {
             self.load.warmup = self.load.warmup.min(warmup);
         }

@@ -245,6 +245,7 @@ fn load(source: &Source<'_>, workload: &RawWorkload) -> Result<Load, ConfigError
     let has_faults = !workload.fault.is_empty();
     let reader = Reader { source, prefix: "load.", raw };
     let mut load = Load::read(&reader)?;
+    super::steady::resolve(&reader, &mut load, has_faults || workload.group.is_some())?;
     let listed = workload.matrix.get("idempotent");
     let is_set = |value: &Spanned<Scalar>| units::flag(value.get_ref()) == Ok(true);
     let is_idempotent = load.idempotent || listed.iter().flat_map(Spanned::get_ref).any(is_set);

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fs, io};
 
+use serde::{Deserialize, Serialize};
+
 use crate::engine::affinity;
 use crate::environment::text;
 
@@ -50,6 +52,40 @@ pub(crate) fn process_cpus(pid: u32) -> Option<Vec<usize>> {
         .flatten()
         .collect();
     (!cpus.is_empty()).then(|| cpus.into_iter().collect())
+}
+
+/// The CPUs of a run's processes on this host.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Affinities {
+    /// By process; all controllers are one entry.
+    pub(crate) cpus: BTreeMap<String, Vec<usize>>,
+    /// Physical cores that any of them may run on.
+    pub(crate) cores: usize,
+    /// Whether two of them may run on one core.
+    pub(crate) shares_cores: bool,
+    /// Whether one of them may run wherever the caller may.
+    pub(crate) is_unconfined: bool,
+}
+
+impl Affinities {
+    pub(crate) fn of(processes: impl IntoIterator<Item = (String, Vec<usize>)>) -> Affinities {
+        let mut cpus: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+        for (name, allowed) in processes {
+            let name = if name.starts_with("controller") { "controller".to_owned() } else { name };
+            let known = cpus.entry(name).or_default();
+            known.extend(allowed);
+            known.sort_unstable();
+            known.dedup();
+        }
+        let cores = cores_of(&cpus.values().flatten().copied().collect::<Vec<_>>()).len();
+        Affinities {
+            shares_cores: cpus.values().map(|cpus| cores_of(cpus).len()).sum::<usize>() > cores,
+            is_unconfined: affinity::allowed_cpus()
+                .is_ok_and(|all| cpus.values().any(|it| *it == all)),
+            cores,
+            cpus,
+        }
+    }
 }
 
 /// Confines the calling thread until it is dropped. Threads and processes started meanwhile stay

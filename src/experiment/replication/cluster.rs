@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::buckets::BucketUrls;
 use super::election::ElectionConfig;
+use super::kafka::Properties;
 use super::storage::{Directory, PREPARATIONS, SizeLimit};
 use super::zones::{ZoneNames, Zones};
 use crate::experiment::defaults;
@@ -146,12 +147,21 @@ keys! {
         /// retention.bytes of the cells' topics, per partition. With -1 nothing is deleted, unless
         /// the run would not fit the disk: then it chooses a limit and reports it.
         retention_bytes: Option<u64> = key(None, SizeLimit);
+        /// Java heap of each Apache Kafka broker.
+        // Small enough for several brokers on one host.
+        kafka_heap_bytes: u64 = key(256 << 20, bytes(128 << 20..=1 << 40));
+        /// Further properties of Apache Kafka's brokers, such as "num.io.threads=4".
+        kafka_properties: Vec<(String, String)> = key(Vec::new(), Properties);
     }
     besides {
         /// How leaders are elected and recovered; the `[election]` table.
         election: ElectionConfig = ElectionConfig::plain();
         /// Where consumer groups and their offsets are; the `[offsets_topic]` table.
         offsets_topic: OffsetsTopic = OffsetsTopic::plain();
+        /// The data directories after the first: a repeated `--data`.
+        more_data_dirs: Vec<PathBuf> = Vec::new();
+        /// The most ballast per file system, if the drives are preconditioned: `--precondition`.
+        precondition_bytes: Option<u64> = None;
     }
 }
 

@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
+use serde_json::{Value, json};
+
 use crate::experiment::keys::{key, keys};
+use crate::experiment::units::Scalar;
 use crate::experiment::values::{
-    Flag, Ratio, bytes, choice, count, time, time_above_zero, time_up_to,
+    Flag, Ratio, Values, bytes, choice, count, time, time_above_zero, time_up_to,
 };
 use crate::types::Flush;
 
@@ -24,8 +27,8 @@ keys! {
         /// p50 of three in a row is level within 10 %; 0s for none.
         // A virtual machine compiles its hot code while it runs.
         level_window: Duration = key(Duration::ZERO, time());
-        /// Measured time per cell and repeat; at most 24h.
-        duration: Duration = key(Duration::from_secs(5), time_up_to(DURATION_MAX));
+        /// Measured time per cell and repeat; steady: until five rounds are steady.
+        duration: Duration = key(Duration::from_secs(5), Length);
         /// Measured time of each probe of the search for the saturation.
         // An overload of 3 % leaves the cluster 60 ms behind, which is told from a slow sync.
         saturation_probe: Duration = key(Duration::from_secs(2), time_above_zero());
@@ -68,11 +71,53 @@ keys! {
         partitioner: Partitioner = key(Partitioner::RoundRobin, choice(&Partitioner::ALL));
         /// Distinct keys under key-round-robin and key-random.
         key_count: usize = key(10_000, count(1..=1_000_000));
+        /// Upper bound of duration = "steady".
+        duration_max: Duration = key(Duration::from_secs(25 * 60), time_up_to(DURATION_MAX));
+        /// Length of a round of the steady-state test; at least 1s.
+        steady_round: Duration = key(Duration::from_secs(60), time_up_to(DURATION_MAX));
+        /// Written to each device before a cell can be steady; capped at a third of its capacity.
+        // Above the SLC caches of common drives.
+        device_cache_bytes: u64 = key(320 << 30, bytes(0..=1 << 50));
     }
     besides {
         /// Delay of each acknowledgement, as a share of its latency: to show that a gate notices.
         /// Never from a file; 0 but for `--inject-slowdown`, and said loudly in the result.
         injected_slowdown: f64 = 0.0;
+        /// Set by `duration = "steady"`; `duration` is then the upper bound.
+        until_steady: bool = false;
+    }
+}
+
+impl Load {
+    /// Rounds in the window of the steady-state test.
+    pub(crate) const STEADY_ROUNDS: u32 = 5;
+}
+
+/// A time, or "steady", which reads as zero until the workload's reader replaces it.
+struct Length;
+
+impl Values for Length {
+    type Value = Duration;
+
+    fn read(&self, written: &Scalar) -> Result<Duration, String> {
+        if matches!(written, Scalar::Text(text) if text.trim().eq_ignore_ascii_case("steady")) {
+            return Ok(Duration::ZERO);
+        }
+        time_up_to(DURATION_MAX)
+            .read(written)
+            .map_err(|problem| format!("{problem}, or \"steady\""))
+    }
+
+    fn write(&self, value: &Duration) -> Scalar {
+        if value.is_zero() { Scalar::Text("steady".to_owned()) } else { time().write(value) }
+    }
+
+    fn schema(&self) -> Value {
+        json!({ "anyOf": [time_up_to(DURATION_MAX).schema(), { "enum": ["steady"] }] })
+    }
+
+    fn allowed(&self) -> String {
+        format!("{}, or `steady`", time_up_to(DURATION_MAX).allowed())
     }
 }
 

@@ -5,6 +5,7 @@ pub mod buckets;
 pub mod cluster;
 pub mod election;
 pub mod factors;
+mod kafka;
 pub mod load;
 pub mod matrix;
 mod storage;

@@ -4,6 +4,7 @@ use crate::report::{faults, numbers};
 use crate::results::schema::{Cell, Counts, Latency, Repeat, RunResult, Status};
 
 use super::breakdown::{self, Waterfall};
+use super::devices::{self, MetricView};
 use super::figure::{Figure, NONE, micros};
 use super::isr::{self, IsrView};
 use super::rebalance::{self, OwnersView};
@@ -66,6 +67,8 @@ pub struct CellView {
     pub traffic: Option<TrafficView>,
     /// Over time.
     pub timeline: Option<TimelineView>,
+    /// Dirty pages and devices over time.
+    pub metrics: Vec<MetricView>,
     /// A row a repeat.
     pub repeats: Vec<RepeatRow>,
     /// What became of the records: label and number.
@@ -191,6 +194,7 @@ pub fn view(run: &str, result: &RunResult, cell: &Cell) -> CellView {
         owners: rebalance::owners(cell),
         traffic: traffic::view(result, cell),
         timeline,
+        metrics: devices::views(cell, result.cells.len()),
         repeats: cell
             .repeats
             .iter()
@@ -220,7 +224,8 @@ fn gist(cell: &Cell) -> String {
         value.map(|value_ns| format!("{name} {}", micros(*value_ns)))
     };
     let shown: Vec<String> = ["p50", "p99"].into_iter().filter_map(percentile).collect();
-    if shown.is_empty() { "no percentiles".to_owned() } else { shown.join(", ") }
+    let shown = if shown.is_empty() { "no percentiles".to_owned() } else { shown.join(", ") };
+    cell.steady_state.iter().fold(shown, |shown, it| format!("{shown}, {}", it.state))
 }
 
 fn facts(cell: &Cell) -> Vec<(String, String)> {
@@ -256,6 +261,7 @@ fn facts(cell: &Cell) -> Vec<(String, String)> {
         facts.extend(text.map(|text| (label.to_owned(), text)));
     }
     facts.extend(crate::report::storage::facts(cell));
+    facts.extend(crate::report::devices::facts(cell));
     let observed = cell
         .observed
         .iter()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::report::memory;
+use crate::report::{devices, memory};
 use crate::results::schema::RunResult;
 
 use super::figure::NONE;
@@ -54,7 +54,7 @@ pub fn view(result: &RunResult) -> EnvironmentView {
         table.iter().map(|(key, value)| (format!("{prefix}.{key}"), shown(value))).collect()
     };
     EnvironmentView {
-        facts: FACTS.iter().filter_map(fact).collect(),
+        facts: FACTS.iter().filter_map(fact).chain(devices::directories(result)).collect(),
         workload: [keys("load", &workload.load), keys("cluster", &workload.cluster)].concat(),
         guarantees: guarantees(result),
         memory: memory::peaks(result),

@@ -12,6 +12,7 @@ mod breakdown;
 mod cells;
 pub mod chart;
 mod curves;
+mod devices;
 pub(in crate::report) mod doubts;
 mod environment;
 mod figure;

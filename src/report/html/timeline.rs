@@ -147,7 +147,7 @@ fn storage_marks(cell: &Cell, kind: &str, starts: &[f64], seconds_per_point: usi
 }
 
 /// Where each repeat begins on the common axis, and last where the last one ends.
-fn starts(repeats: &[Repeat]) -> Vec<f64> {
+pub(super) fn starts(repeats: &[Repeat]) -> Vec<f64> {
     let mut starts = vec![0.0];
     let mut end = 0.0;
     for repeat in repeats {
@@ -178,7 +178,10 @@ fn values(points: &[Vec<Point>]) -> impl Iterator<Item = u64> + '_ {
 }
 
 /// Between repeats.
-fn dividers<'a>(starts: &'a [f64], x: &'a LinearScale) -> impl Iterator<Item = Mark> + 'a {
+pub(super) fn dividers<'a>(
+    starts: &'a [f64],
+    x: &'a LinearScale,
+) -> impl Iterator<Item = Mark> + 'a {
     let inner = starts.iter().skip(1).take(starts.len().saturating_sub(2));
     inner.map(|start_s| {
         let at = x.share(*start_s);

@@ -83,6 +83,16 @@ pub(super) fn observed(result: &RunResult) -> String {
     titled("observed", lines_by_cell(result, line))
 }
 
+pub(super) fn steady_state(result: &RunResult) -> String {
+    let line = |cell: &Cell| cell.steady_state.iter().map(|it| it.summary()).collect();
+    titled("burst or steady", lines_by_cell(result, line))
+}
+
+pub(super) fn directories(result: &RunResult) -> String {
+    let all = crate::report::devices::directories(result).into_iter();
+    titled("data directories", all.map(|(path, it)| hanging(&format!("{path}:"), &it)).collect())
+}
+
 /// A line for each cell that has a text, or a single one if all have the same.
 fn lines_by_cell(result: &RunResult, text: impl Fn(&Cell) -> String) -> Vec<String> {
     let mut texts: Vec<(&str, String)> =

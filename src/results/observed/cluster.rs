@@ -152,7 +152,7 @@ pub(super) fn replication(context: &Context<'_>) -> Observation {
 
 pub(super) fn pin(context: &Context<'_>) -> Observation {
     let Some(placement) = &context.evidence.placement else {
-        return context.unobserved("the nodes were not started on this host");
+        return context.unobserved("the nodes' processes could not be inspected");
     };
     let of_process = |(name, cpus): (&String, &Vec<usize>)| format!("{name} {}", cpu_list(cpus));
     let cpus = placement.cpus.iter().map(of_process).collect::<Vec<_>>().join("; ");

@@ -20,7 +20,7 @@ pub(crate) struct Evidence {
     pub(crate) topic: Result<TopicEvidence, String>,
     /// The topic's effective settings, or why they could not be read.
     pub(crate) topic_configs: Result<BTreeMap<String, String>, String>,
-    /// `None` unless the nodes are child processes on this host.
+    /// `None` unless the nodes were started by this run.
     pub(crate) placement: Option<PlacementEvidence>,
 }
 

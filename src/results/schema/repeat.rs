@@ -51,7 +51,7 @@ pub struct Repeat {
     pub group: Option<GroupRepeat>,
     /// The processes of the cluster at the end of this repeat; their use counts from their start.
     pub nodes: Vec<Node>,
-    /// The data directory's device before and after, as the kernel counts.
+    /// The first data directory's device before and after, as the kernel counts.
     pub device: Value,
     /// Interference seen meanwhile: steal, pressure, throttling.
     pub contamination: Value,

@@ -14,6 +14,7 @@ use crate::driver::spec::CellSpec;
 use crate::driver::{self, Phase};
 use crate::engine::allowed_cpus;
 use crate::measure::evidence::LoadEvidence;
+use crate::scenario::cpu_use::CpuUse;
 use crate::scenario::faulted::{self, Driven};
 use crate::scenario::place::Place;
 use crate::scenario::reason::with_sources;
@@ -72,7 +73,7 @@ impl Cells<'_, '_> {
         spec: &CellSpec,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
         let options = self.driver_options();
-        let Cells { run: Run { progress, stop, .. }, system, cpu, .. } = self;
+        let Cells { run: Run { progress, stop, .. }, system, cpu, watch, .. } = self;
         let deadline = Instant::now() + REGISTER_PATIENCE;
         let bootstrap = system.bootstrap();
         let mut is_told = false;
@@ -80,6 +81,14 @@ impl Cells<'_, '_> {
             let halt = AtomicBool::new(false);
             let mut show = |now: driver::Progress| {
                 cpu.look(system.seen(), &now);
+                if let Some((warmup, note)) = watch.as_mut().and_then(|it| it.observe(&now)) {
+                    options.warmup_ns.store(warmup.as_nanos() as u64, Ordering::Relaxed);
+                    progress.event(&note);
+                }
+                if now.phase == Phase::WarmUp {
+                    // Forgets a window that was discarded.
+                    *cpu = CpuUse::default();
+                }
                 progress.cell_goes_on(now);
                 // A node that ended leaves a topic that never gets ready; under load the run goes
                 // on and shows what the loss does to it.

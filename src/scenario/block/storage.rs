@@ -33,8 +33,10 @@ impl Cells<'_, '_> {
         let earlier = earlier.map(|sample| &sample.reports);
         let reports =
             storage_reports(&self.system.access(), self.system.bootstrap(), TIMEOUT, earlier);
-        let journals = self.run.settings.workload.cluster.journal_directory.as_deref();
-        let device_bytes = self.run.place.data_dir().and_then(|data| device_bytes(data, journals));
+        let cluster = &self.run.settings.workload.cluster;
+        let others = cluster.more_data_dirs.iter().chain(&cluster.journal_directory);
+        let device_bytes =
+            self.run.place.data_dir().and_then(|it| device_bytes(it, others.map(AsRef::as_ref)));
         StorageSample { reports, device_bytes }
     }
 
@@ -109,10 +111,10 @@ impl Cells<'_, '_> {
     }
 }
 
-/// Written so far to the devices of both directories, after write-back.
-fn device_bytes(data: &Path, journals: Option<&Path>) -> Option<u64> {
+/// Written so far to the devices of the directories, after write-back.
+fn device_bytes<'a>(data: &'a Path, others: impl Iterator<Item = &'a Path>) -> Option<u64> {
     let mut by_device = BTreeMap::new();
-    for directory in [data].into_iter().chain(journals) {
+    for directory in [data].into_iter().chain(others) {
         let name = DeviceFacts::capture(directory)?.name;
         write_back(directory).ok()?;
         by_device.insert(name, DeviceCounters::sample(directory)?.written_bytes);

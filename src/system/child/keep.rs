@@ -29,12 +29,12 @@ const BEAT_INTERVAL: Duration = Duration::from_secs(2);
 pub const SILENCE_MAX: Duration = Duration::from_secs(15);
 
 /// Says only that the line stands.
-const BEAT: &str = ":";
+pub(in crate::system) const BEAT: &str = ":";
 /// Before the number of a question for what the node has used so far, and before the answer: that number, a
 /// blank, JSON.
 pub(super) const USE: &str = ":use ";
 /// Before a signal's number.
-const SIGNAL: &str = ":signal ";
+pub(in crate::system) const SIGNAL: &str = ":signal ";
 
 /// Below the folder that a host holds for a run: the nodes' own.
 pub const NODES: &str = "nodes";
@@ -112,7 +112,7 @@ pub struct Keeper {
     pub silence_max: Duration,
 }
 
-enum Event {
+pub(in crate::system) enum Event {
     Said(String),
     /// The line was closed.
     Closed,
@@ -207,14 +207,19 @@ impl Keeper {
     fn clear(&self, folder: &Path) {
         // What cannot be removed has the run's name on it.
         let _ = fs::remove_dir_all(folder);
-        if fs::remove_dir(self.run.join(NODES)).is_ok() {
-            let _ = fs::remove_dir_all(&self.run);
-        }
+        remove_if_unused(&self.run);
+    }
+}
+
+/// Removes a run's folder unless it holds a node's.
+pub(in crate::system) fn remove_if_unused(run: &Path) {
+    if fs::remove_dir(run.join(NODES)).is_ok() {
+        let _ = fs::remove_dir_all(run);
     }
 }
 
 /// Hands on the lines of standard input.
-fn listen(tells: Sender<Event>) -> io::Result<()> {
+pub(in crate::system) fn listen(tells: Sender<Event>) -> io::Result<()> {
     let listen = move || {
         let lines = io::stdin().lock().lines().map_while(Result::ok);
         // Nobody listens any more once the node has ended.

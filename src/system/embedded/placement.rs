@@ -4,7 +4,9 @@
 //! hardware thread of each of its cores, so SMT siblings stay idle, and a broker stays within one
 //! NUMA node where it fits. With too few, hardware threads are dealt out evenly.
 
-use crate::environment::cpu::topology::Core;
+use std::io;
+
+use crate::environment::cpu::topology::{Confinement, Core, allowed_cores};
 
 /// CPU numbers by process; all empty if nothing is pinned.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -50,6 +52,18 @@ impl Placement {
         let mut take = |count: usize| next.by_ref().take(count).collect::<Vec<_>>();
         let brokers = (0..brokers).map(|_| take(shards)).collect();
         Placement { brokers, driver: take(threads.min(cpus.len())), controllers: take(1) }
+    }
+
+    /// On a host without the driver, confines the caller to the CPUs of the `broker` at that index,
+    /// or else to the controllers'.
+    pub(crate) fn confine_remote(
+        broker: Option<usize>,
+        brokers: usize,
+        shards: usize,
+    ) -> io::Result<Option<Confinement>> {
+        let plan = Placement::plan(&allowed_cores()?, brokers.max(1), shards.max(1), 1);
+        // The driver's CPUs are the first that the brokers leave.
+        Confinement::to(broker.map_or(&plan.driver[..], |index| plan.broker(index)))
     }
 
     /// Of the broker at `index`, from 0.

@@ -1,14 +1,17 @@
 //! What a cluster is started from, and where its nodes are to listen.
 
+use std::fs;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use super::ClusterError;
 use crate::config::cells::ClusterVariant;
 use crate::config::workload::{Cluster as Settings, GroupExperiment, Workload};
 use crate::system::child::free_addresses;
 use crate::system::hosts::Hosts;
 use crate::system::kafka::Jars;
+use crate::system::layout;
 use crate::system::node_files::{BROKER_ADDRESS, CONTROLLER_ADDRESS};
 use crate::types::{DurabilityMode, EngineKind};
 
@@ -63,6 +66,22 @@ impl<'a> Plan<'a> {
             kafka: None,
             hosts: None,
         }
+    }
+
+    /// The data directory of node `name` as its file gives it: absolute, or relative to the folder.
+    pub(in crate::system) fn data_dir(&self, name: &str) -> PathBuf {
+        layout::data_dir(self.settings, &self.folder, name)
+    }
+
+    /// Makes the cluster's folder in every data directory. Returns the brokers' data directories.
+    pub(super) fn create_folders(&self) -> Result<Box<[PathBuf]>, ClusterError> {
+        fs::create_dir(&self.folder)
+            .map_err(|source| ClusterError::Files { path: self.folder.clone(), source })?;
+        for directory in &self.settings.more_data_dirs {
+            let path = layout::mirrored(&self.folder, directory);
+            fs::create_dir_all(&path).map_err(|source| ClusterError::Files { path, source })?;
+        }
+        Ok((1..=self.settings.brokers).map(|id| self.data_dir(&format!("broker-{id}"))).collect())
     }
 
     /// Where its brokers are to listen.

@@ -1,0 +1,94 @@
+//! Whether a cell measured a steady state or a burst.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::schema::Cell;
+
+/// The verdict on all repeats of a cell.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct SteadyState {
+    /// `steady` if every repeat was level and began after the buffers were full, else `burst`.
+    pub state: String,
+    /// What every repeat had crossed by its end, of `segment-roll`, `write-back`, `retention`,
+    /// `device-cache` and `device-capacity`.
+    pub crossed: Vec<String>,
+    /// Why the first repeat that was a burst was one.
+    pub reasons: Vec<String>,
+    /// One per repeat.
+    pub windows: Vec<SteadyWindow>,
+}
+
+/// The measured part of one repeat.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct SteadyWindow {
+    /// From 0.
+    pub repeat: usize,
+    /// The load before it, including windows that were discarded.
+    pub warmup_s: f64,
+    /// Its five rounds; none if it was too short to be judged.
+    pub rounds: Vec<SteadyRound>,
+}
+
+/// A fifth of a measured part.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct SteadyRound {
+    /// Acknowledged (`acks=0`: sent).
+    pub records_per_s: f64,
+    /// Null where the sample is too small.
+    pub p50_ns: Option<u64>,
+    /// Null where the sample is too small.
+    pub p99_ns: Option<u64>,
+}
+
+impl SteadyState {
+    pub(crate) fn new(window: SteadyWindow, crossed: &[&str], reasons: Vec<String>) -> SteadyState {
+        SteadyState {
+            state: if reasons.is_empty() { "steady" } else { "burst" }.to_owned(),
+            crossed: crossed.iter().map(|name| (*name).to_owned()).collect(),
+            reasons,
+            windows: vec![window],
+        }
+    }
+
+    /// Adds this repeat to the verdict on its cell.
+    pub(crate) fn add_to(self, verdict: &mut Option<SteadyState>) {
+        let Some(all) = verdict else {
+            *verdict = Some(self);
+            return;
+        };
+        all.crossed.retain(|name| self.crossed.contains(name));
+        all.windows.extend(self.windows);
+        if all.reasons.is_empty() {
+            (all.state, all.reasons) = (self.state, self.reasons);
+        }
+    }
+
+    /// In one line.
+    pub(crate) fn summary(&self) -> String {
+        let detail = match self.reasons.is_empty() {
+            true => {
+                let longest = self.windows.iter().map(|it| it.warmup_s).fold(0.0, f64::max);
+                format!("after {longest:.0} s")
+            }
+            false => format!("({})", self.reasons.join("; ")),
+        };
+        let crossed = match self.crossed.is_empty() {
+            true => "neither write-back nor retention".to_owned(),
+            false => self.crossed.join(", "),
+        };
+        format!("{} {detail}; crossed {crossed}", self.state)
+    }
+}
+
+impl Cell {
+    /// The mean warm-up of its repeats as it turned out, if recorded.
+    pub(crate) fn warmup_s(&self) -> Option<f64> {
+        let windows = &self.steady_state.as_ref()?.windows;
+        let sum = windows.iter().map(|window| window.warmup_s).reduce(|a, b| a + b)?;
+        Some(sum / windows.len() as f64)
+    }
+}
