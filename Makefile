@@ -30,6 +30,8 @@ SEEDS ?= 10000
 
 # What `make test-nvme` boots: series of Debian's cloud kernels, or .deb files.
 KERNELS ?= 6.1 6.12
+# Its parts, such as `machine` or `multipath reboot`; all if empty.
+PARTS ?=
 
 # Holds Apache Kafka's jars, which `make kafka` fetches.
 KAFKA ?= target/kafka
@@ -63,7 +65,7 @@ test:
 
 # check device detection on emulated NVMe under real kernels; needs Debian and qemu-system-x86
 test-nvme: build
-	python3 -B scripts/nvme/check.py $(ACKMARK) $(KERNELS)
+	python3 -B scripts/nvme/check.py $(ACKMARK) $(KERNELS) --parts $(PARTS)
 
 # check the library's public API against every release; docs/upgrading.md
 compat:

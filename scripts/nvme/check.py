@@ -11,17 +11,19 @@ from pathlib import Path
 from typing import Any
 
 import guest
+import machine
 
-# The layouts of init.sh, with the serial numbers of the drives that each adds.
+# The layouts of init.sh, with the serial numbers of the drives that each uses.
 LAYOUTS = {
     "multipath": ["multipath"],
-    "nobarrier": [],
+    "nobarrier": ["multipath"],
     "dm-on-md": ["md-a", "md-b"],
     "md-write-through": ["through-a", "through-b"],
     "btrfs-on-dm": ["btrfs"],
     "4k": ["4k"],
     "plain": ["plain"],
 }
+PARTS = [*LAYOUTS, "reboot", "machine"]
 
 
 def result_file(run: Path) -> Path:
@@ -75,13 +77,20 @@ def reboot_failures(ackmark: Path, runs: list[Path]) -> Iterator[str]:
         yield f"compare: {compared.stderr}"
 
 
+def machine_failures(run: Path) -> Iterator[str]:
+    if status(run) != 0:
+        yield f"exit status {status(run)}"
+    else:
+        yield from machine.failures(run, load(run))
+
+
 def report(run: Path, failures: Iterator[str]) -> bool:
     found = "; ".join(failures)
     print(f"FAILED {run}: {found}" if found else f"ok     {run}", flush=True)
     return not found
 
 
-def check_kernel(ackmark: Path, work: Path, wanted: str) -> bool:
+def check_kernel(ackmark: Path, work: Path, wanted: str, parts: list[str]) -> bool:
     package = wanted if wanted.endswith(".deb") else guest.kernel_package(wanted)
     kernel = guest.unpack([package], work / Path(package).name.removesuffix(".deb"))
     release = next(kernel.glob("boot/vmlinuz-*")).name.removeprefix("vmlinuz-")
@@ -89,10 +98,20 @@ def check_kernel(ackmark: Path, work: Path, wanted: str) -> bool:
     shutil.rmtree(out, ignore_errors=True)
     out.mkdir()
     initrd, first, second = out / "initrd", out / "boot", out / "reboot"
-    guest.build_initrd(ackmark, guest.unpack(guest.PACKAGES, work / "tools"), kernel, initrd)
-    drives = [serial for serials in LAYOUTS.values() for serial in serials]
-    guest.boot(kernel, initrd, drives, list(LAYOUTS), first)
-    passed = [report(first / layout, layout_failures(first / layout)) for layout in LAYOUTS]
+    tools = guest.unpack(guest.PACKAGES, work / "tools")
+    guest.build_initrd(ackmark, tools, kernel, initrd, "btrfs-on-dm" in parts)
+    passed = []
+    if "machine" in parts:
+        guest.boot(kernel, initrd, machine.DRIVES, ["machine"], out / "smp", machine.CPUS)
+        passed.append(report(out / "smp/machine", machine_failures(out / "smp/machine")))
+    before_reboot = ["4k", "plain"] if "reboot" in parts else []
+    if layouts := [layout for layout in LAYOUTS if layout in parts + before_reboot]:
+        drives = list(dict.fromkeys(serial for layout in layouts for serial in LAYOUTS[layout]))
+        spares = ["spare-a", "spare-b"] if before_reboot and len(drives) < 4 else []
+        guest.boot(kernel, initrd, spares + drives, layouts, first)
+        passed += [report(first / layout, layout_failures(first / layout)) for layout in layouts]
+    if "reboot" not in parts:
+        return all(passed)
     # Controllers are numbered in any order. With only two, a drive that had a higher number is
     # renamed.
     numbers = re.findall(
@@ -109,13 +128,15 @@ def main() -> int:
     parser.add_argument("ackmark", type=Path, help="the executable to test")
     parser.add_argument("kernels", nargs="+", help="series such as 6.1, or kernel .deb files")
     parser.add_argument("--work", type=Path, default="target/nvme", help="for packages and results")
+    parser.add_argument("--parts", nargs="*", choices=PARTS, help="default: all")
     arguments = parser.parse_args()
     for tool in ["qemu-system-x86_64", "apt-get", "strip"]:
         if not shutil.which(tool):
             parser.error(f"{tool} not found: on Debian, apt-get install qemu-system-x86 binutils")
     ackmark, work = arguments.ackmark.resolve(), arguments.work.resolve()
     work.mkdir(parents=True, exist_ok=True)
-    passed = [check_kernel(ackmark, work, kernel) for kernel in arguments.kernels]
+    parts = arguments.parts or PARTS
+    passed = [check_kernel(ackmark, work, kernel, parts) for kernel in arguments.kernels]
     return 0 if all(passed) else 1
 
 

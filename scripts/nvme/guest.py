@@ -1,4 +1,4 @@
-"""Builds a guest from Debian packages and boots it in QEMU, without KVM or a network."""
+"""Builds a guest from Debian packages and boots it in QEMU, without a network."""
 
 import lzma
 import os
@@ -12,7 +12,7 @@ HERE = Path(__file__).parent
 PACKAGES = ["busybox-static", "btrfs-progs", "liblzo2-2", "dmsetup", "libdevmapper1.02.1"]
 PACKAGES += ["e2fsprogs", "libext2fs2", "mdadm"]
 TOOLS = ["dmsetup", "mdadm", "mkfs.btrfs", "mkfs.ext4"]
-MODULES = ["crc32c_generic", "nvme", "ext4", "raid0", "dm_mod", "btrfs"]
+MODULES = ["crc32c_generic", "nvme", "ext4", "raid0", "dm_mod"]
 FOLDERS = [
     "bin",
     "data",
@@ -52,8 +52,10 @@ def unpack(packages: list[str], root: Path) -> Path:
 
 
 def kernel_package(series: str) -> str:
-    """The newest cloud kernel of a series such as 6.1."""
-    pattern = rf"^linux-image-{re.escape(series)}\..*-cloud-amd64-unsigned$"
+    """The newest cloud kernel of a series such as 6.1, or with 6.1-generic the one with hwmon."""
+    version = series.removesuffix("-generic")
+    flavour = "-cloud" if version == series else ""
+    pattern = rf"^linux-image-{re.escape(version)}\..*[0-9]{flavour}-amd64-unsigned$"
     found = output("apt-cache", "search", "--names-only", pattern).splitlines()
     if not found:
         raise SystemExit(f"apt has no Linux {series}: run apt-get update, or name a .deb file")
@@ -61,7 +63,7 @@ def kernel_package(series: str) -> str:
     return max(names, key=lambda name: [int(part) for part in re.findall(r"\d+", name)])
 
 
-def copy_modules(kernel: Path, target: Path) -> None:
+def copy_modules(kernel: Path, target: Path, wanted: list[str]) -> None:
     """Numbers the modules in dependency order. One that has no file is built in."""
     files = {path.name.split(".")[0].replace("-", "_"): path for path in kernel.rglob("*.ko*")}
     ordered: list[bytes] = []
@@ -74,13 +76,13 @@ def copy_modules(kernel: Path, target: Path) -> None:
                     add(dependency)
             ordered.append(code)
 
-    for name in MODULES:
+    for name in wanted:
         add(name)
     for index, code in enumerate(ordered):
         (target / f"{index:02}.ko").write_bytes(code)
 
 
-def build_initrd(ackmark: Path, tools: Path, kernel: Path, initrd: Path) -> None:
+def build_initrd(ackmark: Path, tools: Path, kernel: Path, initrd: Path, btrfs: bool) -> None:
     with tempfile.TemporaryDirectory(dir=initrd.parent) as name:
         root = Path(name)
         for folder in FOLDERS:
@@ -95,8 +97,9 @@ def build_initrd(ackmark: Path, tools: Path, kernel: Path, initrd: Path) -> None
             shutil.copy(library, root / "lib")
         shutil.copy("/lib64/ld-linux-x86-64.so.2", root / "lib64")
         shutil.copy(HERE / "init.sh", root / "init")
-        shutil.copy(HERE / "workload.toml", root)
-        copy_modules(kernel, root / "modules")
+        for workload in HERE.glob("*.toml"):
+            shutil.copy(workload, root)
+        copy_modules(kernel, root / "modules", [*MODULES, "btrfs"] if btrfs else MODULES)
         names = "\n".join(str(path.relative_to(root)) for path in sorted(root.rglob("*")))
         pack = [busybox, "cpio", "-o", "-H", "newc", "-F", initrd]
         subprocess.run(pack, cwd=root, input=names, text=True, check=True)
@@ -111,14 +114,19 @@ def nvme_devices(serial: str) -> list[str]:
     return [f"nvme,serial={serial},drive=drive-{serial},{blocks}"]
 
 
-def boot(kernel: Path, initrd: Path, drives: list[str], layouts: list[str], out: Path) -> None:
+def boot(
+    kernel: Path, initrd: Path, drives: list[str], layouts: list[str], out: Path, cpus: int = 0
+) -> None:
     """Runs the layouts and leaves the guest's files and its console output in `out`."""
     out.mkdir()
-    command = ["qemu-system-x86_64", "-accel", "tcg", "-cpu", "Nehalem", "-m", "2G"]
-    command += ["-smp", os.environ.get("GUEST_CPUS", "2"), "-nodefaults", "-no-reboot"]
+    # With a thread each, emulated CPUs spin while they wait for one that the host has descheduled.
+    accelerator = os.environ.get("GUEST_ACCEL", "tcg,thread=single")
+    command = ["qemu-system-x86_64", "-accel", accelerator, "-cpu", "Nehalem", "-m", "1G"]
+    command += ["-smp", str(cpus or os.environ.get("GUEST_CPUS", "1")), "-nodefaults", "-no-reboot"]
     command += ["-nic", "none", "-display", "none", "-serial", f"file:{out / 'console'}"]
     command += ["-kernel", str(next(kernel.glob("boot/vmlinuz-*"))), "-initrd", str(initrd)]
     options = "console=ttyS0 quiet panic=-1 mitigations=off no_timer_check cryptomgr.notests"
+    options += " init_on_alloc=0 norandmaps"
     # A busy host must not make the guest change its clock source, which is part of its identity.
     command += ["-append", f"{options} clocksource=tsc tsc=reliable LAYOUTS={','.join(layouts)}"]
     with tempfile.TemporaryDirectory(dir=out) as name:

@@ -21,13 +21,13 @@ drive() {
             read -r serial <"/sys/block/${node#/dev/}/device/serial" || continue
             [ "$serial" = "$1" ] && echo "$node" && return
         done 2>/dev/null
-        sleep 1
+        sleep 0.2
     done
 }
 
 ext4() {
     mkfs.ext4 -qF -b 4096 -E nodiscard,lazy_journal_init=1 "$1" &&
-        mount -t ext4 -o "noinit_itable,${2:-barrier}" "$1" /data
+        mount -t ext4 -o "noinit_itable,${2:-barrier}" "$1" "${3:-/data}"
 }
 
 stripe() {
@@ -59,6 +59,23 @@ mount_layout() {
     esac
 }
 
+# A drive per broker. Records each drive's name, and its counters before and after the run.
+run_machine() {
+    for broker in broker-1 broker-2 broker-3; do
+        node=$(drive $broker)
+        mkdir /$broker && ext4 "$node" barrier /$broker || return
+        { basename "$node" && cat "/sys/block/${node#/dev/}/stat"; } >/out/machine/$broker
+    done
+    rm "${node%n1}"
+    [ -d /sys/class/hwmon/hwmon0 ] && touch /out/machine/hwmon
+    ackmark run /machine.toml --no-floors --out /out/machine \
+        --data /broker-1 --data /broker-2 --data /broker-3 || return
+    for file in /out/machine/broker-*; do
+        read -r name <"$file"
+        cat "/sys/block/$name/stat" >>"$file"
+    done
+}
+
 # The block devices in the format of fixtures/sysfs.
 list_sysfs() (
     cd /sys || exit
@@ -79,10 +96,12 @@ list_sysfs() (
 for layout in $(echo "${LAYOUTS:?}" | tr , ' '); do
     echo "$layout"
     mkdir "/out/$layout"
-    {
+    if [ "$layout" = machine ]; then
+        run_machine
+    else
         mount_layout "$layout" &&
             ackmark run /workload.toml --no-floors --data /data --out "/out/$layout"
-    } >"/out/$layout/log" 2>&1
+    fi >"/out/$layout/log" 2>&1
     echo $? >"/out/$layout/status"
     umount /data
 done
