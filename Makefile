@@ -41,7 +41,7 @@ ACKMARK = target/release/ackmark
 API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
 
 .DEFAULT_GOAL := help
-.PHONY: help run quick test check report-check fix bench bench-floor bench-journal bench-controller bench-driver bench-engines throughput \
+.PHONY: help run quick test check report-check fix bench bench-floor bench-journal bench-controller bench-driver soak-driver bench-engines throughput \
 	test-nvme compat lint-scripts bench-storage \
 	sim model model-check experiments group-experiments ci-demo gate-calibration histogram-check probe kafka peer test-peers compare-kafka deploy-check clean build
 
@@ -135,6 +135,10 @@ bench-controller: build
 # measure the driver's CPU time per record against a sink that only acknowledges
 bench-driver: build
 	$(ACKMARK) bench-driver
+
+# check the driver's memory and schedule lag over 30 minutes at 50k records/s
+soak-driver: build
+	scripts/soak_driver.py --ackmark $(ACKMARK) --data "$(DATA)"
 
 # compare the uring and glommio engines
 bench-engines: build

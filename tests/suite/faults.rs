@@ -151,6 +151,20 @@ fn processes_are_killed_paused_and_stopped_by_the_plan() {
 }
 
 #[test]
+fn keyed_records_of_several_threads_are_stored_once_across_a_failover() {
+    let ended = run("[load]\nwarmup = \"100ms\"\nduration = \"1s\"\nrepeats = 1\nthreads = 2\n\
+                     consumer_thread = \"separate\"\npartitioner = \"key-random\"\n\
+                     idempotent = true\n[matrix]\nrate = [\"500/s\"]\npartitions = [4]\n\
+                     [[fault]]\nkind = \"kill\"\ntarget = \"leader\"\nat = \"300ms\"\nfor = \"300ms\"\n");
+    let result = ended.result();
+    let cell = &result.cells[0];
+    assert_eq!((cell.counts.acknowledged_records, cell.counts.consumed_records), (500, 500));
+    let check = cell.repeats[0].check.as_ref().expect("every replica was read back");
+    assert_eq!(check.violations, [""; 0]);
+    assert_eq!((check.acknowledged, check.lost, check.duplicated), (550, 0, 0), "{check:?}");
+}
+
+#[test]
 fn links_are_cut_one_way_and_both_ways_and_slowed() {
     let ended = run("[load]\nwarmup = \"100ms\"\nduration = \"4s\"\nrepeats = 1\n\
                      request_timeout = \"1s\"\n[matrix]\nrate = [\"500/s\"]\n\
