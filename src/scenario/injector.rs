@@ -397,7 +397,7 @@ fn recover_node(
     kind: FaultKind,
 ) -> Result<(MonotonicTime, Option<String>), ClusterError> {
     Ok(match kind {
-        FaultKind::Pause => (member.resume(), None),
+        FaultKind::Pause => (member.resume_with_orders()?, None),
         FaultKind::SlowSync(_) => (member.order("disk none")?, None),
         FaultKind::Stop => {
             let complaint = member.stopped(Instant::now() + STOP_PATIENCE);

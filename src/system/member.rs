@@ -30,6 +30,8 @@ pub struct Member {
     state: State,
     /// Where it listens, or did when it last ran.
     address: Option<SocketAddr>,
+    /// Orders given while it was paused.
+    missed: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -62,7 +64,14 @@ impl Member {
         cpus: &[usize],
     ) -> Result<Member, ChildError> {
         let child = spawn(&launch, cpus)?;
-        Ok(Member { id, launch, cpus: cpus.to_vec(), state: State::Running(child), address: None })
+        Ok(Member {
+            id,
+            launch,
+            cpus: cpus.to_vec(),
+            state: State::Running(child),
+            address: None,
+            missed: Vec::new(),
+        })
     }
 
     /// Waits until it says where it listens, if it runs and has not said so yet.
@@ -160,6 +169,15 @@ impl Member {
         })
     }
 
+    /// As [`Member::resume`], then gives it the orders that it missed, such as the end of a fault.
+    pub(crate) fn resume_with_orders(&mut self) -> Result<MonotonicTime, ChildError> {
+        let at = self.resume();
+        for line in std::mem::take(&mut self.missed) {
+            self.order(&line)?;
+        }
+        Ok(at)
+    }
+
     /// SIGTERM; returns at once. Gives the instant.
     pub fn ask_to_stop(&mut self) -> MonotonicTime {
         self.resume();
@@ -201,7 +219,8 @@ impl Member {
         self.listen(ORDER_PATIENCE)?;
         match &mut self.state {
             State::Running(child) => child.order(line, ORDER_PATIENCE)?,
-            State::Paused(_) | State::Stopping(_) | State::Down => {}
+            State::Paused(_) => self.missed.push(line.to_owned()),
+            State::Stopping(_) | State::Down => {}
         }
         Ok(clock::now())
     }
@@ -264,6 +283,18 @@ mod tests {
         let mut member = Member::start(BrokerId(1), launch(folder, text)).unwrap();
         member.listen(PATIENCE).unwrap();
         member
+    }
+
+    #[test]
+    fn a_paused_node_gets_its_orders_when_it_resumes() {
+        let folder = tempfile::tempdir().unwrap();
+        let text = r#"echo '{"listening":"127.0.0.1:9"}'; read a; echo "$a"; read b; echo "$a, $b"; read c"#;
+        let mut member = member(folder.path(), text);
+        member.pause();
+        member.order("bucket none a").unwrap();
+        member.resume_with_orders().unwrap();
+        let heard = member.order("next").unwrap_err().to_string();
+        assert!(heard.contains("bucket none a, next"), "{heard}");
     }
 
     #[test]

@@ -20,7 +20,8 @@ pub(super) fn meanwhile(kind: FaultKind) -> Option<(String, String)> {
     }
 }
 
-/// Has every broker that runs see the bucket of `zone` so; gives when the last did.
+/// Has every broker that runs see the bucket of `zone` so; gives when the last did. A paused one
+/// follows when it resumes.
 ///
 /// # Errors
 /// Some broker cannot.
@@ -32,7 +33,7 @@ pub(super) fn order(
     let line = format!("bucket {how} {}", zone.unwrap_or_default());
     let ids: Vec<BrokerId> = cluster.brokers().iter().map(|broker| broker.id).collect();
     for id in ids {
-        let Some(member) = cluster.member_mut(id).filter(|member| member.is_up()) else { continue };
+        let Some(member) = cluster.member_mut(id) else { continue };
         member.order(line.trim_end()).map_err(|error| match error {
             ChildError::Announcement { name, .. } => format!("{name} has no object store"),
             other => other.to_string(),
