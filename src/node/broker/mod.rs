@@ -163,6 +163,8 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
     let open_replicas = OpenReplicas::new(&config);
     let (ended, ends) = mpsc::channel();
     let storages = open_storage(&config, &preparer)?;
+    // The pools have their huge pages; any later one would be cleared on an event loop.
+    crate::measure::pages::avoid_huge_pages();
     for (index, (inbox, storage)) in inboxes.into_iter().zip(storages).enumerate() {
         let id = ShardId(index as u8);
         let (link, metrics) = match id {
