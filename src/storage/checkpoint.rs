@@ -6,13 +6,14 @@
 //! - `recovery-point`: version, then the offset below which everything is on the device.
 
 use std::fs::{self, File};
-use std::io::{ErrorKind, Write as _};
-use std::path::{Path, PathBuf};
+use std::io::ErrorKind;
+use std::path::Path;
 use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
+use crate::measure::atomic_file;
 use crate::types::{LeaderEpoch, Offset, TopicId};
 
 use super::StorageError;
@@ -43,13 +44,8 @@ fn replace_with(
 ) -> Result<(), StorageError> {
     let mut name = path.as_os_str().to_owned();
     name.push(TEMPORARY_SUFFIX);
-    let temporary = PathBuf::from(name);
-    let written = File::create(&temporary).and_then(|mut file| {
-        file.write_all(bytes)?;
-        sync(&file)
-    });
-    written.map_err(StorageError::io("write the checkpoint", &temporary))?;
-    fs::rename(&temporary, path).map_err(StorageError::io("replace the checkpoint", path))
+    atomic_file::replace_via(path, Path::new(&name), bytes, sync)
+        .map_err(StorageError::io("write the checkpoint", path))
 }
 
 /// Checks that the log in `directory` is `topic_id`'s; a new directory becomes it.

@@ -367,7 +367,7 @@ impl LogFiles {
             Some(_) => self.store_unsynced_start(start)?,
             None => self.store_start(start, unsealed)?,
         }
-        self.lacks_first_segment |= unsealed.is_empty();
+        self.lacks_first_segment |= start.first_segment.is_some_and(|it| !self.path(it).exists());
         for &segment in expired {
             self.reclaimer.remove(&self.path(segment))?;
             StorageCounters::global().mark(Counter::Deletions);

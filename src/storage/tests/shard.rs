@@ -241,6 +241,8 @@ fn retention_of_the_direct_mode_does_not_flush_the_device_and_leaves_no_hole() {
     let images = power::simulate(Some(root.path()), 0, || {
         for start in [6, 14, 26] {
             written.extend(fill(&mut rig, 7));
+            // A broker checks retention after a roll, before the new segment has a file.
+            rig.replicas[0].log.roll();
             rig.replicas[0].log.advance_log_start(&mut rig.disk, Offset(start)).unwrap();
             rig.settle();
             assert_eq!(power::take_images().len(), 1, "a sync ran");
