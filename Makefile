@@ -28,8 +28,8 @@ COMPARE ?= latency throughput failover
 # How many seeds `make sim` runs of each profile.
 SEEDS ?= 10000
 
-# What `make test-nvme` boots: series of Debian's cloud kernels, or .deb files.
-KERNELS ?= 6.1 6.12
+# What `make test-nvme` boots: series of Debian's kernels (cloud, unless -generic), or .deb files.
+KERNELS ?= 6.1 6.12-generic
 # Its parts, such as `machine` or `multipath reboot`; all if empty.
 PARTS ?=
 

@@ -20,6 +20,7 @@ LAYOUTS = {
     "dm-on-md": ["md-a", "md-b"],
     "md-write-through": ["through-a", "through-b"],
     "btrfs-on-dm": ["btrfs"],
+    "slowdown": ["slowdown"],
     "4k": ["4k"],
     "plain": ["plain"],
 }
@@ -38,11 +39,20 @@ def status(run: Path) -> int:
     return int((run / "status").read_text())
 
 
+def slowdown_failures(cell: Any) -> Iterator[str]:
+    verdict, rate = cell["steady_state"], cell["rate"]["achieved_value_bytes_per_s"]
+    if verdict["state"] != "steady" or not 0.7 < rate / guest.SLOW_BYTES_PER_S < 1.1:
+        yield f"not steady at the drive's sustained rate: {rate:.0f} bytes/s, {verdict}"
+
+
 def layout_failures(run: Path) -> Iterator[str]:
     if status(run) != 0:
         yield f"exit status {status(run)}"
         return
     result, log = load(run), " ".join((run / "log").read_text().split())
+    if run.name == "slowdown":
+        yield from slowdown_failures(result["cells"][0])
+        return
     device = result["environment"]["device"]
     if device == "unknown":
         yield "no device found"

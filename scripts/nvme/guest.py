@@ -29,6 +29,12 @@ FOLDERS = [
 ]
 DRIVE_BYTES = 1 << 30
 BOOT_TIMEOUT_S = 900
+SLOW_BYTES_PER_S = 512 << 10
+# A leaky bucket acts like an SLC cache: four times as fast until it is full.
+SLOWDOWN = (
+    f",throttling.bps-write={SLOW_BYTES_PER_S},throttling.bps-write-max={4 * SLOW_BYTES_PER_S}"
+    ",throttling.bps-write-max-length=9"
+)
 
 
 def output(*command: str | Path, cwd: Path | None = None) -> str:
@@ -133,9 +139,10 @@ def boot(
         for serial in [*drives, "out"]:
             with Path(name, serial).open("wb") as image:
                 image.truncate(DRIVE_BYTES)
+            limits = SLOWDOWN if serial == "slowdown" else ""
             command += [
                 "-drive",
-                f"id=drive-{serial},file={serial},if=none,format=raw,cache=unsafe",
+                f"id=drive-{serial},file={serial},if=none,format=raw,cache=unsafe{limits}",
             ]
             for device in nvme_devices(serial):
                 command += ["-device", device]

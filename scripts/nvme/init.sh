@@ -41,7 +41,7 @@ map() {
 
 mount_layout() {
     case $1 in
-    plain | 4k | multipath) ext4 "$(drive "$1")" ;;
+    plain | 4k | multipath | slowdown) ext4 "$(drive "$1")" ;;
     nobarrier) ext4 "$(drive multipath)" nobarrier ;;
     dm-on-md) stripe /dev/md0 md-a md-b && map striped /dev/md0 && ext4 /dev/mapper/striped ;;
     md-write-through)
@@ -99,8 +99,10 @@ for layout in $(echo "${LAYOUTS:?}" | tr , ' '); do
     if [ "$layout" = machine ]; then
         run_machine
     else
+        workload=/$layout.toml
+        [ -f "$workload" ] || workload=/workload.toml
         mount_layout "$layout" &&
-            ackmark run /workload.toml --no-floors --data /data --out "/out/$layout"
+            ackmark run "$workload" --no-floors --data /data --out "/out/$layout"
     fi >"/out/$layout/log" 2>&1
     echo $? >"/out/$layout/status"
     umount /data

@@ -77,10 +77,10 @@ impl SteadyState {
             false => format!("({})", self.reasons.join("; ")),
         };
         let crossed = match self.crossed.is_empty() {
-            true => "neither write-back nor retention".to_owned(),
-            false => self.crossed.join(", "),
+            true => "no write-back or retention seen".to_owned(),
+            false => format!("crossed {}", self.crossed.join(", ")),
         };
-        format!("{} {detail}; crossed {crossed}", self.state)
+        format!("{} {detail}; {crossed}", self.state)
     }
 }
 

@@ -208,6 +208,10 @@ impl<'a> Judge<'a> {
         if !self.rounds.is_empty() && self.cell.acks == Acks::Leader {
             reasons.extend(follower_lag(&acknowledged.response, &committed.response, self.window));
         }
+        // A backlog that has grown for hours grows by little within one window.
+        if reasons.is_empty() && outcome.counts.records_unsent > 0 {
+            reasons.push("the rate was not sustained".to_owned());
+        }
         let crossed = self.crossed(self.warmup + outcome.wall.min(self.window), rate, &after);
         let window =
             SteadyWindow { repeat, warmup_s: self.warmup.as_secs_f64(), rounds: self.rounds };

@@ -261,7 +261,7 @@ fn a_run_on_three_hosts_loses_nothing_and_says_how_sure_it_is() {
 #[test]
 fn nothing_is_left_on_any_host_when_the_driver_is_gone() {
     let Some(lab) = Lab::build("cut") else { return };
-    let mut driver = lab.driving(&workload("600s", ""));
+    let mut driver = lab.driving(&workload("600s", "").replace("[load]", "pin = true\n[load]"));
     let mut driver = driver.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     // The controller is on the first, beside its keeper, its broker and that one's keeper. Each
     // host has a monitor.
