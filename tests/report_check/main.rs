@@ -27,7 +27,7 @@ const RENDERED_WITHIN: Duration = Duration::from_secs(2);
 const CONTRAST_MIN: f64 = 4.5;
 
 /// Narrow phone, and a desktop.
-const WIDTHS: [u32; 2] = [360, 1280];
+const WIDTHS: [u32; 4] = [360, 1024, 1200, 1280];
 
 struct Written {
     result: RunResult,
@@ -121,6 +121,9 @@ const OVERLAPS: &str = "(() => { const bad = []; \
             bad.push(a + ' and ' + b); })); \
         boxes.forEach(([a, p]) => { if (p.left < 0 || p.right > innerWidth) bad.push(a + ' is cut'); }); \
       } } \
+    for (const table of document.querySelectorAll('.ladder')) \
+      if (innerWidth > 1000 && table.offsetWidth > table.parentNode.clientWidth + 1) \
+        bad.push('a ladder is cut'); \
     if (document.documentElement.scrollWidth > innerWidth) \
       bad.push('the page is ' + document.documentElement.scrollWidth + ' wide'); \
     return bad; })()";

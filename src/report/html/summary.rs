@@ -114,7 +114,9 @@ fn spent(slice: &Slice<'_>) -> Option<String> {
     let named: Vec<String> = stages
         .iter()
         .filter(|(_, _, share)| *share >= STAGE_SHARE_MIN)
-        .map(|(name, part, share)| format!("{name} ({}, {:.0} %)", micros(*part), 100.0 * share))
+        .map(|(name, part, share)| {
+            format!("{} ({}, {:.0} %)", as_noun(name), micros(*part), 100.0 * share)
+        })
         .collect();
     let name = &slice.series(entry).name;
     let how_much = match stages.iter().map(|(_, _, share)| share).sum::<f64>() {
@@ -123,6 +125,14 @@ fn spent(slice: &Slice<'_>) -> Option<String> {
     };
     (!named.is_empty())
         .then(|| format!("{how_much} of the {name} median went to {}.", named.join(" and ")))
+}
+
+/// A stage's label as the object of a sentence.
+fn as_noun(label: &str) -> String {
+    match label.split_once(' ') {
+        Some((way @ ("to" | "from"), end)) => format!("the transfer {way} the {end}"),
+        _ => label.to_owned(),
+    }
 }
 
 /// Where the lines bend; lines that bend at the same rate share a clause.
@@ -165,4 +175,15 @@ fn troubles(group: &Group<'_>) -> Option<String> {
         clauses.push(format!("records failed in {failed} of {all} cells"));
     }
     (!clauses.is_empty()).then(|| format!("Beware: {}.", clauses.join(", and ")))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn transfers_are_named_by_a_noun() {
+        assert_eq!(
+            ["to follower", "from follower", "leader sync"].map(super::as_noun),
+            ["the transfer to the follower", "the transfer from the follower", "leader sync"]
+        );
+    }
 }
