@@ -5,6 +5,8 @@
 DATA ?= .
 # Where results go: OUT/NAME/TIME.
 OUT ?= results
+# How long a survey takes.
+BUDGET ?= 3m
 
 # Of everything random in `make torture`.
 SEED ?= 1
@@ -41,7 +43,7 @@ ACKMARK = target/release/ackmark
 API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
 
 .DEFAULT_GOAL := help
-.PHONY: help run quick test check report-check fix bench bench-floor bench-journal bench-controller bench-driver soak-driver bench-engines throughput \
+.PHONY: help run survey-agreement survey-limits quick test check report-check fix bench bench-floor bench-journal bench-controller bench-driver soak-driver bench-engines throughput \
 	test-nvme compat lint-scripts bench-storage \
 	sim model model-check experiments group-experiments ci-demo gate-calibration histogram-check probe kafka peer test-peers compare-kafka deploy-check clean build
 
@@ -51,11 +53,21 @@ help:
 	      /^[a-z0-9-]+:/ && text { sub(":.*", ""); printf "  make %-14s %s\n", $$0, text } \
 	      !/^#/ { text = "" }' $(MAKEFILE_LIST)
 
-# measure acks 1 and all under every durability mode, in under two minutes
+# store the default workload's result (under two minutes), then survey this machine: BUDGET=3m
 run: build
+	@echo "First the default workload, in under two minutes; then a survey of $(BUDGET)."
 	$(ACKMARK) run --data "$(DATA)" --out "$(OUT)"
+	$(ACKMARK) survey "$(DATA)" --budget "$(BUDGET)" --out "$(OUT)"
 
-# the same cells, about a second each
+# check that three surveys in a row keep their budget and agree
+survey-agreement: build
+	scripts/survey/agreement.py --ackmark $(ACKMARK) --data "$(DATA)" --out "$(OUT)" --budget "$(BUDGET)"
+
+# check that a survey names a throttled disk, a starved broker and a starved driver; needs root
+survey-limits: build
+	scripts/survey/limits.py --ackmark $(ACKMARK) --data "$(DATA)"
+
+# the default workload's cells, about a second each
 quick: build
 	$(ACKMARK) run --quick --data "$(DATA)" --out "$(OUT)"
 

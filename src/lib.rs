@@ -87,6 +87,8 @@ pub mod scenario;
 
 pub mod live;
 
+mod survey;
+
 pub mod cli;
 
 mod deprecated;

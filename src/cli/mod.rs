@@ -32,6 +32,7 @@ mod schema;
 mod share;
 mod signals;
 mod simulate;
+mod survey;
 mod torture;
 mod trend;
 
@@ -61,6 +62,7 @@ const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("ACKMARK_COM
 
 const AFTER_HELP: &str = "\
 Run a benchmark:
+  ackmark survey /mnt/nvme
   ackmark run workload.toml --data /mnt/nvme
   ackmark drive workload.toml --bootstrap 127.0.0.1:9092
 
@@ -106,6 +108,7 @@ interrupted, with what was measured until then.";
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    Survey(survey::SurveyArguments),
     Run(run::RunArguments),
     Drive(drive::DriveArguments),
     Report(report::ReportArguments),
@@ -171,6 +174,7 @@ pub fn main() -> ExitCode {
     let matches = expanding_home(Arguments::command()).get_matches();
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let outcome = match arguments.command {
+        Command::Survey(arguments) => survey::run(&arguments),
         Command::Run(arguments) => run::run(&arguments),
         Command::Drive(arguments) => drive::run(&arguments),
         Command::Report(arguments) => report::run(&arguments),

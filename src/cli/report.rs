@@ -13,6 +13,8 @@ use crate::report::{rebalance, scale, terminal};
 use crate::results::folder::{self, WriteError};
 use crate::results::schema::RunResult;
 use crate::results::{omb, percentiles};
+use crate::survey::stored::{Survey, is_survey};
+use crate::survey::{questions, render};
 
 use super::exit::{Exit, Failure};
 
@@ -44,6 +46,12 @@ pub struct ReportArguments {
 
 /// `ackmark report`
 pub fn run(arguments: &ReportArguments) -> Result<Exit, Failure> {
+    if let ReportArguments { hgrm: None, omb: None, bars: false, results, html } = arguments
+        && let [path] = &results[..]
+        && is_survey(path)
+    {
+        return report_survey(path, html.as_deref());
+    }
     let load = |path: &PathBuf| folder::load(path).map_err(|error| Failure::usage(&error));
     let results: Vec<RunResult> =
         arguments.results.iter().map(load).collect::<Result<_, Failure>>()?;
@@ -66,9 +74,24 @@ pub fn run(arguments: &ReportArguments) -> Result<Exit, Failure> {
         arguments.results.iter().map(|path| path.display().to_string()).collect();
     let sources: Vec<Source<'_>> =
         names.iter().zip(&results).map(|(name, result)| Source { name, result }).collect();
-    let page = html::render(&sources);
+    deliver(file, &html::render(&sources))
+}
+
+/// A survey's answers, followed by the reports of its results.
+fn report_survey(path: &Path, html: Option<&Path>) -> Result<Exit, Failure> {
+    let survey = Survey::load(path).map_err(|error| Failure::usage(&error))?;
+    let summary = questions::answer(&survey);
+    if let Some(file) = html {
+        return deliver(file, &render::page(&survey, &summary));
+    }
+    let mut parts = vec![render::screen(&summary), render::details(&summary)];
+    parts.extend(survey.results.iter().map(on_terminal));
+    super::print(&parts.join("\n")).map(|()| Exit::Done)
+}
+
+fn deliver(file: &Path, page: &str) -> Result<Exit, Failure> {
     if file.as_os_str() == "-" {
-        super::print(&page)?;
+        super::print(page)?;
     } else {
         write(file, page.as_bytes())?;
         super::say(&format!("report in {}", file.display()));

@@ -168,7 +168,7 @@ fn keep_elsewhere(folder_name: &str, result: &RunResult, reason: String) -> Fail
 }
 
 /// What the checker found broken, with cell and repeat.
-fn violations(result: &RunResult) -> Vec<String> {
+pub(super) fn violations(result: &RunResult) -> Vec<String> {
     let mut sentences = Vec::new();
     for cell in &result.cells {
         for repeat in &cell.repeats {
@@ -183,7 +183,7 @@ fn violations(result: &RunResult) -> Vec<String> {
 }
 
 /// Every cell ran to its end, has samples, and no record failed unless faults were asked for.
-fn is_valid(result: &RunResult) -> bool {
+pub(super) fn is_valid(result: &RunResult) -> bool {
     let is_sound = |cell: &crate::results::schema::Cell| {
         let samples = cell.factors.acks == "0" || cell.latency.acknowledged.count > 0;
         samples && (cell.errors.is_empty() || !result.workload.fault.is_empty())

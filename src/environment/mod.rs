@@ -8,6 +8,7 @@
 
 pub mod contamination;
 pub mod cpu;
+pub(crate) mod demand;
 pub mod device;
 pub mod direct_io;
 pub mod filesystem;
@@ -24,6 +25,7 @@ pub mod probe;
 pub mod process;
 pub mod samples;
 pub mod scratch;
+pub(crate) mod sequential;
 mod system_calls;
 #[cfg(test)]
 mod tests;

@@ -329,7 +329,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         let access = self.system.access();
         let baseline = Baseline::take(&self.system, planned.cluster.shards);
         let exchanged = traffic(&access, self.system.bootstrap(), TRAFFIC_PATIENCE);
-        self.cpu = CpuUse::default();
+        self.cpu = CpuUse::new(self.run.book.samples_threads);
         let seen = clocks(&access, self.system.bootstrap(), TRAFFIC_PATIENCE).unwrap_or_default();
         let spec = CellSpec { clocks: Clocks::new(seen.iter().map(|(_, one)| *one)), ..spec };
         let judge = Judge::new(workload, planned);
@@ -402,6 +402,9 @@ impl<'a, 'b> Cells<'a, 'b> {
             let mut process = used.to_json_since(before);
             if let Some(cpus) = self.cpu.cpus(&name) {
                 process["measured_cpus"] = cpus.into();
+            }
+            if let Some(share) = self.cpu.busiest_thread(&name) {
+                process["busiest_thread_runnable"] = share.into();
             }
             schema::Node { process, name }
         };

@@ -56,6 +56,8 @@ pub(super) struct Book {
     pub(super) power_loss_doubt: Option<String>,
     /// The brokers' clocks, as they were seen last.
     pub(super) clocks: Vec<(BrokerId, Sighting)>,
+    /// Whether to sample how busy each thread is.
+    pub(super) samples_threads: bool,
     /// About the clusters.
     pub(super) warnings: Vec<String>,
 }
@@ -74,6 +76,7 @@ impl Book {
             failures: vec![None; cells],
             power_loss_doubt: None,
             clocks: Vec::new(),
+            samples_threads: false,
             warnings: Vec::new(),
         }
     }

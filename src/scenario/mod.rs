@@ -45,6 +45,7 @@ pub mod replica_log;
 mod roles;
 pub mod run;
 mod saturation;
+pub(crate) mod session;
 mod space;
 mod steady;
 pub mod subject;

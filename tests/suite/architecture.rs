@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 /// A room and the rooms it may import. Think hard before adding a word here.
-const IMPORTS: [(&str, &str); 27] = [
+const IMPORTS: [(&str, &str); 28] = [
     ("types", ""),
     ("record", "types"),
     ("protocol", "types"),
@@ -42,11 +42,12 @@ const IMPORTS: [(&str, &str); 27] = [
         "types record wire engine storage object_storage config environment node client driver checker \
          faults system measure results",
     ),
+    ("survey", "types measure config environment results report scenario"),
     ("live", "types measure driver scenario"),
     (
         "cli",
         "types record protocol wire measure engine storage config environment node client driver \
-         checker faults system results report compare model history scenario live sim",
+         checker faults system results report compare model history scenario live sim survey",
     ),
 ];
 

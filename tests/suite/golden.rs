@@ -30,6 +30,7 @@ fn a_stored_result_renders_as_recorded() {
 fn help_reads_as_recorded() {
     for (name, arguments) in [
         ("help.txt", vec!["--help"]),
+        ("help-survey.txt", vec!["survey", "--help"]),
         ("help-run.txt", vec!["run", "--help"]),
         ("help-drive.txt", vec!["drive", "--help"]),
         ("help-compare.txt", vec!["compare", "--help"]),

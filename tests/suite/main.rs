@@ -45,6 +45,7 @@ mod runs;
 mod s3_service;
 mod schemas;
 mod surroundings;
+mod survey;
 mod synthetic;
 mod tls;
 mod workloads;

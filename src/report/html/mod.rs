@@ -104,6 +104,11 @@ pub fn render(sources: &[Source<'_>]) -> String {
     page.render().expect("the templates only format text in memory")
 }
 
+/// The report of one result, for a page that has the style sheet; `index` keeps its ids apart.
+pub(crate) fn article(index: usize, source: &Source<'_>) -> String {
+    run(index, source).to_string()
+}
+
 fn run(index: usize, source: &Source<'_>) -> Run {
     let result = source.result;
     let id = format!("r{index}");

@@ -1,0 +1,109 @@
+//! `ackmark survey`: what this machine does, on one screen and one page.
+
+use std::path::PathBuf;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime};
+
+use clap::Args;
+
+use super::exit::{Exit, Failure};
+use super::{print, run, say, signals};
+use crate::config::units::{duration_from_str, show_duration};
+use crate::results::{folder, time};
+use crate::scenario::reason::with_sources;
+use crate::survey::run::{Outcome, Request, SurveyError};
+use crate::survey::schedule::Step;
+use crate::survey::stored::{self, Record};
+use crate::survey::{self, questions, render};
+
+/// Start here: measure what durability and replication cost on this machine, and what limits it
+#[derive(Debug, Args)]
+pub struct SurveyArguments {
+    /// Directories on the disks to measure. The three brokers take them in turn; a fourth is the
+    /// controller's. Everything written there is deleted
+    #[arg(value_name = "DIR", required = true, num_args = 1..=4)]
+    directories: Vec<PathBuf>,
+    /// Total time, 10s to 2h. From 10m on, many partitions and steady state are included
+    #[arg(long, value_name = "TIME", default_value = "3m", value_parser = budget)]
+    budget: Duration,
+    /// Directory for the page (OUT/survey/TIME) and the results (OUT/WORKLOAD/TIME)
+    #[arg(long, value_name = "OUT", default_value = "results")]
+    out: PathBuf,
+    /// Use the rates and sizes of an earlier survey, so that the results can be compared
+    #[arg(long, value_name = "SURVEY")]
+    rates_from: Option<PathBuf>,
+    /// Spend the budget on these measurements only, separated by commas
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', ignore_case = true)]
+    only: Vec<Step>,
+}
+
+fn budget(text: &str) -> Result<Duration, String> {
+    let budget = duration_from_str(text)?;
+    let allowed = Duration::from_secs(10)..=Duration::from_secs(7_200);
+    allowed.contains(&budget).then_some(budget).ok_or_else(|| "must be 10s to 2h".to_owned())
+}
+
+/// `ackmark survey`
+pub fn run(arguments: &SurveyArguments) -> Result<Exit, Failure> {
+    let interrupt = signals::stop_flag()?;
+    let request = request(arguments)?;
+    folder::prepare(&arguments.out, stored::NAME).map_err(|error| Failure::usage(&error))?;
+    let time = time::folder_name(SystemTime::now());
+    let Outcome { mut survey, workloads, error } =
+        survey::run::run(&request, &interrupt, &say).map_err(failure)?;
+    let is_interrupted = interrupt.load(Ordering::Relaxed);
+    if survey.results.is_empty() {
+        return Err(error.map_or_else(|| nothing_measured(request.budget, is_interrupted), failure));
+    }
+    let summary = questions::answer(&survey);
+    say("");
+    let printed = print(&render::screen(&summary));
+    let saved = survey.save(&arguments.out, &time, &summary, &workloads);
+    let is_saved = saved.is_ok();
+    let saved = saved.or_else(|error| {
+        say(&format!("ackmark: {}", with_sources(&error)));
+        survey.save(&std::env::temp_dir().join("ackmark-results"), &time, &summary, &workloads)
+    });
+    let page = saved.map_err(|error| Failure::failed(&error))?.join(stored::PAGE_FILE);
+    say(&format!("Method, percentiles and stages: {}", page.display()));
+    printed?;
+    let violations: Vec<String> = survey.results.iter().flat_map(run::violations).collect();
+    violations.iter().for_each(|sentence| say(&format!("data is wrong: {sentence}")));
+    match error {
+        _ if !violations.is_empty() => Ok(Exit::DataWrong),
+        _ if is_interrupted => Ok(Exit::Interrupted),
+        Some(error) => Err(Failure::failed(&error)),
+        None if is_saved && survey.results.iter().all(run::is_valid) => Ok(Exit::Done),
+        None => Ok(Exit::Invalid),
+    }
+}
+
+fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
+    let SurveyArguments { directories, budget, rates_from, only, .. } = arguments;
+    let earlier =
+        rates_from.as_ref().map(|path| Record::load(path).map(|it| (path.clone(), it.plan)));
+    Ok(Request {
+        directories: directories.clone(),
+        budget: *budget,
+        steps: if only.is_empty() { Step::within(*budget) } else { only.clone() },
+        earlier: earlier.transpose().map_err(|error| Failure::usage(&error))?,
+        executable: run::executable()?,
+    })
+}
+
+fn nothing_measured(budget: Duration, is_interrupted: bool) -> Failure {
+    if is_interrupted {
+        let message = "interrupted before the first measurement ended".to_owned();
+        return Failure { exit: Exit::Interrupted, message };
+    }
+    let budget = show_duration(budget);
+    Failure::invalid(format!("--budget {budget}: too small for one measurement on this machine"))
+}
+
+fn failure(error: SurveyError) -> Failure {
+    match error {
+        SurveyError::Run(error) => run::failure(error),
+        SurveyError::Directory(_) | SurveyError::Workload(_) => Failure::usage(&error),
+        SurveyError::Probe(_) | SurveyError::Delete(..) => Failure::failed(&error),
+    }
+}

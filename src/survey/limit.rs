@@ -1,0 +1,99 @@
+//! Names what limited a cell that ran flat out, from what was observed during it.
+
+use crate::results::schema::{Cell, Repeat};
+
+/// A thread, the CPUs or the disk count as saturated from this share on.
+const SATURATED: f64 = 0.8;
+/// Followers wait for the disk if syncs take this share of their fetch cycle.
+const SYNC_BOUND: f64 = 0.6;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Limit {
+    Disk,
+    BrokerCpu,
+    Driver,
+    Unclear,
+}
+
+impl Limit {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Limit::Disk => "disk",
+            Limit::BrokerCpu => "broker CPU",
+            Limit::Driver => "driver",
+            Limit::Unclear => "unclear",
+        }
+    }
+}
+
+/// Of one round; `None` where it could not be observed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Evidence {
+    pub(super) is_synced: bool,
+    /// Acknowledged bytes over what the disk writes alone.
+    pub(super) of_disk: Option<f64>,
+    /// Share of the time that the busiest thread ran or waited for a CPU.
+    pub(super) broker_thread: Option<f64>,
+    pub(super) driver_thread: Option<f64>,
+    /// Shares of all CPUs.
+    pub(super) broker_cpus: Option<f64>,
+    pub(super) driver_cpus: Option<f64>,
+    /// Share of a follower's fetch cycle spent writing and syncing, over all rounds.
+    pub(super) syncing: Option<f64>,
+}
+
+impl Evidence {
+    pub(super) fn of(
+        cell: &Cell,
+        repeat: &Repeat,
+        cpus: Option<f64>,
+        of_disk: Option<f64>,
+    ) -> Evidence {
+        let over = |name: &str, key: &str, combine: fn(f64, f64) -> f64| {
+            let nodes = repeat.nodes.iter().filter(|node| node.name.starts_with(name));
+            nodes.filter_map(|node| node.process[key].as_f64()).reduce(combine)
+        };
+        let share = |name: &str| Some(over(name, "measured_cpus", |a, b| a + b)? / cpus?);
+        let stage = |name: &str| cell.stages.iter().find(|it| it.name == name)?.latency.mean_ns;
+        let others = ["follower_fetch_transfer", "follower_append", "acknowledge_transfer"];
+        let others: f64 = others.into_iter().filter_map(stage).sum();
+        Evidence {
+            is_synced: cell.factors.durability != "page-cache",
+            of_disk,
+            broker_thread: over("broker", "busiest_thread_runnable", f64::max),
+            driver_thread: over("driver", "busiest_thread_runnable", f64::max),
+            broker_cpus: share("broker"),
+            driver_cpus: share("driver"),
+            syncing: stage("follower_sync").map(|sync| sync / (sync + others)),
+        }
+    }
+
+    pub(super) fn limit(&self) -> Limit {
+        let reaches = |share: Option<f64>, bound| share.is_some_and(|share| share >= bound);
+        if !self.is_synced && reaches(self.of_disk, 1.0) {
+            return Limit::Disk;
+        }
+        let all_cpus = self.broker_cpus.zip(self.driver_cpus).map(|(a, b)| a + b);
+        let larger_user =
+            if self.driver_cpus > self.broker_cpus { Limit::Driver } else { Limit::BrokerCpu };
+        match (reaches(self.broker_thread, SATURATED), reaches(self.driver_thread, SATURATED)) {
+            _ if reaches(all_cpus, SATURATED) => larger_user,
+            (true, true) => larger_user,
+            (true, false) => Limit::BrokerCpu,
+            (false, true) => Limit::Driver,
+            _ if reaches(self.of_disk, SATURATED) => Limit::Disk,
+            _ if self.is_synced && reaches(self.syncing, SYNC_BOUND) => Limit::Disk,
+            _ => Limit::Unclear,
+        }
+    }
+}
+
+/// Every limit that was seen with its number of rounds, the most frequent first.
+pub(super) fn tally(rounds: &[Evidence]) -> Vec<(Limit, usize)> {
+    let count = |limit| (limit, rounds.iter().filter(|round| round.limit() == limit).count());
+    let mut counts =
+        [Limit::Disk, Limit::BrokerCpu, Limit::Driver, Limit::Unclear].map(count).to_vec();
+    counts.retain(|(_, count)| *count > 0);
+    counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+    counts
+}

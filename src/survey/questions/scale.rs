@@ -1,0 +1,69 @@
+//! Many partitions under both log layouts, and throughput over a long run.
+
+use super::{Rounds, find, megabytes, percentile_ms, rate_text, rounds};
+use crate::results::schema::Interval;
+use crate::survey::estimate::Estimate;
+use crate::survey::schedule::LARGE_BUDGET;
+use crate::survey::stored::Survey;
+use crate::survey::summary::{Entry, Row, Section, Table, quantity};
+use crate::survey::workloads::{MANY_PARTITIONS, Part};
+
+const QUESTION: &str = "What changes with many partitions, and in steady state?";
+const METHOD: &str = "With segments, each partition syncs its own file, as in Kafka. With a \
+    journal, one sync covers all partitions of a shard. The long run goes flat out, with retention, \
+    until throughput is steady by SNIA's criterion or its share of the budget is spent. It runs \
+    once: its range comes from the last five tenths of that run.";
+
+pub(super) fn section(survey: &Survey) -> Section {
+    let plan = &survey.record.plan;
+    let steady = steady(survey);
+    if steady.is_none() && survey.cells(Part::Partitions).is_empty() {
+        let minutes = LARGE_BUDGET.as_secs() / 60;
+        let answer =
+            format!("Not measured: needs --budget {minutes}m, or --only partitions,steady.");
+        return Section { question: QUESTION, answers: vec![answer], ..Section::default() };
+    }
+    let entry = |partitions: u32, (layout, percentile): (&str, &str)| {
+        let cell = find(survey, Part::Partitions, |it| {
+            it.partitions == partitions && it.log_layout == layout
+        });
+        Entry::of(&rounds(cell, |repeat| percentile_ms(&repeat.acknowledged, percentile)))
+    };
+    let figures =
+        [("segments", "p50"), ("journal", "p50"), ("segments", "p99"), ("journal", "p99")];
+    let row = |partitions: u32| Row {
+        label: format!("{partitions} partitions"),
+        entries: figures.map(|figure| entry(partitions, figure)).into(),
+    };
+    let table = Table {
+        id: "partitions_ms",
+        title: format!(
+            "Latency in ms with fsync and acks=all at {}",
+            rate_text(plan.partitions_rate())
+        ),
+        columns: vec!["segments, median", "journal, median", "segments, p99", "journal, p99"],
+        rows: [plan.partitions(), MANY_PARTITIONS].map(row).into(),
+    };
+    let answers = steady.unwrap_or_else(|| vec!["Steady state was not measured.".to_owned()]);
+    Section { question: QUESTION, answers, tables: vec![table], method: METHOD.to_owned() }
+}
+
+fn steady(survey: &Survey) -> Option<Vec<String>> {
+    let cell = survey.cells(Part::Steady).first()?;
+    let repeat = cell.repeats.first()?;
+    let seconds = repeat.measured_s as u64;
+    let tenth = (seconds / 10).max(1);
+    let rate = |back: u64| {
+        let from = seconds.checked_sub(back * tenth)?;
+        let within = |it: &&Interval| (from..from + tenth).contains(&it.second);
+        let records: f64 = repeat.intervals.iter().filter(within).map(|it| it.records as f64).sum();
+        Some(megabytes(records / tenth as f64))
+    };
+    let rate = quantity(&Estimate::of(&(1..=5).map(rate).collect::<Rounds>())?, " MB/s");
+    let state = cell.steady_state.as_ref()?;
+    let verdict = match state.state.as_str() {
+        "steady" => "That is a steady state.".to_owned(),
+        _ => format!("The budget was too small for a steady state: {}.", state.reasons.join("; ")),
+    };
+    Some(vec![format!("At the end of {seconds} s flat out, fsync carries {rate}."), verdict])
+}

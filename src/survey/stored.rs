@@ -1,0 +1,127 @@
+//! A survey on disk. `OUT/survey/TIME` holds `survey.json`, the page and the workload files; the
+//! results are ordinary ones in `OUT/WORKLOAD/TIME`.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+
+use super::plan::Plan;
+use super::render;
+use super::summary::Summary;
+use super::workloads::Part;
+use crate::results::folder::{self, LoadError, WriteError};
+use crate::results::schema::{Cell, RunResult};
+
+/// The folder of all surveys below `OUT`.
+pub(crate) const NAME: &str = "survey";
+pub(crate) const PAGE_FILE: &str = "survey.html";
+const RECORD_FILE: &str = "survey.json";
+const RECORD_BYTES_MAX: u64 = 4 << 20;
+pub(super) const VERSION: u32 = 1;
+
+/// What a survey knows beyond its results.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Record {
+    pub(super) survey_version: u32,
+    pub(super) started_at: String,
+    pub(super) budget_s: f64,
+    pub(crate) plan: Plan,
+    /// Distinct devices under the three brokers.
+    pub(super) devices: usize,
+    /// What the disks wrote alone, per replica, in each round of the throughput workloads.
+    pub(super) disk_bytes_per_s: Vec<f64>,
+    pub(super) notes: Vec<String>,
+    /// Result folders, relative to the survey's.
+    pub(super) results: Vec<String>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Survey {
+    pub(super) record: Record,
+    pub(crate) results: Vec<RunResult>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReadError {
+    #[error("cannot read {}; a survey is a folder such as results/survey/TIME", .0.display())]
+    Io(PathBuf, #[source] io::Error),
+    #[error("{}: not a survey", .0.display())]
+    Format(PathBuf, #[source] serde_json::Error),
+    #[error("{}: survey_version = {found}: must be {VERSION}", file.display())]
+    Version { file: PathBuf, found: u32 },
+    #[error(transparent)]
+    Result(#[from] LoadError),
+}
+
+/// Whether `path` is a survey's folder or its `survey.json`.
+pub(crate) fn is_survey(path: &Path) -> bool {
+    path.join(RECORD_FILE).exists() || (path.ends_with(RECORD_FILE) && Record::load(path).is_ok())
+}
+
+fn record_file(path: &Path) -> PathBuf {
+    if path.is_dir() { path.join(RECORD_FILE) } else { path.to_owned() }
+}
+
+impl Record {
+    pub(crate) fn load(path: &Path) -> Result<Record, ReadError> {
+        let file = record_file(path);
+        let opened = fs::File::open(&file).map_err(|error| ReadError::Io(file.clone(), error))?;
+        let reader = io::BufReader::new(io::Read::take(opened, RECORD_BYTES_MAX));
+        match serde_json::from_reader::<_, Record>(reader) {
+            Ok(record) if record.survey_version == VERSION => Ok(record),
+            Ok(record) => Err(ReadError::Version { file, found: record.survey_version }),
+            Err(error) => Err(ReadError::Format(file, error)),
+        }
+    }
+}
+
+impl Survey {
+    pub(crate) fn load(path: &Path) -> Result<Survey, ReadError> {
+        let record = Record::load(path)?;
+        let file = record_file(path);
+        let results = record.results.iter().map(|name| folder::load(&file.with_file_name(name)));
+        Ok(Survey { results: results.collect::<Result<_, _>>()?, record })
+    }
+
+    /// Stores everything below `out`, with `workloads` as names and texts; returns its folder.
+    pub(crate) fn save(
+        &mut self,
+        out: &Path,
+        time: &str,
+        summary: &Summary,
+        workloads: &[(&str, String)],
+    ) -> Result<PathBuf, WriteError> {
+        #[derive(Serialize)]
+        struct Document<'a> {
+            #[serde(flatten)]
+            record: &'a Record,
+            summary: &'a Summary,
+        }
+        self.record.results.clear();
+        for result in &self.results {
+            let stored = folder::write(out, time, result)?;
+            let time = stored.file_name().unwrap_or_default().to_string_lossy();
+            self.record.results.push(format!("../../{}/{time}", result.workload.name));
+        }
+        folder::prepare(out, NAME)?;
+        let own = folder::claim(&out.join(NAME), time)?;
+        let write = |name: &str, text: io::Result<String>| {
+            let path = own.join(name);
+            text.and_then(|text| crate::measure::atomic_file::replace(&path, text.as_bytes()))
+                .map_err(|source| WriteError { operation: "write", path, source })
+        };
+        for (name, text) in workloads {
+            write(&format!("{name}.toml"), Ok(text.clone()))?;
+        }
+        write(PAGE_FILE, Ok(render::page(self, summary)))?;
+        let json = serde_json::to_string_pretty(&Document { record: &self.record, summary });
+        write(RECORD_FILE, json.map_err(io::Error::other))?;
+        Ok(own)
+    }
+
+    pub(super) fn cells(&self, part: Part) -> &[Cell] {
+        let result = self.results.iter().find(|result| result.workload.name == part.name());
+        result.map_or(&[], |result| &result.cells)
+    }
+}

@@ -1,0 +1,79 @@
+//! `ackmark survey` on real nodes. Planning and analysis have unit tests.
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+
+use ackmark::config::workload::Workload;
+use ackmark::results::folder;
+use ackmark::results::schema::Status;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+
+use crate::client::ackmark;
+
+#[test]
+fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path();
+    let plan = json!({"shards": 1, "driver_threads": 1, "pin": false, "slow_disk": false,
+        "cell_ms": 100, "half_per_s": 700});
+    let earlier = json!({"survey_version": 1, "started_at": "", "budget_s": 180, "plan": plan,
+        "devices": 1, "disk_bytes_per_s": [], "notes": [], "results": []});
+    fs::write(root.join("survey.json"), earlier.to_string()).unwrap();
+    let directories = ["a", "b"].map(|name| root.join(name));
+    directories.iter().for_each(|directory| fs::create_dir(directory).unwrap());
+    let mut process = Command::new(env!("CARGO_BIN_EXE_ackmark"))
+        .args(["survey", "a", "b", "--only", "half", "--rates-from", "."])
+        .current_dir(root)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut said = Vec::new();
+    for line in BufReader::new(process.stderr.take().unwrap()).lines().map_while(Result::ok) {
+        if line.contains("round 3:") {
+            kill_process(Pid::from_child(&process), Signal::INT).unwrap();
+        }
+        said.push(line);
+    }
+    let output = process.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(130), "{said:?}");
+    assert!(said[0].starts_with("This takes 3m and writes"), "{said:?}");
+    assert!(directories.iter().all(|directory| fs::read_dir(directory).unwrap().count() == 0));
+
+    let stored = |name: &str| {
+        fs::read_dir(root.join("results").join(name)).unwrap().next().unwrap().unwrap().path()
+    };
+    let result = folder::load(&stored("survey-half")).unwrap();
+    let workload = Workload::from_file(&stored("survey").join("survey-half.toml")).unwrap();
+    assert_eq!((result.status, result.cells.len()), (Status::Complete, workload.cells().len()));
+    assert!(workload.load.repeats >= 2);
+    for cell in &result.cells {
+        assert_eq!(
+            (cell.factors.rate_per_s, cell.repeats.len()),
+            (Some(700), workload.load.repeats)
+        );
+    }
+    let screen = String::from_utf8(output.stdout).unwrap();
+    assert!(screen.contains("! interrupted"), "{screen}");
+    let report = ackmark(&["report", stored("survey").to_str().unwrap()]);
+    assert!(report.stdout.starts_with(screen.as_bytes()), "{report:?}");
+}
+
+#[test]
+fn bad_arguments_are_refused_before_anything_is_measured() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path().to_str().unwrap();
+    let absent = format!("{root}/absent");
+    for (arguments, words) in [
+        ([root, "--budget", "2s"], "must be 10s to 2h"),
+        ([root, "--only", "disk"], "throughput, light"),
+        ([root, "--rates-from", root], "survey.json"),
+        ([root, root, &absent], "absent: cannot make a folder"),
+    ] {
+        let output = ackmark(&[&["survey", "--out", root], &arguments[..]].concat());
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains(words), "{output:?}");
+    }
+}
