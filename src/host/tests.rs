@@ -1,5 +1,6 @@
 //! Fetch sessions as fetchers see them, frame by frame, on logs that count how often they are looked at.
 
+mod cold_reads;
 mod kafka_parity;
 
 use std::cell::Cell;
@@ -45,6 +46,7 @@ const WAIT: Duration = Duration::from_millis(500);
 struct Frames {
     sent: Vec<(ConnectionId, Bytes)>,
     closed: Vec<ConnectionId>,
+    reads: Vec<OperationId>,
     now: MonotonicTime,
 }
 
@@ -79,8 +81,8 @@ impl Io for Frames {
     fn submit_write(&mut self, _: Write) -> Option<io::Result<()>> {
         unreachable!("logs are in memory")
     }
-    fn submit_read(&mut self, _: OperationId, _: FileId, _: u64, _: usize) {
-        unreachable!("logs are in memory")
+    fn submit_read(&mut self, operation: OperationId, _: FileId, _: u64, _: usize) {
+        self.reads.push(operation);
     }
     fn waker(&self) -> Waker {
         unreachable!("there is one thread")
@@ -89,6 +91,7 @@ impl Io for Frames {
 
 /// A log in memory, durable once its writes have started.
 struct Counted {
+    on_disk_below: Rc<Cell<i64>>,
     looks: Rc<Cell<u64>>,
     /// Batches in memory, each said to take 1 MiB: its own, and of all logs.
     remembered: usize,
@@ -106,7 +109,7 @@ impl Counted {
 }
 
 impl Log for Counted {
-    type DiskRead = ();
+    type DiskRead = Offset;
 
     fn append(
         &mut self,
@@ -129,11 +132,15 @@ impl Log for Counted {
 
     fn read(
         &self,
-        _: &mut dyn Io,
-        _: OperationId,
+        io: &mut dyn Io,
+        operation: OperationId,
         wanted: Wanted,
         out: &mut Vec<Bytes>,
-    ) -> Result<Reading<()>, StorageError> {
+    ) -> Result<Reading<Offset>, StorageError> {
+        if !self.is_in_memory(wanted.from) {
+            io.submit_read(operation, FileId(0), 0, 0);
+            return Ok(Reading::Started(wanted.from));
+        }
         let (mut end, mut bytes) = (wanted.from, 0);
         let from = |(base, ..): &&(Offset, Offset, Bytes)| *base >= wanted.from;
         for (_, batch_end, batch) in self.look().batches.iter().filter(from) {
@@ -147,12 +154,19 @@ impl Log for Counted {
         Ok(Reading::Done(end))
     }
 
-    fn is_in_memory(&self, _: Offset) -> bool {
-        true
+    fn is_in_memory(&self, from: Offset) -> bool {
+        from.0 >= self.on_disk_below.get()
     }
 
-    fn finish_read(&self, _: &(), _: Bytes, _: &mut Vec<Bytes>) -> Result<Offset, StorageError> {
-        unreachable!("logs are in memory")
+    fn finish_read(
+        &self,
+        from: &Offset,
+        _: Bytes,
+        out: &mut Vec<Bytes>,
+    ) -> Result<Offset, StorageError> {
+        let (_, end, batch) = self.batches.iter().find(|(base, ..)| base == from).unwrap();
+        out.push(batch.clone());
+        Ok(*end)
     }
     fn start_writes(
         &mut self,
@@ -224,6 +238,8 @@ impl Log for Counted {
 
 #[derive(Default)]
 struct Given {
+    /// Lower offsets need a disk read.
+    on_disk_below: Rc<Cell<i64>>,
     looks: Rc<Cell<u64>>,
     remembered: Rc<Cell<usize>>,
     traffic: Traffic,
@@ -247,6 +263,7 @@ impl ShardEnv for Given {
         _: &mut dyn Io,
     ) -> Result<Opened<Counted>, StorageError> {
         Ok(Opened::Log(Counted {
+            on_disk_below: self.on_disk_below.clone(),
             looks: self.looks.clone(),
             remembered: 0,
             all_remembered: self.remembered.clone(),
@@ -302,7 +319,12 @@ impl Leader {
         let config = BrokerConfig::from_text(Path::new("broker.toml"), &text).expect("a good file");
         let place = Given::default();
         let host = Host::new(ShardId::FIRST, Arc::new(config), ClockId(1), place, None);
-        let io = Frames { sent: Vec::new(), closed: Vec::new(), now: MonotonicTime(1_000_000_000) };
+        let io = Frames {
+            sent: Vec::new(),
+            closed: Vec::new(),
+            reads: Vec::new(),
+            now: MonotonicTime(1_000_000_000),
+        };
         let mut leader = Leader { host, io };
         leader.host.start(&mut leader.io);
         let brokers = [OWN, FOLLOWER].map(registration);

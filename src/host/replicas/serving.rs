@@ -158,7 +158,9 @@ impl<L: Log> Replicas<L> {
     ) {
         let request = RequestId::from(part);
         let Some(fetch) = self.serving.fetching.get(&request) else { return };
-        if self.serving.later.contains_key(&request) {
+        // Without its disk read, a partition would starve beside one that always has news.
+        let is_reading = self.serving.reads.values().any(|it| RequestId::from(it.part) == request);
+        if is_reading || self.serving.later.contains_key(&request) {
             return;
         }
         let offset = fetch.fetch.offset;
