@@ -44,7 +44,7 @@ API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
 
 .DEFAULT_GOAL := help
 .PHONY: help run survey-agreement survey-limits quick test check report-check fix bench bench-floor bench-journal bench-controller bench-driver soak-driver bench-engines throughput \
-	test-nvme compat lint-scripts bench-storage \
+	test-nvme compat lint-scripts bench-backlog bench-storage \
 	sim model model-check experiments group-experiments ci-demo gate-calibration histogram-check probe kafka peer test-peers compare-kafka deploy-check clean build
 
 # list the targets
@@ -134,6 +134,10 @@ bench-floor: build
 # measure the log writer under sustained load
 bench-storage: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" KAFKA="$(KAFKA)" scripts/bench_storage.py
+
+# drain a backlog from cold disk under load, against fio; six minutes
+bench-backlog: build
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_backlog.py
 
 # compare the journal alone with raft-engine, which is built for this
 bench-journal: build

@@ -2,7 +2,7 @@
 
 use super::cells::{Block, Cell, UNPACED_BYTES_PER_S};
 use super::storage::StorageConfig;
-use super::workload::{Pacing, Workload};
+use super::workload::{Cluster, Pacing, Workload};
 use crate::types::{LogLayout, Preparation, SystemKind};
 
 /// Batch header and framing, if every record is a batch.
@@ -82,6 +82,23 @@ impl Workload {
         fitting.max(1) as u64 * segment_bytes
     }
 
+    /// Sets a retention limit for `budget_bytes` that keeps twice the backlog. Since every replica
+    /// holds a few segments, those of the default size are halved until `fits` accepts the plan.
+    pub(crate) fn fit_retention(&mut self, budget_bytes: u64, fits: impl Fn(&Workload) -> bool) {
+        let partitions = self.matrix.partitions.iter().min().map_or(1, |count| u64::from(*count));
+        let may_shrink = self.cluster.segment_bytes == Cluster::segment_bytes().default;
+        let smallest = RESERVED_BYTES_MIN.max(self.cluster.message_bytes_max as u64);
+        loop {
+            let limit = self.retention_within(budget_bytes);
+            self.cluster.retention_bytes =
+                Some(limit.max(2 * self.load.backlog_bytes / partitions));
+            if fits(self) || !may_shrink || self.cluster.segment_bytes / 2 < smallest {
+                return;
+            }
+            self.cluster.segment_bytes /= 2;
+        }
+    }
+
     fn whole_run(&self, bytes: impl Fn(&Block) -> u64) -> u64 {
         sum(self.blocks().iter().map(bytes)).saturating_mul(self.load.repeats as u64)
     }
@@ -150,6 +167,19 @@ mod tests {
         let Pacing::Share { percent, arrival, .. } = cell.pacing else { panic!("{cell:?}") };
         let pacing = Pacing::Share { percent, saturation_per_s: Some(2_000), arrival };
         assert_eq!(workload.planned_cell_bytes(&Cell { pacing, ..cell }), WRITTEN + ZERO_FILLED);
+    }
+
+    #[test]
+    fn many_partitions_get_smaller_segments_and_a_backlog_is_kept() {
+        let fitted = |load: &str| {
+            let matrix =
+                format!("rate = ['200k/s']\npartitions = [128]\n[load]\nduration = '30m'\n{load}");
+            let mut long = workload("", &matrix);
+            long.fit_retention(6_000_000_000, |it| it.planned_bytes() < 30_000_000_000);
+            (long.cluster.segment_bytes >> 20, long.cluster.retention_bytes.map(|it| it >> 20))
+        };
+        assert_eq!(fitted(""), (16, Some(16)));
+        assert_eq!(fitted("backlog_bytes = '4GiB'"), (2, Some(64)));
     }
 
     #[test]

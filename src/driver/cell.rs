@@ -26,6 +26,7 @@ use crate::driver::progress::{Phase, Progress};
 use crate::driver::recorder::{CellFacts, Recorder};
 use crate::driver::role::Role;
 use crate::driver::spec::CellSpec;
+use crate::driver::tap::TapWriter;
 use crate::driver::timeline::Exchange;
 use crate::driver::trackers::Trackers;
 use crate::engine::{App, CloseReason, ConnectionId, Event, Io};
@@ -106,6 +107,7 @@ impl<'a> CellRun<'a> {
         let mut recorder = Recorder::new(facts, spec.clocks.clone());
         recorder.lingering = (!spec.linger.is_zero()).then_some(role.shared.partitioning.batching);
         recorder.slicer.exchange = exchange;
+        recorder.tap = TapWriter::new(role.shared.tap.clone());
         if spec.keep_history {
             recorder.keep_history(spec.partitions);
         }

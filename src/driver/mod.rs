@@ -38,6 +38,8 @@ pub mod run;
 pub mod schedule;
 pub(crate) mod sink;
 pub mod spec;
+pub(crate) mod subscriber;
+pub(crate) mod tap;
 mod threads;
 mod timeline;
 mod tracker;

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 use crate::config::workload::{ConsumerThread, Load, Partitioner};
 use crate::driver::load::LoadMode;
 use crate::driver::spec::CellSpec;
+use crate::driver::tap::Tap;
 
 /// Complements a [`CellSpec`]. The default is one thread and keyless round-robin.
 #[derive(Clone, Debug)]
@@ -22,6 +23,7 @@ pub(crate) struct Options {
     /// Raised while the cell runs, extends the warm-up to this length: what was measured is dropped
     /// and the load continues. The new warm-up must end in the future.
     pub(crate) warmup_ns: Arc<AtomicU64>,
+    pub(crate) tap: Arc<Tap>,
 }
 
 impl Default for Options {
@@ -32,6 +34,7 @@ impl Default for Options {
             pin: false,
             partitioner: Partitioner::RoundRobin,
             key_count: 1,
+            tap: Arc::default(),
             warmup_ns: Arc::default(),
         }
     }
@@ -50,6 +53,7 @@ impl Options {
             pin,
             partitioner: load.partitioner,
             key_count: load.key_count,
+            tap: Arc::default(),
             warmup_ns: Arc::default(),
         }
     }

@@ -13,6 +13,7 @@ use crate::checker::history::History;
 use crate::driver::leaders::LeaderWatch;
 use crate::driver::load::Batching;
 use crate::driver::outcome::{CellOutcome, Counts, EndPoint, Failure, FailureCount};
+use crate::driver::tap::TapWriter;
 use crate::driver::timeline::Slicer;
 use crate::measure::around::{Span, Spans};
 use crate::measure::chunked::Chunked;
@@ -64,6 +65,7 @@ pub struct Recorder {
     until: MonotonicTime,
     outcome: CellOutcome,
     pub(super) slicer: Slicer,
+    pub(super) tap: TapWriter,
     acknowledged_spans: Chunked<Span>,
     committed_spans: Chunked<Span>,
     /// Records acknowledged (`acks=0`: sent) by wall time within the measured part.
@@ -110,6 +112,7 @@ impl Recorder {
             slicer: Slicer::new(cell.duration.as_secs() as usize + 64),
             acknowledged_spans: Chunked::default(),
             committed_spans: Chunked::default(),
+            tap: TapWriter::new(Default::default()),
             records_in_time: 0,
             leaders: None,
             clocks,
@@ -139,6 +142,7 @@ impl Recorder {
     pub fn begin(&mut self, from: MonotonicTime) {
         self.from = from;
         self.slicer.from = from;
+        self.tap.begin(from);
         self.until = from.plus(self.cell.duration);
         self.outcome.measured_from = from;
     }
@@ -149,6 +153,7 @@ impl Recorder {
         let failures: u64 = old.outcome.failures.iter().map(|count| count.batches).sum();
         self.outcome.warmup_failures = old.outcome.warmup_failures + failures;
         self.outcome.history = old.outcome.history;
+        self.tap = old.tap;
         self.slicer.exchange = old.slicer.exchange;
         (self.leaders, self.has_seen, self.lingering) = (old.leaders, old.has_seen, old.lingering);
         self.begin(from);
@@ -191,12 +196,14 @@ impl Recorder {
             self.count_in_time(batch.sent, batch.dues.records());
         }
         let Some(dues) = self.measured(&batch.dues) else { return };
+        self.tap.advance(batch.sent, &self.outcome);
         let counts = &mut self.outcome.counts;
         if batch.attempts > 1 {
             counts.batches_resent += 1;
             return;
         }
         counts.records_sent += u64::from(dues.records());
+        self.tap.sent(&dues);
         counts.batches_sent += 1;
         counts.batch_bytes_sent += batch_bytes as u64;
         let closed = self.closed(batch).unwrap_or(MonotonicTime::ZERO);
@@ -229,6 +236,8 @@ impl Recorder {
         self.count_in_time(at, batch.dues.records());
         let Some(dues) = self.measured(&batch.dues) else { return };
         let records = u64::from(dues.records());
+        self.tap.advance(at, &self.outcome);
+        self.tap.acknowledged(&dues, at);
         let counts = &mut self.outcome.counts;
         counts.records_acknowledged += records;
         counts.batches_acknowledged += 1;
@@ -255,6 +264,7 @@ impl Recorder {
             return;
         };
         let records = u64::from(dues.records());
+        self.tap.advance(at, &self.outcome);
         if given_up {
             self.outcome.counts.records_failed += records;
         }
@@ -265,6 +275,7 @@ impl Recorder {
     /// A batch the consumer was waiting for was in a fetch answer read at `at`.
     pub fn consumed(&mut self, dues: &Dues, sent: MonotonicTime, at: MonotonicTime) {
         if let Some(dues) = self.measured(dues) {
+            self.tap.advance(at, &self.outcome);
             self.outcome.counts.records_consumed += u64::from(dues.records());
             self.outcome.consumed_latency.record(&dues, sent, at);
         }
@@ -334,6 +345,7 @@ impl Recorder {
         interrupted: bool,
     ) -> CellOutcome {
         self.slicer.cut();
+        self.tap.finish(&self.outcome);
         let elapsed = now.since(self.from);
         let measured = elapsed.min(self.cell.duration);
         let outcome = &mut self.outcome;

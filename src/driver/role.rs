@@ -8,6 +8,7 @@ use crate::driver::metadata::View;
 use crate::driver::options::Options;
 use crate::driver::partitioner::Partitioning;
 use crate::driver::spec::CellSpec;
+use crate::driver::tap::Tap;
 use crate::driver::trackers::Handover;
 use crate::types::MonotonicTime;
 
@@ -25,6 +26,7 @@ pub(super) struct Shared {
     pub(super) has_failed: AtomicBool,
     /// The zero of every thread's schedule.
     pub(super) began: OnceLock<MonotonicTime>,
+    pub(super) tap: Arc<Tap>,
     warmup_ns: Arc<AtomicU64>,
     connecting: AtomicUsize,
 }
@@ -65,6 +67,7 @@ impl Role {
             has_topic: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
             began: OnceLock::new(),
+            tap: Arc::clone(&options.tap),
             warmup_ns: Arc::clone(&options.warmup_ns),
             connecting: AtomicUsize::new(if is_split { 2 * ranks } else { ranks }),
         });

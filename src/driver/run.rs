@@ -132,7 +132,7 @@ impl CpuMeter {
     }
 }
 
-fn limits(spec: &CellSpec) -> Limits {
+pub(super) fn limits(spec: &CellSpec) -> Limits {
     Limits {
         frame_bytes_max: FRAME_BYTES_MAX,
         half_frame_idle_max: spec.request_timeout.max(Duration::from_secs(1)),

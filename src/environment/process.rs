@@ -110,3 +110,8 @@ fn kibibytes(status: &str, key: &str) -> Option<u64> {
 pub fn cpu_time(pid: u32) -> Option<Duration> {
     system_calls::cpu_time(pid.try_into().ok()?)
 }
+
+/// Bytes that the kernel has read from storage for process `pid`; page-cache hits do not count.
+pub(crate) fn read_bytes(pid: u32) -> Option<u64> {
+    field(&text::read(format!("/proc/{pid}/io"))?, "read_bytes")?.parse().ok()
+}

@@ -9,6 +9,7 @@
 
 pub mod around;
 pub(crate) mod atomic_file;
+pub(crate) mod catch_up;
 pub(crate) mod chunked;
 pub mod clock;
 pub mod clocks;
@@ -21,6 +22,7 @@ pub mod histogram;
 pub mod isr;
 pub(crate) mod machine;
 pub(crate) mod pages;
+pub(crate) mod periods;
 pub mod stage;
 pub(crate) mod storage;
 pub(crate) mod store_health;

@@ -12,6 +12,7 @@ pub mod isr;
 mod memory;
 pub mod numbers;
 pub mod origin;
+mod readers;
 pub mod rebalance;
 pub mod scale;
 pub mod stages;

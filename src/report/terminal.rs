@@ -39,6 +39,7 @@ pub fn render(result: &RunResult) -> String {
         growth::text(result),
         notes::throughput(result),
         rebalance::section(result),
+        super::readers::text(result),
         notes::failovers(result),
         notes::kept(result),
         isr::section(result),

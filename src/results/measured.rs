@@ -153,6 +153,8 @@ pub fn cell(
         group: group::cell(repeats.iter().filter_map(|repeat| repeat.group.as_ref())),
         traffic: traffic(repeats),
         storage: None,
+        readers: None,
+        periods: Vec::new(),
         links,
         repeats: repeats.iter().map(repeat).collect(),
         warnings: Vec::new(),

@@ -24,6 +24,8 @@ pub mod observed;
 pub mod omb;
 pub mod packed;
 pub mod percentiles;
+pub mod periods;
+pub mod readers;
 pub mod schema;
 pub mod steady;
 pub mod storage;

@@ -61,7 +61,7 @@ impl Observation {
         self.verdict >= Verdict::NotExercised
     }
 
-    fn warning(&self) -> String {
+    pub(super) fn warning(&self) -> String {
         let Observation { factor, asked, detail, .. } = self;
         match &self.observed {
             Some(observed) if self.verdict >= Verdict::Differs => {

@@ -1,9 +1,8 @@
 //! Cells as results of the OpenMessaging Benchmark (OMB), for whoever has its charts.
 //!
-//! OMB's publish latency runs from the actual send and its publish delay until then; both have their
-//! equals here. Its end-to-end latency runs from the actual send, `consumed` from the intended one: it
-//! is never the smaller. Where OMB has a figure for every ten seconds, this has one for each repeat.
-//! What the sample does not support is left out, never written as zero.
+//! OMB's publish latency begins when the application hands a record to the producer, so it includes
+//! linger and the wait for a free request: it is `acknowledged`. An aggregate that the sample does not
+//! support is left out. A series has a value for every ten seconds, zero without samples as in OMB.
 
 use std::fs;
 use std::io;
@@ -15,6 +14,7 @@ use crate::measure::histogram::{HistogramError, LatencyHistogram};
 
 use super::curve;
 use super::folder::{WriteError, failed};
+use super::periods::{Period, PeriodLatency, QUANTILES};
 use super::schema::{Cell, Latency, Repeat, RunResult};
 
 /// OMB's percentiles by the end of their keys, with the samples that each needs: ten beyond it.
@@ -54,7 +54,8 @@ fn of_cell(result: &RunResult, cell: &Cell) -> Result<Value, HistogramError> {
         "messageSize": cell.factors.record_bytes,
         "topics": 1,
         "partitions": cell.factors.partitions,
-        "producersPerTopic": cell.factors.connections,
+        "producersPerTopic": cell.factors.connections.map(Value::from)
+            .or_else(|| result.workload.load.get("connections").cloned()),
         "consumersPerTopic": 1,
         "publishRate": by_repeat(|repeat| repeat.achieved_per_s),
         "publishErrorRate":
@@ -65,10 +66,47 @@ fn of_cell(result: &RunResult, cell: &Cell) -> Result<Value, HistogramError> {
     let mut all = Map::new();
     all.extend(facts.as_object().cloned().unwrap_or_default());
     let latency = &cell.latency;
-    aggregated(&mut all, "PublishLatency", &latency.acknowledged_service, 1e6)?;
+    aggregated(&mut all, "PublishLatency", &latency.acknowledged, 1e6)?;
     aggregated(&mut all, "PublishDelayLatency", &latency.schedule_lag, 1e3)?;
     aggregated(&mut all, "EndToEndLatency", &latency.consumed, 1e6)?;
+    // Results of older releases have no periods, and keep one rate for each repeat.
+    if !cell.periods.is_empty() {
+        rates(&mut all, cell);
+        series(&mut all, "publishLatency", cell, |period| &period.acknowledged, 1e6);
+        series(&mut all, "publishDelayLatency", cell, |period| &period.schedule_lag, 1e3);
+        series(&mut all, "endToEndLatency", cell, |period| &period.consumed, 1e6);
+    }
     Ok(Value::Object(all))
+}
+
+fn rates(all: &mut Map<String, Value>, cell: &Cell) {
+    let mut add = |name: &str, records: fn(&Period) -> u64| {
+        let rates = cell.periods.iter().map(|period| records(period) as f64 / period.length_s);
+        all.insert(name.to_owned(), rates.collect());
+    };
+    match cell.factors.acks.as_str() {
+        "0" => add("publishRate", |period| period.schedule_lag.count),
+        _ => add("publishRate", |period| period.acknowledged.count),
+    }
+    add("publishErrorRate", |period| period.failed_records);
+    add("consumeRate", |period| period.consumed_records);
+}
+
+fn series(
+    all: &mut Map<String, Value>,
+    name: &str,
+    cell: &Cell,
+    of: fn(&Period) -> &PeriodLatency,
+    unit_ns: f64,
+) {
+    if cell.periods.iter().all(|period| of(period).count == 0) {
+        return;
+    }
+    let statistics = QUANTILES.iter().map(|&(own, suffix, _)| (own, suffix));
+    for (own, suffix) in statistics.chain([("mean", "Avg")]) {
+        let value = |period| of(period).ns.get(own).map_or(0.0, |ns| *ns as f64 / unit_ns);
+        all.insert(format!("{name}{suffix}"), cell.periods.iter().map(value).collect());
+    }
 }
 
 fn per_second(repeat: &Repeat, records: u64) -> f64 {

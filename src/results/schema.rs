@@ -21,6 +21,8 @@ use super::clocks::Link;
 use super::devices::{DeviceUse, TimeSeries};
 use super::isr::Isr;
 use super::observed::Observation;
+use super::periods::Period;
+use super::readers::Readers;
 use super::steady::SteadyState;
 use super::storage::Storage;
 use super::sweeps::Sweep;
@@ -226,6 +228,12 @@ pub struct Cell {
     /// Burst or steady; absent in results of older releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steady_state: Option<SteadyState>,
+    /// Further subscriptions, drains of a backlog and rebuilt brokers; absent without any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub readers: Option<Readers>,
+    /// Every ten seconds of each repeat; absent in results of older releases.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub periods: Vec<Period>,
 }
 
 impl Cell {

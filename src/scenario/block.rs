@@ -267,7 +267,7 @@ impl<'a, 'b> Cells<'a, 'b> {
                 let most = workload.planned_cell_bytes(&Cell { pacing: Pacing::Max, ..*planned });
                 self.run.make_room(most)?;
                 self.settle();
-                match self.drive(&spec) {
+                match self.drive_probe(&spec) {
                     Ok(outcome) => Ok(Some(outcome)),
                     Err(RunError::Driver(DriverError::Stopped)) => Ok(None),
                     Err(error) => Err(error),
@@ -336,10 +336,10 @@ impl<'a, 'b> Cells<'a, 'b> {
         let spec = CellSpec { warmup: judge.warmup, duration: judge.window, ..spec };
         let (recording, samplers) = self.run.book.devices.record().map_err(RunError::Thread)?;
         self.watch = Some(Watch { judge, recording: recording.clone() });
-        let driven = self.drive_under_faults(&spec, planned.group);
+        let driven = self.drive_cell(&spec, planned.group);
         drop(samplers);
         let watch = self.watch.take();
-        let Driven { mut outcome, load, events, failovers, group } = match driven {
+        let Driven { mut outcome, load, events, failovers, group, readers } = match driven {
             Ok(driven) => driven,
             Err(RunError::Driver(DriverError::Stopped)) => return Ok(None),
             Err(error) => return Err(error),
@@ -376,6 +376,7 @@ impl<'a, 'b> Cells<'a, 'b> {
             remote_placement(&hosts, planned.cluster.shards, workload.cluster.pin)
         });
         self.run.book.evidence[planned.index].push(evidence);
+        self.run.book.readers[planned.index].push(readers);
         let history = outcome.history.clone();
         let mut measured = cell::measured(repeat, spec.duration, outcome, surroundings);
         if let (Some(history), Some(cluster)) = (history, self.system.audited()) {

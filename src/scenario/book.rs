@@ -10,6 +10,7 @@ use crate::measure::clocks::Sighting;
 use crate::measure::isr::IsrEvent;
 use crate::results::measured::{self, Measured};
 use crate::results::observed::{self, evidence::Evidence};
+use crate::results::readers::{self, ReadersMeasured};
 use crate::results::storage::Storage;
 use crate::results::sweeps::{Saturation, mode, sweeps};
 use crate::results::{described, schema, time};
@@ -48,6 +49,8 @@ pub(super) struct Book {
     /// Per cell.
     pub(super) machine: Vec<MachineUse>,
     pub(super) devices: Devices,
+    /// One for each of `repeats`.
+    pub(super) readers: Vec<Vec<ReadersMeasured>>,
     /// Per mode whose rates are shares: what was found.
     saturations: Vec<(Cell, Saturation)>,
     /// Per cell: why a repeat is missing.
@@ -72,6 +75,7 @@ impl Book {
             evidence: vec![Vec::new(); cells],
             machine: vec![MachineUse::default(); cells],
             devices: Devices::default(),
+            readers: vec![Vec::new(); cells],
             saturations: Vec::new(),
             failures: vec![None; cells],
             power_loss_doubt: None,
@@ -135,6 +139,7 @@ impl Book {
             cell.storage = Storage::merged(&self.storage[planned.index], &cell.counts);
             observed::apply(workload, &mut cell, repeats, &self.evidence[planned.index]);
             self.machine[planned.index].apply(&mut cell, workload.load.until_steady);
+            readers::apply(&workload.load, &mut cell, &self.readers[planned.index]);
             if !workload.faults.is_empty() {
                 cell.warnings.extend(audit::beyond_guarantee(workload, planned));
             }

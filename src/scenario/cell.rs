@@ -52,7 +52,7 @@ pub fn spec(workload: &Workload, cell: &Cell, repeat: usize) -> Result<CellSpec,
         duration: load.duration,
         drain_timeout: drain_timeout(workload),
         // Where a group reads the topic, another reader would be in its way; the checker needs one.
-        consume: cell.group.is_none() || !workload.faults.is_empty(),
+        consume: (cell.group.is_none() && load.subscriptions > 0) || !workload.faults.is_empty(),
         keep_history: !workload.faults.is_empty(),
         retry: match load.retry {
             RetryChoice::Never => Retry::Never,

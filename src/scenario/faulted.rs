@@ -26,6 +26,7 @@ use crate::measure::evidence::LoadEvidence;
 use crate::measure::failover::{Failover, Marks};
 use crate::measure::{clock, threads};
 use crate::results::group::Watched;
+use crate::results::readers::ReadersMeasured;
 use crate::results::schema;
 use crate::system::embedded::{Cluster, ClusterError};
 use crate::system::member::Member;
@@ -62,12 +63,20 @@ pub(super) struct Driven {
     pub(super) failovers: Vec<Failover>,
     /// What the consumer group went through, in a cell that has one.
     pub(super) group: Option<Watched>,
+    pub(super) readers: ReadersMeasured,
 }
 
 impl Driven {
     /// Of a cell without faults.
     pub(super) fn undisturbed((outcome, load): (CellOutcome, LoadEvidence)) -> Driven {
-        Driven { outcome, load, events: Vec::new(), failovers: Vec::new(), group: None }
+        Driven {
+            outcome,
+            load,
+            events: Vec::new(),
+            failovers: Vec::new(),
+            group: None,
+            readers: ReadersMeasured::default(),
+        }
     }
 }
 
@@ -121,8 +130,9 @@ pub(super) fn drive(
         }
         None => None,
     };
+    let readers = injector.rebuilds.measured(&outcome);
     let events = injector.into_events(outcome.measured_from, decisions);
-    Ok(Driven { outcome, load, events, failovers, group })
+    Ok(Driven { outcome, load, events, failovers, group, readers })
 }
 
 /// The load and the faults, until all brokers are back.
@@ -148,6 +158,7 @@ fn load(
                     if let Some(group_run) = &mut group_run {
                         progress.group(|| group_run.look(Instant::now()));
                     }
+                    injector.rebuilds.poll(cluster, &spec.topic);
                     act(injector, group_run.as_deref_mut(), cluster, from)
                 }
                 None => {

@@ -26,6 +26,7 @@ use crate::types::{BrokerId, MonotonicTime};
 use super::group_run;
 use super::operator::Setting;
 use super::progress::Progress;
+use super::rebuilds::Rebuilds;
 use super::roles::{Roles, named};
 use links::held;
 
@@ -52,6 +53,7 @@ pub(super) struct Injector<'a> {
     /// Brokers that were taken away, and when.
     losses: Vec<(MonotonicTime, BrokerId)>,
     happenings: Vec<Happening>,
+    pub(super) rebuilds: Rebuilds,
 }
 
 struct Open {
@@ -123,6 +125,7 @@ impl<'a> Injector<'a> {
             events: Vec::new(),
             losses: Vec::new(),
             happenings: Vec::new(),
+            rebuilds: Rebuilds::default(),
         }
     }
 
@@ -371,6 +374,9 @@ impl<'a> Injector<'a> {
                     None => recover_node(member, kind)?,
                 };
                 event.until = Some(until);
+                if kind == FaultKind::ReplaceDisk {
+                    self.rebuilds.begin(id, event.at, until);
+                }
                 if let Some(words) = words {
                     event.what = format!("{}; {words}", event.what);
                 }

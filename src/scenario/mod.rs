@@ -41,6 +41,7 @@ pub mod partitions;
 mod place;
 pub mod progress;
 pub mod reason;
+mod rebuilds;
 pub mod replica_log;
 mod roles;
 pub mod run;
@@ -49,6 +50,7 @@ pub(crate) mod session;
 mod space;
 mod steady;
 pub mod subject;
+mod subscribers;
 mod traffic;
 
 #[doc(hidden)]

@@ -69,6 +69,7 @@ impl Session {
             book.repeats.iter_mut().for_each(|cell| cell.truncate(repeat));
             book.storage.iter_mut().for_each(|cell| cell.truncate(repeat));
             book.evidence.iter_mut().for_each(|cell| cell.truncate(repeat));
+            book.readers.iter_mut().for_each(|cell| cell.truncate(repeat));
             book.machine = machine;
             return Ok(());
         }

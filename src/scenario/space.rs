@@ -44,17 +44,22 @@ pub(super) fn with_retention(settings: &Settings, progress: &Progress) -> Settin
         && !workload.matrix.replications.iter().any(|replication| replication.has_store())
         && let Err(short) = require(premises, workload, workload.planned_bytes())
     {
-        let limit = workload.retention_within(BUDGET_BYTES.min(short.free_bytes / 2));
-        workload.cluster.retention_bytes = Some(limit);
-        if require(premises, workload, workload.planned_bytes()).is_err() {
+        let fits = |it: &Workload| require(premises, it, it.planned_bytes()).is_ok();
+        workload.fit_retention(BUDGET_BYTES.min(short.free_bytes / 2), fits);
+        if !fits(workload) {
             return settings.clone();
         }
+        let segments = match workload.cluster.segment_bytes {
+            bytes if bytes == settings.workload.cluster.segment_bytes => String::new(),
+            bytes => format!(" and segment_bytes = \"{}\"", show_size(bytes)),
+        };
         let note = format!(
             "keeping every record needs {:.1} GB and {:.1} GB are free: running with \
-             cluster.retention_bytes = \"{}\", so old segments are deleted during the measurement",
+             cluster.retention_bytes = \"{}\"{segments}, so old segments are deleted \
+             during the measurement",
             short.needed_bytes as f64 / 1e9,
             short.free_bytes as f64 / 1e9,
-            show_size(limit)
+            show_size(workload.cluster.retention_bytes.unwrap_or(0))
         );
         progress.note(&note);
         workload.notes.push(note);

@@ -3,6 +3,7 @@
 //! All in page-cache mode, so that any temporary folder will do.
 
 mod devices;
+mod readers;
 mod storage;
 
 use std::fs;
@@ -391,8 +392,17 @@ fn a_workload_of_another_benchmark_runs_and_is_told_in_its_words() {
     let cell = fs::read(path("told/cell-000-omb.json")).expect("a file for the cell");
     let cell: serde_json::Value = serde_json::from_slice(&cell).expect("JSON");
     assert_eq!((&cell["messageSize"], &cell["partitions"]), (&512.into(), &2.into()), "{cell}");
-    for measured in ["publishRate", "consumeRate"] {
+    for measured in [
+        "publishRate",
+        "consumeRate",
+        "publishLatency99pct",
+        "publishDelayLatency99pct",
+        "endToEndLatency95pct",
+        "endToEndLatencyAvg",
+    ] {
         assert!(cell[measured][0].as_f64().is_some_and(|rate| rate > 0.0), "{measured}: {cell}");
     }
-    assert!(cell["aggregatedPublishLatencyAvg"].as_f64().is_some_and(|ms| ms > 0.0), "{cell}");
+    // Records linger for half of 5 ms on average.
+    assert!(cell["aggregatedPublishLatencyAvg"].as_f64().is_some_and(|ms| ms > 2.0), "{cell}");
+    assert_eq!(cell["producersPerTopic"], 2);
 }

@@ -35,10 +35,17 @@ pub(super) fn problem(workload: &Workload) -> Option<String> {
     if cluster.controllers != 1 {
         return Some("kafka is started with one controller: cluster.controllers must be 1".into());
     }
-    let is_of_processes =
-        |kind: FaultKind| matches!(kind, FaultKind::Kill | FaultKind::Pause | FaultKind::Stop);
+    let is_of_processes = |kind: FaultKind| {
+        matches!(
+            kind,
+            FaultKind::Kill | FaultKind::Pause | FaultKind::Stop | FaultKind::ReplaceDisk
+        )
+    };
     let other = faults.iter().find(|fault| !is_of_processes(fault.kind))?;
-    Some(format!("kafka's nodes take the faults kill, pause and stop, not {}", other.kind.name()))
+    Some(format!(
+        "kafka's nodes take the faults replace-disk, kill, pause and stop, not {}",
+        other.kind.name()
+    ))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! Its tables are those of [`crate::experiment::replication`]. Reading and checking is in `raw`,
 //! the same for editors in `schema`; what a workload runs, in which order, is in [`super::cells`].
 
+mod backlog;
 mod fault;
 mod group;
 mod kafka;
@@ -104,7 +105,11 @@ impl Workload {
             Some(_) if self.group.is_some() => self.load.duration,
             Some(lengths) => lengths.into_iter().max().unwrap_or(duration),
         };
-        self.load.duration = self.load.duration.min(longest);
+        if longest < self.load.duration {
+            let share = longest.div_duration_f64(self.load.duration);
+            self.load.backlog_bytes = (self.load.backlog_bytes as f64 * share).ceil() as u64;
+            self.load.duration = longest;
+        }
         self
     }
 

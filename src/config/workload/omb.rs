@@ -1,19 +1,17 @@
-//! Workloads of the OpenMessaging Benchmark (OMB), a flat YAML file each: written out as a workload of
-//! this program that makes the same load, and read as one.
-//!
-//! A key that would make another load is refused; one whose load is the same without it, or close to
-//! it, is named in a note. What its driver files say is a cluster's and a producer's business: these
-//! have this program's defaults and Kafka's.
+//! Translates a workload of the OpenMessaging Benchmark (OMB), and optionally its driver file for
+//! Kafka, into a workload of this program. Every difference in the load is named in a note.
 
-use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
+mod driver;
+mod yaml;
+
 use std::path::Path;
 
-use saphyr::{LoadableYamlNode as _, MarkedYaml, Marker, Scalar as Yaml, YamlData};
-
-use super::Workload;
+use self::driver::Driver;
+use self::yaml::Yaml;
+use super::{Cluster, Workload};
+use crate::config::files::expand_home;
 use crate::config::read::{ConfigError, text_of};
-use crate::config::units::{RATE_MAX, Scalar};
+use crate::config::units::{self, Scalar};
 use crate::experiment::replication::matrix::RECORD_BYTES_MIN;
 
 /// What stands before the name of such a file.
@@ -40,211 +38,237 @@ const KEYS: [&str; 17] = [
     "warmupDurationMinutes",
 ];
 
+const PARTITIONERS: [(&str, &str); 3] =
+    [("NO_KEY", "sticky"), ("KEY_ROUND_ROBIN", "key-round-robin"), ("RANDOM_NANO", "key-random")];
+
+/// OMB's numbers are Java's `int`.
+const INT_MAX: u64 = i32::MAX as u64;
+/// Of one topic, as in Kafka.
 const PARTITIONS_MAX: u64 = 10_000;
+const IDLE_PARTITIONS_MAX: u64 = 1_000_000;
 const CONNECTIONS_MAX: u64 = 1_024;
-/// A batch of one such record fits into Kafka's `max.message.bytes`.
-const MESSAGE_BYTES_MAX: u64 = 1_048_000;
+const SUBSCRIPTIONS_MAX: u64 = 1_024;
+/// Of a record or a batch.
+const BYTES_MAX: u64 = 32 << 20;
+/// A batch's header and a record's key and framing.
+const BATCH_OVERHEAD_BYTES: u64 = 256;
 const MINUTES_MAX: u64 = 24 * 60;
+/// OMB's files write this rate for "as fast as possible".
+const FLAT_OUT: u64 = 10_000_000;
+/// The time for a backlog is planned as if unpaced producers sent this much.
+const FLAT_OUT_BYTES_PER_S: u64 = 100_000_000;
 
-/// Producers as Kafka's are by default, which OMB's driver for Kafka starts.
-const PRODUCERS: &str = "linger = \"5ms\"\nin_flight_max = 5\n";
-
-/// The workload that `file` means.
+/// Reads `WORKLOAD` or `WORKLOAD,DRIVER`.
 ///
 /// # Errors
-/// [`ConfigError`]: it cannot be read, is no flat YAML mapping, or asks for what is not done here.
+/// [`ConfigError`]: a file cannot be read, is no YAML mapping, or has a value that is not allowed.
 pub(super) fn from_file(file: &Path) -> Result<Workload, ConfigError> {
-    let (workload, notes) = translated(file, &text_of(file)?)?;
+    let (workload, notes) = as_toml(file)?;
     Ok(Workload { notes, ..Workload::from_text(file, &workload)? })
 }
 
-/// The same as a workload file, and what of it has no meaning here.
-///
-/// # Errors
-/// As [`from_file`], but for reading.
-fn translated(file: &Path, text: &str) -> Result<(String, Vec<String>), ConfigError> {
-    let found = Found::read(file, text)?;
-    let topics = found.whole("topics", None, 1..=PARTITIONS_MAX)?;
-    let partitions = topics * found.whole("partitionsPerTopic", None, 1..=PARTITIONS_MAX)?;
-    if partitions > PARTITIONS_MAX {
-        let problem = format!(
-            "must be at most {}: {topics} topics are one here, of up to {PARTITIONS_MAX} partitions",
-            PARTITIONS_MAX / topics
-        );
-        return Err(found.refused("partitionsPerTopic", problem));
-    }
-    let connections = topics * found.whole("producersPerTopic", Some(1), 1..=CONNECTIONS_MAX)?;
-    if connections > CONNECTIONS_MAX {
-        let problem = format!(
-            "must be at most {}: each producer of {topics} topics has a connection to every \
-             broker, which may be {CONNECTIONS_MAX}",
-            CONNECTIONS_MAX / topics
-        );
-        return Err(found.refused("producersPerTopic", problem));
-    }
-    let record_bytes = found.whole("messageSize", None, RECORD_BYTES_MIN..=MESSAGE_BYTES_MAX)?;
-    let rate = match found.whole("producerRate", Some(0), 0..=RATE_MAX)? {
-        0 => "100%".to_owned(),
-        rate => format!("{rate}/s"),
+/// The text that [`from_file`] parses, and the notes.
+pub(super) fn as_toml(file: &Path) -> Result<(String, Vec<String>), ConfigError> {
+    let pair = file.to_str().and_then(|both| both.rsplit_once(',')).filter(|_| !file.exists());
+    let (file, driver) = match pair {
+        Some((workload, driver)) => {
+            let driver = expand_home(driver);
+            (Path::new(workload), Driver::read(&Yaml::read(&driver, &text_of(&driver)?)?)?)
+        }
+        None => (file, Driver::DEFAULT),
     };
-    let minutes = found.whole("testDurationMinutes", None, 1..=MINUTES_MAX)?;
-    let warmup = found.whole("warmupDurationMinutes", Some(1), 0..=minutes)?;
-    found.whole("subscriptionsPerTopic", Some(1), 0..=1)?;
-    found.whole("consumerBacklogSizeGB", Some(0), 0..=0)?;
-    let compressibility = match found.get("useRandomizedPayloads") {
-        Some(Scalar::Boolean(true)) => 1.0 - found.share("randomBytesRatio")?,
-        Some(Scalar::Boolean(false)) | None => 0.0,
-        Some(_) => return Err(found.refused("useRandomizedPayloads", "must be true or false")),
-    };
+    translated(file, &text_of(file)?, &driver)
+}
+
+/// The text of the equivalent workload file, and the notes.
+fn translated(
+    file: &Path,
+    text: &str,
+    driver: &Driver,
+) -> Result<(String, Vec<String>), ConfigError> {
+    let yaml = &Yaml::read(file, text)?;
+    let [cluster, load, matrix, notes] = Default::default();
+    let mut out = Translation { yaml, cluster, load, matrix, notes };
+    out.topics()?;
+    let record_bytes = out.records()?;
+    let bytes_per_s = out.rate(record_bytes, driver)?;
+    let backlog_minutes = out.consumers(bytes_per_s)?;
+    out.times(backlog_minutes)?;
+    out.driver(driver, record_bytes);
+    for key in yaml.keys_except(&KEYS) {
+        out.note(&key, "is not a key of OMB's workloads, and is ignored");
+    }
+    let [cluster, load, matrix] = [out.cluster, out.load, out.matrix].map(|lines| lines.join("\n"));
+    let name = name(yaml, file);
     let text = format!(
-        "name = \"{}\"\n\n[load]\nwarmup = \"{warmup}m\"\nduration = \"{minutes}m\"\nrepeats = 1\n\
-         connections = {connections}\ncompressibility = {compressibility:?}\n{PRODUCERS}\n[matrix]\n\
-         partitions = [{partitions}]\nrecord_bytes = [{record_bytes}]\nrate = [\"{rate}\"]\n",
-        found.name(file)
+        "name = \"{name}\"\n\n[cluster]\n{cluster}\n\n[load]\n{load}\n\n[matrix]\n{matrix}\n"
     );
-    Ok((text, found.notes(topics)))
+    Ok((text, out.notes))
 }
 
-/// The file's values by key, each with its place.
-struct Found<'a> {
-    file: &'a Path,
-    values: BTreeMap<String, (Scalar, Marker)>,
+/// The lines of each table so far.
+struct Translation<'a> {
+    yaml: &'a Yaml<'a>,
+    cluster: Vec<String>,
+    load: Vec<String>,
+    matrix: Vec<String>,
+    notes: Vec<String>,
 }
 
-impl<'a> Found<'a> {
-    fn read(file: &'a Path, text: &str) -> Result<Found<'a>, ConfigError> {
-        let wrong = |place: Marker, problem: String| ConfigError::Text {
-            file: file.display().to_string(),
-            line: place.line(),
-            column: place.col() + 1,
-            problem,
-        };
-        super::limits::check_yaml(text).map_err(|(place, problem)| wrong(place, problem))?;
-        let documents = MarkedYaml::load_from_str(text)
-            .map_err(|error| wrong(*error.marker(), format!("not YAML: {}", error.info())))?;
-        let [MarkedYaml { data: YamlData::Mapping(entries), .. }] = &documents[..] else {
-            let problem = "must be a workload of the OpenMessaging Benchmark, keys with values";
-            return Err(wrong(Marker::new(0, 1, 0), problem.to_owned()));
-        };
-        let mut values = BTreeMap::new();
-        for (key, value) in entries {
-            let name = match &key.data {
-                YamlData::Value(Yaml::String(name)) if KEYS.contains(&&**name) => name.to_string(),
-                _ => {
-                    let problem = format!("no such key; allowed here: {}", KEYS.join(", "));
-                    return Err(wrong(key.span.start, problem));
-                }
-            };
-            let value = match &value.data {
-                YamlData::Value(Yaml::Integer(value)) => Scalar::Integer(*value),
-                YamlData::Value(Yaml::FloatingPoint(value)) => Scalar::Float(value.0),
-                YamlData::Value(Yaml::Boolean(value)) => Scalar::Boolean(*value),
-                YamlData::Value(Yaml::String(value)) => Scalar::Text(value.to_string()),
-                // As if it were not there.
-                YamlData::Value(Yaml::Null) => continue,
-                _ => return Err(wrong(key.span.start, format!("{name}: must be a single value"))),
-            };
-            values.insert(name, (value, key.span.start));
-        }
-        Ok(Found { file, values })
+impl Translation<'_> {
+    fn note(&mut self, key: &str, what: &str) {
+        let written = self.yaml.get(key).map_or(String::new(), |value| format!(" = {value}"));
+        self.notes.push(format!("OpenMessaging Benchmark: {key}{written}: {what}"));
     }
 
-    fn get(&self, key: &str) -> Option<&Scalar> {
-        self.values.get(key).map(|(value, _)| value)
+    fn topics(&mut self) -> Result<(), ConfigError> {
+        let most = PARTITIONS_MAX + IDLE_PARTITIONS_MAX;
+        let topics = self.yaml.whole("topics", None, 1..=most)?;
+        let partitions = topics * self.yaml.whole("partitionsPerTopic", None, 1..=most / topics)?;
+        if partitions > PARTITIONS_MAX {
+            let idle = partitions - PARTITIONS_MAX;
+            let what =
+                format!("{PARTITIONS_MAX} partitions carry the load, the other {idle} are idle");
+            self.note("topics", &what);
+            self.cluster.push(format!("idle_partitions = {idle}"));
+        } else if topics > 1 {
+            self.note("topics", "one topic has the partitions of all");
+        }
+        self.matrix.push(format!("partitions = [{}]", partitions.min(PARTITIONS_MAX)));
+        let producers = topics * self.yaml.whole("producersPerTopic", Some(1), 1..=INT_MAX)?;
+        if producers > CONNECTIONS_MAX {
+            let what =
+                format!("{producers} producers share {CONNECTIONS_MAX} connections per broker");
+            self.note("producersPerTopic", &what);
+        }
+        self.load.push(format!("connections = {}", producers.min(CONNECTIONS_MAX)));
+        Ok(())
     }
 
-    /// A whole number; needed if it has no default.
-    fn whole(
-        &self,
-        key: &str,
-        default: Option<u64>,
-        allowed: RangeInclusive<u64>,
-    ) -> Result<u64, ConfigError> {
-        let value = match (self.get(key), default) {
-            (Some(Scalar::Integer(value)), _) => u64::try_from(*value).ok(),
-            (Some(Scalar::Text(text)), _) => text.trim().parse::<u64>().ok(),
-            (None, Some(default)) => return Ok(default),
-            _ => None,
-        };
-        value.filter(|value| allowed.contains(value)).ok_or_else(|| {
-            let (least, most) = (allowed.start(), allowed.end());
-            self.refused(
-                key,
-                match (least, most) {
-                    (0, 0) => "must be 0: nothing is kept back from consumers here".to_owned(),
-                    (0, 1) => "must be 0 or 1: every record is read once here".to_owned(),
-                    _ => format!("must be a whole number from {least} to {most}"),
-                },
-            )
-        })
+    /// Returns the size of a value.
+    fn records(&mut self) -> Result<u64, ConfigError> {
+        let yaml = self.yaml;
+        let asked = yaml.whole("messageSize", None, 0..=BYTES_MAX)?;
+        let record_bytes = asked.max(RECORD_BYTES_MIN);
+        if asked < record_bytes {
+            self.note(
+                "messageSize",
+                &format!("values have {record_bytes} bytes, to hold their header"),
+            );
+        }
+        self.matrix.push(format!("record_bytes = [{record_bytes}]"));
+        if yaml.value("useRandomizedPayloads", Some(false), units::flag)? {
+            let random = yaml.value("randomBytesRatio", Some(0.0), units::ratio)?;
+            self.load.push(format!("compressibility = {:?}", 1.0 - random));
+        } else if yaml.get("payloadFile").is_some() {
+            self.note("payloadFile", "is not read: values are random bytes of the same size");
+        }
+        let partitioner =
+            yaml.value("keyDistributor", Some("sticky"), units::choice(&PARTITIONERS))?;
+        self.load.push(format!("partitioner = \"{partitioner}\""));
+        Ok(record_bytes)
     }
 
-    /// A share of one; 0 if it is not there, as in OMB.
-    fn share(&self, key: &str) -> Result<f64, ConfigError> {
-        let value = match self.get(key) {
-            Some(Scalar::Integer(value)) => *value as f64,
-            Some(Scalar::Float(value)) => *value,
-            None => 0.0,
-            Some(_) => f64::NAN,
-        };
-        let is_share = (0.0..=1.0).contains(&value);
-        is_share.then_some(value).ok_or_else(|| self.refused(key, "must be 0 to 1"))
+    /// Returns the bytes per second to plan with.
+    fn rate(&mut self, record_bytes: u64, driver: &Driver) -> Result<u64, ConfigError> {
+        match self.yaml.whole("producerRate", Some(0), 0..=INT_MAX)? {
+            rate @ 1..FLAT_OUT => {
+                self.matrix.push(format!("rate = [\"{rate}/s\"]"));
+                return Ok(rate * record_bytes);
+            }
+            // The search for the saturation needs acknowledgements.
+            0 if driver.acks != "0" => self.matrix.push("rate = [\"100%\"]".to_owned()),
+            _ => {
+                self.note("producerRate", "producers send as fast as they can");
+                self.load.push("mode = \"max\"".to_owned());
+            }
+        }
+        Ok(FLAT_OUT_BYTES_PER_S)
     }
 
-    fn refused(&self, key: &str, problem: impl Into<String>) -> ConfigError {
-        let (file, key, problem) =
-            (self.file.display().to_string(), key.to_owned(), problem.into());
-        match self.values.get(&key) {
-            Some((value, place)) => ConfigError::Value {
-                file,
-                line: place.line(),
-                column: place.col() + 1,
-                key,
-                value: value.to_string(),
-                problem,
-            },
-            None => ConfigError::Absent { file, line: 1, column: 1, key, problem },
+    /// Returns the minutes allowed for building and draining a backlog.
+    fn consumers(&mut self, bytes_per_s: u64) -> Result<u64, ConfigError> {
+        const BACKLOG: &str = "consumerBacklogSizeGB";
+        let yaml = self.yaml;
+        let subscriptions = yaml.whole("subscriptionsPerTopic", Some(1), 0..=SUBSCRIPTIONS_MAX)?;
+        let consumers = yaml.whole("consumerPerSubscription", Some(1), 0..=INT_MAX)?;
+        let subscriptions = subscriptions * consumers.min(1);
+        if consumers > 1 {
+            self.note("consumerPerSubscription", "one consumer reads all partitions");
         }
+        let backlog_bytes = yaml.whole(BACKLOG, Some(0), 0..=1 << 20)? << 30;
+        if backlog_bytes == 0 {
+            self.load.push(format!("subscriptions = {subscriptions}"));
+            return Ok(0);
+        }
+        // OMB sums the backlogs of all subscriptions.
+        let each = backlog_bytes.checked_div(subscriptions);
+        let each = each.ok_or_else(|| yaml.refused(BACKLOG, "must be 0 without a consumer"))?;
+        let minutes = 2 * each.div_ceil(60 * bytes_per_s);
+        if minutes > MINUTES_MAX {
+            return Err(yaml.refused(BACKLOG, "must be produced within 12 hours at producerRate"));
+        }
+        self.load.push(format!("backlog_bytes = {each}\nbacklog_subscriptions = {subscriptions}"));
+        let what = format!(
+            "adds {minutes} minutes to build and drain it; end-to-end latency is that of an \
+             additional subscription without a backlog"
+        );
+        self.note(BACKLOG, &what);
+        if yaml.value("backlogDrainRatio", Some(1.0), units::ratio)? < 1.0 {
+            self.note("backlogDrainRatio", "the whole backlog is drained");
+        }
+        Ok(minutes)
     }
 
-    /// OMB's names are sentences, those of result folders are not.
-    fn name(&self, file: &Path) -> String {
-        let stem = || file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        let text = match self.get("name") {
-            Some(Scalar::Text(name)) => name.clone(),
-            _ => stem(),
-        };
-        let words = text.split(|c: char| !(c.is_ascii_alphanumeric() || "-_.".contains(c)));
-        let name = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-");
-        let name = name.trim_start_matches('.');
-        if name.is_empty() { "omb".to_owned() } else { name.to_owned() }
+    fn times(&mut self, backlog_minutes: u64) -> Result<(), ConfigError> {
+        let test = self.yaml.whole("testDurationMinutes", None, 0..=INT_MAX)?;
+        let mut minutes = test + backlog_minutes;
+        // OMB runs without end at 0.
+        if test == 0 || minutes > MINUTES_MAX {
+            self.note("testDurationMinutes", "the run ends after 24 hours");
+            minutes = MINUTES_MAX;
+        }
+        let warmup = self.yaml.whole("warmupDurationMinutes", Some(1), 0..=INT_MAX)?;
+        if warmup > minutes {
+            self.note("warmupDurationMinutes", "the warm-up is only as long as the test");
+        }
+        let warmup = warmup.min(minutes);
+        self.load.push(format!("warmup = \"{warmup}m\"\nduration = \"{minutes}m\"\nrepeats = 1"));
+        Ok(())
     }
 
-    /// What is not as the file has it, though the load is nearly the same.
-    fn notes(&self, topics: u64) -> Vec<String> {
-        let mut notes = Vec::new();
-        let mut note = |key: &str, what: &str| {
-            let written = self.get(key).map_or(String::new(), |value| format!(" = {value}"));
-            notes.push(format!("OpenMessaging Benchmark: {key}{written}: {what}"));
-        };
-        if topics > 1 {
-            note("topics", "one topic has the partitions of all");
+    fn driver(&mut self, driver: &Driver, record_bytes: u64) {
+        let Driver { replication_factor, min_isr, durability, acks, .. } = *driver;
+        let Driver { linger_ms, batch_bytes, in_flight, idempotent, .. } = *driver;
+        let brokers = replication_factor.max(Cluster::brokers().default as u64);
+        self.cluster.push(format!(
+            "brokers = {brokers}\nreplication_factor = {replication_factor}\nmin_isr = {min_isr}"
+        ));
+        let largest = batch_bytes.max(record_bytes + BATCH_OVERHEAD_BYTES);
+        if largest > Cluster::message_bytes_max().default as u64 {
+            self.cluster.push(format!("message_bytes_max = {largest}"));
         }
-        if self.get("subscriptionsPerTopic") == Some(&Scalar::Integer(0)) {
-            note("subscriptionsPerTopic", "a consumer reads all the same");
+        self.load.push(format!(
+            "linger = \"{linger_ms}ms\"\nbatch_bytes = {batch_bytes}\nin_flight_max = {in_flight}\n\
+             idempotent = {idempotent}"
+        ));
+        self.matrix.push(format!("acks = [\"{acks}\"]\ndurability = [\"{durability}\"]"));
+        if !driver.ignored.is_empty() {
+            self.note("ignored in the driver file", &driver.ignored.join(", "));
         }
-        if !matches!(self.get("consumerPerSubscription"), None | Some(Scalar::Integer(1))) {
-            note("consumerPerSubscription", "one consumer reads all partitions");
-        }
-        let keyless = Scalar::Text("NO_KEY".to_owned());
-        if self.get("keyDistributor").is_some_and(|keys| *keys != keyless) {
-            note("keyDistributor", "records have no keys, and go to partitions in turn");
-        }
-        if self.get("payloadFile").is_some() {
-            note("payloadFile", "is not read: values are random bytes of the same size");
-        }
-        notes
     }
+}
+
+/// OMB's names are sentences, those of result folders are not.
+fn name(yaml: &Yaml<'_>, file: &Path) -> String {
+    let text = match yaml.get("name") {
+        Some(Scalar::Text(name)) => name.clone(),
+        _ => file.file_stem().unwrap_or_default().to_string_lossy().into_owned(),
+    };
+    let words = text.split(|c: char| !(c.is_ascii_alphanumeric() || "-_.".contains(c)));
+    let name = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-");
+    let name: String = name.trim_start_matches('.').chars().take(100).collect();
+    if name.is_empty() { "omb".to_owned() } else { name }
 }
 
 #[cfg(test)]
@@ -264,7 +288,7 @@ mod tests {
         for file in files {
             let name = Path::new(file.file_name().expect("a name"));
             let text = text_of(&file).expect("readable");
-            let golden = match translated(name, &text) {
+            let golden = match translated(name, &text, &Driver::DEFAULT) {
                 Ok((workload, notes)) => {
                     let read = Workload::from_text(name, &workload);
                     assert!(read.is_ok(), "{name:?}: {read:?}");
@@ -277,9 +301,40 @@ mod tests {
     }
 
     #[test]
+    fn a_driver_file_sets_replication_and_batching() {
+        let files =
+            "omb:fixtures/workloads/omb/one-topic.yaml,fixtures/workloads/omb/drivers/synced.yaml";
+        let Workload { cluster, load, matrix, notes, .. } =
+            Workload::from_file(Path::new(files)).expect("good files");
+        assert_eq!((cluster.brokers, cluster.replication_factor, cluster.min_isr), (5, 5, 3));
+        assert_eq!(
+            (load.linger.as_millis(), load.batch_bytes, load.idempotent),
+            (2, 2 << 20, false)
+        );
+        assert_eq!(matrix.acks, [crate::types::Acks::Leader]);
+        assert_eq!(matrix.durabilities, [crate::types::DurabilityMode::Fsync]);
+        let ignored = "ignored in the driver file: compression.type, ssl.key.password";
+        assert!(notes.iter().any(|note| note.ends_with(ignored)), "{notes:?}");
+    }
+
+    #[test]
+    fn a_bad_driver_file_is_refused_with_its_key() {
+        for (text, expected) in [
+            ("driverClass: a.PulsarDriver", "d:1:1: driverClass = \"a.PulsarDriver\": must be"),
+            ("driverClass: kafka\nreplicationFactor: 3\nproducerConfig: acks=2", "d:3:1: acks = "),
+        ] {
+            let yaml = Yaml::read(Path::new("d"), text).expect("YAML");
+            let error = Driver::read(&yaml).err().expect("refused").to_string();
+            assert!(error.starts_with(expected), "{error}");
+        }
+    }
+
+    #[test]
     fn whole_numbers_may_be_quoted() {
         let text = "topics: 1\npartitionsPerTopic: 3\nmessageSize: 100\ntestDurationMinutes: 1\n";
-        let read = |text: &str| translated(Path::new("w"), text).expect("a good workload");
+        let read = |text: &str| {
+            translated(Path::new("w"), text, &Driver::DEFAULT).expect("a good workload")
+        };
         assert_eq!(read(&text.replace("100", "'100'")), read(text));
     }
 

@@ -103,6 +103,7 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
         return Err(source.refused("matrix.system", list.span(), "[…]", problem));
     }
     check_journal_directory(&source, &raw.cluster, &workload)?;
+    super::backlog::check(&Reader { source: &source, prefix: "load.", raw: &raw.load }, &workload)?;
     Ok(workload)
 }
 

@@ -132,7 +132,7 @@ keys! {
         /// the broker's zone; without it the zones are folders of one bucket.
         buckets: Option<BucketUrl> = key(None, BucketUrls);
         /// Partitions beside those of the cells' topics: created and replicated, never written to.
-        idle_partitions: u32 = key(0, count(0..=100_000));
+        idle_partitions: u32 = key(0, count(0..=1_000_000));
         /// Where an append is made durable: in the partition's own segment, as in Kafka, or in one
         /// journal per shard, with one sync for all partitions. The page-cache modes use no journal.
         log_layout: LogLayout = key(LogLayout::Segments, choice(&LogLayout::ALL));

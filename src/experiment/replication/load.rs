@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::backlog::Pace;
 use crate::experiment::keys::{key, keys};
 use crate::experiment::units::Scalar;
 use crate::experiment::values::{
@@ -78,6 +79,14 @@ keys! {
         /// Written to each device before a cell can be steady; capped at a third of its capacity.
         // Above the SLC caches of common drives.
         device_cache_bytes: u64 = key(320 << 30, bytes(0..=1 << 50));
+        /// Independent consumers of every record; faults need and get at least one.
+        subscriptions: usize = key(1, count(0..=1024));
+        /// Backlog that builds up and is then drained from cold disk; 0 for none.
+        backlog_bytes: u64 = key(0, bytes(0..=1 << 50));
+        /// Further subscriptions that drain the backlog.
+        backlog_subscriptions: usize = key(1, count(1..=1024));
+        /// Rate of the drain as a multiple of the producers' rate.
+        backlog_pace: Option<f64> = key(None, Pace);
     }
     besides {
         /// Delay of each acknowledgement, as a share of its latency: to show that a gate notices.

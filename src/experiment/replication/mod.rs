@@ -1,6 +1,7 @@
 //! What durability costs a replicated record: a cluster, a load, and a matrix of acks, durability
 //! and the ways to replicate.
 
+mod backlog;
 pub mod buckets;
 pub mod cluster;
 pub mod election;

@@ -260,6 +260,7 @@ fn facts(cell: &Cell) -> Vec<(String, String)> {
     ] {
         facts.extend(text.map(|text| (label.to_owned(), text)));
     }
+    facts.extend(crate::report::readers::facts(cell));
     facts.extend(crate::report::storage::facts(cell));
     facts.extend(crate::report::devices::facts(cell));
     let observed = cell

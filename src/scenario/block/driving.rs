@@ -1,16 +1,18 @@
 //! Runs the driver for one cell of a block, with or without faults.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use super::{Cells, Run};
-use crate::config::workload::Group;
+use crate::config::workload::{Group, Load};
 use crate::driver::error::DriverError;
 use crate::driver::options::Options;
 use crate::driver::outcome::CellOutcome;
 use crate::driver::run::observe_cell;
 use crate::driver::spec::CellSpec;
+use crate::driver::tap::Tap;
 use crate::driver::{self, Phase};
 use crate::engine::allowed_cpus;
 use crate::measure::evidence::LoadEvidence;
@@ -19,6 +21,7 @@ use crate::scenario::faulted::{self, Driven};
 use crate::scenario::place::Place;
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::RunError;
+use crate::scenario::subscribers::Subscribers;
 use crate::system::embedded::ClusterError;
 use crate::types::ErrorCode;
 
@@ -40,13 +43,39 @@ impl Cells<'_, '_> {
         Options::new(&workload.load, cpus.saturating_sub(taken), pin)
     }
 
-    pub(super) fn drive_under_faults(
+    /// Runs a measured cell with all its readers and faults.
+    pub(super) fn drive_cell(
         &mut self,
         spec: &CellSpec,
         group: Option<Group>,
     ) -> Result<Driven, RunError> {
-        let workload = &self.run.settings.workload;
+        let load = &self.run.settings.workload.load;
+        let tap = Arc::new(Tap::new(load.backlog_bytes > 0));
+        let options = Options { tap: Arc::clone(&tap), ..self.driver_options() };
+        Subscribers::new(load, spec, &tap, &self.system)
+            .beside(|| self.drive_under_faults(spec, options, group))
+    }
+
+    /// Runs a probe of the saturation search, with the subscriptions but without a backlog.
+    pub(super) fn drive_probe(
+        &mut self,
+        spec: &CellSpec,
+    ) -> Result<(CellOutcome, LoadEvidence), RunError> {
+        let load = Load { backlog_bytes: 0, ..self.run.settings.workload.load.clone() };
         let options = self.driver_options();
+        let tap = Arc::clone(&options.tap);
+        Subscribers::new(&load, spec, &tap, &self.system)
+            .beside(|| self.drive_with(spec, options).map(Driven::undisturbed))
+            .map(|driven| (driven.outcome, driven.load))
+    }
+
+    fn drive_under_faults(
+        &mut self,
+        spec: &CellSpec,
+        options: Options,
+        group: Option<Group>,
+    ) -> Result<Driven, RunError> {
+        let workload = &self.run.settings.workload;
         if !(workload.faults.is_empty() && group.is_none())
             && let Some(cluster) = self.system.seen_mut()
         {
@@ -64,7 +93,7 @@ impl Cells<'_, '_> {
                 );
             }
         }
-        self.drive(spec).map(Driven::undisturbed)
+        self.drive_with(spec, options).map(Driven::undisturbed)
     }
 
     /// Runs the cell; on nodes that were started here again and again while they are registering.
@@ -72,7 +101,14 @@ impl Cells<'_, '_> {
         &mut self,
         spec: &CellSpec,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
-        let options = self.driver_options();
+        self.drive_with(spec, self.driver_options())
+    }
+
+    fn drive_with(
+        &mut self,
+        spec: &CellSpec,
+        options: Options,
+    ) -> Result<(CellOutcome, LoadEvidence), RunError> {
         let Cells { run: Run { progress, stop, .. }, system, cpu, watch, .. } = self;
         let deadline = Instant::now() + REGISTER_PATIENCE;
         let bootstrap = system.bootstrap();

@@ -17,7 +17,7 @@ use crate::config::workload::FaultKind;
 use crate::record::BatchBuilder;
 use crate::system::embedded::Cluster;
 use crate::system::member::Member;
-use crate::types::{Acks, BrokerId, ErrorCode, MonotonicTime, PartitionId};
+use crate::types::{Acks, BrokerId, ErrorCode, MonotonicTime, PartitionId, SystemKind};
 use crate::wire::{ProducePartition, ProduceRequest, ProduceTopic, Request, Response, millis};
 
 const TIMEOUT: Duration = Duration::from_millis(500);
@@ -58,7 +58,12 @@ fn replace_disk(cluster: &mut Cluster, id: BrokerId, topic: &str) -> Injected {
         return Err(Missed::Vacant("not all replicas are in sync"));
     }
     let at = kill(cluster, id)?;
-    Ok(match empty(&cluster.data_dir(id)) {
+    let data_dir = cluster.data_dir(id);
+    let emptied = match cluster.system() {
+        SystemKind::Ackmark => empty(&data_dir),
+        SystemKind::Kafka => empty_and_format(&data_dir),
+    };
+    Ok(match emptied {
         Ok(()) => (at, "killed, and its disk replaced by an empty one".to_owned()),
         Err(error) => (at, format!("killed; its disk could not be emptied: {error}")),
     })
@@ -70,6 +75,15 @@ fn empty(directory: &Path) -> io::Result<()> {
         let path = entry?.path();
         if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }
     })
+}
+
+/// Kafka starts only on a formatted directory, and gives one without an id a new one.
+fn empty_and_format(directory: &Path) -> io::Result<()> {
+    let file = directory.join("meta.properties");
+    let old = fs::read_to_string(&file)?;
+    empty(directory)?;
+    let kept = old.split_inclusive('\n').filter(|line| !line.starts_with("directory.id="));
+    fs::write(file, kept.collect::<String>())
 }
 
 fn recreate_topic(cluster: &mut Cluster, id: BrokerId, loaded: &str) -> Injected {

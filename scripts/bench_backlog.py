@@ -1,0 +1,127 @@
+#!/usr/bin/env python3
+"""Drain a backlog from cold disk under load and compare it with its two targets.
+
+Unpaced, the drain must reach half of fio's sequential read (O_DIRECT, 1 MiB blocks, one stream
+per partition at queue depth 1, as the brokers read). Only bytes read from disk count. Paced at
+twice the producers' rate, their p99 must be at most twice that before and after the drain.
+The variables ACKMARK and DATA set the defaults of those options.
+Exit status: 0 if every target is met, 1 if one is missed or not measured, 2 for bad arguments.
+"""
+
+import argparse
+import json
+import os
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+import tomllib
+from collections.abc import Callable
+from pathlib import Path
+
+from bench_storage import REST_SECONDS, ROOT, WORKLOADS, Figure, Json, NotMeasured, line
+
+WORKLOAD = WORKLOADS / "backlog.toml"
+# The backlog takes 10.5 s to build.
+UNPACED_DURATION = "14s"
+
+# A ratio, and the figures behind it.
+Sample = tuple[float, str]
+
+
+def output(*command: str) -> str:
+    try:
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+    except OSError as error:
+        raise NotMeasured(f"{command[0]}: {error.strerror}") from error
+    if done.returncode != 0:
+        raise NotMeasured(f"{command[0]} exited with {done.returncode}: {done.stderr[-300:]}")
+    return done.stdout
+
+
+def fio_bytes_per_s(data: Path) -> float:
+    streams = tomllib.loads(WORKLOAD.read_text())["matrix"]["partitions"][0]
+    job = "--name=read --rw=read --bs=1M --size=96M --direct=1 --ioengine=psync --group_reporting"
+    directory = str(data).replace(":", "\\:")
+    text = output(
+        "fio",
+        *job.split(),
+        f"--numjobs={streams}",
+        f"--directory={directory}",
+        "--output-format=json",
+    )
+    return float(json.loads(text[text.index("{") :])["jobs"][0]["read"]["bw_bytes"])
+
+
+def readers(ackmark: str, data: Path, mode: str, setting: str) -> Json:
+    """The `readers` of one cell whose drain was cold and whose producers kept their rate."""
+    settings = [f"--set=matrix.durability={mode}", f"--set={setting}"]
+    output(
+        ackmark, "run", str(WORKLOAD), "--no-floors", f"--data={data}", f"--out={data}", *settings
+    )
+    cell = json.loads(next(data.glob("backlog/*/result.json")).read_text())["cells"][0]
+    for found in cell["observed"]:
+        if found["factor"] in ("backlog_bytes", "rate") and found["verdict"] != "confirmed":
+            raise NotMeasured(f"{found['factor']}: {found['detail']}")
+    return dict(cell["readers"])
+
+
+def unpaced(ackmark: str, data: Path, mode: str) -> Sample:
+    disk = fio_bytes_per_s(data)
+    drain = readers(ackmark, data, mode, f"load.duration={UNPACED_DURATION}")["drains"][0]
+    cold = min(drain["disk_read_bytes"], drain["drained_bytes"]) / drain["took_s"]
+    return cold / disk, f"{cold / 1e6:.0f} / {disk / 1e6:.0f} MB/s"
+
+
+def paced(ackmark: str, data: Path, mode: str) -> Sample:
+    latency = readers(ackmark, data, mode, "load.backlog_pace=2x")["drain_latency"]
+    during, outside = (latency[side]["percentiles_ns"].get("p99") for side in ("during", "outside"))
+    if not (during and outside):
+        raise NotMeasured("too few batches for a p99")
+    return during / outside, f"{during / 1e6:.2f} / {outside / 1e6:.2f} ms"
+
+
+def median(
+    measure: Callable[[str, Path, str], Sample], options: argparse.Namespace, mode: str
+) -> tuple[float | str, str]:
+    samples = []
+    for _ in range(options.rounds):
+        time.sleep(REST_SECONDS)
+        try:
+            with tempfile.TemporaryDirectory(prefix="ackmark-bench-", dir=options.data) as data:
+                samples.append(measure(options.ackmark, Path(data), mode))
+        except (NotMeasured, OSError) as error:
+            return str(error), ""
+    return statistics.median(ratio for ratio, _ in samples), "; ".join(text for _, text in samples)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument(
+        "modes", nargs="*", default=["page-cache", "fsync"], help="durability modes"
+    )
+    parser.add_argument("--rounds", type=int, default=3, help="each takes a minute per mode")
+    parser.add_argument("--data", default=os.environ.get("DATA", "."), help="directory on the disk")
+    parser.add_argument(
+        "--ackmark", default=os.environ.get("ACKMARK", str(ROOT / "target/release/ackmark"))
+    )
+    options = parser.parse_args()
+    if options.rounds < 1:
+        parser.error(f"--rounds {options.rounds}: must be 1 or more")
+    print(line("figure", "median", "target", "verdict, rounds"), flush=True)
+    all_met = True
+    for mode in options.modes:
+        for name, measure, target, at_least in (
+            ("unpaced drain / fio's sequential read", unpaced, 0.5, True),
+            ("p99 in a paced drain / without it", paced, 2.0, False),
+        ):
+            value, detail = median(measure, options, mode)
+            figure = Figure(f"{mode}: {name}", value, target, detail, at_least)
+            print(figure, flush=True)
+            all_met &= figure.is_met()
+    return 0 if all_met else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,116 @@
+//! A flat YAML mapping whose values know their place in the file.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use saphyr::{LoadableYamlNode as _, MarkedYaml, Marker, Scalar as Plain, YamlData};
+
+use crate::config::read::ConfigError;
+use crate::config::units::{self, Scalar};
+use crate::config::workload::limits::check_yaml;
+
+pub(super) struct Yaml<'a> {
+    file: &'a Path,
+    /// `None` stands for a list or a mapping.
+    values: BTreeMap<String, (Option<Scalar>, Marker)>,
+}
+
+impl<'a> Yaml<'a> {
+    pub(super) fn read(file: &'a Path, text: &str) -> Result<Yaml<'a>, ConfigError> {
+        let wrong = |place: Marker, problem: String| ConfigError::Text {
+            file: file.display().to_string(),
+            line: place.line(),
+            column: place.col() + 1,
+            problem,
+        };
+        check_yaml(text).map_err(|(place, problem)| wrong(place, problem))?;
+        let documents = MarkedYaml::load_from_str(text)
+            .map_err(|error| wrong(*error.marker(), format!("not YAML: {}", error.info())))?;
+        let [MarkedYaml { data: YamlData::Mapping(entries), .. }] = &documents[..] else {
+            let problem = "must be a file of the OpenMessaging Benchmark, keys with values";
+            return Err(wrong(Marker::new(0, 1, 0), problem.to_owned()));
+        };
+        let mut values = BTreeMap::new();
+        for (key, value) in entries {
+            let YamlData::Value(Plain::String(name)) = &key.data else {
+                return Err(wrong(key.span.start, "a key must be a name".to_owned()));
+            };
+            let value = match &value.data {
+                YamlData::Value(Plain::Integer(value)) => Some(Scalar::Integer(*value)),
+                YamlData::Value(Plain::FloatingPoint(value)) => Some(Scalar::Float(value.0)),
+                YamlData::Value(Plain::Boolean(value)) => Some(Scalar::Boolean(*value)),
+                YamlData::Value(Plain::String(value)) => Some(Scalar::Text(value.to_string())),
+                YamlData::Value(Plain::Null) => continue,
+                _ => None,
+            };
+            values.insert(name.to_string(), (value, key.span.start));
+        }
+        Ok(Yaml { file, values })
+    }
+
+    /// The `key=value` lines in the texts of `blocks`, each at the place of its block.
+    pub(super) fn properties(&self, blocks: &[&str]) -> Result<Yaml<'a>, ConfigError> {
+        let mut values = BTreeMap::new();
+        for block in blocks {
+            let Some((_, place)) = self.values.get(*block) else { continue };
+            let text = self.value(block, None, units::text)?.replace("\\\n", "");
+            let lines = text.lines().map(str::trim).filter(|line| !line.starts_with(['#', '!']));
+            for (key, value) in lines.filter_map(|line| line.split_once(['=', ':', ' '])) {
+                let value = Scalar::Text(value.trim_start_matches(['=', ':', ' ']).to_owned());
+                values.insert(key.to_owned(), (Some(value), *place));
+            }
+        }
+        Ok(Yaml { file: self.file, values })
+    }
+
+    pub(super) fn get(&self, key: &str) -> Option<&Scalar> {
+        self.values.get(key)?.0.as_ref()
+    }
+
+    /// Escaped for a terminal.
+    pub(super) fn keys_except(&self, known: &[&str]) -> Vec<String> {
+        let others = self.values.keys().filter(|key| !known.contains(&key.as_str()));
+        others.map(|key| key.escape_debug().to_string()).collect()
+    }
+
+    /// The key is needed if it has no default.
+    pub(super) fn value<T>(
+        &self,
+        key: &str,
+        default: Option<T>,
+        read: impl Fn(&Scalar) -> Result<T, String>,
+    ) -> Result<T, ConfigError> {
+        let value = match self.values.get(key) {
+            Some((Some(value), _)) => read(value),
+            Some((None, _)) => Err("must be a single value".to_owned()),
+            None => default.ok_or_else(|| "this key is needed".to_owned()),
+        };
+        value.map_err(|problem| self.refused(key, problem))
+    }
+
+    pub(super) fn whole(
+        &self,
+        key: &str,
+        default: Option<u64>,
+        allowed: RangeInclusive<u64>,
+    ) -> Result<u64, ConfigError> {
+        self.value(key, default, units::count(allowed))
+    }
+
+    pub(super) fn refused(&self, key: &str, problem: impl Into<String>) -> ConfigError {
+        let (file, key, problem) =
+            (self.file.display().to_string(), key.to_owned(), problem.into());
+        match self.values.get(&key) {
+            Some((value, place)) => ConfigError::Value {
+                file,
+                line: place.line(),
+                column: place.col() + 1,
+                key,
+                value: value.as_ref().map_or("[…]".to_owned(), Scalar::to_string),
+                problem,
+            },
+            None => ConfigError::Absent { file, line: 1, column: 1, key, problem },
+        }
+    }
+}
