@@ -8,11 +8,11 @@ use crate::scenario::bench_controller;
 
 use super::exit::{Exit, Failure};
 
-/// Compare AlterPartition, and a controller's start, with the disk and loopback alone; ends with
+/// Benchmark AlterPartition and controller start-up against raw disk and loopback; ends with
 /// `controller: PASS` or `controller: SHORT (…)`
 #[derive(Debug, Args)]
 pub struct BenchControllerArguments {
-    /// Where the files are made and removed again
+    /// Directory for temporary files, on the disk to measure
     #[arg(long, value_name = "DIR", default_value = ".")]
     data: PathBuf,
     /// Interleaved rounds

@@ -12,10 +12,10 @@ use super::exit::{Exit, Failure};
 /// `floor: SHORT (…)`
 #[derive(Debug, Args)]
 pub struct BenchFloorArguments {
-    /// Where the files are made and removed again
+    /// Directory for temporary files, on the disk to measure
     #[arg(long, value_name = "DIR", default_value = ".")]
     data: PathBuf,
-    /// Rounds of ours and fio's in each cell; at least 5 for the bar to count
+    /// Paired rounds of ackmark and fio per cell; use at least 5
     #[arg(long, value_name = "N", default_value_t = 5)]
     pairs: usize,
 }

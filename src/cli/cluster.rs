@@ -17,11 +17,11 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Keep a cluster running on this machine until Ctrl-C
 ///
-/// A new DIR gets a file for each node, which may be edited between two starts. A DIR that has them
-/// goes on from where it was: --brokers, --controllers and --port then mean nothing.
+/// A new DIR gets an editable configuration file for each node. An existing cluster is restarted
+/// with its data, and --brokers, --controllers and --port are ignored.
 #[derive(Debug, Args)]
 pub struct ClusterArguments {
-    /// Holds node files, logs and data
+    /// Directory for configuration files, logs and data
     #[arg(value_name = "DIR")]
     folder: PathBuf,
     /// Number of brokers of a new cluster
@@ -30,7 +30,8 @@ pub struct ClusterArguments {
     /// Number of controllers of a new cluster: 1 or 3
     #[arg(long, value_name = "COUNT", default_value_t = 1)]
     controllers: usize,
-    /// Port of broker 1; the other brokers' follow, the controllers' come 100 later; 0: free ones
+    /// Port of broker 1; other brokers use the next ports, controllers start at PORT+100; 0 picks
+    /// free ports
     #[arg(long, value_name = "PORT", default_value_t = 9092)]
     port: u16,
 }

@@ -14,12 +14,12 @@ use crate::results::schema::RunResult;
 use super::exit::{Exit, Failure};
 use super::share;
 
-/// Compare two stored results: the ratio of each percentile, and how far it can be trusted
+/// Compare two results: the ratio of each percentile with its confidence interval
 ///
-/// The repeats of a run are what its noise is judged by: two tell little, five or more a lot.
+/// Noise is estimated from the repeats of each run; use five or more.
 #[derive(Debug, Args)]
 pub struct CompareArguments {
-    /// What was there before: a run's folder (results/NAME/TIME) or its result.json, plain or packed
+    /// Baseline: a result folder (results/NAME/TIME) or result.json file
     #[arg(value_name = "BASE")]
     base: PathBuf,
     /// Result to compare with the baseline
@@ -32,14 +32,14 @@ pub struct CompareArguments {
 /// What `compare` and `gate` share.
 #[derive(Debug, Args)]
 pub struct Common {
-    /// Changes up to this do not matter
+    /// Treat smaller changes as no change
     #[arg(long, value_name = "PERCENT", value_parser = share::parse, default_value = "3%")]
     pub same_within: f64,
-    /// Compare although these differ; several with commas
+    /// Differences to accept, separated by commas
     #[arg(long, value_name = "WHAT", value_delimiter = ',', value_parser = kind_parser())]
     #[arg(ignore_case = true)]
     pub allow: Vec<Kind>,
-    /// Of the draws behind the intervals; the same seed gives the same output
+    /// Random seed for resampling
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub seed: u64,
     /// Print JSON

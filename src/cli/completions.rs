@@ -5,12 +5,10 @@ use clap_complete::Shell;
 
 use super::exit::{Exit, Failure};
 
-/// Print a script that makes a shell complete ackmark's commands and options
+/// Print a shell completion script
 #[derive(Debug, Args)]
-#[command(after_help = "bash: ackmark completions bash > \
-                        ~/.local/share/bash-completion/completions/ackmark")]
 pub struct CompletionsArguments {
-    /// For which shell
+    /// Target shell
     #[arg(value_name = "SHELL")]
     shell: Shell,
 }

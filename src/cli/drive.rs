@@ -9,7 +9,6 @@ use clap::Args;
 use crate::client::access::Access;
 use crate::client::blocking::Client;
 use crate::client::run_topics::RunTopics;
-use crate::config::workload::Workload;
 use crate::driver::error::DriverError;
 use crate::results::{folder, time};
 use crate::scenario::run::{self, RunError, Settings};
@@ -19,25 +18,28 @@ use super::access::AccessArguments;
 use super::exit::{Exit, Failure};
 use super::live::LiveArguments;
 use super::signals;
+use super::workloads::Overrides;
 
 /// How long each address of the bootstrap broker may take to be connected to.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
 /// Leaves room for the rest of a name within Kafka's 249 characters.
 const PREFIX_LENGTH_MAX: usize = 150;
 
-/// Drive a workload against brokers that were started by hand
+/// Run a workload against an existing Kafka or ackmark cluster
 ///
 /// The workload must name one engine and one durability mode: those the brokers run with.
 /// Every cell gets a new topic. These topics are deleted when the run ends or is interrupted.
 #[derive(Debug, Args)]
 pub struct DriveArguments {
-    /// A workload file, or omb:FILE.yaml; its cluster section is recorded, not started
-    #[arg(value_name = "WORKLOAD.toml")]
+    /// A workload file, a shipped workload or omb:FILE.yaml; no nodes are started
+    #[arg(value_name = "WORKLOAD")]
     workload: PathBuf,
-    /// Holds the results, as OUT/NAME/TIME
+    #[command(flatten)]
+    overrides: Overrides,
+    /// Directory for results, stored as OUT/NAME/TIME
     #[arg(long, value_name = "DIR", default_value = "results")]
     out: PathBuf,
-    /// Start of the name of every topic that the run creates
+    /// Prefix of the topics that the run creates
     #[arg(long, value_name = "PREFIX", default_value = "ackmark-", value_parser = topic_prefix)]
     topic_prefix: String,
     /// List the run's topics at the end instead of deleting them
@@ -77,8 +79,7 @@ pub fn run(arguments: &DriveArguments) -> Result<Exit, Failure> {
             super::say(&not_deleted(&name, "interrupted twice"));
         }
     })?;
-    let workload =
-        Workload::from_file(&arguments.workload).map_err(|error| Failure::usage(&error))?;
+    let (workload, _) = arguments.overrides.read(&arguments.workload)?;
     let (servers, access) = arguments.access.resolve().map_err(Failure::unusable)?;
     check_resolvable(&servers)?;
     folder::prepare(&arguments.out, &workload.name).map_err(|error| Failure::usage(&error))?;

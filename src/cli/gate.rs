@@ -26,21 +26,25 @@ Exit status: 0 no regression was found; 1 a regression; 2 bad arguments, or resu
 compared; 3 a run is not valid, or nothing could be judged; 4 measured in another environment; 5 too
 noisy to rule a regression out, with --fail-on-inconclusive; 130 interrupted.
 
-A figure fails if it is surely worse by more than --same-within and, by the best estimate, by more
-than the limit. On a noisy machine use --against: runs that alternate share the machine's moods.";
+A figure fails if its whole confidence interval is worse than --same-within and its estimate exceeds
+the limit. On a noisy machine use --against: alternating runs cancel drift.";
 
-/// Fail on a regression: of a stored result against another, or of this program against another
+/// Fail on a regression between two results or two builds
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_STATUS_HELP)]
 pub struct GateArguments {
-    /// With --baseline: the result to judge. With --against: a workload file; without it a short
-    /// closed-loop one
-    #[arg(value_name = "NEW|WORKLOAD.toml", required_unless_present = "against")]
+    /// With --baseline: the new result. With --against: a workload, by default `gate`
+    #[arg(value_name = "NEW|WORKLOAD", required_unless_present = "against")]
     input: Option<PathBuf>,
-    /// A stored result to judge against
-    #[arg(long, value_name = "RESULT", required_unless_present = "against")]
+    /// Baseline result
+    #[arg(
+        long,
+        value_name = "RESULT",
+        required_unless_present = "against",
+        conflicts_with = "set"
+    )]
     baseline: Option<PathBuf>,
-    /// Another ackmark program: run it and this one in turns, and judge this one
+    /// Baseline ackmark executable, run alternately with this one
     #[arg(long, value_name = "PROGRAM", conflicts_with = "baseline")]
     against: Option<PathBuf>,
     /// Largest regression of a median, of p90 or of a rate
@@ -49,7 +53,7 @@ pub struct GateArguments {
     /// Largest regression of p95 and beyond
     #[arg(long, value_name = "PERCENT", value_parser = share::parse, default_value = "25%")]
     max_tail_regression: f64,
-    /// Percentiles to judge by; several with commas
+    /// Percentiles to check, separated by commas
     #[arg(long, value_name = "NAMES", value_delimiter = ',', default_value = "p50,p99",
           value_parser = percentile_parser(), ignore_case = true)]
     percentiles: Vec<&'static Percentile>,

@@ -13,7 +13,7 @@ use super::signals;
 /// Progress, for people and for Prometheus.
 #[derive(Debug, Args)]
 pub struct LiveArguments {
-    /// Print plain lines of progress on a terminal too; they are what a pipe gets
+    /// Print progress as plain lines, also on a terminal
     #[arg(long)]
     plain: bool,
     /// Serve metrics of the run at http://IP:PORT/metrics, and those of the nodes it starts on the

@@ -3,13 +3,12 @@
 use std::io;
 use std::path::PathBuf;
 
-use clap::{Args, CommandFactory};
+use clap::Args;
 
 use super::exit::{Exit, Failure};
 
 /// Print the manual page, or write one for every command
 #[derive(Debug, Args)]
-#[command(after_help = "Read it at once with: ackmark man | man -l -")]
 pub struct ManArguments {
     /// Write ackmark.1, ackmark-run.1 ... into this directory instead
     #[arg(long, value_name = "DIR")]
@@ -18,7 +17,7 @@ pub struct ManArguments {
 
 /// `ackmark man`
 pub fn run(arguments: &ManArguments) -> Result<Exit, Failure> {
-    let command = super::Arguments::command();
+    let command = super::command();
     if let Some(folder) = &arguments.out {
         let written = clap_mangen::generate_to(command, folder);
         written.map_err(|error| failed(&format!("write pages to {}", folder.display()), &error))?;

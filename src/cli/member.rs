@@ -23,7 +23,7 @@ pub struct MemberArguments {
     /// The member's TOML file
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Stop as at SIGTERM when standard input ends: whoever holds its other end is gone then
+    /// Shut down cleanly when standard input closes
     #[arg(long)]
     stop_with_stdin: bool,
     /// Protocols to offer, for a rolling upgrade: eager, policy (that of group.policy) or both

@@ -12,6 +12,7 @@ mod cluster;
 mod compare;
 mod completions;
 mod drive;
+mod examples;
 mod exit;
 mod gate;
 mod keep;
@@ -35,6 +36,7 @@ mod simulate;
 mod survey;
 mod torture;
 mod trend;
+mod workloads;
 
 use std::any::TypeId;
 use std::io::{self, Write};
@@ -64,7 +66,12 @@ const AFTER_HELP: &str = "\
 Run a benchmark:
   ackmark survey /mnt/nvme
   ackmark run workload.toml --data /mnt/nvme
+  ackmark run isr-gate --set durability=fsync --set rate=5k/s
   ackmark drive workload.toml --bootstrap 127.0.0.1:9092
+
+Start from a shipped workload:
+  ackmark workloads
+  ackmark workloads isr-gate > workload.toml
 
 Measure a disk or a component:
   ackmark probe /mnt/nvme --with-fio
@@ -85,12 +92,12 @@ Start a cluster or a node:
   ackmark broker --config demo/broker-1.toml
   ackmark peer --kafka target/kafka
 
-Administer a cluster (add --bootstrap HOST:PORT):
-  ackmark topics --create --topic orders --partitions 3
-  ackmark elect-leaders --election-type preferred --all-topic-partitions
-  ackmark brokers --config min.insync.replicas=2
-  ackmark groups list
-  ackmark quorum --json
+Administer a cluster:
+  ackmark topics --bootstrap localhost:9092 --create --topic orders --partitions 3
+  ackmark elect-leaders --bootstrap localhost:9092 --election-type preferred --all-topic-partitions
+  ackmark brokers --bootstrap localhost:9092 --config min.insync.replicas=2
+  ackmark groups --bootstrap localhost:9092 list
+  ackmark quorum --bootstrap localhost:9092 --json
 
 Test correctness under faults:
   ackmark simulate --seeds 100
@@ -98,7 +105,7 @@ Test correctness under faults:
 
 Set up an editor or a shell:
   ackmark schema workload
-  ackmark completions bash
+  ackmark completions bash > ~/.local/share/bash-completion/completions/ackmark
   ackmark man | man -l -
 
 Exit status: 0 done; 1 a bar was missed, or a regression; 2 bad arguments, workload or directory; 3
@@ -111,6 +118,7 @@ enum Command {
     Survey(survey::SurveyArguments),
     Run(run::RunArguments),
     Drive(drive::DriveArguments),
+    Workloads(workloads::WorkloadsArguments),
     Report(report::ReportArguments),
     Pack(pack::PackArguments),
     Compare(compare::CompareArguments),
@@ -168,15 +176,20 @@ fn expanding_home(command: clap::Command) -> clap::Command {
     })
 }
 
+fn command() -> clap::Command {
+    Arguments::command().mut_subcommands(examples::add_to)
+}
+
 /// Runs the command line; the exit status is the process's.
 pub fn main() -> ExitCode {
     raise_open_files();
-    let matches = expanding_home(Arguments::command()).get_matches();
+    let matches = expanding_home(command()).get_matches();
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let outcome = match arguments.command {
         Command::Survey(arguments) => survey::run(&arguments),
         Command::Run(arguments) => run::run(&arguments),
         Command::Drive(arguments) => drive::run(&arguments),
+        Command::Workloads(arguments) => workloads::run(&arguments),
         Command::Report(arguments) => report::run(&arguments),
         Command::Pack(arguments) => pack::run(&arguments),
         Command::Compare(arguments) => compare::run(&arguments),

@@ -20,12 +20,12 @@ use super::exit::{Exit, Failure};
 /// than 25 % off. Predicted saturation can be several times too high.
 #[derive(Debug, Args)]
 pub struct ModelArguments {
-    /// Runs' folders (results/NAME/TIME) or their result.json, plain or packed; of one machine
+    /// Result folders or result.json files, all from one machine
     #[arg(value_name = "RESULT", required = true)]
     results: Vec<PathBuf>,
 
-    /// Say what a cluster would need under another load, as rate=1M/s; may be given several times. What
-    /// is not said is as in the first cell
+    /// Predict at this setting, such as rate=1M/s; may be repeated. Other settings are those of the
+    /// first cell
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     at: Vec<(usize, f64)>,
 }

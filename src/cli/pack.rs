@@ -14,7 +14,7 @@ use super::exit::{Exit, Failure};
 /// makes them again.
 #[derive(Debug, Args)]
 pub struct PackArguments {
-    /// Runs' folders (results/NAME/TIME) or their result.json
+    /// Result folders (results/NAME/TIME) or result.json files
     #[arg(value_name = "RESULT", required = true)]
     results: Vec<PathBuf>,
 }

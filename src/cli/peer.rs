@@ -21,16 +21,16 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 /// Settings of the cluster: a workload's defaults.
 const SETTINGS: &str = "name = \"peer\"";
 
-/// Run a cluster of Apache Kafka's own nodes on this machine until Ctrl-C: a controller and three
-/// brokers, with eligible leader replicas
+/// Run a local Apache Kafka cluster until Ctrl-C: a controller and three brokers, with eligible
+/// leader replicas
 ///
-/// Nothing of it stays. Needs Java 17 or newer; `make peer` fetches Kafka and starts it.
+/// Its data is deleted on exit. Needs Java 17 or newer; `make peer` fetches Kafka and starts it.
 #[derive(Debug, Args)]
 pub struct PeerArguments {
-    /// Holds the nodes' data while they run
+    /// Directory for node data
     #[arg(long, value_name = "DIR", default_value = ".")]
     data: PathBuf,
-    /// Holds Kafka's jars, and those that it needs
+    /// Directory of Apache Kafka's jars and their dependencies
     #[arg(long, value_name = "DIR", default_value = "target/kafka")]
     kafka: PathBuf,
 }

@@ -8,10 +8,10 @@ use crate::environment;
 
 use super::exit::{Exit, Failure};
 
-/// Capture the environment of a directory and measure its own speed under each durability mode
+/// Describe the host and disk, and measure write latency under each durability mode
 #[derive(Debug, Args)]
 pub struct ProbeArguments {
-    /// The directory
+    /// A directory on the disk to measure
     #[arg(value_name = "DIR")]
     directory: PathBuf,
     /// Print one JSON object

@@ -18,10 +18,10 @@ use crate::survey::{questions, render};
 
 use super::exit::{Exit, Failure};
 
-/// Show stored runs: as tables, or as an HTML file that needs nothing else
+/// Show results as tables or as a self-contained HTML report
 #[derive(Debug, Args)]
 pub struct ReportArguments {
-    /// Runs' folders (results/NAME/TIME) or their result.json, plain or packed
+    /// Result folders (results/NAME/TIME) or result.json files
     #[arg(value_name = "RESULT", required = true)]
     results: Vec<PathBuf>,
 
@@ -34,12 +34,11 @@ pub struct ReportArguments {
     #[arg(long, value_name = "DIR", conflicts_with = "html")]
     hgrm: Option<PathBuf>,
 
-    /// Write every cell of one result as the OpenMessaging Benchmark writes its results instead, as
-    /// DIR/cell-NNN-omb.json
+    /// Export one result in the OpenMessaging Benchmark's format, as DIR/cell-NNN-omb.json
     #[arg(long, value_name = "DIR", conflicts_with_all = ["html", "hgrm"])]
     omb: Option<PathBuf>,
 
-    /// Show only what is expected of these runs, and whether it is met; nothing where nothing is
+    /// Check the results against the ackmark project's own targets instead
     #[arg(long, conflicts_with_all = ["html", "hgrm", "omb"])]
     bars: bool,
 }

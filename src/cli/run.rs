@@ -19,17 +19,15 @@ use crate::types::{EngineKind, SystemKind};
 
 use super::exit::{Exit, Failure};
 use super::live::LiveArguments;
+use super::workloads::Overrides;
 use super::{share, signals};
-
-/// The workload that runs when none is named.
-const DEFAULT_WORKLOAD: &str = include_str!("../../fixtures/workloads/default.toml");
 
 /// Start a cluster on this machine, drive the workload, store the result and print the table
 #[derive(Debug, Args)]
 pub struct RunArguments {
-    /// A workload file, or omb:FILE.yaml of the OpenMessaging Benchmark; without it the default
-    /// workload: acks 1 and all under each durability mode
-    #[arg(value_name = "WORKLOAD.toml")]
+    /// A workload file, a shipped workload (see `ackmark workloads`) or an OpenMessaging Benchmark
+    /// file as omb:FILE.yaml; by default acks 1 and all under each durability mode
+    #[arg(value_name = "WORKLOAD")]
     workload: Option<PathBuf>,
     /// Directory for the nodes' data, which is removed afterwards. Repeat it for a device per broker;
     /// one more than there are brokers holds the controller
@@ -40,10 +38,12 @@ pub struct RunArguments {
     #[arg(long, value_name = "SIZE", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "all", value_parser = ballast_limit)]
     precondition: Option<u64>,
-    /// Holds the results, as OUT/NAME/TIME
+    /// Directory for results, stored as OUT/NAME/TIME
     #[arg(long, value_name = "DIR", default_value = "results")]
     out: PathBuf,
-    /// Every cell of the workload once, about a second each; with faults at its full length
+    #[command(flatten)]
+    overrides: Overrides,
+    /// Run each cell once for about a second, longer with faults; applied after --set
     #[arg(long)]
     quick: bool,
     /// Run every cell on this engine
@@ -52,13 +52,13 @@ pub struct RunArguments {
     /// Hold every acknowledgement back by this share of its latency, to test a gate
     #[arg(long, value_name = "PERCENT", value_parser = share::parse, hide = true)]
     inject_slowdown: Option<f64>,
-    /// Holds Apache Kafka's jars, for workloads that start it: `make kafka` fetches them
+    /// Directory of Apache Kafka's jars, for workloads with system = "kafka"
     #[arg(long, value_name = "DIR", default_value = "target/kafka")]
     kafka: PathBuf,
-    /// Run the nodes on the machines of this file, by ssh, and drive from here
+    /// Run the nodes over ssh on the hosts in this file; the load generator stays here
     #[arg(long, value_name = "HOSTS.toml")]
     hosts: Option<PathBuf>,
-    /// Leave out what this machine allows at the least, which takes seconds before and after
+    /// Skip measuring the latency floors (disk and network alone)
     #[arg(long)]
     no_floors: bool,
     #[command(flatten)]
@@ -192,11 +192,8 @@ pub(super) fn is_valid(result: &RunResult) -> bool {
 }
 
 fn workload(arguments: &RunArguments) -> Result<Workload, Failure> {
-    let workload = match &arguments.workload {
-        Some(file) => Workload::from_file(file),
-        None => Workload::from_text(Path::new("default workload"), DEFAULT_WORKLOAD),
-    };
-    let mut workload = workload.map_err(|error| Failure::usage(&error))?;
+    let (mut workload, _) =
+        arguments.overrides.read_or(arguments.workload.as_deref(), "default")?;
     if let Some(engine) = arguments.engine {
         workload = workload.on_engine(engine);
     }

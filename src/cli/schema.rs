@@ -13,7 +13,7 @@ use super::exit::{Exit, Failure};
 /// whose first line is "#:schema PATH", PATH being where the printed schema was saved.
 #[derive(Debug, Args)]
 pub struct SchemaArguments {
-    /// Of what
+    /// Schema to print
     #[arg(value_name = "WHAT")]
     what: Subject,
 }

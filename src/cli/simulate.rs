@@ -12,8 +12,8 @@ use super::exit::{Exit, Failure};
 /// A line of progress after so many seeds.
 const PROGRESS_SEEDS: u64 = 1000;
 
-/// Run whole clusters under seeded faults on virtual time and check the replication rules after
-/// every step; ends with the counts, or with the seed that broke a property and how to replay it
+/// Run deterministic simulations with faults, checking the replication invariants after every step;
+/// prints the seed of a failure
 #[derive(Debug, Args)]
 pub struct SimulateArguments {
     /// Number of seeds to run
@@ -25,10 +25,10 @@ pub struct SimulateArguments {
     /// Run this seed alone and print everything that happens in it
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// Which part of all settings each run is drawn from
+    /// Profile from which settings and faults are drawn
     #[arg(long, default_value = "kip966", value_parser = profile_names())]
     profile: String,
-    /// Look at this property alone
+    /// Check only this property
     #[arg(long, value_name = "PROPERTY", requires = "seed", value_parser = property_names())]
     only: Option<String>,
 }

@@ -26,15 +26,15 @@ const ROUND: Duration = Duration::from_secs(30);
 /// Under `--quick`, where there is one round.
 const QUICK_ROUND: Duration = Duration::from_secs(5);
 
-/// Mix all faults at random over syncing modes with acks=all, and check that nothing is lost
+/// Inject random faults under acks=all in synced modes, and check for data loss
 ///
 /// Each round is a workload on a fresh cluster; it is printed, so that it can be run by itself.
 #[derive(Debug, Args)]
 pub struct TortureArguments {
-    /// How long; the round that is under way then is finished
+    /// Duration in minutes; the last round runs to its end
     #[arg(long, value_name = "N", default_value_t = 10)]
     minutes: u64,
-    /// Of all that is random; printed
+    /// Random seed
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
     /// Partitions of the topic
@@ -48,7 +48,7 @@ pub struct TortureArguments {
     /// One round of a few seconds
     #[arg(long)]
     quick: bool,
-    /// Holds the brokers' data during a round
+    /// Directory for broker data
     #[arg(long, value_name = "DIR", default_value = ".")]
     data: PathBuf,
     /// Where appends are made durable; the journal is small, so that it wraps in every round

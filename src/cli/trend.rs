@@ -19,22 +19,22 @@ use super::exit::{Exit, Failure};
 /// What a run is filed under when nobody says and there is no git.
 const UNKNOWN_COMMIT: &str = "unknown";
 
-/// Keep results in a history, and show where its level changed
+/// Add results to a history and detect change points
 ///
-/// Results that are named are added to HISTORY/NAME.jsonl first, one line each, each once. Runs on
-/// different machines or with different settings are different series.
+/// Each result is appended once to HISTORY/NAME.jsonl. Different machines and settings form
+/// separate series.
 #[derive(Debug, Args)]
 pub struct TrendArguments {
     /// Results to add: run folders (results/NAME/TIME) or their result.json, plain or packed
     #[arg(value_name = "RESULT")]
     results: Vec<PathBuf>,
-    /// Holds the histories
+    /// Directory of the history files
     #[arg(long, value_name = "DIR", default_value = "results/history")]
     history: PathBuf,
     /// The workload to show; needed if there are several and no result is named
     #[arg(long, value_name = "NAME")]
     workload: Option<String>,
-    /// What was measured; without it what `git describe` says here
+    /// Commit to record; by default the one checked out in the current directory
     #[arg(long, value_name = "COMMIT")]
     commit: Option<String>,
     /// Write a page with all charts

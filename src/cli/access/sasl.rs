@@ -22,7 +22,7 @@ pub(super) struct SaslArguments {
                   [default: SCRAM-SHA-512]")]
     #[arg(long, value_name = "MECHANISM", value_parser = mechanism_parser(), ignore_case = true)]
     sasl: Option<Mechanism>,
-    /// Has the password in its first line; without it the password is in ACKMARK_PASSWORD
+    /// Read the password from this file's first line instead of ACKMARK_PASSWORD
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
 }

@@ -29,13 +29,13 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 pub struct ElectLeadersArguments {
     #[command(flatten)]
     cluster: ClusterArguments,
-    /// How to choose
+    /// Type of election
     #[arg(long, value_enum, ignore_case = true)]
     election_type: ElectionType,
-    /// Which topic
+    /// Topic name
     #[arg(long, value_name = "NAME", requires = "partition")]
     topic: Option<String>,
-    /// Which of its partitions; may be repeated
+    /// Partition number; may be repeated
     #[arg(long, value_name = "NUMBER", requires = "topic")]
     partition: Vec<i32>,
     /// Every partition of the cluster
@@ -45,7 +45,7 @@ pub struct ElectLeadersArguments {
         required_unless_present = "topic"
     )]
     all_topic_partitions: bool,
-    /// The leader wanted, with --election-type designated
+    /// Broker to elect, with --election-type designated
     #[arg(
         long,
         value_name = "BROKER",
@@ -53,7 +53,7 @@ pub struct ElectLeadersArguments {
         required_if_eq("election_type", "designated")
     )]
     leader: Option<i32>,
-    /// How long to wait for the outcome, in seconds
+    /// Election timeout in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     timeout: u64,
 }
@@ -65,9 +65,9 @@ pub(super) enum ElectionType {
     Preferred,
     /// Any live replica
     Unclean,
-    /// The best log, once every replica that may hold acknowledged records has shown its own
+    /// The most complete log, after all replicas that may have acknowledged records respond
     LongestLogBalanced,
-    /// The best log of those shown within 5 seconds
+    /// The most complete log among replicas that respond within 5 seconds
     LongestLogProactive,
     /// The one named by --leader
     Designated,

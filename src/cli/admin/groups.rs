@@ -15,7 +15,7 @@ pub struct GroupsArguments {
     /// What to do
     #[arg(value_enum)]
     action: Action,
-    /// Which groups; for describe and delete
+    /// Group ids, for describe and delete
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
     #[command(flatten)]
@@ -28,7 +28,7 @@ enum Action {
     List,
     /// Members, what each is assigned, and committed offsets
     Describe,
-    /// Forget groups without members, and their offsets
+    /// Delete empty groups and their offsets
     Delete,
 }
 

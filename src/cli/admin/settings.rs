@@ -12,7 +12,7 @@ pub struct SettingsArguments {
     /// Set a value; may be repeated
     #[arg(long = "config", id = "config", value_name = "KEY=VALUE", value_parser = key_value)]
     set: Vec<(String, String)>,
-    /// Remove a value, so that the cluster's or the default holds; may be repeated
+    /// Reset a setting to its default; may be repeated
     #[arg(long = "delete-config", id = "delete_config", value_name = "KEY")]
     delete: Vec<String>,
 }

@@ -39,7 +39,7 @@ pub struct TopicsArguments {
     /// Delete topics
     #[arg(long, group = "action", requires = "topics")]
     delete: bool,
-    /// Which topic; may be repeated
+    /// Topic name; may be repeated
     #[arg(long = "topic", value_name = "NAME", id = "topics")]
     topics: Vec<String>,
     /// Number of partitions of a new topic (default: 1)

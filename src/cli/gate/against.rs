@@ -15,17 +15,14 @@ use rustix::process::{Pid, Signal, kill_process};
 use signal_hook::consts::SIGTERM;
 
 use crate::compare::gate::Judgement;
-use crate::config::workload::Workload;
 use crate::results::schema::RunResult;
 use crate::results::{folder, time};
 use crate::system::child::end_with_parent;
 use crate::types::EngineKind;
 
 use super::super::exit::{Exit, Failure};
+use super::super::workloads::Overrides;
 use super::super::{run, say, share};
-
-/// The workload that runs when none is named.
-const WORKLOAD: &str = include_str!("../../../fixtures/workloads/gate.toml");
 
 /// Between two looks at a run that goes on.
 const POLL: Duration = Duration::from_millis(50);
@@ -41,13 +38,15 @@ pub struct Arguments {
     #[arg(long, value_name = "N", default_value_t = 10,
           value_parser = clap::value_parser!(u16).range(2..=1000))]
     rounds: u16,
-    /// Holds the brokers' data during the runs
+    #[command(flatten)]
+    overrides: Overrides,
+    /// Directory for broker data
     #[arg(long, value_name = "DIR", default_value = ".")]
     data: PathBuf,
-    /// Holds the results, as OUT/gate-TIME/ROUND-SIDE
+    /// Directory for results, stored as OUT/gate-TIME/ROUND-SIDE
     #[arg(long, value_name = "DIR", default_value = "results")]
     out: PathBuf,
-    /// Every cell of the workload once a run, about a second each
+    /// Run each cell once per round, for about a second
     #[arg(long)]
     quick: bool,
     /// Run every cell on this engine
@@ -128,12 +127,8 @@ impl Arguments {
 
     /// Checks the workload once and puts a copy beside the results: what both programs ran.
     fn workload(&self, file: Option<&Path>, folder: &Path) -> Result<PathBuf, Failure> {
-        let text = match file {
-            Some(file) => fs::read_to_string(file).map_err(unusable("read", file))?,
-            None => WORKLOAD.to_owned(),
-        };
-        let name = file.unwrap_or(Path::new("gate workload"));
-        Workload::from_text(name, &text).map_err(|error| Failure::usage(&error))?;
+        let (workload, text) = self.overrides.read_or(file, "gate")?;
+        workload.notes.iter().for_each(|note| say(note));
         let copy = folder.join("workload.toml");
         fs::write(&copy, text).map_err(unusable("write", &copy))?;
         Ok(copy)

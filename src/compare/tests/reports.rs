@@ -395,6 +395,10 @@ fn systems_stand_side_by_side_with_the_ratio_of_their_figures() {
     assert!((4.9..5.0).contains(&low) && (5.0..5.1).contains(&high), "{low} to {high}");
     let per_cpu = find("records/CPU s", "");
     assert_eq!((per_cpu.own, per_cpu.kafka), (2_000.0, 1_000.0));
+    assert_eq!(systems::bars(&both, 1), []);
+    both.workload.name = "throughput".to_owned();
+    let [bar] = &systems::bars(&both, 1)[..] else { panic!("one target") };
+    assert!(bar.measured.starts_with("records/CPU s 0.50x"), "{bar:?}");
     assert!(systems::text(&both, 1).contains("kafka / ackmark"));
     assert_eq!(systems::text(&result(&STEADY), 1), "", "one system stands beside nothing");
 }

@@ -6,11 +6,14 @@
 mod backlog;
 mod fault;
 mod group;
+pub(crate) mod input;
 mod kafka;
 mod limits;
 mod omb;
+pub(crate) mod overrides;
 mod raw;
 mod schema;
+pub(crate) mod shipped;
 mod steady;
 mod target;
 

@@ -1,0 +1,153 @@
+//! `--set KEY=VALUE`: edits a workload's TOML before it is validated.
+
+use std::fmt;
+use std::str::FromStr;
+
+use toml::{Table, Value};
+
+use super::Matrix;
+use crate::experiment;
+use crate::experiment::keys::Table as _;
+use crate::experiment::rebalance::varied::Varied;
+
+/// Arrays of tables, whose entries are addressed by a number from 1.
+const REPEATED: [&str; 2] = ["fault", "group_event"];
+
+/// One `KEY=VALUE`. An empty value removes the key.
+#[derive(Clone, Debug)]
+pub(crate) struct Override {
+    key: String,
+    value: String,
+}
+
+impl FromStr for Override {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Override, Self::Err> {
+        let (key, value) =
+            text.split_once('=').ok_or("must be KEY=VALUE, such as load.repeats=5")?;
+        Ok(Override { key: key.trim().to_owned(), value: value.trim().to_owned() })
+    }
+}
+
+impl fmt::Display for Override {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "--set {}={}", self.key, self.value)
+    }
+}
+
+impl Override {
+    /// Unknown keys within a table and invalid values are left to the workload's reader.
+    pub(super) fn apply(&self, document: &mut Table) -> Result<(), String> {
+        let is_table = |name| experiment::tables().iter().any(|table| table.name == name);
+        let was_set = match Vec::from_iter(self.key.split('.'))[..] {
+            ["name"] => {
+                let quoted = self.value.parse().ok().filter(Value::is_str);
+                let name = quoted.unwrap_or_else(|| self.value.as_str().into());
+                self.put(document, "name", name)
+            }
+            [name] if REPEATED.contains(&name) || is_table(name) => {
+                self.put(document, name, literal(&self.value))
+            }
+            [key] => self.put_in_table(document, table_of(key)?, key)?,
+            [name, key] if !REPEATED.contains(&name) => self.put_in_table(document, name, key)?,
+            [name, number, key] if REPEATED.contains(&name) => {
+                self.put(numbered(document, name, number)?, key, literal(&self.value))
+            }
+            _ => return Err("must be KEY, TABLE.KEY, fault.N.KEY or group_event.N.KEY".to_owned()),
+        };
+        if self.value.is_empty() && !was_set {
+            return Err("an empty value removes a key, but this one is not set".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Returns whether the key was set before.
+    fn put(&self, table: &mut Table, key: &str, value: Value) -> bool {
+        match self.value.is_empty() {
+            true => table.remove(key).is_some(),
+            false => table.insert(key.to_owned(), value).is_some(),
+        }
+    }
+
+    /// A setting that may stand in the matrix or in another table is replaced in both.
+    fn put_in_table(&self, document: &mut Table, name: &str, key: &str) -> Result<bool, String> {
+        let mut was_set = false;
+        let sharing = tables_sharing(key);
+        if sharing.contains(&name) {
+            for other in sharing {
+                let table = document.get_mut(*other).and_then(Value::as_table_mut);
+                was_set |= table.and_then(|table| table.remove(key)).is_some();
+            }
+        }
+        let table = document.entry(name).or_insert_with(|| Table::new().into());
+        let table = table.as_table_mut().ok_or_else(|| format!("{name} is not a table"))?;
+        let value = if name == "matrix" { list(&self.value) } else { literal(&self.value) };
+        Ok(self.put(table, key, value) || was_set)
+    }
+}
+
+/// The tables in which `key` means the same as in the matrix.
+fn tables_sharing(key: &str) -> &'static [&'static str] {
+    if Matrix::KEYS.contains(&key) {
+        &["matrix", "cluster", "load"]
+    } else if Varied::KEYS.contains(&key) {
+        &["matrix", "group"]
+    } else {
+        &[]
+    }
+}
+
+/// The table of a key given without one. Keys of the offsets topic and of events need theirs.
+fn table_of(key: &str) -> Result<&'static str, String> {
+    let mut tables = experiment::tables();
+    tables.retain(|table| table.rows.iter().any(|row| row.name == key));
+    let mut names = Vec::from_iter(tables.iter().map(|table| table.name));
+    names.retain(|name| *name != "offsets_topic" && !REPEATED.contains(name));
+    match names[..] {
+        [] => Err("no such key; `ackmark schema workload` lists the keys".to_owned()),
+        [only] => Ok(only),
+        _ if names.iter().all(|name| tables_sharing(key).contains(name)) => Ok("matrix"),
+        _ => {
+            let keys = Vec::from_iter(names.iter().map(|name| format!("{name}.{key}")));
+            Err(format!("is ambiguous; must be one of {}", keys.join(", ")))
+        }
+    }
+}
+
+fn numbered<'a>(
+    document: &'a mut Table,
+    name: &str,
+    number: &str,
+) -> Result<&'a mut Table, String> {
+    let entries = match document.get_mut(name) {
+        Some(Value::Array(entries)) => entries.as_mut_slice(),
+        Some(single) => std::slice::from_mut(single),
+        None => return Err(format!("the workload has no [[{name}]]")),
+    };
+    let problem = format!("the number of the {name} must be 1 to {}", entries.len());
+    let index = number.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
+    index.and_then(|index| entries.get_mut(index)).and_then(Value::as_table_mut).ok_or(problem)
+}
+
+/// A TOML value, or else the text itself: a shell removes quotes.
+fn literal(text: &str) -> Value {
+    let value = text.parse().ok().filter(|value: &Value| !value.is_datetime());
+    value.unwrap_or_else(|| text.into())
+}
+
+/// A TOML value, or `a,b` with or without brackets.
+fn list(text: &str) -> Value {
+    let inner = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+    let items = Vec::from_iter(inner.split(','));
+    // `10,500/s` stays whole, so that it is refused as in a file and not run as two rates.
+    let is_thousands = |pair: &[&str]| {
+        pair[0].parse::<u16>().is_ok_and(|number| number > 0)
+            && pair[1].find(|c: char| !c.is_ascii_digit()) == Some(3)
+            && pair[1][3..].starts_with('/')
+    };
+    if text.parse::<Value>().is_ok() || items.windows(2).any(is_thousands) {
+        return literal(text);
+    }
+    Value::Array(items.iter().map(|item| literal(item.trim())).collect())
+}

@@ -1,0 +1,54 @@
+//! The workloads that `build.rs` embeds in the program.
+
+/// Name and file content, sorted by name.
+const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/workloads.rs"));
+
+/// A workload that runs without a checkout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Shipped {
+    pub(crate) name: &'static str,
+    pub(crate) text: &'static str,
+}
+
+impl Shipped {
+    pub(crate) fn all() -> impl Iterator<Item = Shipped> {
+        FILES.iter().map(|&(name, text)| {
+            // The schema's relative path means nothing outside a checkout.
+            let schema = text.split_once('\n').filter(|(line, _)| line.starts_with("#:schema"));
+            Shipped { name, text: schema.map_or(text, |(_, rest)| rest) }
+        })
+    }
+
+    /// By its full name, or without its folder if that is unambiguous.
+    pub(crate) fn find(name: &str) -> Option<Shipped> {
+        Shipped::all().find(|one| one.name == name).or_else(|| {
+            let mut found = Shipped::all().filter(|one| one.name.ends_with(&format!("/{name}")));
+            found.next().filter(|_| found.next().is_none())
+        })
+    }
+
+    /// The first sentence of the leading comment.
+    pub(crate) fn summary(self) -> String {
+        let comment = self.text.lines().map_while(|line| line.strip_prefix('#'));
+        let words = Vec::from_iter(comment.flat_map(str::split_whitespace));
+        let sentence = words.split_inclusive(|word| word.ends_with(['.', '?'])).next();
+        sentence.unwrap_or_default().join(" ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::workload::Workload;
+
+    #[test]
+    fn every_shipped_workload_is_valid_described_and_found_by_name() {
+        for shipped in Shipped::all() {
+            Workload::from_text(shipped.name.as_ref(), shipped.text).unwrap();
+            assert!(!shipped.summary().is_empty(), "{} needs a leading comment", shipped.name);
+            assert_eq!(Shipped::find(shipped.name), Some(shipped));
+        }
+        let found = ["isr-gate", "rolls", "rate-zero"].map(|name| Some(Shipped::find(name)?.name));
+        assert_eq!(found, [Some("isr-gate"), Some("storage/rolls"), None]);
+    }
+}
