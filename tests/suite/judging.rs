@@ -31,7 +31,7 @@ fn status(arguments: &[&str], expected: i32) -> (String, String) {
 
 /// A stored result whose every repeat is `factor` times as slow as the first of the stored one, but
 /// for the noise of `noise` from repeat to repeat.
-fn scaled(factor: f64, noise: f64) -> RunResult {
+pub(crate) fn scaled(factor: f64, noise: f64) -> RunResult {
     let mut result = folder::load(Path::new(PACED)).expect("a fixture");
     result.cells.truncate(1);
     let cell = &mut result.cells[0];

@@ -1,6 +1,7 @@
 //! The one integration binary: what only shows when the rooms stand together.
 #![expect(clippy::unwrap_used, reason = "in a test a failed step is a failed test")]
 
+mod action;
 mod architecture;
 mod bad_input;
 mod citations;
@@ -18,6 +19,7 @@ mod group_input;
 mod hosts;
 mod html;
 mod idempotence;
+mod installed;
 mod isr_events;
 mod isr_gate;
 mod judging;

@@ -1,0 +1,88 @@
+name: ackmark
+description: Run a replication benchmark, fail on a regression, and keep a history on a branch
+
+inputs:
+  workload:
+    description: A shipped workload or a workload file
+    default: ci
+  set:
+    description: Overrides of workload keys, one KEY=VALUE per line
+    default: ""
+  data:
+    description: Directory on the disk to measure
+    default: "."
+  bootstrap:
+    description: HOST:PORT of a running Kafka cluster to measure instead of starting brokers
+    default: ""
+  program:
+    description: An installed ackmark; without it the action's version is built with cargo
+    default: ""
+  against:
+    description: Another ackmark build to run alternately with, instead of using the stored baseline
+    default: ""
+  gate-flags:
+    description: Flags for `ackmark gate`, separated by spaces, such as --max-regression 20%
+    default: ""
+  allow:
+    description: Differences to accept, as for `ackmark gate --allow`
+    default: ""
+  history-branch:
+    description: Branch of `origin` for baselines, history and trend pages; created if missing
+    default: ackmark-history
+  record:
+    description: Whether the run joins the history and becomes the baseline (true, false, or auto for the default branch only)
+    default: auto
+
+outputs:
+  verdict:
+    description: no-regression, regression, inconclusive (with --fail-on-inconclusive) or not-compared
+    value: ${{ steps.judge.outputs.verdict }}
+  directory:
+    description: Contains the result, report.html, trend.html and the exports
+    value: ${{ steps.install.outputs.work }}/out
+
+runs:
+  using: composite
+  steps:
+    - id: install
+      shell: bash
+      run: '"$GITHUB_ACTION_PATH/scripts/action/install.sh"'
+      env:
+        PROGRAM: ${{ inputs.program }}
+    - id: measure
+      shell: bash
+      run: '"$GITHUB_ACTION_PATH/scripts/action/measure.sh"'
+      env:
+        WORK: ${{ steps.install.outputs.work }}
+        WORKLOAD: ${{ inputs.workload }}
+        SET: ${{ inputs.set }}
+        DATA: ${{ inputs.data }}
+        BOOTSTRAP: ${{ inputs.bootstrap }}
+        AGAINST: ${{ inputs.against }}
+    - id: judge
+      shell: bash
+      run: '"$GITHUB_ACTION_PATH/scripts/action/judge.sh"'
+      env:
+        WORK: ${{ steps.install.outputs.work }}
+        RESULT: ${{ steps.measure.outputs.result }}
+        BRANCH: ${{ inputs.history-branch }}
+        AGAINST: ${{ inputs.against }}
+        DATA: ${{ inputs.data }}
+        GATE_FLAGS: ${{ inputs.gate-flags }}
+        ALLOW: ${{ inputs.allow }}
+    - id: record
+      shell: bash
+      run: '"$GITHUB_ACTION_PATH/scripts/action/record.sh"'
+      env:
+        WORK: ${{ steps.install.outputs.work }}
+        RESULT: ${{ steps.measure.outputs.result }}
+        BRANCH: ${{ inputs.history-branch }}
+        RECORD: ${{ inputs.record }}
+        DEFAULT_BRANCH: ${{ github.event.repository.default_branch }}
+        ALLOW: ${{ inputs.allow }}
+    # Last, so that a regression is recorded too.
+    - id: conclude
+      shell: bash
+      run: exit "$STATUS"
+      env:
+        STATUS: ${{ steps.judge.outputs.status }}
