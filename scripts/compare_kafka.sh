@@ -8,20 +8,7 @@ set -eu
 ackmark=${ACKMARK:-target/release/ackmark}
 workloads=fixtures/workloads/vs-kafka
 results=results/vs-kafka
-page=docs/vs-kafka.md
 quick=${QUICK:+--quick}
-
-# What is between the mark NAME and the next end mark of the page becomes the file TEXT.
-replace() {
-    awk -v text="$2" -v mark="<!-- $1 -->" '
-        $0 == "<!-- end -->" { inside = 0 }
-        !inside { print }
-        $0 == mark {
-            inside = 1
-            while ((getline line < text) > 0) print line
-        }' "$page" > "$out/page"
-    cat "$out/page" > "$page"
-}
 
 status=0
 for name in "$@"; do
@@ -36,13 +23,9 @@ for name in "$@"; do
         mkdir -p "$results"
         mv "$out/$name"/* "$results/$name"
         "$ackmark" pack "$results/$name"
-        # The part of the report in which both systems stand side by side.
-        { echo '```'
-          "$ackmark" report "$results/$name" | sed -n '/^Apache Kafka beside/,/^$/p' | sed '/^$/d'
-          echo '```'; } > "$out/table"
-        replace "$name" "$out/table"
         "$ackmark" report --bars "$results/$name"
     fi
     rm -rf "$out"
 done
+[ -n "$quick" ] || ACKMARK=$ackmark scripts/results/doc_tables.py --write
 exit "$status"

@@ -81,7 +81,7 @@ fn workloads_are_listed_and_printed_in_an_empty_folder() {
 fn a_quick_run_keeps_the_published_result() {
     let mut result = scaled(1.0, 0.0);
     result.workload.name = "idempotence".to_owned();
-    for (script, results, quick) in [
+    for (name, results, quick) in [
         ("experiments.sh", "experiments", "1"),
         ("compare_kafka.sh", "vs-kafka", "1"),
         ("experiments.sh", "experiments", ""),
@@ -90,9 +90,12 @@ fn a_quick_run_keeps_the_published_result() {
         std::os::unix::fs::symlink(root.join("fixtures"), folder.path().join("fixtures")).unwrap();
         let published = folder.path().join(format!("results/{results}/idempotence/published"));
         fs::create_dir_all(&published).unwrap();
-        let mut command = Command::new(root.join("scripts").join(script));
+        fs::create_dir_all(folder.path().join("scripts/results")).unwrap();
+        script(&folder.path().join("scripts/results/doc_tables.py"), "touch tables");
+        let mut command = Command::new(root.join("scripts").join(name));
         command.env("ACKMARK", replaying(folder.path(), &result)).env("QUICK", quick);
         output(command.arg("idempotence").current_dir(&folder), 0);
-        assert_eq!(published.exists(), quick == "1", "{script}");
+        assert_eq!(published.exists(), quick == "1", "{name}");
+        assert_eq!(folder.path().join("tables").exists(), quick.is_empty(), "{name}");
     }
 }
