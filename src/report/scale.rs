@@ -27,7 +27,8 @@ pub fn bars(result: &RunResult) -> Vec<Bar> {
             elections(cell).filter(|_| idle),
         ]
     };
-    result.cells.iter().flat_map(of_cell).flatten().collect()
+    let own = result.cells.iter().filter(|cell| cell.factors.system == "ackmark");
+    own.flat_map(of_cell).flatten().collect()
 }
 
 fn latency(cell: &Cell, single: &Cell) -> Option<Bar> {
@@ -175,6 +176,8 @@ mod tests {
         let mut once = with(1_000, 1.4);
         once.cells[1].repeats.truncate(1);
         assert_eq!(met(&once), [false], "one repeat has no interval");
+        once.cells.iter_mut().for_each(|cell| cell.factors.system = "kafka".to_owned());
+        assert!(met(&once).is_empty());
     }
 
     #[test]
