@@ -35,7 +35,7 @@ inputs:
 
 outputs:
   verdict:
-    description: no-regression, regression, inconclusive (with --fail-on-inconclusive) or not-compared
+    description: no-regression, regression, inconclusive (fails only with --fail-on-inconclusive) or not-compared
     value: ${{ steps.judge.outputs.verdict }}
   directory:
     description: Contains the result, report.html, trend.html and the exports

@@ -25,7 +25,7 @@ else
     verdict=not-compared
 fi
 case $status in
-0) ;;
+0) if grep -q '^gate: INCONCLUSIVE' "$log"; then verdict=inconclusive; fi ;;
 1) verdict=regression ;;
 5) verdict=inconclusive ;;
 *) verdict=error ;;

@@ -140,6 +140,7 @@ fn a_run_is_judged_by_the_last_recorded_one_of_its_machine() {
     elsewhere.environment["cpu"]["model"] = "another".into();
     repository.replay("push", &base, &[]).ends(0, "not-compared");
     repository.replay("push", &elsewhere, &[]).ends(0, "not-compared");
+    repository.replay("pull_request", &scaled(1.0, 0.2), &[]).ends(0, "inconclusive");
     repository.replay("pull_request_target", &slow, &[]).ends(1, "regression");
     repository.replay("push", &slow, &[("gate-flags", "--max-regression lots")]).ends(2, "");
     assert_eq!(repository.commits(), "2");
