@@ -14,7 +14,7 @@ use crate::types::{DurabilityMode, Preparation};
 const WRITE_BYTES: u64 = 1 << 20;
 const WRITERS_PER_REPLICA: usize = 2;
 /// A writer that reaches the end of its file starts over.
-const FILE_BYTES_MAX: u64 = 512 << 20;
+const FILE_BYTES_MAX: u64 = 128 << 20;
 
 /// Bytes per second that every replica can write at the same time, flush included. `folders` has an
 /// entry per replica; replicas on one file system split its rate. The files stay in `folders`.

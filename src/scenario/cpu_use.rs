@@ -30,6 +30,11 @@ impl CpuUse {
         CpuUse { samples_threads, ..CpuUse::default() }
     }
 
+    /// Forgets the samples so far.
+    pub(super) fn restart(&mut self) {
+        *self = CpuUse::new(self.samples_threads);
+    }
+
     /// Looks where the cell is measuring: two system calls a process, on the load's own thread.
     pub(super) fn look(&mut self, cluster: Option<&Cluster>, now: &Progress<'_>) {
         if now.phase != Phase::Measuring {

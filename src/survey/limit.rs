@@ -2,8 +2,10 @@
 
 use crate::results::schema::{Cell, Repeat};
 
-/// A thread, the CPUs or the disk count as saturated from this share on.
+/// A thread or the CPUs count as saturated from this share on.
 const SATURATED: f64 = 0.8;
+/// Logs also sync and write metadata, so they fill a disk before they reach its sequential rate.
+const DISK_BOUND: f64 = 0.65;
 /// Followers wait for the disk if syncs take this share of their fetch cycle.
 const SYNC_BOUND: f64 = 0.6;
 
@@ -81,7 +83,9 @@ impl Evidence {
             (true, true) => larger_user,
             (true, false) => Limit::BrokerCpu,
             (false, true) => Limit::Driver,
-            _ if reaches(self.of_disk, SATURATED) => Limit::Disk,
+            _ if reaches(self.of_disk, DISK_BOUND) => Limit::Disk,
+            // A starved thread also makes syncs look slow.
+            _ if self.broker_thread.is_none() => Limit::Unclear,
             _ if self.is_synced && reaches(self.syncing, SYNC_BOUND) => Limit::Disk,
             _ => Limit::Unclear,
         }

@@ -219,8 +219,9 @@ fn with_outages(mut cell: Cell, gate: &str, stall_ms: u64) -> Cell {
     let pause = json!({"at_us": 0, "kind": "pause", "what": ""});
     repeat.events = vec![serde_json::from_value(pause).expect("an event"); 4];
     repeat.measured_from_ns = Some(1 << 30);
-    repeat.counts.due_records = 400;
-    repeat.errors.insert("NOT_ENOUGH_REPLICAS".to_owned(), ErrorCount { batches: 1, records: 148 });
+    repeat
+        .errors
+        .insert("NOT_ENOUGH_REPLICAS".to_owned(), ErrorCount { batches: 74, records: 148 });
     cell
 }
 

@@ -16,7 +16,7 @@ use crate::client::ackmark;
 fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();
-    let plan = json!({"shards": 1, "driver_threads": 1, "pin": false, "slow_disk": false,
+    let plan = json!({"shards": 1, "driver_threads": 1, "pin": false, "slow_disk": true,
         "cell_ms": 100, "half_per_s": 700});
     let earlier = json!({"survey_version": 1, "started_at": "", "budget_s": 180, "plan": plan,
         "devices": 1, "disk_bytes_per_s": [], "notes": [], "results": []});
@@ -24,7 +24,7 @@ fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
     let directories = ["a", "b"].map(|name| root.join(name));
     directories.iter().for_each(|directory| fs::create_dir(directory).unwrap());
     let mut process = Command::new(env!("CARGO_BIN_EXE_ackmark"))
-        .args(["survey", "a", "b", "--only", "half", "--rates-from", "."])
+        .args(["survey", "a", "b", "--only", "throughput,half", "--rates-from", "."])
         .current_dir(root)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -32,7 +32,7 @@ fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
         .unwrap();
     let mut said = Vec::new();
     for line in BufReader::new(process.stderr.take().unwrap()).lines().map_while(Result::ok) {
-        if line.contains("round 3:") {
+        if line.contains("round 2:") {
             kill_process(Pid::from_child(&process), Signal::INT).unwrap();
         }
         said.push(line);
@@ -48,12 +48,17 @@ fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
     let result = folder::load(&stored("survey-half")).unwrap();
     let workload = Workload::from_file(&stored("survey").join("survey-half.toml")).unwrap();
     assert_eq!((result.status, result.cells.len()), (Status::Complete, workload.cells().len()));
-    assert!(workload.load.repeats >= 2);
     for cell in &result.cells {
         assert_eq!(
             (cell.factors.rate_per_s, cell.repeats.len()),
             (Some(700), workload.load.repeats)
         );
+    }
+    let peak = folder::load(&stored("survey-peak-cached")).unwrap();
+    for node in &peak.cells[0].repeats[0].nodes {
+        let has = |key: &str| node.process[key].is_number();
+        let is_observable = has("measured_cpus") && fs::exists("/proc/self/schedstat").unwrap();
+        assert_eq!(has("busiest_thread_runnable"), is_observable, "{node:?}");
     }
     let screen = String::from_utf8(output.stdout).unwrap();
     assert!(screen.contains("! interrupted"), "{screen}");

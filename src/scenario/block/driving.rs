@@ -16,7 +16,6 @@ use crate::driver::tap::Tap;
 use crate::driver::{self, Phase};
 use crate::engine::allowed_cpus;
 use crate::measure::evidence::LoadEvidence;
-use crate::scenario::cpu_use::CpuUse;
 use crate::scenario::faulted::{self, Driven};
 use crate::scenario::place::Place;
 use crate::scenario::reason::with_sources;
@@ -123,7 +122,7 @@ impl Cells<'_, '_> {
                 }
                 if now.phase == Phase::WarmUp {
                     // Forgets a window that was discarded.
-                    *cpu = CpuUse::default();
+                    cpu.restart();
                 }
                 progress.cell_goes_on(now);
                 // A node that ended leaves a topic that never gets ready; under load the run goes

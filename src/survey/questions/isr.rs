@@ -26,7 +26,7 @@ const MEANS: [Column; 4] = [
     STALL,
     ("acks=1 visible", "1", |_, it| Some(it.consumed.mean_ns? / 1e6)),
     ("acks=all latency", "all", |_, it| Some(it.acknowledged.mean_ns? / 1e6)),
-    ("refused, %", "all", refusals),
+    ("refused batches", "all", refusals),
 ];
 const COMMIT: Column =
     ("controller commit", "1", |cell, it| interval_ms(cell, it, IsrInterval::AlterCommit));
@@ -55,7 +55,7 @@ pub(super) fn section(survey: &Survey) -> Section {
         }),
     ];
     let title = format!(
-        "Both followers stop for {away_ms} of every {period_ms} ms, under {}; means in ms",
+        "Both followers stop for {away_ms} of every {period_ms} ms, under {}; means per outage, times in ms",
         rate_text(plan.isr_rate())
     );
     Section {
@@ -74,11 +74,11 @@ pub(super) fn section(survey: &Survey) -> Section {
             "Consumers read up to the high watermark. Under KIP-966 it stands still while fewer \
              than two replicas are in sync (the gate), and a change of the in-sync replicas (ISR) \
              counts only once the controller has committed it (the wait). \"No gate\" is Kafka \
-             before 3.7; \"no wait\" is unsafe and only a control. The load is on one partition. \
+             before 3.7; \"no wait\" can lose data and is a control. The load is on one partition. \
              Its leader drops a follower that is {lag_ms} ms behind; until then the watermark \
              stalls under every rule. Cost of the gate = stall per outage with it - stall without \
              it, so it grows with the outage. Visible: from a record's due time until a consumer \
-             has it. Refused: NOT_ENOUGH_REPLICAS errors per 100 acks=all records; they are \
+             has it. Refused: NOT_ENOUGH_REPLICAS errors per outage with acks=all; they are \
              retried, and latency includes that. With fsync the controller's disk is busy with \
              data, unless a fourth directory gives it its own; with the page cache it is nearly idle."
         ),
@@ -113,9 +113,13 @@ fn events<'a>(cell: &'a Cell, repeat: &Repeat) -> Option<Vec<&'a IsrEvent>> {
     (!is_cut && isr.lost_events == 0).then(|| own.filter(|it| it.ended_ns() >= from_ns).collect())
 }
 
-/// Per outage, which is two pauses.
-fn stall_ms(cell: &Cell, repeat: &Repeat) -> Option<f64> {
+/// An outage is a pause of each follower.
+fn per_outage(repeat: &Repeat, total: f64) -> Option<f64> {
     let outages = repeat.events.iter().filter(|event| event.kind == "pause").count() / 2;
+    (outages > 0).then(|| total / outages as f64)
+}
+
+fn stall_ms(cell: &Cell, repeat: &Repeat) -> Option<f64> {
     let stalled = events(cell, repeat)?.into_iter().filter_map(|event| match event.kind {
         IsrEventKind::Stall { reason, since_ns, until_ns, .. }
             if reason != StallReason::NewLeader =>
@@ -124,7 +128,7 @@ fn stall_ms(cell: &Cell, repeat: &Repeat) -> Option<f64> {
         }
         _ => None,
     });
-    Some(stalled.reduce(|a, b| a + b)? / outages as f64)
+    per_outage(repeat, stalled.reduce(|a, b| a + b)?)
 }
 
 fn interval_ms(cell: &Cell, repeat: &Repeat, wanted: IsrInterval) -> Option<f64> {
@@ -134,6 +138,5 @@ fn interval_ms(cell: &Cell, repeat: &Repeat, wanted: IsrInterval) -> Option<f64>
 
 fn refusals(_: &Cell, repeat: &Repeat) -> Option<f64> {
     let refused = repeat.errors.iter().filter(|(name, _)| name.starts_with("NOT_ENOUGH_REPLICAS"));
-    let records: f64 = refused.map(|(_, count)| count.records as f64).sum();
-    (repeat.counts.due_records > 0).then(|| 100.0 * records / repeat.counts.due_records as f64)
+    per_outage(repeat, refused.map(|(_, count)| count.batches as f64).sum())
 }

@@ -14,7 +14,7 @@ const METHOD: &str = "MB/s counts each record's value once; the disks write it t
     round. The page cache must write everything back eventually, so its figure is min(acknowledged, \
     disk). A thread is busy while it runs or waits for a CPU. The brokers or the driver (the load \
     generator) are the limit if one of their threads is 80 % busy; if both are, or all CPUs, \
-    whichever uses more CPU time. Otherwise the disk is, if the rate reaches 80 % of its figure or \
+    whichever uses more CPU time. Otherwise the disk is, if the rate reaches 65 % of its figure or \
     syncs take 60 % of a follower's fetch cycle. Bursts do not exhaust a drive's write cache: see \
     question 4.";
 
