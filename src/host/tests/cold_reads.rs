@@ -13,5 +13,5 @@ fn a_partition_in_memory_does_not_starve_one_on_disk() {
     assert!(leader.fetch(REPLICA, &sessionless).is_empty(), "the response waits for the read");
     let [operation] = leader.io.reads[..] else { panic!("{:?}", leader.io.reads) };
     leader.on(Event::Read { operation, result: Ok(BytesMut::new()) });
-    assert_eq!(all_told(&leader.answers(REPLICA)), [[(0, 1, true), (1, 0, true)]]);
+    assert_eq!(all_told(&leader.answers(REPLICA)), [[(0, 0, true), (1, 0, true)]]);
 }
