@@ -71,7 +71,8 @@ fn workloads_fit_their_schema_and_name_it() {
 }
 
 /// Bad only by what two keys say together, or by what text stands for: beyond a schema.
-const BEYOND_A_SCHEMA: [&str; 33] = [
+const BEYOND_A_SCHEMA: [&str; 34] = [
+    "backlog-too-large",
     "arrival-in-closed-mode",
     "batch-larger-than-message-max",
     "closed-loop-without-answers",
