@@ -12,7 +12,8 @@ def label(result: Json, cell: Json) -> str:
     """The words of a cell's name that tell it from the others."""
     shared = set.intersection(*(set(other["name"].split()) for other in result["cells"]))
     words = [word for word in cell["name"].split() if word not in shared]
-    return f"`{' '.join(words) or result['workload']['name']}`"
+    status = "" if cell["status"] == "complete" else f" ({cell['status']})"
+    return f"`{' '.join(words) or result['workload']['name']}`{status}"
 
 
 def cells(result: Json) -> Iterator[tuple[str, Json]]:

@@ -14,12 +14,12 @@ from pathlib import Path
 HOST = "127.0.0.1"
 BUCKET = "ackmark"
 START_SECONDS = 60
+SERVICES = ("master", "volume", "filer", "s3")
 
 
 def free_ports() -> dict[str, int]:
     """A port for each listener, by its flag."""
-    services = ("master", "volume", "filer", "s3")
-    flags = [f"{service}.port{kind}" for service in services for kind in ("", ".grpc")]
+    flags = [f"{service}.port{kind}" for service in SERVICES for kind in ("", ".grpc")]
     with ExitStack() as held:
         listeners = {flag: held.enter_context(socket.create_server((HOST, 0))) for flag in flags}
         return {flag: listener.getsockname()[1] for flag, listener in listeners.items()}
@@ -45,7 +45,7 @@ def arguments(ports: dict[str, int]) -> list[str]:
 
 def status(port: int, method: str, path: str, body: bytes | None = None) -> int | None:
     try:
-        with closing(HTTPConnection(HOST, port, timeout=10)) as connection:
+        with closing(HTTPConnection(HOST, port, timeout=30)) as connection:
             connection.request(method, path, body)
             return connection.getresponse().status
     except OSError:
@@ -53,9 +53,10 @@ def status(port: int, method: str, path: str, body: bytes | None = None) -> int 
 
 
 def is_ready(ports: dict[str, int]) -> bool:
-    """Storing an object creates the bucket and its volumes, which would otherwise delay the run."""
+    """Creates the bucket and its volumes. A new master delays that, and writes, by about 15 s."""
     return (
         status(ports["s3.port"], "GET", "/status") == 200
+        and status(ports["master.port"], "GET", f"/vol/grow?collection={BUCKET}&count=7") == 200
         and status(ports["filer.port"], "PUT", f"/buckets/{BUCKET}/ready", bytes(4096)) == 201
     )
 
@@ -86,3 +87,7 @@ def server(weed: Path, data: Path) -> Iterator[tuple[str, dict[str, str]]]:
         finally:
             process.kill()
             process.wait()
+            # No flag moves these sockets.
+            for service in SERVICES:
+                port = ports[f"{service}.port.grpc"]
+                Path(f"/tmp/seaweedfs-{service}-grpc-{port}.sock").unlink(missing_ok=True)
