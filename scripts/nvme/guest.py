@@ -138,7 +138,8 @@ def boot(
     with tempfile.TemporaryDirectory(dir=out) as name:
         for serial in [*drives, "out"]:
             with Path(name, serial).open("wb") as image:
-                image.truncate(DRIVE_BYTES)
+                # An unpaced cell asks for gigabytes of free space.
+                image.truncate(DRIVE_BYTES * (4 if serial == "slowdown" else 1))
             limits = SLOWDOWN if serial == "slowdown" else ""
             command += [
                 "-drive",
