@@ -23,8 +23,8 @@ from pathlib import Path
 from bench_storage import REST_SECONDS, ROOT, WORKLOADS, Figure, Json, NotMeasured, line
 
 WORKLOAD = WORKLOADS / "backlog.toml"
-# The backlog takes 10.5 s to build.
-UNPACED_DURATION = "14s"
+# The backlog takes 5.2 s to build.
+UNPACED_DURATION = "16s"
 
 # A ratio, and the figures behind it.
 Sample = tuple[float, str]
@@ -42,7 +42,7 @@ def output(*command: str) -> str:
 
 def fio_bytes_per_s(data: Path) -> float:
     streams = tomllib.loads(WORKLOAD.read_text())["matrix"]["partitions"][0]
-    job = "--name=read --rw=read --bs=1M --size=96M --direct=1 --ioengine=psync --group_reporting"
+    job = "--name=read --rw=read --bs=1M --size=48M --direct=1 --ioengine=psync --group_reporting"
     directory = str(data).replace(":", "\\:")
     text = output(
         "fio",
