@@ -65,6 +65,13 @@ def move(pid: int, group: Path) -> None:
     (group / "cgroup.procs").write_text(str(pid))
 
 
+def is_loaded_broker_1(pid: int) -> bool:
+    """Whether it has a log open. Starving its start-up would only cost time."""
+    if b"broker-1.toml" not in Path(f"/proc/{pid}/cmdline").read_bytes():
+        return False
+    return any("/cell-" in str(file.readlink()) for file in Path(f"/proc/{pid}/fd").iterdir())
+
+
 def place_nodes(case: str, survey: int, group: Path, placed: set[int]) -> None:
     """Move the survey's new children: broker 1 into the group, or all out of the driver's."""
     children = Path(f"/proc/{survey}/task/{survey}/children").read_text().split()
@@ -72,7 +79,7 @@ def place_nodes(case: str, survey: int, group: Path, placed: set[int]) -> None:
         if case == "driver":
             move(pid, own_group("cpu"))
             placed.add(pid)
-        elif case == "broker" and b"broker-1.toml" in Path(f"/proc/{pid}/cmdline").read_bytes():
+        elif case == "broker" and is_loaded_broker_1(pid):
             move(pid, group)
             placed.add(pid)
 

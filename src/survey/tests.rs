@@ -179,20 +179,38 @@ fn a_stored_survey_gives_the_same_answers_and_says_what_is_missing() {
     let saved = survey.save(out.path(), "t", &summary, &[]).expect("room");
     let loaded = Survey::load(&saved).expect("a survey");
     assert_eq!(render::screen(&questions::answer(&loaded)), render::screen(&summary));
-    assert_says(
-        &loaded,
-        &["2.6x (?) as long with O_DIRECT", "too small to tell", "cost? Not measured"],
-    );
+    assert_says(&loaded, &["2.6x (?) with O_DIRECT", "too small to tell", "cost? Not measured"]);
     assert!(!render::page(&loaded, &summary).contains("<script>"));
+}
+
+fn peak(part: Part, cell: usize, per_s: f64) -> Survey {
+    survey(part, |cells| {
+        *cells = vec![cells[cell].clone()];
+        cells[0].repeats.iter_mut().for_each(|repeat| repeat.achieved_per_s = per_s);
+    })
+}
+
+#[test]
+fn a_quota_on_the_driver_alone_is_not_blamed_on_the_brokers() {
+    let mut survey = peak(Part::PeakSynced, 3, 2e4);
+    let result = &mut survey.results[0];
+    result.environment = json!({"effective_cpus": 0.04, "cpu": {"allowed_count": 2}});
+    let nodes = json!([
+        {"name": "broker-1", "process": {"measured_cpus": 0.1, "busiest_thread_runnable": 0.1}},
+        {"name": "driver", "process": {"measured_cpus": 0.04, "busiest_thread_runnable": 1.0}},
+    ]);
+    for repeat in &mut result.cells[0].repeats {
+        repeat.nodes = serde_json::from_value(nodes.clone()).expect("nodes");
+    }
+    assert_says(&survey, &["driver in 2 of 2"]);
 }
 
 #[test]
 fn the_page_cache_sustains_no_more_than_the_disk() {
-    let survey = survey(Part::PeakCached, |cells| {
-        cells.truncate(1);
-        cells[0].repeats.iter_mut().for_each(|repeat| repeat.achieved_per_s = 1e6);
-    });
+    let mut survey = peak(Part::PeakCached, 1, 1e6);
     assert_says(&survey, &["writes 600 MB/s", "takes 1024 MB/s", "200 (?) 100 (?) disk in 2 of 2"]);
+    survey.results.extend(peak(Part::PeakSynced, 3, 25e4).results);
+    assert_says(&survey, &["page cache 256 (?)"]);
 }
 
 /// Makes `cell` one round with two outages, in each of which the watermark stalls for `stall_ms`.

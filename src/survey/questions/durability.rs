@@ -34,11 +34,11 @@ pub(super) fn section(survey: &Survey) -> Section {
     let answer = |(name, part): (&str, Part)| {
         let clause = |mode: &&str| {
             let ratio = Estimate::of(&ratio(mode, (part, "all")))?;
-            Some(format!("{} as long with {}", quantity(&ratio, "x"), mode_label(mode)))
+            Some(format!("{} with {}", quantity(&ratio, "x"), mode_label(mode)))
         };
         let clauses: Vec<String> = MODES[1..].iter().filter_map(clause).collect();
         (!clauses.is_empty())
-            .then(|| format!("{name} load: acks=all takes {}.", clauses.join(", ")))
+            .then(|| format!("{name} load: acks=all latency is {}.", clauses.join(", ")))
     };
     let plan = &survey.record.plan;
     let (light, half) = (rate_text(plan.light_rate()), rate_text(plan.half_rate()));

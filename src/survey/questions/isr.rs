@@ -46,11 +46,11 @@ pub(super) fn section(survey: &Survey) -> Section {
         Some(format!("{subject} {cached}; with fsync {synced}."))
     };
     let answers = [
-        by_mode("The gate hides new records from consumers for an extra", &|mode| {
+        by_mode("The gate stalls consumers for an extra", &|mode| {
             let [with, without] = [KIP, NO_GATE].map(|rule| figure(survey, mode, rule, STALL));
             Estimate::signed(&paired(&with, &without, |a, b| a - b))
         }),
-        by_mode("Each ISR change waits for the controller's commit for", &|mode| {
+        by_mode("The controller commits an ISR change in", &|mode| {
             Estimate::of(&figure(survey, mode, KIP, COMMIT))
         }),
     ];

@@ -11,8 +11,9 @@ use crate::survey::workloads::{MODES, Part};
 
 const METHOD: &str = "MB/s counts each record's value once; the disks write it three times. The \
     disk's own figure is from six sequential writers of 1 MiB blocks, flush included, in the same \
-    round. The page cache must write everything back eventually, so its figure is min(acknowledged, \
-    disk). A thread is busy while it runs or waits for a CPU. The brokers or the driver (the load \
+    round; where the disk's speed varies, a mode can exceed it. The page cache must write \
+    everything back eventually, so its figure is capped at the most that the disk wrote in that \
+    round. A thread is busy while it runs or waits for a CPU. The brokers or the driver (the load \
     generator) are the limit if one of their threads is 80 % busy; if both are, or all CPUs, \
     whichever uses more CPU time. Otherwise the disk is, if the rate reaches 65 % of its figure or \
     syncs take 60 % of a follower's fetch cycle. Bursts do not exhaust a drive's write cache: see \
@@ -35,8 +36,9 @@ pub(super) fn section(survey: &Survey) -> Section {
         let evidence = evidence(survey, cell, &paired(&acknowledged, &disk, |a, b| a / b));
         let mut sustained = acknowledged.clone();
         if cell.factors.durability == MODES[0] {
-            sustained = paired(&acknowledged, &disk, f64::min);
-            answers.extend(burst(survey, &acknowledged, &disk));
+            let written = most_written(survey, &disk);
+            sustained = paired(&acknowledged, &written, f64::min);
+            answers.extend(burst(survey, &acknowledged, &written));
         }
         let label = mode_label(&cell.factors.durability).to_owned();
         let percent = paired(&sustained, &disk, |a, b| 100.0 * a / b);
@@ -70,6 +72,13 @@ pub(super) fn section(survey: &Survey) -> Section {
     Section { question, answers, tables, method: METHOD.to_owned() }
 }
 
+/// The highest rate at which the disk was seen to write in each round, alone or in a synced mode.
+fn most_written(survey: &Survey, alone: &[Option<f64>]) -> Rounds {
+    survey.cells(Part::PeakSynced).iter().fold(alone.to_vec(), |most, cell| {
+        paired(&most, &rounds(Some(cell), |it| Some(megabytes(it.achieved_per_s))), f64::max)
+    })
+}
+
 fn burst(survey: &Survey, acknowledged: &[Option<f64>], disk: &[Option<f64>]) -> Option<String> {
     let (burst, disk) = (Estimate::of(acknowledged)?, Estimate::of(disk)?);
     let offered = survey.record.plan.page_cache_per_s.map(rate_text);
@@ -80,7 +89,9 @@ fn burst(survey: &Survey, acknowledged: &[Option<f64>], disk: &[Option<f64>]) ->
 }
 
 fn evidence(survey: &Survey, cell: &Cell, of_disk: &[Option<f64>]) -> Vec<Evidence> {
-    let cpus = survey.results.first().and_then(|it| it.environment["effective_cpus"].as_f64());
+    // Not the quota: it is the driver's, and shows as waiting time of the threads that it holds back.
+    let cpus =
+        survey.results.first().and_then(|it| it.environment["cpu"]["allowed_count"].as_f64());
     let rounds = cell.repeats.iter().zip(of_disk).filter(|(it, _)| it.status == Status::Complete);
     rounds.map(|(repeat, of_disk)| Evidence::of(cell, repeat, cpus, *of_disk)).collect()
 }

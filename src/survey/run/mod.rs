@@ -171,6 +171,8 @@ impl Runner<'_> {
     /// The time for measuring if everything is to be cleaned up by `end`.
     fn left(&self, end: Duration) -> Duration {
         let deletion = match self.disks.deletion_time {
+            // Thousands of small files can take longer to delete than to write.
+            Duration::ZERO if self.request.steps.contains(&Step::Partitions) => end / 2,
             Duration::ZERO => end / 10,
             known => known,
         };
