@@ -203,7 +203,9 @@ impl Recorder {
             return;
         }
         counts.records_sent += u64::from(dues.records());
-        self.tap.sent(&dues);
+        if self.cell.acks == Acks::None {
+            self.tap.produced(&dues);
+        }
         counts.batches_sent += 1;
         counts.batch_bytes_sent += batch_bytes as u64;
         let closed = self.closed(batch).unwrap_or(MonotonicTime::ZERO);

@@ -223,7 +223,7 @@ impl Subscriber<'_> {
             }
             State::Paused if tap.drained_from.get().is_some() => {
                 let elapsed_s = self.now.since(self.measured_from).as_secs_f64();
-                let gap_s = elapsed_s / tap.sent_records().max(1) as f64;
+                let gap_s = elapsed_s / tap.produced_records().max(1) as f64;
                 self.state = State::Draining(pace.map_or(0.0, |pace| gap_s / pace));
                 self.fetch_at = self.now;
                 self.connect(io);

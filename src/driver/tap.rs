@@ -15,8 +15,8 @@ use crate::types::MonotonicTime;
 #[derive(Debug, Default)]
 pub(crate) struct Tap {
     has_backlog: bool,
-    /// Of the measured part; counted only with a backlog.
-    sent_records: AtomicU64,
+    /// Measured records acknowledged (`acks=0`: sent); counted only with a backlog.
+    produced_records: AtomicU64,
     /// Zero before the load begins. A search for the steady state moves it on.
     measured_from_ns: AtomicU64,
     pub(crate) evicted_from: OnceLock<MonotonicTime>,
@@ -45,8 +45,8 @@ impl Tap {
         }
     }
 
-    pub(crate) fn sent_records(&self) -> u64 {
-        self.sent_records.load(Ordering::Relaxed)
+    pub(crate) fn produced_records(&self) -> u64 {
+        self.produced_records.load(Ordering::Relaxed)
     }
 
     /// Complete once the cell has ended.
@@ -102,13 +102,14 @@ impl TapWriter {
         }
     }
 
-    pub(super) fn sent(&self, dues: &Dues) {
+    pub(super) fn produced(&self, dues: &Dues) {
         if self.own.backlog.is_some() {
-            self.tap.sent_records.fetch_add(dues.records().into(), Ordering::Relaxed);
+            self.tap.produced_records.fetch_add(dues.records().into(), Ordering::Relaxed);
         }
     }
 
     pub(super) fn acknowledged(&mut self, dues: &Dues, at: MonotonicTime) {
+        self.produced(dues);
         if let Some(impact) = &mut self.own.backlog {
             impact.record(&[self.tap.window()], dues, at);
         }

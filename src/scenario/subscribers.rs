@@ -103,7 +103,7 @@ impl<'a> Subscribers<'a> {
     fn drain(&self) -> Option<Drain> {
         let Shared { spec, tap, .. } = &self.shared;
         let records = self.load.backlog_bytes.div_ceil(spec.record_bytes as u64);
-        self.wait_for(|| (tap.sent_records() >= records).then_some(()))?;
+        self.wait_for(|| (tap.produced_records() >= records).then_some(()))?;
         let evicted_from = *tap.evicted_from.get_or_init(clock::now);
         (0..EVICTION_PASSES).for_each(|_| self.evict());
         if self.shared.end.get().is_some() {
