@@ -206,7 +206,10 @@ pub(super) fn driver(context: &Context<'_>) -> Observation {
     };
     let observed = format!("a median schedule lag of {:.2} ms{busy}{layout}", lag_ns as f64 / 1e6);
     // Behind a full window or a lost leader, the lag is the cluster's.
-    let was_free = producer.window_full == 0 && measured.errors.is_empty() && !context.has_faults();
+    let was_free = producer.requests > 0
+        && producer.window_full == 0
+        && measured.errors.is_empty()
+        && !context.has_faults();
     let service_ns = measured.acknowledged_service.value_at_quantile(0.5).unwrap_or(0);
     if cpus.is_some_and(|cpus| cpus >= DRIVER_CPUS_MAX) {
         context.judged(
