@@ -29,6 +29,20 @@ const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 const MIX_A: u64 = 0xa076_1d64_78bd_642f;
 const MIX_B: u64 = 0xe703_7ed1_a0b4_28db;
 
+/// A body is made in blocks: each word of [`PATTERN`] plus a random word of the block. That is one
+/// vector addition for several words, where a multiplication for each was a fifth of the driver's
+/// CPU time.
+const BLOCK_BYTES: usize = 512;
+static PATTERN: [u64; BLOCK_BYTES / 8] = {
+    let mut words = [0; BLOCK_BYTES / 8];
+    let mut index = 0;
+    while index < words.len() {
+        words[index] = random_word(MIX_A, index);
+        index += 1;
+    }
+    words
+};
+
 /// What a record's header says of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PayloadHeader {
@@ -83,13 +97,11 @@ impl Payload {
         value[24..28].copy_from_slice(&(self.value_bytes as u32).to_le_bytes());
         let checksum = crc32c::crc32c(&value[0..28]);
         value[28..32].copy_from_slice(&checksum.to_le_bytes());
-        // Whole words are plain stores; a copy of variable length would be a call for each.
-        let (words, tail) = value[HEADER_BYTES..self.random_end].as_chunks_mut::<8>();
-        for (index, word) in words.iter_mut().enumerate() {
-            *word = self.word(sequence, index);
+        for (index, block) in
+            value[HEADER_BYTES..self.random_end].chunks_mut(BLOCK_BYTES).enumerate()
+        {
+            self.fill(sequence, index, block);
         }
-        let tail_bytes = tail.len();
-        tail.copy_from_slice(&self.word(sequence, words.len())[..tail_bytes]);
         value[self.random_end..].fill(0);
     }
 
@@ -104,22 +116,44 @@ impl Payload {
         if value.len() != self.value_bytes {
             return Err(PayloadError::Header);
         }
-        let mut random = value[HEADER_BYTES..self.random_end].chunks(8).enumerate();
-        let sound = random
-            .all(|(index, chunk)| self.word(header.sequence, index)[..chunk.len()] == *chunk)
+        let mut expected = [0; BLOCK_BYTES];
+        let mut blocks = value[HEADER_BYTES..self.random_end].chunks(BLOCK_BYTES).enumerate();
+        let is_current = blocks.all(|(index, block)| {
+            self.fill(header.sequence, index, &mut expected[..block.len()]);
+            expected[..block.len()] == *block
+        });
+        // Releases up to e2c5aed wrote a random word for every eight bytes.
+        let record = self.stream(header.sequence);
+        let mut words = value[HEADER_BYTES..self.random_end].chunks(8).enumerate();
+        let sound = (is_current
+            || words
+                .all(|(index, word)| random_word(record, index).to_le_bytes().starts_with(word)))
             && value[self.random_end..].iter().all(|byte| *byte == 0);
         if sound { Ok(header) } else { Err(PayloadError::Body) }
     }
 
-    /// Eight bytes of a body: both halves of a 128-bit product, folded.
-    #[inline]
-    fn word(&self, sequence: u64, index: usize) -> [u8; 8] {
-        let record = (self.seed ^ MIX_B).wrapping_add(sequence.wrapping_mul(SPREAD));
-        let counter = (index as u64 + 1).wrapping_mul(SPREAD);
-        let product = u128::from(record.rotate_left(32) ^ counter ^ MIX_A)
-            * u128::from(record ^ counter.rotate_left(17) ^ MIX_B);
-        ((product >> 64) as u64 ^ product as u64).to_le_bytes()
+    fn stream(&self, sequence: u64) -> u64 {
+        (self.seed ^ MIX_B).wrapping_add(sequence.wrapping_mul(SPREAD))
     }
+
+    /// Writes block `index` of a body, or its start.
+    #[inline]
+    fn fill(&self, sequence: u64, index: usize, block: &mut [u8]) {
+        let random = random_word(self.stream(sequence), index);
+        let (words, tail) = block.as_chunks_mut::<8>();
+        for (word, pattern) in words.iter_mut().zip(&PATTERN) {
+            *word = pattern.wrapping_add(random).to_le_bytes();
+        }
+        tail.iter_mut().zip(random.to_le_bytes()).for_each(|(byte, random)| *byte = random);
+    }
+}
+
+/// Both halves of a 128-bit product, folded.
+const fn random_word(record: u64, index: usize) -> u64 {
+    let counter = (index as u64 + 1).wrapping_mul(SPREAD);
+    let product = (record.rotate_left(32) ^ counter ^ MIX_A) as u128
+        * (record ^ counter.rotate_left(17) ^ MIX_B) as u128;
+    (product >> 64) as u64 ^ product as u64
 }
 
 /// Reads a value's header without looking at its body: all a consumer needs for its latency.
