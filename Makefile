@@ -44,7 +44,7 @@ API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
 
 .DEFAULT_GOAL := help
 .PHONY: help run survey-agreement survey-limits quick test check report-check fix bench bench-floor bench-journal bench-controller bench-driver soak-driver bench-engines throughput \
-	test-nvme compat lint-scripts bench-backlog bench-storage \
+	test-nvme test-drive compat lint-scripts bench-backlog bench-storage \
 	sim model model-check experiments group-experiments ci-demo gate-calibration histogram-check probe kafka peer test-peers compare-kafka deploy-check clean build
 
 # list the targets
@@ -78,6 +78,10 @@ test:
 # check device detection on emulated NVMe under real kernels; needs Debian and qemu-system-x86
 test-nvme: build
 	python3 -B scripts/nvme/check.py $(ACKMARK) $(KERNELS) --parts $(PARTS)
+
+# run `ackmark drive` against three releases of Apache Kafka with mutual TLS; needs Maven
+test-drive: build
+	for version in 2.7.2 3.9.1 4.4.0; do ACKMARK=$(ACKMARK) scripts/drive_check.sh $$version || exit; done
 
 # check the library's public API against every release; docs/upgrading.md
 compat:
