@@ -85,7 +85,7 @@ fi
 "$ackmark" drive workload.toml "${access[@]}" "${identity[@]}"
 # Brokers learn of a deletion a little after it is acknowledged.
 deadline=$((SECONDS + 30))
-until [[ $(topics --list | tee topics.log) == other ]]; do
+until [[ $(topics --describe | tee topics.log | awk '$1 == "topic" { print $2 }') == other ]]; do
     ((SECONDS < deadline))
     sleep 1
 done
