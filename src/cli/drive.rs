@@ -21,7 +21,7 @@ use super::signals;
 use super::workloads::Overrides;
 
 /// How long each address of the bootstrap broker may take to be connected to.
-const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Leaves room for the rest of a name within Kafka's 249 characters.
 const PREFIX_LENGTH_MAX: usize = 150;
 
@@ -84,7 +84,7 @@ pub fn run(arguments: &DriveArguments) -> Result<Exit, Failure> {
     check_resolvable(&servers)?;
     folder::prepare(&arguments.out, &workload.name).map_err(|error| Failure::usage(&error))?;
     subject::check_external(&workload, &servers).map_err(|error| Failure::usage(&error))?;
-    let (bootstrap, brokers) = Client::bootstrap(&access, &servers, CONNECT_PATIENCE)
+    let (bootstrap, brokers) = Client::bootstrap(&access, &servers, CONNECT_TIMEOUT)
         .and_then(|mut client| Ok((client.peer(), client.broker_addresses()?)))
         .map_err(|error| Failure::failed(&error))?;
     workload.notes.iter().for_each(|note| super::say(note));

@@ -23,7 +23,7 @@ use crate::wire::{ApiKey, Request, Response};
 /// How long a fetch waits for records: an end of the watch is looked for this often.
 const FETCH_WAIT: Duration = Duration::from_millis(100);
 /// How long a controller may take to answer; longer than it waits.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Between two attempts to find the active controller.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
 
@@ -81,7 +81,7 @@ fn follow(
     stop: &AtomicBool,
     hear: &mut dyn FnMut(Heard),
 ) -> Result<(), Ended> {
-    let mut client = Client::connect(&controller.to_string(), ANSWER_PATIENCE)?;
+    let mut client = Client::connect(&controller.to_string(), RESPONSE_TIMEOUT)?;
     while !stop.load(Ordering::Relaxed) {
         let (asked, from) = (clock::now(), log.next_offset());
         let request = Request::Fetch(log.request(None, FETCH_WAIT));

@@ -26,7 +26,7 @@ const ALTER_PARTITION_VERSION: i16 = 3;
 /// The brokers; the first leads everything.
 const BROKERS: [i32; 3] = [1, 2, 3];
 /// A controller that is silent for this long has failed.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why the controller could not be measured.
 #[derive(Debug, thiserror::Error)]
@@ -67,7 +67,7 @@ impl Workbench {
         cluster_id: &str,
         partitions: usize,
     ) -> Result<Workbench, WorkbenchError> {
-        let client = Client::connect(&address.to_string(), PATIENCE)?;
+        let client = Client::connect(&address.to_string(), TIMEOUT)?;
         let (epochs, topic, partition_epochs) = (Vec::new(), Uuid::nil(), vec![0; partitions]);
         let mut bench = Workbench { client, epochs, topic, partition_epochs };
         for broker in BROKERS {

@@ -11,7 +11,7 @@ use crate::engine::tls::Tls;
 use crate::types::BrokerId;
 
 /// How long each of several addresses of a broker may take to be connected to.
-const ADDRESS_PATIENCE: Duration = Duration::from_millis(500);
+const ADDRESS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A broker's advertised address: of several that its name has, the first at which somebody
 /// listens. Names are looked up, which blocks: before the load begins or while a broker is away.
@@ -24,7 +24,7 @@ pub(super) fn resolve(host: &str, port: i32) -> Result<SocketAddr, DriverError> 
     let addresses: Vec<SocketAddr> =
         (host, port).to_socket_addrs().map_err(|_| unusable())?.collect();
     let listens = |address: &&SocketAddr| {
-        addresses.len() == 1 || TcpStream::connect_timeout(address, ADDRESS_PATIENCE).is_ok()
+        addresses.len() == 1 || TcpStream::connect_timeout(address, ADDRESS_TIMEOUT).is_ok()
     };
     // A broker that is away now may be back at the first one.
     addresses.iter().find(listens).or(addresses.first()).copied().ok_or_else(unusable)

@@ -29,7 +29,7 @@ const SHUTDOWN: libc::Ioctl = 0x8004_587d_u32 as libc::Ioctl;
 /// The journal is not flushed first.
 const NO_LOG_FLUSH: u32 = 2;
 /// A process that was killed may keep files open until the kernel has ended its io_uring.
-const UNMOUNT_PATIENCE: Duration = Duration::from_secs(10);
+const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Enough for a file system.
 const TRIED_BYTES: u64 = 16 << 20;
 const UNMOUNT_AGAIN: Duration = Duration::from_millis(5);
@@ -175,7 +175,7 @@ impl LoopDisk {
     }
 
     fn unmount(&mut self) -> Result<(), LoopDiskError> {
-        let deadline = Instant::now() + UNMOUNT_PATIENCE;
+        let deadline = Instant::now() + UNMOUNT_TIMEOUT;
         while self.is_mounted {
             match run("umount", &[&text(&self.mount_point)]) {
                 Ok(_) => self.is_mounted = false,

@@ -21,7 +21,7 @@ use tokio::task::{AbortHandle, LocalSet};
 use super::threads;
 
 /// A connection has this long from its first byte to the last one of its answer.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// So many connections are open at once; one more, and the oldest goes.
 const CONNECTIONS_MAX: usize = 32;
 /// Wait after a failed accept: file descriptors may have run out.
@@ -92,10 +92,10 @@ async fn connection(
     });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(PATIENCE)
+        .header_read_timeout(TIMEOUT)
         .keep_alive(false)
         .serve_connection(TokioIo::new(stream), service);
-    let _ = tokio::time::timeout(PATIENCE, served).await;
+    let _ = tokio::time::timeout(TIMEOUT, served).await;
 }
 
 fn answer(

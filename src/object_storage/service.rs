@@ -20,11 +20,11 @@ use crate::measure::traffic::Traffic;
 use crate::types::{Purpose, StorePlace, StoreProfile};
 
 /// `upload.timeout`: how long a PUT is tried.
-const PUT_PATIENCE: Duration = Duration::from_secs(2);
+const PUT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause before the second attempt of a PUT; doubles.
 const PUT_PAUSE: Duration = Duration::from_millis(10);
 /// `get.timeout`.
-const GET_PATIENCE: Duration = Duration::from_millis(500);
+const GET_TIMEOUT: Duration = Duration::from_millis(500);
 /// `get.attempts`.
 const GET_ATTEMPTS: u32 = 3;
 
@@ -147,10 +147,10 @@ impl Store {
                 pause *= 2;
             }
         };
-        let ended = timeout(PUT_PATIENCE, attempts).await;
+        let ended = timeout(PUT_TIMEOUT, attempts).await;
         ended.unwrap_or_else(|_| {
-            let why = format!("{key}: not stored within {PUT_PATIENCE:?}: {last}");
-            self.traffic.store.failed(format!("PUT: not stored within {PUT_PATIENCE:?}: {last}"));
+            let why = format!("{key}: not stored within {PUT_TIMEOUT:?}: {last}");
+            self.traffic.store.failed(format!("PUT: not stored within {PUT_TIMEOUT:?}: {last}"));
             Err(StoreError::Failed(why))
         })
     }
@@ -185,8 +185,8 @@ impl Store {
             }
             self.bucket(zone).await?.get_range(key, range).await
         };
-        let late = || StoreError::Failed(format!("{key}: not read within {GET_PATIENCE:?}"));
-        let result = timeout(GET_PATIENCE, attempt).await.unwrap_or_else(|_| Err(late()));
+        let late = || StoreError::Failed(format!("{key}: not read within {GET_TIMEOUT:?}"));
+        let result = timeout(GET_TIMEOUT, attempt).await.unwrap_or_else(|_| Err(late()));
         let bytes = result.as_ref().map_or(0, Bytes::len);
         self.traffic.with(zone).received(Purpose::Get, bytes);
         result.inspect_err(|error| self.traffic.store.failed(format!("GET: {error}")))

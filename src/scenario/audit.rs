@@ -27,11 +27,11 @@ use super::injector::replacements::recreated_topic;
 use super::replica_log::{Logs, ReadError};
 
 /// How long replicas may take to be in sync again.
-const SYNC_PATIENCE: Duration = Duration::from_secs(60);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 /// Between two looks at the ISR.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// How long a leader may take to tell its high watermark.
-const ASK_PATIENCE: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long files may take to settle: retention unlinks segments, and a journal reaches them late.
 const FILES_TIMEOUT: Duration = Duration::from_secs(10);
 /// The topic settings under which records may expire.
@@ -46,7 +46,7 @@ pub enum AuditError {
     /// Not all replicas came back.
     #[error(
         "partition {partition} of {topic}: not all replicas are in sync {} s after the last fault",
-        SYNC_PATIENCE.as_secs()
+        SYNC_TIMEOUT.as_secs()
     )]
     OutOfSync {
         /// The topic.
@@ -192,7 +192,7 @@ fn earliest_offset(leader: SocketAddr, topic: &str, partition: PartitionId) -> O
         return None;
     };
     request.topics.first_mut()?.partitions.first_mut()?.timestamp = EARLIEST;
-    let mut client = Client::connect(&leader.to_string(), ASK_PATIENCE).ok()?;
+    let mut client = Client::connect(&leader.to_string(), REQUEST_TIMEOUT).ok()?;
     let response = client.ask(LIST_OFFSETS_VERSION, &Request::ListOffsets(request));
     let Ok(Response::ListOffsets(response)) = response else { return None };
     let found = response.topics.first()?.partitions.first()?;
@@ -205,7 +205,7 @@ fn await_in_sync(
     cluster: &Cluster,
     spec: &CellSpec,
 ) -> Result<Vec<(PartitionDescription, Offset)>, AuditError> {
-    let deadline = Instant::now() + SYNC_PATIENCE;
+    let deadline = Instant::now() + SYNC_TIMEOUT;
     let mut before = Vec::new();
     loop {
         let settled = settled(cluster, spec);
@@ -232,7 +232,7 @@ fn settled(cluster: &Cluster, spec: &CellSpec) -> Vec<Option<(PartitionDescripti
         let is_whole = described.isr.len() == described.replicas.len();
         let address = cluster.broker(leader)?.address().filter(|_| is_whole)?;
         let partition = PartitionId(index as i32);
-        let told = latest_offset(address, &spec.topic, partition, ASK_PATIENCE)?;
+        let told = latest_offset(address, &spec.topic, partition, REQUEST_TIMEOUT)?;
         Some((described.clone(), told))
     };
     (0..spec.partitions as usize).map(settle).collect()

@@ -32,13 +32,13 @@ use crate::types::{DurabilityMode, SystemKind};
 use self::machine::Watch;
 use super::audit;
 use super::book::Book;
-use super::cell::{self, Surroundings};
+use super::cell::{self, CellObservations};
 use super::cpu_use::CpuUse;
+use super::deployment::Deployment;
 use super::evidence::{Baseline, remote_placement};
 use super::faulted::Driven;
 use super::isr_events::IsrEvents;
 use super::links;
-use super::place::Place;
 use super::progress::Progress;
 use super::reason::with_sources;
 use super::replica_log::Logs;
@@ -52,14 +52,14 @@ use super::traffic::flows;
 /// What a loop disk holds beside the planned bytes: its file system's own, and recovery's segments.
 const LOOP_DISK_SPARE_BYTES: u64 = 256 << 20;
 /// How long each broker may take to tell what it has exchanged; hosts can be busy.
-const TRAFFIC_PATIENCE: Duration = Duration::from_secs(5);
+const TRAFFIC_TIMEOUT: Duration = Duration::from_secs(5);
 /// A virtual disk may stall for up to 0.3 s, twice in the four seconds after it was told what is free.
 const REMOVAL_REST: Duration = Duration::from_secs(5);
 
 /// A run on its way.
 pub(super) struct Run<'a> {
     pub(super) settings: &'a Settings,
-    pub(super) place: Place<'a>,
+    pub(super) deployment: Deployment<'a>,
     pub(super) stop: &'a AtomicBool,
     pub(super) progress: &'a mut Progress,
     pub(super) book: &'a mut Book,
@@ -72,12 +72,12 @@ pub(super) struct Run<'a> {
 impl<'a> Run<'a> {
     pub(super) fn new(
         settings: &'a Settings,
-        place: Place<'a>,
+        deployment: Deployment<'a>,
         stop: &'a AtomicBool,
         progress: &'a mut Progress,
         book: &'a mut Book,
     ) -> Run<'a> {
-        Run { settings, place, stop, progress, book, rest: Rest::default(), over: Vec::new() }
+        Run { settings, deployment, stop, progress, book, rest: Rest::default(), over: Vec::new() }
     }
 
     /// Whether it was told to stop.
@@ -92,12 +92,12 @@ impl<'a> Run<'a> {
         index: usize,
         repeat: usize,
     ) -> Result<(), RunError> {
-        let (premises, folder) = match self.place {
-            Place::There(external) => {
+        let (premises, folder) = match self.deployment {
+            Deployment::External(external) => {
                 let system = System::External(external.clone());
                 return Cells::new(self, system, repeat, false).run(block).1;
             }
-            Place::Here { premises, folder, .. } => (premises, folder),
+            Deployment::Managed { premises, folder, .. } => (premises, folder),
         };
         let name = format!("repeat-{repeat}-block-{index}");
         let what = match block.system {
@@ -156,7 +156,9 @@ impl<'a> Run<'a> {
     /// Sees to room for `bytes`. What clusters that are over have left goes only if it is in the way, or with
     /// the run's folder: the disk would stall over it in the middle of the next cell.
     fn make_room(&mut self, bytes: u64) -> Result<(), UnfitError> {
-        let Place::Here { premises, hosts: None, .. } = self.place else { return Ok(()) };
+        let Deployment::Managed { premises, hosts: None, .. } = self.deployment else {
+            return Ok(());
+        };
         let workload = &self.settings.workload;
         if !self.over.is_empty() && space::require(premises, workload, bytes).is_err() {
             for folder in self.over.drain(..) {
@@ -192,7 +194,7 @@ impl<'a> Run<'a> {
             loop_disk_bytes: loses_page_cache.then_some(loop_disk_bytes),
             metrics: premises.metrics,
             kafka: premises.kafka.as_ref().filter(|_| block.system == SystemKind::Kafka),
-            hosts: self.place.hosts(),
+            hosts: self.deployment.hosts(),
         }
     }
 }
@@ -323,14 +325,15 @@ impl<'a, 'b> Cells<'a, 'b> {
         self.run.progress.watch_partitions(self.system.bootstrap(), &spec);
         self.settle();
         let storage = self.sample_storage(None);
-        let sample = |place: &Place<'_>| place.data_dir().and_then(DeviceCounters::sample);
-        let before = (HostSample::sample(), sample(&self.run.place));
+        let sample =
+            |deployment: &Deployment<'_>| deployment.data_dir().and_then(DeviceCounters::sample);
+        let before = (HostSample::sample(), sample(&self.run.deployment));
         let used = self.system.seen().map(usage).unwrap_or_default();
         let access = self.system.access();
         let baseline = Baseline::take(&self.system, planned.cluster.shards);
-        let exchanged = traffic(&access, self.system.bootstrap(), TRAFFIC_PATIENCE);
+        let exchanged = traffic(&access, self.system.bootstrap(), TRAFFIC_TIMEOUT);
         self.cpu = CpuUse::new(self.run.book.samples_threads);
-        let seen = clocks(&access, self.system.bootstrap(), TRAFFIC_PATIENCE).unwrap_or_default();
+        let seen = clocks(&access, self.system.bootstrap(), TRAFFIC_TIMEOUT).unwrap_or_default();
         let spec = CellSpec { clocks: Clocks::new(seen.iter().map(|(_, one)| *one)), ..spec };
         let judge = Judge::new(workload, planned);
         let spec = CellSpec { warmup: judge.warmup, duration: judge.window, ..spec };
@@ -345,14 +348,14 @@ impl<'a, 'b> Cells<'a, 'b> {
             Err(error) => return Err(error),
         };
         let seen_after =
-            clocks(&access, self.system.bootstrap(), TRAFFIC_PATIENCE).unwrap_or_default();
-        let exchanged = exchanged.zip(traffic(&access, self.system.bootstrap(), TRAFFIC_PATIENCE));
+            clocks(&access, self.system.bootstrap(), TRAFFIC_TIMEOUT).unwrap_or_default();
+        let exchanged = exchanged.zip(traffic(&access, self.system.bootstrap(), TRAFFIC_TIMEOUT));
         let zones = &workload.cluster.zones;
         let controllers = zones.of_controllers(workload.cluster.controllers);
         let unnamed = (zones.home(), controllers);
-        let sent = sample(&self.run.place).zip(before.1).map(|(now, then)| now.since(&then));
+        let sent = sample(&self.run.deployment).zip(before.1).map(|(now, then)| now.since(&then));
         let needed = cell::flushes_needed(workload, planned, &outcome.counts);
-        let surroundings = Surroundings {
+        let surroundings = CellObservations {
             nodes: self.system.seen().map(|it| self.nodes(it, &used)).unwrap_or_default(),
             power_loss_doubt: recording.power_loss_doubt(workload, planned, needed),
             device: sent.map_or_else(|| "unknown".into(), |sent| sent.to_json()),
@@ -382,7 +385,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         if let (Some(history), Some(cluster)) = (history, self.system.audited()) {
             self.run.progress.note(&format!("{name}: reading every replica back"));
             let promise = audit::promise(workload, planned);
-            let logs = Logs { cluster, hosts: self.run.place.hosts() };
+            let logs = Logs { cluster, hosts: self.run.deployment.hosts() };
             match audit::audit(logs, &spec, &history, promise) {
                 Ok((verdict, expired)) => {
                     measured.check.insert(cell::check(promise, verdict)).expired = expired;

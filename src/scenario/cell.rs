@@ -162,8 +162,11 @@ pub(super) fn flushes_needed(workload: &Workload, cell: &Cell, counts: &Counts) 
     counts.batches_acknowledged.div_ceil(in_flight.max(1) as u64)
 }
 
-/// What surrounds a cell's outcome.
-pub struct Surroundings {
+#[doc(hidden)]
+pub use self::CellObservations as Surroundings;
+
+/// What was observed outside the driver during a cell.
+pub struct CellObservations {
     /// The processes at its end.
     pub nodes: Vec<schema::Node>,
     /// The device's counters over it.
@@ -191,7 +194,7 @@ pub fn measured(
     repeat: usize,
     duration: Duration,
     outcome: CellOutcome,
-    surroundings: Surroundings,
+    surroundings: CellObservations,
 ) -> Measured {
     let zero = outcome.measured_from;
     Measured {

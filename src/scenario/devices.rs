@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::block::Run;
-use super::place::Place;
+use super::deployment::Deployment;
 use super::run::RunError;
 use super::subject::RunFolder;
 use crate::config::workload::Workload;
@@ -114,7 +114,7 @@ impl Host {
 
 /// Makes the run's folders in the further data directories and probes all of them.
 pub(super) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
-    let Place::Here { premises, folder, hosts } = run.place else { return Ok(()) };
+    let Deployment::Managed { premises, folder, hosts } = run.deployment else { return Ok(()) };
     let workload = &run.settings.workload;
     let cluster = &workload.cluster;
     let mut devices = Devices::default();

@@ -43,13 +43,13 @@ use super::run::RunError;
 /// Longest sleep: the end of the driver and of nodes is looked for this often.
 const POLL: Duration = Duration::from_millis(20);
 /// How long the operator tries.
-const OPERATOR_PATIENCE: Duration = Duration::from_secs(30);
+const OPERATOR_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a broker may take to answer the operator.
-const ASK_PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const ELECT_LEADERS_VERSION: i16 = 3;
 const LONGEST_LOG_BALANCED: i8 = 2;
 /// How long all brokers may take to be in the cluster before a cell and after its faults.
-const COMPLETE_PATIENCE: Duration = Duration::from_secs(60);
+const COMPLETE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What came of a cell.
 pub(super) struct Driven {
@@ -93,7 +93,7 @@ pub(super) fn drive(
     stop: &AtomicBool,
     progress: &Progress,
 ) -> Result<Driven, RunError> {
-    cluster.await_complete(COMPLETE_PATIENCE)?;
+    cluster.await_complete(COMPLETE_TIMEOUT)?;
     let group_run = workload.group.as_ref().zip(group);
     let folder = cluster.folder().to_owned();
     let paths = LaunchPaths { executable, folder: &folder };
@@ -182,7 +182,7 @@ fn load(
         return Err(error);
     }
     let outcome = outcome?;
-    cluster.await_complete(COMPLETE_PATIENCE)?;
+    cluster.await_complete(COMPLETE_TIMEOUT)?;
     injector.put_settings_back(cluster);
     Ok(outcome)
 }
@@ -190,7 +190,7 @@ fn load(
 /// Plays the operator whom the Manual strategy waits for: once all brokers are back, has the
 /// longest log elected where there is no leader.
 fn operate(cluster: &Cluster, spec: &CellSpec, injector: &mut Injector<'_>) {
-    let deadline = Instant::now() + OPERATOR_PATIENCE;
+    let deadline = Instant::now() + OPERATOR_TIMEOUT;
     let leaderless = || {
         let partitions = cluster.ask(Some(&spec.topic)).unwrap_or_default().partitions;
         let is_leaderless = |(_, one): &(i32, PartitionDescription)| one.leader.is_none();
@@ -222,9 +222,9 @@ fn elect_longest_log(
     let request = Request::ElectLeaders(ElectLeadersRequest {
         election_type: LONGEST_LOG_BALANCED,
         topics: Some(vec![ElectLeadersTopic { name: topic, partitions, desired_leaders: None }]),
-        timeout_ms: millis(ASK_PATIENCE),
+        timeout_ms: millis(REQUEST_TIMEOUT),
     });
-    let mut client = Client::connect(&cluster.bootstrap().to_string(), ASK_PATIENCE)?;
+    let mut client = Client::connect(&cluster.bootstrap().to_string(), REQUEST_TIMEOUT)?;
     client.ask(ELECT_LEADERS_VERSION, &request)
 }
 

@@ -26,7 +26,7 @@ use super::member_hosts::{LaunchPaths, MemberHostError, MemberHosts};
 use super::progress::SNAPSHOT_INTERVAL;
 
 /// How long the coordinator may take to tell what is committed.
-const ASK_PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// More members than these are not told one by one.
 const MEMBERS_NAMED_MAX: usize = 16;
@@ -224,7 +224,7 @@ impl<'a> GroupRun<'a> {
     }
 
     fn coordinator_memory_bytes(&self, cluster: &Cluster) -> Option<u64> {
-        let ask = |broker| glance::coordinator(broker, &self.spec.id, ASK_PATIENCE);
+        let ask = |broker| glance::coordinator(broker, &self.spec.id, REQUEST_TIMEOUT);
         let coordinator = cluster.brokers().iter().filter_map(Member::address).find_map(ask)?;
         ProcessUse::of(cluster.broker(coordinator)?.pid()?).peak_memory_bytes
     }
@@ -233,7 +233,7 @@ impl<'a> GroupRun<'a> {
     /// broker tells.
     fn lost_offsets(&self, cluster: &Cluster, readings: &[Reading]) -> Option<u64> {
         let GroupSpec { id, topic, .. } = &self.spec;
-        let ask = |broker| glance::committed_offsets(broker, id, topic, ASK_PATIENCE);
+        let ask = |broker| glance::committed_offsets(broker, id, topic, REQUEST_TIMEOUT);
         let told: BTreeMap<i32, i64> = cluster
             .brokers()
             .iter()

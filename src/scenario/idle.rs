@@ -17,7 +17,7 @@ use super::run::RunError;
 /// Of one topic, so that a broker is not busy for long with what one request brings about.
 const TOPIC_PARTITIONS_MAX: u32 = 1_000;
 /// How long the cluster may take for each topic, and for its brokers to register before.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Between two questions.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
 
@@ -30,10 +30,10 @@ impl Cells<'_, '_> {
         }
         self.run.progress.note(&format!("creating {count} idle partitions"));
         if let Some(cluster) = self.system.seen_mut() {
-            cluster.await_complete(PATIENCE)?;
+            cluster.await_complete(TIMEOUT)?;
         }
         let bootstrap = self.system.bootstrap().to_string();
-        let mut client = Client::connect_as(&self.system.access(), &bootstrap, PATIENCE)?;
+        let mut client = Client::connect_as(&self.system.access(), &bootstrap, TIMEOUT)?;
         let replicas = self.run.settings.workload.cluster.replication_factor as i16;
         for (index, partitions) in sizes(count).enumerate() {
             let mut topic = format!("idle-{index}");
@@ -56,10 +56,10 @@ impl Cells<'_, '_> {
 
     fn await_known(&self, topic: &str) -> Result<(), RunError> {
         let Some(cluster) = self.system.seen() else { return Ok(()) };
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while cluster.ask_all(topic).is_none_or(|seen| seen.partitions.is_empty()) {
             if Instant::now() > deadline {
-                return Err(RunError::Idle { topic: topic.to_owned(), waited: PATIENCE });
+                return Err(RunError::Idle { topic: topic.to_owned(), waited: TIMEOUT });
             }
             thread::sleep(ASK_AGAIN);
         }

@@ -18,7 +18,7 @@ use crate::measure::clock;
 use crate::measure::failover::{Decision, Ruling};
 use crate::measure::group::account::Happening;
 use crate::results::schema;
-use crate::system::child::STOP_PATIENCE;
+use crate::system::child::STOP_TIMEOUT;
 use crate::system::embedded::{Cluster, ClusterError};
 use crate::system::member::Member;
 use crate::types::{BrokerId, MonotonicTime};
@@ -31,7 +31,7 @@ use super::roles::{Roles, named};
 use links::held;
 
 /// How long a fault waits for somebody to have the role it is for: an election may be under way.
-const ROLE_PATIENCE: Duration = Duration::from_secs(5);
+const ROLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Between two looks for whoever has a role.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
@@ -223,7 +223,7 @@ impl<'a> Injector<'a> {
             }
             Err(missed) => {
                 let next = now(clock::now()) + LOOK_AGAIN;
-                let patience = plan::planned_at(planned, step.occurrence) + ROLE_PATIENCE;
+                let patience = plan::planned_at(planned, step.occurrence) + ROLE_TIMEOUT;
                 match missed {
                     Missed::Vacant(_) if next < patience.min(self.length) => {
                         plan::again(&mut self.steps, step, next);
@@ -406,7 +406,7 @@ fn recover_node(
         FaultKind::Pause => (member.resume_with_orders()?, None),
         FaultKind::SlowSync(_) => (member.order("disk none")?, None),
         FaultKind::Stop => {
-            let complaint = member.stopped(Instant::now() + STOP_PATIENCE);
+            let complaint = member.stopped(Instant::now() + STOP_TIMEOUT);
             (member.restart()?, complaint)
         }
         FaultKind::DiskFull | FaultKind::WriteError | FaultKind::SyncError => {

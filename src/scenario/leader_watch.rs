@@ -13,7 +13,7 @@ use crate::measure::failover::{Decision, Failover, Marks, Ruling};
 use crate::types::{BrokerId, MonotonicTime};
 
 /// How long a new leader is asked whether it knows.
-const KNOWN_PATIENCE: Duration = Duration::from_millis(200);
+const KNOWN_TIMEOUT: Duration = Duration::from_millis(200);
 /// Between two such questions.
 const ASK_AGAIN: Duration = Duration::from_micros(500);
 
@@ -48,9 +48,9 @@ pub(super) fn watch(controllers: &[SocketAddr], topic: &str, stop: &AtomicBool) 
 
 /// When the broker at `address` says itself that it leads; `None` if it does not in time.
 fn await_known(address: SocketAddr, topic: &str, broker: BrokerId) -> Option<MonotonicTime> {
-    let deadline = Instant::now() + KNOWN_PATIENCE;
+    let deadline = Instant::now() + KNOWN_TIMEOUT;
     while Instant::now() < deadline {
-        let seen = describe(address, Some(topic), KNOWN_PATIENCE);
+        let seen = describe(address, Some(topic), KNOWN_TIMEOUT);
         let leader = seen.and_then(|seen| seen.partitions.first()?.leader);
         if leader == Some(broker) {
             return Some(clock::now());

@@ -12,11 +12,11 @@ use crate::system::hosts::{HostError, Hosts};
 use crate::types::BrokerId;
 
 /// How long a broker may take for each answer.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// From this host, by one look: what `between` asks other hosts. `None` if a broker does not tell.
 pub fn from_here(bootstrap: SocketAddr) -> Option<Vec<Link>> {
-    Some(links(&clocks(&Access::default(), bootstrap, PATIENCE)?, &[], clock::clock_id()))
+    Some(links(&clocks(&Access::default(), bootstrap, TIMEOUT)?, &[], clock::clock_id()))
 }
 
 /// From the first broker of each host to all on others.

@@ -19,7 +19,7 @@ use crate::measure::group::observed::{Observed, Sight};
 use crate::system::child::{Child, ChildError, Launch};
 
 /// How long a member may take to leave: a heavy drain, a commit, an answer.
-const LEAVE_PATIENCE: Duration = Duration::from_secs(15);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Why members cannot be had.
 #[derive(Debug, thiserror::Error)]
@@ -213,7 +213,7 @@ impl Processes {
 
     fn finish(mut self) -> Result<Vec<Observed>, MemberHostError> {
         self.order(Order::Finish, Offers::Policy)?;
-        let deadline = Instant::now() + LEAVE_PATIENCE;
+        let deadline = Instant::now() + LEAVE_TIMEOUT;
         for child in std::mem::take(&mut self.leaving) {
             // One that is killed for it has noted no end: that is seen in what it had.
             let _ = child.stopped(deadline);

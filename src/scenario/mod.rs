@@ -1,7 +1,7 @@
 //! An experiment on a system under test: drive the cells, hand back a result.
 //!
 //! Reading order: [`subject`] (which system, and whether the workload can run on it), [`run`] (the
-//! whole workload), `block` (a system, at its `place`, and its cells), [`cell`] (a planned cell →
+//! whole workload), `block` (a system, at its `deployment`, and its cells), [`cell`] (a planned cell →
 //! what the driver is told → what results keep), [`floors`] (the least this machine allows,
 //! measured in the run), `faulted`, `injector` and `roles` (what goes wrong meanwhile),
 //! `leader_watch` (what followed a lost leader), `idle` (partitions beside those under load),
@@ -22,6 +22,7 @@ mod block;
 mod book;
 pub mod cell;
 mod cpu_use;
+mod deployment;
 mod deprecated;
 mod devices;
 mod evidence;
@@ -38,7 +39,6 @@ pub mod member_hosts;
 mod objects;
 mod operator;
 pub mod partitions;
-mod place;
 pub mod progress;
 pub mod reason;
 mod rebuilds;

@@ -13,7 +13,7 @@ use crate::types::ErrorCode;
 /// KIP-966's feature.
 const ELR_FEATURE: &str = "eligible.leader.replicas.version";
 /// How long a broker may take to connect, and to answer.
-const ASK_PATIENCE: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A setting of a running cluster, at a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,7 +77,7 @@ impl<'a> Setting<'a> {
     /// # Errors
     /// [`ClientError`]; but for `Connect` and `Refused`, the change may come about nevertheless.
     fn change(self, address: SocketAddr) -> Result<(), ClientError> {
-        let mut client = Client::connect(&address.to_string(), ASK_PATIENCE)?;
+        let mut client = Client::connect(&address.to_string(), REQUEST_TIMEOUT)?;
         match self {
             Setting::MinIsr { topic, to } => {
                 let value = ("min.insync.replicas".to_owned(), to.to_string());

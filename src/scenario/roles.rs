@@ -10,7 +10,7 @@ use crate::system::member::Member;
 use crate::types::BrokerId;
 
 /// How long a controller may take to say whether it is active.
-pub(super) const ASK_PATIENCE: Duration = Duration::from_millis(500);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Finds who is meant.
 pub(super) struct Roles<'a> {
@@ -47,7 +47,7 @@ impl Roles<'_> {
             }
             Role::GroupCoordinator => {
                 let ask = |member: &Member| {
-                    glance::coordinator(member.address()?, self.group.as_deref()?, ASK_PATIENCE)
+                    glance::coordinator(member.address()?, self.group.as_deref()?, REQUEST_TIMEOUT)
                 };
                 cluster.brokers().iter().filter(|member| member.is_up()).find_map(ask)
             }
@@ -67,7 +67,7 @@ impl Roles<'_> {
 fn active_controller(controllers: &[Member]) -> Option<BrokerId> {
     let leads = |controller: &&Member| {
         let address = controller.address();
-        address.is_some_and(|address| quorum::led_by(address, ASK_PATIENCE).is_ok())
+        address.is_some_and(|address| quorum::led_by(address, REQUEST_TIMEOUT).is_ok())
     };
     controllers.iter().find(leads).map(|controller| controller.id)
 }

@@ -21,13 +21,13 @@ use crate::system::hosts::{HostError, Hosts};
 
 use super::block::Run;
 use super::book::{Book, Origin};
+use super::deployment::Deployment;
 #[allow(deprecated, reason = "keeps a released path")]
 pub use super::deprecated::preflight;
 use super::devices;
 use super::floors::RunFloors;
 use super::member_hosts::MemberHostError;
 use super::objects::RunObjects;
-use super::place::Place;
 use super::progress::Progress;
 use super::reason::with_sources;
 use super::space;
@@ -134,9 +134,9 @@ pub(crate) fn run_with_topics(
             book.power_loss_doubt =
                 Some("the cluster's flushes cannot be counted from here".to_owned());
             let environment = Environment::capture(Path::new("."));
-            let place = Place::There(&external);
+            let deployment = Deployment::External(&external);
             let book = &mut book;
-            run_rounds(&mut Run::new(settings, place, stop, progress, book))?;
+            run_rounds(&mut Run::new(settings, deployment, stop, progress, book))?;
             book.warnings.extend(subject::warnings(&external));
             (environment, RunFloors::default())
         }
@@ -195,23 +195,24 @@ fn in_folder(
     if let Some(file) = &premises.hosts {
         progress.note(&format!("copying this program to {} hosts", file.hosts.len()));
         let hosts = Hosts::prepare(file, &premises.executable, &settings.run_id)?;
-        let place = Place::Here { premises, folder: folder.path(), hosts: Some(&hosts) };
+        let deployment =
+            Deployment::Managed { premises, folder: folder.path(), hosts: Some(&hosts) };
         let ran = {
-            let mut run = Run::new(settings, place, stop, progress, book);
+            let mut run = Run::new(settings, deployment, stop, progress, book);
             devices::attach(&mut run).and_then(|()| run_rounds(&mut run))
         };
         book.warnings.push(subject::elsewhere(file));
         book.warnings.extend(hosts.clear());
         return ran.map(|()| (environment, RunFloors::default()));
     }
-    let place = Place::Here { premises, folder: folder.path(), hosts: None };
-    devices::attach(&mut Run::new(settings, place, stop, progress, book))?;
+    let deployment = Deployment::Managed { premises, folder: folder.path(), hosts: None };
+    devices::attach(&mut Run::new(settings, deployment, stop, progress, book))?;
     let wants_floors = premises.floors;
     let before = match wants_floors {
         true => floors_before(workload, folder.path(), stop, progress)?,
         false => RunFloors::default(),
     };
-    run_rounds(&mut Run::new(settings, place, stop, progress, book))?;
+    run_rounds(&mut Run::new(settings, deployment, stop, progress, book))?;
     if stop.load(Ordering::Relaxed) || !wants_floors {
         return Ok((environment, before));
     }
@@ -246,7 +247,7 @@ fn floors_before(
 fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
     devices::precondition(run)?;
     for round in run.settings.workload.rounds() {
-        for (index, block) in run.place.blocks(round.blocks).iter().enumerate() {
+        for (index, block) in run.deployment.blocks(round.blocks).iter().enumerate() {
             if run.is_stopped() {
                 return Ok(());
             }

@@ -13,8 +13,8 @@ use crate::results::schema::RunResult;
 
 use super::block::Run;
 use super::book::{Book, Origin};
+use super::deployment::Deployment;
 use super::floors::RunFloors;
-use super::place::Place;
 use super::progress::Progress;
 use super::reason::with_sources;
 use super::run::{RunError, Settings};
@@ -87,9 +87,12 @@ impl Session {
         self.settings.workload.load.repeats = self.repeats + 1;
         let Some(round) = self.settings.workload.rounds().pop() else { return Ok(()) };
         let mut progress = Progress::new(crossbeam::channel::unbounded().0, false);
-        let place =
-            Place::Here { premises: &self.premises, folder: self.folder.path(), hosts: None };
-        let mut run = Run::new(&self.settings, place, stop, &mut progress, &mut self.book);
+        let deployment = Deployment::Managed {
+            premises: &self.premises,
+            folder: self.folder.path(),
+            hosts: None,
+        };
+        let mut run = Run::new(&self.settings, deployment, stop, &mut progress, &mut self.book);
         if round.repeat == 0 {
             super::devices::attach(&mut run)?;
         }

@@ -28,7 +28,7 @@ const CLIENT: ConnectionId = ConnectionId(1);
 const TOPICS: [&str; 2] = ["topic", "__consumer_offsets"];
 const PARTITIONS: i32 = 2;
 /// Whoever waits has been answered by then, if it asked for a usual time.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What became of a client.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -62,7 +62,7 @@ impl LoneBroker {
         broker.lead();
         broker.take(Event::Accepted { connection: CLIENT });
         broker.read(bytes);
-        broker.now = broker.now.plus(PATIENCE);
+        broker.now = broker.now.plus(TIMEOUT);
         broker.take(Event::Deadline);
         broker.meeting
     }

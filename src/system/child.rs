@@ -27,15 +27,18 @@ use self::keep::Line;
 use self::said::Said;
 use self::words::LastWords;
 
+#[doc(hidden)]
+pub use self::{START_TIMEOUT as START_PATIENCE, STOP_TIMEOUT as STOP_PATIENCE};
+
 /// How long a node may take until it listens: a broker that recovers a long log needs it.
-pub const START_PATIENCE: Duration = Duration::from_secs(30);
+pub const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a node may take to stop: it closes each of its logs with some syncs, and thousands of
 /// partitions on a slow disk take their time.
-pub const STOP_PATIENCE: Duration = Duration::from_secs(120);
+pub const STOP_TIMEOUT: Duration = Duration::from_secs(120);
 /// How often a stopping child is looked at. No figure depends on it.
 const POLL: Duration = Duration::from_millis(2);
 /// How long a keeper may take to end after its node was killed, and to say what the node has used.
-const KEEPER_PATIENCE: Duration = Duration::from_secs(5);
+const KEEPER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why a node could not be started, or ended.
 #[derive(Debug, thiserror::Error)]
@@ -199,7 +202,7 @@ impl Child {
         if self.is_here() {
             return Some(ProcessUse::of(self.pid()));
         }
-        self.said.usage(&self.line, KEEPER_PATIENCE)
+        self.said.usage(&self.line, KEEPER_TIMEOUT)
     }
 
     /// Waits until it says where it listens.
@@ -323,7 +326,7 @@ impl Child {
         if self.launch.kept.is_some() {
             // The node first: its keeper ends with it, and with that the `ssh`.
             self.signal(libc::SIGKILL);
-            let deadline = Instant::now() + KEEPER_PATIENCE;
+            let deadline = Instant::now() + KEEPER_TIMEOUT;
             while matches!(self.process.try_wait(), Ok(None)) && Instant::now() < deadline {
                 thread::sleep(POLL);
             }
@@ -354,7 +357,7 @@ impl Drop for Child {
 /// answer.
 pub fn stop_all(children: impl IntoIterator<Item = Child>) -> Vec<String> {
     let mut children: Vec<Child> = children.into_iter().collect();
-    let deadline = Instant::now() + STOP_PATIENCE;
+    let deadline = Instant::now() + STOP_TIMEOUT;
     children.iter_mut().for_each(Child::ask_to_stop);
     children.into_iter().filter_map(|child| child.stopped(deadline)).collect()
 }

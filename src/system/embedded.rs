@@ -19,7 +19,7 @@ use crate::faults::loop_disk::{self, LoopDisk, LoopDiskError};
 use crate::faults::relay::{End, Relay};
 use crate::types::{BrokerId, DurabilityMode, SystemKind};
 
-use super::child::{ChildError, Launch, START_PATIENCE, free_addresses, stop_all};
+use super::child::{ChildError, Launch, START_TIMEOUT, free_addresses, stop_all};
 use super::kafka::{self, Jars};
 use super::member::Member;
 use super::node_files::{
@@ -33,9 +33,9 @@ pub(crate) use placement::Placement;
 pub use plan::Plan;
 
 /// How long Kafka's nodes may take to listen: quiet cores take ten seconds for all four.
-const KAFKA_PATIENCE: Duration = Duration::from_secs(300);
+const KAFKA_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long a broker may take to say who is there.
-const ASK_PATIENCE: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 /// Between two looks at who is there.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
 
@@ -163,12 +163,12 @@ impl Cluster {
         }
         cluster.look()?;
         for broker in &mut cluster.brokers {
-            broker.listen(START_PATIENCE)?;
+            broker.listen(START_TIMEOUT)?;
         }
         cluster.look()?;
         if plan.hosts.is_some() {
             // Their clocks are asked for before the first record.
-            cluster.await_complete(START_PATIENCE)?;
+            cluster.await_complete(START_TIMEOUT)?;
         }
         Ok(cluster)
     }
@@ -188,9 +188,9 @@ impl Cluster {
         let cpus = &self.placement.controllers;
         self.controllers.push(Member::start_on(id, nodes.controller()?, cpus)?);
         for member in self.controllers.iter_mut().chain(&mut self.brokers) {
-            member.listen(KAFKA_PATIENCE)?;
+            member.listen(KAFKA_TIMEOUT)?;
         }
-        self.await_complete(KAFKA_PATIENCE)
+        self.await_complete(KAFKA_TIMEOUT)
     }
 
     /// Under `pin = true`, keeps the calling thread on the driver's CPUs while the result lives.
@@ -242,7 +242,7 @@ impl Cluster {
             let file = config.to_toml()?;
             let mut controller =
                 start(plan, (id, listen), &name, "controller", &file, &self.placement.controllers)?;
-            controller.listen(START_PATIENCE)?;
+            controller.listen(START_TIMEOUT)?;
             self.controllers.insert(0, controller);
             self.look()?;
         }
@@ -390,7 +390,7 @@ impl Cluster {
 
     /// What brokers say of `topic`, if all of them say the same.
     pub fn ask_all(&self, topic: &str) -> Option<Description> {
-        let ask = |broker: &Member| describe(broker.address()?, Some(topic), ASK_PATIENCE);
+        let ask = |broker: &Member| describe(broker.address()?, Some(topic), REQUEST_TIMEOUT);
         let mut answers = self.brokers.iter().map(ask);
         let first = answers.next()??;
         answers.all(|answer| answer.as_ref() == Some(&first)).then_some(first)
@@ -399,7 +399,7 @@ impl Cluster {
     /// What the first broker that answers says of the cluster and of `topic`.
     pub fn ask(&self, topic: Option<&str>) -> Option<Description> {
         let mut addresses = self.brokers.iter().filter_map(Member::address);
-        addresses.find_map(|address| describe(address, topic, ASK_PATIENCE))
+        addresses.find_map(|address| describe(address, topic, REQUEST_TIMEOUT))
     }
 
     /// Stops all nodes, brokers first. What did not stop in an orderly way is named in the answer.

@@ -17,7 +17,7 @@ use super::kafka;
 /// One that nobody has.
 const NOBODY_S_KEY: &str = "ackmark.nobody.has.this";
 /// How long the cluster may take to say which settings it knows.
-const ASK_PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// See the module.
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ impl External {
         let asked: Vec<(String, String)> = settings.iter().filter(is_own).cloned().collect();
         let bait = (NOBODY_S_KEY.to_owned(), "true".to_owned());
         let all = [&asked[..], &[bait]].concat();
-        let codes = would_be_created((bootstrap, access), name, &all, ASK_PATIENCE)?;
+        let codes = would_be_created((bootstrap, access), name, &all, REQUEST_TIMEOUT)?;
         let left_out = unknown(asked, &codes);
         Ok(External { bootstrap, access: access.clone(), left_out, topics: RunTopics::default() })
     }

@@ -23,10 +23,10 @@ use crate::config::node::{BrokerConfig, ControllerConfig};
 use crate::config::node_file::NewNode;
 use crate::types::{BrokerId, DurabilityMode};
 
-use super::child::{Child, ChildError, Launch, START_PATIENCE, free_addresses, stop_all};
+use super::child::{Child, ChildError, Launch, START_TIMEOUT, free_addresses, stop_all};
 
 /// How long a broker may take to say who is there.
-const ASK_PATIENCE: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Between two looks at who is there.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
 
@@ -142,7 +142,7 @@ impl LocalCluster {
                 })
                 .collect::<Result<_, LocalClusterError>>()?;
             for (mut child, file) in started {
-                let address = child.listening(START_PATIENCE)?;
+                let address = child.listening(START_TIMEOUT)?;
                 cluster.nodes.push(Node { child, address, file, role });
             }
         }
@@ -164,7 +164,7 @@ impl LocalCluster {
             let mut brokers = self.nodes.iter().filter(|node| node.role == "broker");
             let count = brokers.clone().count();
             let sees_all = |broker: &Node| {
-                unfenced(broker.address, ASK_PATIENCE).is_some_and(|seen| seen.len() >= count)
+                unfenced(broker.address, REQUEST_TIMEOUT).is_some_and(|seen| seen.len() >= count)
             };
             if brokers.all(sees_all) {
                 return Ok(());

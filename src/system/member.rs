@@ -13,9 +13,9 @@ use crate::types::{BrokerId, MonotonicTime};
 use super::child::{Child, ChildError, Launch};
 
 /// How long a node may take to obey an order.
-const ORDER_PATIENCE: Duration = Duration::from_secs(30);
+const ORDER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a node whose disk was made to fail may take until it notices and ends.
-const FAILURE_PATIENCE: Duration = Duration::from_secs(5);
+const FAILURE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Between two looks at one that is to end.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
@@ -216,9 +216,9 @@ impl Member {
     /// Gives the node an order and waits until it is obeyed. Gives the instant. One that was just
     /// started says where it listens before it hears anything.
     pub fn order(&mut self, line: &str) -> Result<MonotonicTime, ChildError> {
-        self.listen(ORDER_PATIENCE)?;
+        self.listen(ORDER_TIMEOUT)?;
         match &mut self.state {
-            State::Running(child) => child.order(line, ORDER_PATIENCE)?,
+            State::Running(child) => child.order(line, ORDER_TIMEOUT)?,
             State::Paused(_) => self.missed.push(line.to_owned()),
             State::Stopping(_) | State::Down => {}
         }
@@ -247,7 +247,7 @@ impl Member {
         let State::Stopping(mut child) = std::mem::replace(&mut self.state, State::Down) else {
             return "it was down".to_owned();
         };
-        let deadline = Instant::now() + FAILURE_PATIENCE;
+        let deadline = Instant::now() + FAILURE_TIMEOUT;
         while child.check_running().is_ok() && Instant::now() < deadline {
             thread::sleep(LOOK_AGAIN);
         }
@@ -277,11 +277,11 @@ mod tests {
     use super::*;
     use crate::system::child::tests::launch;
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     fn member(folder: &std::path::Path, text: &str) -> Member {
         let mut member = Member::start(BrokerId(1), launch(folder, text)).unwrap();
-        member.listen(PATIENCE).unwrap();
+        member.listen(TIMEOUT).unwrap();
         member
     }
 

@@ -9,7 +9,7 @@ use super::embedded::{Cluster, ClusterError};
 use super::member::Member;
 
 /// How long brokers may take to be heard again by a controller that missed them.
-const WAKE_PATIENCE: Duration = Duration::from_secs(60);
+const WAKE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// At most one cluster, whose processes take no CPU time.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ impl Rest {
         each(&mut cluster, |member| {
             member.resume();
         });
-        cluster.await_complete(WAKE_PATIENCE)?;
+        cluster.await_complete(WAKE_TIMEOUT)?;
         Ok(Some(cluster))
     }
 }

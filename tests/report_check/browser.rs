@@ -13,7 +13,7 @@ use base64::Engine as _;
 use serde_json::{Value, json};
 
 /// Longest wait for anything the browser should do.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Window height.
 const HEIGHT: u32 = 900;
@@ -189,7 +189,7 @@ impl Page {
         if let Some(index) = self.waiting.iter().position(&wanted) {
             return self.waiting.remove(index).unwrap();
         }
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let message = self.messages.recv_timeout(left).expect("the browser answers in time");

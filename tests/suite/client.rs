@@ -20,7 +20,7 @@ const PRODUCE_VERSION: i16 = 9;
 /// The last version that names topics.
 const FETCH_VERSION: i16 = 12;
 const METADATA_FETCH_VERSION: i16 = 17;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Whether the other end closes the connection without a byte before the read timeout. A machine that
 /// stands still for a moment interrupts reads that have a timeout; `read_exact` goes on.
@@ -59,7 +59,7 @@ pub fn try_command_json(bootstrap: SocketAddr, arguments: &[&str]) -> Option<Val
 
 /// Looks until `found` finds something.
 pub fn wait_for<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(found) = found() {
             return found;
@@ -71,7 +71,7 @@ pub fn wait_for<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
 
 /// `None` if the broker is not there or closes the connection.
 pub fn ask(address: SocketAddr, version: i16, request: &Request) -> Option<Response> {
-    let mut client = Client::connect(&address.to_string(), PATIENCE).ok()?;
+    let mut client = Client::connect(&address.to_string(), TIMEOUT).ok()?;
     match client.ask(version, request) {
         Ok(response) => Some(response),
         Err(ClientError::Broken { .. }) => None,

@@ -29,7 +29,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::client::{command, is_closed, wait_for};
 use crate::cluster::{Cluster, Shape};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const A_MINUTE_MS: i32 = 60_000;
 const COOPERATIVE: EmbeddedProtocol = EmbeddedProtocol::Cooperative1;
 
@@ -81,7 +81,7 @@ fn coordinator(cluster: &Cluster) -> SocketAddr {
 }
 
 fn connect(address: SocketAddr) -> Client {
-    Client::connect(&address.to_string(), PATIENCE).unwrap()
+    Client::connect(&address.to_string(), TIMEOUT).unwrap()
 }
 
 fn join(group: &str, member: &str) -> JoinGroupRequest {
@@ -225,7 +225,7 @@ fn billions_of_protocols() -> Vec<u8> {
 
 fn is_closed_by(address: SocketAddr, frame: &[u8]) -> bool {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream.write_all(&[&(frame.len() as u32).to_be_bytes(), frame].concat()).unwrap();
     is_closed(&mut stream)
 }

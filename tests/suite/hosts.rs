@@ -21,7 +21,7 @@ const DRIVER: u8 = 9;
 /// How far ahead the second host's clock is.
 const AHEAD_S: u64 = 5_000;
 /// For what takes a moment; a busy machine makes it long.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Hosts with a link each to a switch; gone when dropped.
 struct Lab {
@@ -137,7 +137,7 @@ impl Lab {
     }
 
     fn wait(&self, what: &str, is_so: impl Fn() -> bool) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while !is_so() {
             assert!(Instant::now() < deadline, "no {what}");
             thread::sleep(Duration::from_millis(50));
@@ -292,7 +292,7 @@ fn a_keeper_that_hears_nothing_ends_its_node_and_clears_up() {
     let mut line = keeper.stdin.take().unwrap();
     let node = "node_id = 100\ncluster_id = \"c\"\nlisten = \"127.0.0.1:0\"\ndata_dir = \"data\"\n";
     writeln!(line, "{}", serde_json::Value::from(node)).unwrap();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while keeper.try_wait().unwrap().is_none() {
         if Instant::now() > deadline {
             keeper.kill().unwrap();

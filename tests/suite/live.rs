@@ -15,7 +15,7 @@ use ackmark::results::schema::{RunResult, Status};
 use serde_json::Value;
 
 /// Longer than anything here takes, however busy the machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A closed loop has no floor to measure first.
 const CLOSED: &str = "mode = \"closed\"\nin_flight_max = 1\n";
@@ -51,7 +51,7 @@ fn signal(name: &str, pid: u32) {
 
 /// Waits until `ready` gives something; `None` if it does not.
 fn patiently<T>(mut ready: impl FnMut() -> Option<T>) -> Option<T> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let value = ready();
         if value.is_some() || Instant::now() >= deadline {

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use super::*;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A port at which 127.0.0.1 listens and ::1 refuses, or the other way round.
 fn one_of_two(ip: &str) -> (TcpListener, String) {
@@ -22,7 +22,7 @@ fn every_address_of_a_name_is_tried() {
         if names.iter().any(|name| name.ip().to_string() == ip) {
             let (listener, name) = one_of_two(ip);
             let found =
-                listening_at(&Access::default(), &name, PATIENCE).expect("one of them listens");
+                listening_at(&Access::default(), &name, TIMEOUT).expect("one of them listens");
             assert_eq!(found, listener.local_addr().expect("it listens"));
         }
     }
@@ -32,7 +32,7 @@ fn every_address_of_a_name_is_tried() {
 fn an_address_that_refuses_is_said_to_refuse() {
     let free = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a port");
     for name in [free.to_string(), format!("localhost:{}", free.port())] {
-        let said = Client::connect(&name, PATIENCE).expect_err("nobody listens").to_string();
+        let said = Client::connect(&name, TIMEOUT).expect_err("nobody listens").to_string();
         assert!(said.starts_with(&format!("connect to {name}: ")), "{said}");
         assert!(said.contains("refused"), "{said}");
     }
@@ -49,7 +49,7 @@ fn a_listener_with_tls_is_told_apart() {
         socket.write_all(&[0x15, 3, 3, 0, 2, 2, 80]).expect("a client that listens");
         socket
     });
-    let mut client = Client::connect(&address, PATIENCE).expect("it listens");
+    let mut client = Client::connect(&address, TIMEOUT).expect("it listens");
     let said = client.ask(0, &crate::client::versions::request("test"));
     assert!(matches!(said, Err(ClientError::Encrypted { .. })), "{said:?}");
     drop(server.join());

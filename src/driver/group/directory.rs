@@ -27,7 +27,7 @@ const VERSIONS: Versions = Versions { produce: PRODUCE.max, fetch: FETCH.max };
 const FIND_COORDINATOR_VERSION: i16 = 4;
 /// A broker that says nothing for so long is left for the next one: one that stands still keeps its
 /// connections.
-const PATIENCE: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_millis(500);
 /// Between two looks at partitions without a leader.
 const ASK_AGAIN: Duration = Duration::from_millis(5);
 
@@ -106,7 +106,7 @@ impl Directory {
 
     /// Sends what is due.
     pub(super) fn pump(&mut self, io: &mut dyn Io, now: MonotonicTime) {
-        if self.asked.as_ref().is_some_and(|asked| asked.at.plus(PATIENCE) <= now) {
+        if self.asked.as_ref().is_some_and(|asked| asked.at.plus(TIMEOUT) <= now) {
             self.link.give_up(io, now);
             self.on_closed(now);
         }
@@ -138,7 +138,7 @@ impl Directory {
     /// When [`Directory::pump`] has something to do.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         match (&self.asked, self.link.up()) {
-            (Some(asked), _) => Some(asked.at.plus(PATIENCE)),
+            (Some(asked), _) => Some(asked.at.plus(TIMEOUT)),
             (None, Some(_)) if self.wants_coordinator => Some(MonotonicTime::ZERO),
             (None, Some(_)) => self.wants_view.then_some(self.ask_at),
             (None, None) => self.link.reopen_at(),

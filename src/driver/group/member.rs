@@ -26,7 +26,7 @@ use crate::types::{ErrorCode, MonotonicTime, Offset, PartitionId};
 
 /// How long an answer to a fetch may take beyond what the leader may hold it back: a broker that
 /// stands still keeps its connections.
-const FETCH_PATIENCE: Duration = Duration::from_secs(1);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How a member stands, for whoever chooses among them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,7 +94,7 @@ impl Member {
             coordinator: None,
             committing: Vec::new(),
             is_looking: false,
-            fetchers: Fetchers::new(&spec.topic, FETCH_PATIENCE),
+            fetchers: Fetchers::new(&spec.topic, FETCH_TIMEOUT),
             readers: BTreeMap::new(),
             spec: spec.clone(),
             view: None,

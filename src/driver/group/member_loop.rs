@@ -18,7 +18,7 @@ use crate::measure::group::observed::Observed;
 use crate::types::MonotonicTime;
 
 /// How long members may take to leave once all is over: a heavy drain, a commit, an answer.
-const LEAVE_PATIENCE: Duration = Duration::from_secs(10);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What members are ordered to do, by number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -151,7 +151,7 @@ impl MemberLoop {
                 }
             }
             Order::Finish => {
-                self.ends_at = Some(turn.io.now().plus(LEAVE_PATIENCE));
+                self.ends_at = Some(turn.io.now().plus(LEAVE_TIMEOUT));
                 for seat in &mut self.seats {
                     seat.held = None;
                     seat.restart = None;

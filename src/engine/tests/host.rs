@@ -12,7 +12,7 @@ use crate::engine::{App, ConnectionId, EngineError, Event, Io, Limits, Manner, W
 use crate::types::MonotonicTime;
 
 /// Long enough for a busy machine; a test that waits this long has failed.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 
 type Command = Box<dyn FnOnce(&mut Remote, &mut dyn Io) + Send>;
 
@@ -91,7 +91,7 @@ impl Host {
             batch_is_open: false,
         };
         let thread = thread::spawn(move || engine(remote, limits, Manner::default()));
-        let waker = wakers.recv_timeout(PATIENCE).expect("the engine did not start its app");
+        let waker = wakers.recv_timeout(TIMEOUT).expect("the engine did not start its app");
         Host { commands, waker, events, seen: VecDeque::new(), thread: Some(thread) }
     }
 
@@ -105,7 +105,7 @@ impl Host {
             Box::new(move |remote, io| result_out.send(command(remote, io)).unwrap());
         self.commands.send(run).unwrap();
         self.waker.wake();
-        result.recv_timeout(PATIENCE).expect("the app was not woken")
+        result.recv_timeout(TIMEOUT).expect("the app was not woken")
     }
 
     /// The first event, seen already or still to come, that `select` takes; others stay.
@@ -118,7 +118,7 @@ impl Host {
         }
         loop {
             let mut event =
-                self.events.recv_timeout(PATIENCE).expect("the event awaited did not come");
+                self.events.recv_timeout(TIMEOUT).expect("the event awaited did not come");
             if let Some(result) = select(&mut event) {
                 return result;
             }
@@ -137,7 +137,7 @@ impl Host {
             if self.call(move |_, io| condition(io)) {
                 return;
             }
-            assert!(start.elapsed() < PATIENCE, "the condition awaited did not come true");
+            assert!(start.elapsed() < TIMEOUT, "the condition awaited did not come true");
             thread::yield_now();
         }
     }
@@ -179,8 +179,8 @@ impl Host {
 
     pub(super) fn peer_of(&mut self, address: SocketAddr) -> (TcpStream, ConnectionId) {
         let stream = TcpStream::connect(address).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        stream.set_write_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+        stream.set_write_timeout(Some(TIMEOUT)).unwrap();
         stream.set_nodelay(true).unwrap();
         (stream, self.accepted())
     }

@@ -12,7 +12,7 @@ use rustls::crypto::ring;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{RootCertStore, ServerConfig, ServerConnection, StreamOwned};
 
-use super::host::{Host, PATIENCE};
+use super::host::{Host, TIMEOUT};
 use super::sockets::{closed, framed, numbered, read_frame};
 use super::{LIMITS, Run};
 use crate::engine::tls::{Tls, TlsError};
@@ -42,7 +42,7 @@ fn listener(then: impl FnOnce(TcpStream) + Send + 'static) -> (SocketAddr, JoinH
     let address = listener.local_addr().unwrap();
     let serving = thread::spawn(move || {
         let (socket, _) = listener.accept().unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         then(socket);
     });
     (address, serving)

@@ -10,7 +10,7 @@ use super::*;
 const BROKER_1: End = End::Node(BrokerId(1));
 const BROKER_2: End = End::Node(BrokerId(2));
 /// Longer than anything here takes.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// Long enough that bytes which can pass have passed.
 const QUIET: Duration = Duration::from_millis(100);
 
@@ -52,7 +52,7 @@ fn head(client_id: &str) -> Vec<u8> {
 /// A connection whose first request was answered.
 fn call(door: SocketAddr, client_id: &str) -> Stream {
     let mut stream = Stream::connect(door).expect("an open door");
-    stream.set_read_timeout(Some(PATIENCE)).expect("set");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("set");
     send(&mut stream, &head(client_id));
     stream
 }
@@ -68,7 +68,7 @@ fn send(stream: &mut Stream, bytes: &[u8]) {
 fn is_silent(stream: &mut Stream) -> bool {
     stream.set_read_timeout(Some(QUIET)).expect("set");
     let read = stream.read_exact(&mut [0]);
-    stream.set_read_timeout(Some(PATIENCE)).expect("set");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("set");
     matches!(read, Err(error) if error.kind() == ErrorKind::WouldBlock)
 }
 
@@ -101,7 +101,7 @@ fn no_connection_is_made_over_a_link_that_is_cut() {
     broker.write_all(&head("ackmark-broker-1")).expect("sent");
     assert!(is_silent(&mut broker));
     cut(&relay, BROKER_2, BROKER_1, false);
-    broker.set_read_timeout(Some(PATIENCE)).expect("set");
+    broker.set_read_timeout(Some(TIMEOUT)).expect("set");
     let mut back = vec![0; head("ackmark-broker-1").len()];
     broker.read_exact(&mut back).expect("connected at last");
 }
@@ -127,7 +127,7 @@ fn a_door_without_a_target_refuses_and_opens_again_on_its_port() {
     let (mut relay, door) = relay();
     call(door, "x");
     relay.lead(BROKER_2, None).expect("closed");
-    let deadline = std::time::Instant::now() + PATIENCE;
+    let deadline = std::time::Instant::now() + TIMEOUT;
     while Stream::connect(door).is_ok() {
         assert!(std::time::Instant::now() < deadline, "still open");
     }
@@ -152,7 +152,7 @@ fn heartbeats_are_cut_and_the_metadata_log_is_not() {
     let request = |api: u8| [0, 0, 0, 4, 0, api, 0, 1];
     let connect = |api: u8| {
         let mut stream = Stream::connect(door).expect("an open door");
-        stream.set_read_timeout(Some(PATIENCE)).expect("set");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("set");
         send(&mut stream, &request(api));
         stream
     };
@@ -166,7 +166,7 @@ fn heartbeats_are_cut_and_the_metadata_log_is_not() {
     assert!(is_silent(&mut late), "a connection that begins meanwhile");
     relay.switch(BROKER_1, controller, |link| link.cuts_heartbeats = false);
     for stream in [&mut heartbeats, &mut late] {
-        stream.set_read_timeout(Some(PATIENCE)).expect("set");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("set");
         stream.read_exact(&mut [0; 8]).expect("held back, not lost");
     }
 }

@@ -30,7 +30,7 @@ const VERSION: i16 = 2;
 const TIMESTAMPS_FROM: i16 = 1;
 const NODES_FROM: i16 = 2;
 /// For the other voter's answer.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 const TOPIC: &str = "__cluster_metadata";
 /// Kafka's "unknown" of offsets and timestamps.
@@ -61,7 +61,7 @@ impl Service {
         } else if self.quorum.leads().is_some() {
             self.describe()
         } else if let Some(address) = other {
-            let passed = tokio::time::timeout(PATIENCE, pass_on(address, request)).await;
+            let passed = tokio::time::timeout(TIMEOUT, pass_on(address, request)).await;
             let answer = passed.ok().and_then(Result::ok).flatten();
             answer.unwrap_or_else(|| {
                 let message = format!("the active controller at {address} does not answer");

@@ -57,7 +57,7 @@ const QUEUE_LENGTH: usize = 1024;
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// How long Raft may take to end.
-const STOP_PATIENCE: Duration = Duration::from_secs(1);
+const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why a controller ends, other than by being asked to.
 #[derive(Debug, thiserror::Error)]
@@ -203,7 +203,7 @@ async fn serve(
     say(listening, recovery).map_err(|source| ControllerError::Announce { source })?;
     let ended = shell.run(asked, stop).await;
     // A failed Raft may not answer any more.
-    let _ = tokio::time::timeout(STOP_PATIENCE, quorum.stop()).await;
+    let _ = tokio::time::timeout(STOP_TIMEOUT, quorum.stop()).await;
     Ok(ended?)
 }
 

@@ -57,7 +57,7 @@ const APPENDED_BYTES: usize = 107;
 const REQUEST_BYTES: usize = 114;
 const ANSWER_BYTES: usize = 68;
 /// How long a node may take to listen, and a quorum to find its leader.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(20);
 
 /// What was found. Times are medians over the rounds, of medians within a round.
@@ -121,7 +121,7 @@ pub enum BenchControllerError {
     #[error(transparent)]
     Seed(#[from] SeedError),
     /// Three voters did not agree on a leader.
-    #[error("no active controller among three voters within {} s", PATIENCE.as_secs())]
+    #[error("no active controller among three voters within {} s", TIMEOUT.as_secs())]
     NoLeader,
 }
 
@@ -171,7 +171,7 @@ struct Nodes<'a> {
 
 fn latencies(nodes: &Nodes<'_>, rounds: usize) -> Result<BenchController> {
     let mut alone = nodes.start("alone", 100, Vec::new())?;
-    let address = alone.listening(PATIENCE)?;
+    let address = alone.listening(TIMEOUT)?;
     let mut one = Workbench::prepare(address, CLUSTER_ID, BATCH_PARTITIONS)?;
     let (mut voters, addresses) = nodes.start_three()?;
     let mut three = prepare_any(&mut voters, &addresses)?;
@@ -213,7 +213,7 @@ fn latencies(nodes: &Nodes<'_>, rounds: usize) -> Result<BenchController> {
 
 /// Whichever of three voters is the active controller; that takes an election.
 fn prepare_any(voters: &mut [Child], addresses: &[SocketAddr]) -> Result<Workbench> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while Instant::now() < deadline {
         for (voter, &address) in voters.iter_mut().zip(addresses) {
             voter.check_running()?;
@@ -248,10 +248,10 @@ fn starts(nodes: &Nodes<'_>, found: &mut BenchController) -> Result<()> {
         parts::drop_pages(&snapshot)?;
         let started = Instant::now();
         let mut controller = nodes.start("seeded", 100, Vec::new())?;
-        controller.listening(PATIENCE)?;
+        controller.listening(TIMEOUT)?;
         starts.push(started.elapsed().as_secs_f64() * 1e3);
         controller.ask_to_stop();
-        controller.stopped(Instant::now() + PATIENCE);
+        controller.stopped(Instant::now() + TIMEOUT);
     }
     found.start_ratio = median_ratio(&starts, &reads);
     found.read_ms = median_of_rounds(reads);
@@ -287,7 +287,7 @@ impl Nodes<'_> {
             self.start(&format!("voter-{id}"), id.0, voters.clone())
         };
         let mut children = voters.iter().map(start).collect::<Result<Vec<_>>>()?;
-        children.iter_mut().try_for_each(|child| child.listening(PATIENCE).map(drop))?;
+        children.iter_mut().try_for_each(|child| child.listening(TIMEOUT).map(drop))?;
         Ok((children, addresses))
     }
 }

@@ -16,8 +16,8 @@ use crate::driver::tap::Tap;
 use crate::driver::{self, Phase};
 use crate::engine::allowed_cpus;
 use crate::measure::evidence::LoadEvidence;
+use crate::scenario::deployment::Deployment;
 use crate::scenario::faulted::{self, Driven};
-use crate::scenario::place::Place;
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::RunError;
 use crate::scenario::subscribers::Subscribers;
@@ -25,14 +25,14 @@ use crate::system::embedded::ClusterError;
 use crate::types::ErrorCode;
 
 /// How long brokers may take to register before a topic of full replication can be made.
-const REGISTER_PATIENCE: Duration = Duration::from_secs(20);
+const REGISTER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Between two attempts to create the first topic.
 const REGISTER_POLL: Duration = Duration::from_millis(20);
 
 impl Cells<'_, '_> {
     fn driver_options(&self) -> Options {
         let workload = &self.run.settings.workload;
-        let is_local = self.system.seen().is_some() && self.run.place.hosts().is_none();
+        let is_local = self.system.seen().is_some() && self.run.deployment.hosts().is_none();
         let pin = is_local && workload.cluster.pin;
         // Pinned, this thread is confined to the driver's CPUs already. The most shards of any cell
         // count, so that all cells of a run have the same driver.
@@ -79,8 +79,8 @@ impl Cells<'_, '_> {
             && let Some(cluster) = self.system.seen_mut()
         {
             let experiment = (workload, group);
-            let Run { place, stop, progress, .. } = &*self.run;
-            if let Place::Here { premises, .. } = place {
+            let Run { deployment, stop, progress, .. } = &*self.run;
+            if let Deployment::Managed { premises, .. } = deployment {
                 let executable = &premises.executable;
                 return faulted::drive(
                     cluster,
@@ -109,7 +109,7 @@ impl Cells<'_, '_> {
         options: Options,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
         let Cells { run: Run { progress, stop, .. }, system, cpu, watch, .. } = self;
-        let deadline = Instant::now() + REGISTER_PATIENCE;
+        let deadline = Instant::now() + REGISTER_TIMEOUT;
         let bootstrap = system.bootstrap();
         let mut is_told = false;
         loop {

@@ -35,8 +35,11 @@ impl Cells<'_, '_> {
             storage_reports(&self.system.access(), self.system.bootstrap(), TIMEOUT, earlier);
         let cluster = &self.run.settings.workload.cluster;
         let others = cluster.more_data_dirs.iter().chain(&cluster.journal_directory);
-        let device_bytes =
-            self.run.place.data_dir().and_then(|it| device_bytes(it, others.map(AsRef::as_ref)));
+        let device_bytes = self
+            .run
+            .deployment
+            .data_dir()
+            .and_then(|it| device_bytes(it, others.map(AsRef::as_ref)));
         StorageSample { reports, device_bytes }
     }
 

@@ -51,7 +51,7 @@ pub(super) struct ObjectFloor {
 }
 
 impl ObjectFloor {
-    /// One object after the other in the bucket of `zone` at `place`.
+    /// One object after the other in the bucket of `zone` at `deployment`.
     pub(super) fn measure(
         settings: ObjectSettings,
         place: StorePlace,

@@ -19,7 +19,7 @@ fn script(folder: &Path, text: &str) -> Child {
     Child::start(launch(folder, text)).expect("a shell starts")
 }
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[test]
 fn a_child_announces_itself_and_stops_when_asked() {
@@ -27,17 +27,17 @@ fn a_child_announces_itself_and_stops_when_asked() {
     let text =
         r#"trap 'exit 0' TERM; echo '{"listening":"127.0.0.1:9"}'; while :; do sleep 0.01; done"#;
     let mut child = script(folder.path(), text);
-    assert_eq!(child.listening(PATIENCE).expect("an address").port(), 9);
+    assert_eq!(child.listening(TIMEOUT).expect("an address").port(), 9);
     child.check_running().expect("it waits to be stopped");
     child.ask_to_stop();
-    assert_eq!(child.stopped(Instant::now() + PATIENCE), None);
+    assert_eq!(child.stopped(Instant::now() + TIMEOUT), None);
 }
 
 #[test]
 fn a_child_that_ends_is_reported_with_its_own_words() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut child = script(folder.path(), "echo 'no such disk' >&2; exit 3");
-    let error = child.listening(PATIENCE).expect_err("it ended").to_string();
+    let error = child.listening(TIMEOUT).expect_err("it ended").to_string();
     assert_eq!(error, "broker-1 ended with exit status: 3:\n  no such disk");
 }
 
@@ -45,7 +45,7 @@ fn a_child_that_ends_is_reported_with_its_own_words() {
 fn a_child_that_says_something_else_is_refused() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut child = script(folder.path(), "echo hello; sleep 60");
-    let error = child.listening(PATIENCE).expect_err("no address").to_string();
+    let error = child.listening(TIMEOUT).expect_err("no address").to_string();
     assert_eq!(error, "broker-1 announced `hello`: must be {\"listening\":\"ip:port\"}");
 }
 
@@ -54,9 +54,9 @@ fn an_order_is_obeyed_once_it_is_said_back() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let text = r#"echo '{"listening":"127.0.0.1:9"}'; read a; echo "$a"; read b; echo no; read c"#;
     let mut child = script(folder.path(), text);
-    child.listening(PATIENCE).expect("an address");
-    child.order("disk full", PATIENCE).expect("said back");
-    let error = child.order("disk none", PATIENCE).expect_err("not said back").to_string();
+    child.listening(TIMEOUT).expect("an address");
+    child.order("disk full", TIMEOUT).expect("said back");
+    let error = child.order("disk none", TIMEOUT).expect_err("not said back").to_string();
     assert!(error.contains("`no`"), "{error}");
 }
 
@@ -74,7 +74,7 @@ fn a_keeper_s_late_answer_is_not_taken_for_the_next_one() {
     let mut child = Child::start(launch).expect("a shell starts");
     assert_eq!(child.usage(), Some(used));
     // Nor is the announcement lost that came before it.
-    assert_eq!(child.listening(PATIENCE).expect("an address").port(), 9);
+    assert_eq!(child.listening(TIMEOUT).expect("an address").port(), 9);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn a_child_that_ignores_the_signal_is_killed() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let text = r#"trap '' TERM; echo '{"listening":"127.0.0.1:9"}'; while :; do sleep 0.01; done"#;
     let mut child = script(folder.path(), text);
-    child.listening(PATIENCE).expect("an address");
+    child.listening(TIMEOUT).expect("an address");
     child.ask_to_stop();
     let complaint = child.stopped(Instant::now()).expect("it had to be killed");
     assert_eq!(complaint, "broker-1 did not stop in time and was killed");
@@ -94,7 +94,7 @@ fn last_words_are_repeated_though_the_disk_takes_none_of_them() {
     // Every write to it fails as on a full disk.
     std::os::unix::fs::symlink("/dev/full", folder.path().join("broker-1.log")).expect("a link");
     let mut child = script(folder.path(), "echo 'no space left' >&2; exit 3");
-    let error = child.listening(PATIENCE).expect_err("it ended").to_string();
+    let error = child.listening(TIMEOUT).expect_err("it ended").to_string();
     assert_eq!(error, "broker-1 ended with exit status: 3:\n  no space left");
 }
 
@@ -104,7 +104,7 @@ fn a_file_size_limit_that_ends_a_child_is_named_with_its_remedy() {
     let text =
         "cd \"${0%/*}\"; ulimit -c 0; ulimit -f 1; exec dd if=/dev/zero of=big bs=4096 count=9";
     let mut child = script(folder.path(), text);
-    let error = child.listening(PATIENCE).expect_err("it ended").to_string();
+    let error = child.listening(TIMEOUT).expect_err("it ended").to_string();
     let first = error.lines().next().expect("a message");
     assert!(first.starts_with("broker-1 was ended by SIGXFSZ: a file reached"), "{error}");
     assert!(first.contains("ulimit -f"), "{error}");
@@ -130,7 +130,7 @@ fn a_child_is_told_to_stop_with_its_input_which_is_open_as_long_as_this_process_
     let text = r#"[ "$4" = --stop-with-stdin ] || exit 4
         echo '{"listening":"127.0.0.1:9"}'; read line; exit 7"#;
     let mut child = script(folder.path(), text);
-    child.listening(PATIENCE).expect("an address");
+    child.listening(TIMEOUT).expect("an address");
     child.check_running().expect("its input is open");
     child.line.close();
     let status = child.process.wait().expect("this process's child");

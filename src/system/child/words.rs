@@ -15,7 +15,7 @@ const KEPT_BYTES: usize = 16 << 10;
 const LINES_MAX: usize = 12;
 /// How long the words of a child that has ended are waited for: its pipe may be held open by a
 /// process that it started.
-const END_PATIENCE: Duration = Duration::from_secs(10);
+const END_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// See the module.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ impl LastWords {
     /// As [`LastWords::so_far`] for a child that has ended: all it said is waited for.
     pub(super) fn at_the_end(&self) -> String {
         let heard = self.shared.held();
-        let over = self.shared.has_ended.wait_timeout_while(heard, END_PATIENCE, |it| !it.is_over);
+        let over = self.shared.has_ended.wait_timeout_while(heard, END_TIMEOUT, |it| !it.is_over);
         let (heard, _) = over.unwrap_or_else(PoisonError::into_inner);
         last_lines(&heard.text)
     }

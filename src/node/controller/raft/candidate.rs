@@ -51,7 +51,7 @@ mod tests {
     use crate::node::controller::tests::process::config;
     use crate::types::BrokerId;
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     /// One of three voters, the others at `others`. openraft's own timer is off, as it might as well
     /// be where two candidates keep in step.
@@ -81,7 +81,7 @@ mod tests {
                     later_term(&quorum).await;
                 }
             };
-            tokio::time::timeout(PATIENCE, thrice).await.expect("it stands again");
+            tokio::time::timeout(TIMEOUT, thrice).await.expect("it stands again");
             Ok(())
         })
         .unwrap();
@@ -99,7 +99,7 @@ mod tests {
                 let long = Duration::from_secs(3);
                 while tokio::time::timeout(long, later_term(&quorum)).await.is_ok() {}
             };
-            tokio::time::timeout(PATIENCE, at_rest).await.expect("it leaves the others in peace");
+            tokio::time::timeout(TIMEOUT, at_rest).await.expect("it leaves the others in peace");
             Ok(())
         })
         .unwrap();

@@ -15,7 +15,7 @@ use crate::node::controller::raft::{QuorumView, view_of};
 use crate::protocol::metadata::ClusterMetadata;
 use crate::types::{BrokerId, ErrorCode, Offset};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) struct Trio {
     dir: tempfile::TempDir,
@@ -79,7 +79,7 @@ impl Trio {
     }
 
     pub(super) fn view(&self, voter: usize) -> QuorumView {
-        view_of(self.addresses[voter], CLUSTER, PATIENCE).unwrap()
+        view_of(self.addresses[voter], CLUSTER, TIMEOUT).unwrap()
     }
 
     /// The active controller, other than `except`; waits for one.
@@ -139,7 +139,7 @@ pub(super) fn stored(data_dir: &Path) -> ClusterMetadata {
 }
 
 pub(super) fn wait(what: &str, mut is_there: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !is_there() {
         assert!(Instant::now() < deadline, "waited too long for {what}");
         thread::sleep(Duration::from_millis(10));

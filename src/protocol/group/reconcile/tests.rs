@@ -120,7 +120,7 @@ fn at_ms(ms: i64) -> MonotonicTime {
     MonotonicTime(ms.unsigned_abs() * 1_000_000)
 }
 
-const PATIENCE: Patience =
+const TIMEOUTS: Patience =
     Patience { session_timeout: Duration::from_secs(1), rebalance_timeout: Duration::from_secs(3) };
 
 /// One without members.
@@ -138,7 +138,7 @@ fn a(epoch: i32, owned: Option<&[i32]>) -> Heartbeat {
         epoch,
         owned,
         is_full: epoch == JOINS,
-        patience: Some(PATIENCE),
+        patience: Some(TIMEOUTS),
     }
 }
 

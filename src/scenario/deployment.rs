@@ -10,20 +10,20 @@ use super::subject::Premises;
 
 /// See the module.
 #[derive(Clone, Copy)]
-pub(super) enum Place<'a> {
+pub(super) enum Deployment<'a> {
     /// Started in the run's folder, or from there on hosts.
-    Here { premises: &'a Premises, folder: &'a Path, hosts: Option<&'a Hosts> },
-    /// There is one, and it stays.
-    There(&'a External),
+    Managed { premises: &'a Premises, folder: &'a Path, hosts: Option<&'a Hosts> },
+    /// A running cluster that the run neither starts nor stops.
+    External(&'a External),
 }
 
-impl<'a> Place<'a> {
+impl<'a> Deployment<'a> {
     /// The blocks of a round: cells of one that is started here share its fate, elsewhere each has
     /// its own.
     pub(super) fn blocks(&self, blocks: Vec<Block>) -> Vec<Block> {
         match self {
-            Place::Here { .. } => blocks,
-            Place::There(_) => {
+            Deployment::Managed { .. } => blocks,
+            Deployment::External(_) => {
                 let alone = |block: Block| {
                     let cells = block.cells.clone().into_iter();
                     cells.map(move |cell| Block { cells: vec![cell], ..block.clone() })
@@ -36,16 +36,16 @@ impl<'a> Place<'a> {
     /// Holds the data of nodes on this machine.
     pub(super) fn data_dir(&self) -> Option<&Path> {
         match self {
-            Place::Here { premises, hosts: None, .. } => Some(&premises.data_dir),
-            Place::Here { .. } | Place::There(_) => None,
+            Deployment::Managed { premises, hosts: None, .. } => Some(&premises.data_dir),
+            Deployment::Managed { .. } | Deployment::External(_) => None,
         }
     }
 
     /// The machines that nodes were started on, if not this one.
     pub(super) fn hosts(&self) -> Option<&'a Hosts> {
         match self {
-            Place::Here { hosts, .. } => *hosts,
-            Place::There(_) => None,
+            Deployment::Managed { hosts, .. } => *hosts,
+            Deployment::External(_) => None,
         }
     }
 }
