@@ -388,6 +388,8 @@ impl Io for Uring {
         let target = buffer[pad..].as_mut_ptr();
         let entry =
             opcode::Read::new(types::Fd(fd), target, length as u32).offset(position).build();
+        // A buffered read would allocate its readahead pages and copy them on the event loop.
+        let entry = if is_direct { entry } else { entry.flags(io_uring::squeue::Flags::ASYNC) };
         let key = self.operations.start(Operation::Read { operation, file, buffer, pad });
         self.ring.push(entry, key);
     }
