@@ -150,10 +150,17 @@ impl LatencyHistogram {
     /// how many samples have each. Nothing if there are none.
     pub fn record_event_ns(&mut self, samples: impl Iterator<Item = (u64, u64)>) {
         let mut is_any = false;
+        // Equal neighbours are added at once: the records of a lingering batch share their lag.
+        let (mut last_ns, mut count) = (0, 0);
         for (value_ns, n) in samples {
             is_any |= n > 0;
-            self.add(value_ns, n);
+            if value_ns != last_ns {
+                self.add(last_ns, count);
+                (last_ns, count) = (value_ns, 0);
+            }
+            count += n;
         }
+        self.add(last_ns, count);
         self.event_count += u64::from(is_any);
     }
 
@@ -176,6 +183,7 @@ impl LatencyHistogram {
         self.clock_anomaly_count += anomalies;
     }
 
+    #[inline]
     fn add(&mut self, value_ns: u64, n: u64) {
         if n == 0 {
             return;

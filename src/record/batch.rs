@@ -168,7 +168,7 @@ pub fn validate_produced(bytes: &[u8], batch_bytes_max: usize) -> Result<BatchHe
 /// # Panics
 /// If `bytes` is shorter than the header says; [`parse_batch`] has checked it for the bytes it saw.
 pub fn check_crc(bytes: &[u8], header: &BatchHeader) -> Result<(), BatchError> {
-    let computed = crc32c::crc32c(&bytes[ATTRIBUTES_AT..header.size_bytes]);
+    let computed = crc_fast::crc32_iscsi(&bytes[ATTRIBUTES_AT..header.size_bytes]);
     if computed == header.crc {
         Ok(())
     } else {

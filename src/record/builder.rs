@@ -140,7 +140,7 @@ impl BatchBuilder {
         put(&mut batch, PRODUCER_ID_AT, &id.0.to_be_bytes());
         put(&mut batch, PRODUCER_EPOCH_AT, &epoch.0.to_be_bytes());
         put(&mut batch, BASE_SEQUENCE_AT, &base_sequence.to_be_bytes());
-        let crc = crc32c::crc32c(&batch[ATTRIBUTES_AT..]);
+        let crc = crc_fast::crc32_iscsi(&batch[ATTRIBUTES_AT..]);
         put(&mut batch, CRC_AT, &crc.to_be_bytes());
         self.record_count = 0;
         batch.freeze()

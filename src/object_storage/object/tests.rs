@@ -1,4 +1,3 @@
-
 use std::ops::Range;
 
 use serde_json::{Value, json};
