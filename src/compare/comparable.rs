@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 pub(crate) use crate::measure::machine::differences;
+use crate::results::added_settings;
 use crate::results::schema::{Cell, RunResult, Samples};
 
 /// Settings of a load that change how much was measured, not what.
@@ -73,6 +74,14 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
     for (key, base, new) in differences(&machine(&base.environment), &machine(&new.environment)) {
         add(Kind::Environment, format!("{key} is {base} in BASE and {new} in NEW"));
     }
+    let further = directories(base).iter().zip(directories(new)).zip(1..).skip(1);
+    for ((base, new), number) in further {
+        for (key, base, new) in differences(&machine(base), &machine(new)) {
+            let what =
+                format!("{key} of data directory {number} is {base} in BASE and {new} in NEW");
+            add(Kind::Environment, what);
+        }
+    }
     for (side, cells) in [("BASE", by_batch(base, new)), ("NEW", by_batch(new, base))] {
         if cells > 0 {
             let other = if side == "BASE" { "NEW" } else { "BASE" };
@@ -85,7 +94,15 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
             );
         }
     }
-    for (key, base, new) in differing(&settings(base), &settings(new)) {
+    let implied = added_settings::implied();
+    let completed = |result: &RunResult| -> BTreeMap<String, String> {
+        let mut all = settings(result);
+        for (key, value) in &implied {
+            all.entry(key.clone()).or_insert_with(|| shown(value));
+        }
+        all
+    };
+    for (key, base, new) in differing(&completed(base), &completed(new)) {
         add(Kind::Workload, format!("{key} is {base} in BASE and {new} in NEW"));
     }
     for cell in new.cells.iter().filter(|cell| !cell.observed.is_empty()) {
@@ -113,6 +130,10 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
         }
     }
     found
+}
+
+fn directories(result: &RunResult) -> &[Value] {
+    result.environment["data_directories"].as_array().map_or(&[], Vec::as_slice)
 }
 
 /// Cells of `result` that count batches where their twins in `other` count records.

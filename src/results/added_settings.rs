@@ -47,6 +47,23 @@ pub(crate) fn at_default(workload: &Workload, factors: &Factors) -> BTreeSet<Str
     keys
 }
 
+/// The added `cluster` and `load` keys with their defaults, which a result without them ran with.
+/// Left out are those that earlier releases had no equivalent of.
+pub(crate) fn implied() -> Vec<(String, Value)> {
+    const OPEN: [&str; 4] =
+        ["segment_preparation", "log_layout", "retention_bytes", "consumer_thread"];
+    let defaults = defaults().unwrap_or_default();
+    let mut implied = Vec::new();
+    for (table, released) in [("cluster", CLUSTER), ("load", LOAD)] {
+        for (key, value) in defaults[table].as_object().into_iter().flatten() {
+            if released.split(' ').chain(OPEN).all(|other| other != key) {
+                implied.push((format!("{table}.{key}"), value.clone()));
+            }
+        }
+    }
+    implied
+}
+
 fn defaults() -> Option<Value> {
     let empty = workload::Workload::from_text(Path::new("defaults"), "name = \"defaults\"").ok()?;
     let factors = described::factors(&empty, empty.cells().first()?);

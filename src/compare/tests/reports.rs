@@ -224,6 +224,28 @@ fn what_differs_stands_against_a_comparison_by_its_kind() {
     assert_eq!(message, "workload: load.linger is 0s in BASE and 5ms in NEW");
 }
 
+#[test]
+fn a_result_without_a_newer_key_ran_with_its_default() {
+    let mut base = result(&STEADY);
+    base.workload.load.remove("subscriptions");
+    for (subscriptions, expected) in [(1, vec![]), (8, vec![Kind::Workload])] {
+        let mut new = base.clone();
+        new.workload.load.insert("subscriptions".to_owned(), json!(subscriptions));
+        assert_eq!(kinds(&base, &new), expected);
+    }
+}
+
+#[test]
+fn every_data_directory_belongs_to_the_environment() {
+    let [one, other] = ["fast", "slow"].map(|model| {
+        let mut result = result(&STEADY);
+        result.environment["data_directories"] = json!([{}, { "device": { "model": model } }]);
+        result
+    });
+    assert_eq!(kinds(&one, &one), []);
+    assert_eq!(kinds(&one, &other), [Kind::Environment]);
+}
+
 fn decided(base: &[f64], new: &[f64]) -> Decision {
     let report = compare(&result(base), &result(new), &gate_options()).unwrap();
     gate::judge(report, LIMITS).decision
