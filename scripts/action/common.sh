@@ -35,14 +35,14 @@ fetch_history() {
 }
 
 # Prints the path of the baseline for RESULT, which may not exist yet. A workload has one for each
-# kind of machine, because hosted runners differ from job to job.
+# kind of machine, because hosted runners differ from job to job, and for each set of settings.
 baseline_path() {
     local folder number=1 status
     folder=$WORK/history/baselines/$(basename "$(dirname "$RESULT")")
     while [[ -e $folder/$number.json.gz ]]; do
         status=0
-        ackmark compare "$folder/$number.json.gz" "$RESULT" ${ALLOW:+--allow "$ALLOW"} &> /dev/null || status=$?
-        ((status == 4)) || break
+        ackmark compare "$folder/$number.json.gz" "$RESULT" ${ALLOW:+--allow "$ALLOW"} &> "$WORK/compare.log" || status=$?
+        ((status == 4)) || grep -q '^ackmark: these cannot be compared' "$WORK/compare.log" || break
         number=$((number + 1))
     done
     echo "$folder/$number.json.gz"

@@ -16,10 +16,6 @@ if [[ $AGAINST ]]; then
         "${flags[@]}" &> "$log" || status=$?
 elif [[ -e $baseline ]]; then
     ackmark gate --baseline "$baseline" "$RESULT" "${flags[@]}" &> "$log" || status=$?
-    # A changed workload must be able to replace its baseline.
-    if ((status == 2)) && grep -q '^ackmark: these cannot be compared' "$log"; then
-        status=0 verdict=not-compared
-    fi
 else
     echo "Branch $BRANCH has no baseline for this workload on this kind of machine." > "$log"
     verdict=not-compared

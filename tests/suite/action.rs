@@ -149,6 +149,8 @@ fn a_run_is_judged_by_the_last_recorded_one_of_its_machine() {
     slow.workload.cluster.insert("brokers".to_owned(), 5.into());
     repository.replay("push", &slow, &[]).ends(0, "not-compared");
     assert_eq!(repository.commits(), "4");
+    // Jobs with different settings keep separate baselines.
+    repository.replay("pull_request", &scaled(2.5, 0.002), &[]).ends(1, "regression");
 }
 
 #[test]
