@@ -17,8 +17,8 @@ const DELETION_DELAY_S: u64 = 2;
 impl Workload {
     /// Bytes the data directory must have room for: the block that needs most, with all replicas,
     /// space allocated ahead of them, and journals. A closed or max load counts as
-    /// [`UNPACED_BYTES_PER_S`]; a cell whose saturation is not known yet as no load: there must be
-    /// room before each probe, and for the cell once its rate is known.
+    /// [`UNPACED_BYTES_PER_S`] for each driver thread or device; a cell whose saturation is not known
+    /// yet as no load: there must be room before each probe, and for the cell once its rate is known.
     pub fn planned_bytes(&self) -> u64 {
         self.blocks().iter().map(|block| self.block_bytes(block)).max().unwrap_or(0)
     }
@@ -33,7 +33,10 @@ impl Workload {
                 rate_per_s.saturating_mul(record_bytes).saturating_mul(replicas)
             }
             None if matches!(cell.pacing, Pacing::Share { .. }) => 0,
-            None => UNPACED_BYTES_PER_S,
+            None => {
+                let directories = (self.cluster.more_data_dirs.len() as u64 + 1).min(replicas);
+                UNPACED_BYTES_PER_S * directories.max(self.load.threads as u64)
+            }
         };
         let time_ns = (self.load.warmup + self.load.duration).as_nanos();
         let written = u128::from(per_second).saturating_mul(time_ns) / 1_000_000_000;

@@ -113,7 +113,11 @@ impl<'a> Run<'a> {
         let is_warm = rested.is_some();
         // What there is not is told before each cell.
         let _ = self.make_room(2 * self.settings.workload.planned_bytes());
-        let driver_threads = self.settings.workload.load.threads;
+        let load = &self.settings.workload.load;
+        let drains = if load.backlog_bytes > 0 { load.backlog_subscriptions } else { 0 };
+        // A driver thread counts as two cores: its producer's and its consumer's.
+        let driver_threads =
+            load.threads + (load.subscriptions.saturating_sub(1) + drains).div_ceil(2);
         let cluster = rested.map_or_else(|| Cluster::start_beside(&plan, driver_threads), Ok)?;
         let _confined = cluster.confine_driver()?;
         let files_folder = cluster.folder().to_owned();

@@ -53,7 +53,9 @@ impl Plan {
         // controller, sync threads and the kernel.
         let shards = u64::from(cores / 6).min(host.memory_bytes >> 31).clamp(1, 16) as u8;
         let absorbed = SHARD_BYTES_PER_S * f64::from(shards).min(host.cpus / 6.0);
-        let bearable = WRITE_BACK_FACTOR * host.disk_bytes_per_s;
+        let has_room_for = host.free_bytes as f64 / (3.0 * f64::from(REPLICAS));
+        let bearable = (WRITE_BACK_FACTOR * host.disk_bytes_per_s)
+            .min(has_room_for.max(host.disk_bytes_per_s));
         let fitting_s = host.free_bytes as f64 / (4.0 * f64::from(REPLICAS) * bearable);
         let cell_s = (budget.as_secs_f64() / 300.0).min(fitting_s).clamp(0.3, 3.0);
         Plan {
