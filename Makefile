@@ -209,7 +209,7 @@ target/seaweedfs/bin/weed:
 
 # predict CPU time at other settings from measured ones, and see how wrong that is (two minutes)
 model-check: experiment-model
-	$(ACKMARK) model results/experiments/model --at rate=1M/s --at partitions=100000
+	$(ACKMARK) model $(if $(QUICK),target/quick-experiments,results/experiments)/model --at rate=1M/s --at partitions=100000
 
 # fetch the newest Apache Kafka 4 with Maven, into KAFKA
 kafka: $(KAFKA)/fetched

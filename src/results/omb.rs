@@ -89,7 +89,12 @@ fn rates(all: &mut Map<String, Value>, cell: &Cell) {
         _ => add("publishRate", |period| period.acknowledged.count),
     }
     add("publishErrorRate", |period| period.failed_records);
-    add("consumeRate", |period| period.consumed_records);
+    if cell.readers.as_ref().is_some_and(|readers| !readers.drains.is_empty()) {
+        // Without the subscription that keeps up only to measure end-to-end latency.
+        add("consumeRate", |period| period.consumed_records.saturating_sub(period.consumed.count));
+    } else {
+        add("consumeRate", |period| period.consumed_records);
+    }
 }
 
 fn series(

@@ -38,7 +38,7 @@ pub(crate) struct Directory {
 
 impl Directory {
     /// `folder` is the run's own in the directory.
-    pub(super) fn probe(folder: &Path, flushes: bool, speed: bool) -> Directory {
+    pub(crate) fn probe(folder: &Path, flushes: bool, speed: bool) -> Directory {
         let mut filesystem = FilesystemFacts::capture(folder);
         filesystem.directory.pop();
         let (device, sensors) = (DeviceFacts::capture(folder), Sensors::below(folder));

@@ -55,7 +55,7 @@ pub(super) fn section(survey: &Survey) -> Section {
         }),
     ];
     let title = format!(
-        "Both followers stop for {away_ms} of every {period_ms} ms, under {}; means per outage, times in ms",
+        "Both followers stop for {away_ms} of every {period_ms} ms, under {}; stall and refusals per outage, mean latencies, in ms",
         rate_text(plan.isr_rate())
     );
     Section {

@@ -65,5 +65,6 @@ fn steady(survey: &Survey) -> Option<Vec<String>> {
         "steady" => "That is a steady state.".to_owned(),
         _ => format!("The budget was too small for a steady state: {}.", state.reasons.join("; ")),
     };
+    let seconds = seconds + cell.warmup_s().unwrap_or(0.0) as u64;
     Some(vec![format!("At the end of {seconds} s flat out, fsync carries {rate}."), verdict])
 }

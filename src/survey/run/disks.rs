@@ -1,13 +1,13 @@
 //! The data directories of a survey: their facts, their own speed, and deleting what rounds leave.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use super::SurveyError;
+use crate::environment::monitor::Directory;
 use crate::environment::scratch::Scratch;
-use crate::environment::{DeviceFacts, FilesystemFacts, direct_io, sequential, write_back};
+use crate::environment::{FilesystemFacts, direct_io, sequential, write_back};
 use crate::survey::plan::REPLICAS;
 
 pub(super) struct Disks {
@@ -31,9 +31,10 @@ impl Disks {
         self.scratch.iter().map(Scratch::path).cycle().take(REPLICAS as usize)
     }
 
+    /// Volumes on one drive count once.
     pub(super) fn device_count(&self) -> usize {
-        let names = self.of_replicas().map(|it| DeviceFacts::capture(it).map(|device| device.name));
-        names.collect::<BTreeSet<_>>().len()
+        let all: Vec<_> = self.of_replicas().map(|it| Directory::probe(it, false, false)).collect();
+        (0..all.len()).filter(|&at| !all[..at].iter().any(|it| it.overlaps(&all[at]))).count()
     }
 
     /// In the fullest directory.
