@@ -23,6 +23,15 @@ impl Workload {
         self.blocks().iter().map(|block| self.block_bytes(block)).max().unwrap_or(0)
     }
 
+    /// As [`Workload::planned_bytes`], but at least what a search for the saturation asks for.
+    pub(crate) fn required_bytes(&self) -> u64 {
+        let cells = self.cells();
+        let searched = cells.iter().filter(|cell| matches!(cell.pacing, Pacing::Share { .. }));
+        searched
+            .map(|cell| self.planned_cell_bytes(&Cell { pacing: Pacing::Max, ..*cell }))
+            .fold(self.planned_bytes(), u64::max)
+    }
+
     /// The share of `cell` in [`Workload::planned_bytes`].
     pub fn planned_cell_bytes(&self, cell: &Cell) -> u64 {
         let replicas = self.cluster.replication_factor as u64;
@@ -80,7 +89,8 @@ impl Workload {
             (1..=budget_bytes / segment_bytes).map(|n| n * segment_bytes).collect();
         let fitting = limits.partition_point(|limit| {
             trial.cluster.retention_bytes = Some(*limit);
-            trial.whole_run(|block| trial.block_bytes(block)) <= budget_bytes
+            trial.whole_run(|block| trial.block_bytes(block)).max(trial.required_bytes())
+                <= budget_bytes
         });
         fitting.max(1) as u64 * segment_bytes
     }
@@ -160,6 +170,22 @@ mod tests {
         assert_eq!(planned("", "fsync"), (6, true));
         assert_eq!(planned("journal_directory = 'j'", "fsync"), (0, true));
         assert_eq!(planned("", "page-cache"), (0, false));
+    }
+
+    #[test]
+    fn a_long_run_at_a_share_fits_with_retention() {
+        let mut workload = workload("", "rate = ['100%']\n[load]\nduration = '15m'");
+        assert!(workload.required_bytes() > 900 * UNPACED_BYTES_PER_S);
+        workload.fit_retention(6_000_000_000, |_| true);
+        assert!((5_000_000_000..=6_000_000_000).contains(&workload.required_bytes()));
+    }
+
+    #[test]
+    fn unpaced_space_grows_with_the_driver_threads() {
+        let planned = |threads: u32| {
+            workload("", &format!("[load]\nmode = 'max'\nthreads = {threads}")).planned_bytes()
+        };
+        assert_eq!(planned(4) - planned(1), 3 * UNPACED_BYTES_PER_S * 55 / 10);
     }
 
     #[test]

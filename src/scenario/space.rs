@@ -42,9 +42,9 @@ pub(super) fn with_retention(settings: &Settings, progress: &Progress) -> Settin
         && workload.cluster.retention_bytes.is_none()
         // Objects in local folders are not bounded by a topic's retention.
         && !workload.matrix.replications.iter().any(|replication| replication.has_store())
-        && let Err(short) = require(premises, workload, workload.planned_bytes())
+        && let Err(short) = require(premises, workload, workload.required_bytes())
     {
-        let fits = |it: &Workload| require(premises, it, it.planned_bytes()).is_ok();
+        let fits = |it: &Workload| require(premises, it, it.required_bytes()).is_ok();
         workload.fit_retention(BUDGET_BYTES.min(short.free_bytes / 2), fits);
         if !fits(workload) {
             return settings.clone();
