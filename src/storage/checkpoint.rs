@@ -44,8 +44,9 @@ fn replace_with(
 ) -> Result<(), StorageError> {
     let mut name = path.as_os_str().to_owned();
     name.push(TEMPORARY_SUFFIX);
-    atomic_file::replace_via(path, Path::new(&name), bytes, sync)
-        .map_err(StorageError::io("write the checkpoint", path))
+    let temporary = Path::new(&name);
+    atomic_file::replace_via(path, temporary, bytes, sync)
+        .map_err(StorageError::io("write the checkpoint", temporary))
 }
 
 /// Checks that the log in `directory` is `topic_id`'s; a new directory becomes it.
