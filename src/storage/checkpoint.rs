@@ -46,7 +46,7 @@ fn replace_with(
     name.push(TEMPORARY_SUFFIX);
     let temporary = Path::new(&name);
     atomic_file::replace_via(path, temporary, bytes, sync)
-        .map_err(StorageError::io("write the checkpoint", temporary))
+        .map_err(StorageError::io("replace the checkpoint", temporary))
 }
 
 /// Checks that the log in `directory` is `topic_id`'s; a new directory becomes it.
