@@ -76,6 +76,10 @@ impl Sensors {
 
     /// `None` if the kernel keeps no statistics. Reading the health sends each drive an admin command.
     pub(crate) fn read(&self, with_health: bool) -> Option<Reading> {
+        // Only the drives' flag is reliable: dm on Linux 6.1 counts with `iostats` off.
+        if self.drives.iter().any(|it| text::read_flag(it.join("queue/iostats")) == Some(false)) {
+            return None;
+        }
         let (paths, drives) = (stats(&self.paths)?, stats(&self.drives)?);
         let sent = DeviceCounters::total(self.paths.iter().cloned())?;
         Some(Reading {
@@ -107,8 +111,7 @@ fn stats(devices: &[PathBuf]) -> Option<Vec<Vec<u64>>> {
     let read = |device: &PathBuf| {
         let stat = text::read(device.join("stat"))?;
         let fields: Vec<u64> = stat.split_whitespace().map_while(|it| it.parse().ok()).collect();
-        let counts = text::read_flag(device.join("queue/iostats")) != Some(false);
-        (counts && fields.len() > QUEUED_MS).then_some(fields)
+        (fields.len() > QUEUED_MS).then_some(fields)
     };
     devices.iter().map(read).collect()
 }
@@ -180,5 +183,22 @@ mod tests {
         (page[216], page[225]) = (2, 1);
         let health = parse_smart(&page);
         assert_eq!((health.celsius.map(f64::round), health.throttling), (Some(80.0), Some(258)));
+    }
+
+    #[test]
+    fn only_a_drive_without_statistics_makes_a_reading_unknown() {
+        let root = tempfile::tempdir().unwrap();
+        let device = |name: &str, iostats: &str| {
+            let path = root.path().join(name);
+            fs::create_dir_all(path.join("queue")).unwrap();
+            fs::write(path.join("queue/iostats"), iostats).unwrap();
+            fs::write(path.join("stat"), "7 ".repeat(17)).unwrap();
+            path
+        };
+        for (iostats, flushes) in [("1", Some(7)), ("0", None)] {
+            let (whole, drive) = (device("dm-0", "0"), device("nvme0n1", iostats));
+            let sensors = Sensors { paths: vec![whole.clone()], drives: vec![drive], whole };
+            assert_eq!(sensors.read(false).and_then(|reading| reading.flushes), flushes);
+        }
     }
 }
