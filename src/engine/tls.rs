@@ -187,6 +187,8 @@ fn hint(error: &rustls::Error) -> &'static str {
             | AlertDescription::CertificateUnknown
             | AlertDescription::UnknownCA,
         ) => CLIENT_CERTIFICATE_HINT,
+        // A Java server that rejects the certificate can send an alert that does not decrypt.
+        rustls::Error::DecryptError => CLIENT_CERTIFICATE_HINT,
         _ => "",
     }
 }
