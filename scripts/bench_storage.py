@@ -319,13 +319,20 @@ def cached_partitions(bench: Bench) -> Iterator[Figure]:
 def kafka(bench: Bench) -> Iterator[Figure]:
     side = partial(bench.cell, "storage/kafka-loaded")
     theirs, ours = bench.in_turns(partial(side, system="kafka"), partial(side, system="ackmark"))
+    kept_up = all(
+        found["verdict"] == "confirmed"
+        for cell in (*theirs, *ours)
+        for found in cell["observed"]
+        if found["factor"] == "rate"
+    )
     for percentile in ("p99", "p99.9"):
-        yield ratio(
+        figure = ratio(
             f"kafka-loaded: {percentile} / Kafka",
             latency_ms(ours, percentile),
             latency_ms(theirs, percentile),
             1 / 3,
         )
+        yield provided(figure, kept_up, "a system did not sustain the rate")
 
 
 def typical_p99_ms(intervals: list[Json]) -> float | None:
