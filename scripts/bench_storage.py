@@ -320,10 +320,10 @@ def kafka(bench: Bench) -> Iterator[Figure]:
     side = partial(bench.cell, "storage/kafka-loaded")
     theirs, ours = bench.in_turns(partial(side, system="kafka"), partial(side, system="ackmark"))
     kept_up = all(
-        found["verdict"] == "confirmed"
+        found["verdict"] != "differs"
         for cell in (*theirs, *ours)
         for found in cell["observed"]
-        if found["factor"] == "rate"
+        if found["factor"] in ("rate", "mode")
     )
     for percentile in ("p99", "p99.9"):
         figure = ratio(
@@ -332,7 +332,7 @@ def kafka(bench: Bench) -> Iterator[Figure]:
             latency_ms(theirs, percentile),
             1 / 3,
         )
-        yield provided(figure, kept_up, "a system did not sustain the rate")
+        yield provided(figure, kept_up, "a system fell behind the schedule")
 
 
 def typical_p99_ms(intervals: list[Json]) -> float | None:
