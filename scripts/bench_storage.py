@@ -29,6 +29,8 @@ WORKLOADS = ROOT / "fixtures" / "workloads"
 # A virtual disk stalls for a few seconds after large files are deleted.
 REST_SECONDS = 5
 SYNCED_MODES = ("fsync", "direct-fsync", "direct-dsync")
+# A median latency above this is a backlog, and grows with the length of the run.
+BACKLOG_MS = 500
 # Exit status of ackmark when the checker finds a violation.
 DATA_WRONG = 6
 
@@ -317,13 +319,19 @@ def cached_partitions(bench: Bench) -> Iterator[Figure]:
 
 
 def kafka(bench: Bench) -> Iterator[Figure]:
-    side = partial(bench.cell, "storage/kafka-loaded")
-    theirs, ours = bench.in_turns(partial(side, system="kafka"), partial(side, system="ackmark"))
-    kept_up = all(
+    # The rounds are the repeats of one run, in which Kafka stays warm.
+    cells = bench.run(
+        "storage/kafka-loaded",
+        cluster={"kafka_heap_bytes": "1GiB"},
+        load={"repeats": bench.options.rounds},
+    )
+    rounds = {cell["factors"].get("system", "ackmark"): cell["repeats"] for cell in cells}
+    ours, theirs = ([{"latency": it} for it in rounds[name]] for name in ("ackmark", "kafka"))
+    kept_up = all((latency_ms(side, "p50") or 0) < BACKLOG_MS for side in (ours, theirs)) and all(
         found["verdict"] != "differs"
-        for cell in (*theirs, *ours)
+        for cell in cells
         for found in cell["observed"]
-        if found["factor"] in ("rate", "mode")
+        if found["factor"] == "rate"
     )
     for percentile in ("p99", "p99.9"):
         figure = ratio(
