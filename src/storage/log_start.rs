@@ -62,12 +62,8 @@ pub(super) fn overwrite_unsynced(directory: &Path, start: LogStart) -> Result<()
     written.map_err(StorageError::io("write the checkpoint", &path))
 }
 
-pub(super) fn is_unsynced(directory: &Path) -> Result<bool, StorageError> {
-    let text = checkpoint::read(&directory.join(FILE))?;
-    Ok(text.is_some_and(|text| text.lines().nth(3) == Some(UNSYNCED)))
-}
-
-pub(super) fn load(directory: &Path) -> Result<Option<LogStart>, StorageError> {
+/// The stored start, and whether it is marked as unsynced.
+pub(super) fn load(directory: &Path) -> Result<Option<(LogStart, bool)>, StorageError> {
     let path = directory.join(FILE);
     let Some(text) = checkpoint::read(&path)? else { return Ok(None) };
     let mut lines = Lines::new(&path, &text);
@@ -78,7 +74,7 @@ pub(super) fn load(directory: &Path) -> Result<Option<LogStart>, StorageError> {
         NO_SEGMENT => Some(None),
         _ => checkpoint::number(line).map(Offset).filter(|base| *base <= offset).map(Some),
     })?;
-    Ok(Some(LogStart { offset, first_segment }))
+    Ok(Some((LogStart { offset, first_segment }, text.lines().nth(3) == Some(UNSYNCED))))
 }
 
 /// Empties the log, which then starts at `at`. Atomic under a crash.

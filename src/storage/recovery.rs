@@ -88,7 +88,7 @@ impl Recovered {
 /// Reads the log in `directory`.
 pub(super) fn recover(directory: &Path, spec: SegmentSpec) -> Result<Recovered, StorageError> {
     versions::check_log(directory)?;
-    let start = log_start::load(directory)?;
+    let (start, is_unsynced) = log_start::load(directory)?.unzip();
     let first_segment = match start {
         None => Offset::ZERO,
         Some(LogStart { first_segment: Some(first), .. }) => {
@@ -101,7 +101,7 @@ pub(super) fn recover(directory: &Path, spec: SegmentSpec) -> Result<Recovered, 
             offset
         }
     };
-    let is_unsynced = log_start::is_unsynced(directory)?;
+    let is_unsynced = is_unsynced == Some(true);
     let mut recovered = recover_from(directory, spec, first_segment, is_unsynced)?;
     if let Some(start) = start.filter(|_| is_unsynced) {
         log_start::store(directory, start)?;
