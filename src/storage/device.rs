@@ -85,8 +85,8 @@ pub(super) fn open_segment(path: &Path, create: bool, direct: bool) -> Result<Fi
     Ok(file)
 }
 
-/// fsync(2). Every blocking sync of this module goes through here or [`sync_data`], where the crash
-/// tests' simulated disk sees it.
+/// fsync(2). Every blocking sync of this module goes through here, [`sync_data`] or
+/// [`sync_file_system`], where the crash tests' simulated disk sees it.
 pub(super) fn sync_all(file: &File) -> io::Result<()> {
     sync(file, File::sync_all)
 }
@@ -94,6 +94,17 @@ pub(super) fn sync_all(file: &File) -> io::Result<()> {
 /// fdatasync(2).
 pub(super) fn sync_data(file: &File) -> io::Result<()> {
     sync(file, File::sync_data)
+}
+
+/// syncfs(2) of the file system that holds `directory`. The fsync(2) flushes the device once more:
+/// ext4 without a journal writes metadata after the first flush.
+pub(super) fn sync_file_system(directory: &File) -> io::Result<()> {
+    #[cfg(test)]
+    if super::tests::power::intercept_file_system_sync() {
+        return Ok(());
+    }
+    rustix::fs::syncfs(directory)?;
+    directory.sync_all()
 }
 
 fn sync(file: &File, call: fn(&File) -> io::Result<()>) -> io::Result<()> {

@@ -153,11 +153,11 @@ impl PartitionLog {
     ///
     /// The sync overtakes held tasks. Those wait for a journal entry that is not durable, so the
     /// checkpoint does not cover them; and in a full journal that entry waits for the checkpoint.
-    pub(super) fn sync_for_checkpoint(&mut self) {
+    pub(super) fn sync_for_checkpoint(&mut self, shared_device: Option<u64>) {
         self.write_behind();
         if let Some(log) = &mut self.journaled {
             log.is_syncing = true;
-            self.segments.background.queue.push(Task::Sync);
+            self.segments.background.queue.push(Task::Sync { shared_device });
         }
     }
 }

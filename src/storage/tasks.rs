@@ -2,7 +2,7 @@
 //! is arranged so that a crash at any point leaves a directory that recovery can open.
 
 use std::fs::{self, File};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -48,8 +48,11 @@ pub(super) enum Task {
         position: u64,
         data: Bytes,
     },
-    /// Journal layout: makes the writes so far durable.
-    Sync,
+    /// Journal layout: makes the writes so far durable, unless the log is on `shared_device`, whose
+    /// file system the checkpoint syncs afterwards.
+    Sync {
+        shared_device: Option<u64>,
+    },
     /// Makes the directory durable, for a log that begins to sync its appends.
     SyncNames,
     Seal(Box<Seal>),
@@ -135,7 +138,7 @@ impl Executor for LogFiles {
     type Done = Done;
 
     fn execute(&mut self, task: Task) -> Result<Done, StorageError> {
-        if matches!(task, Task::Sync | Task::Truncate(_)) {
+        if matches!(task, Task::Sync { .. } | Task::Truncate(_)) {
             self.seal_deferred()?;
         }
         match task {
@@ -158,7 +161,7 @@ impl Executor for LogFiles {
             Task::Write { segment, position, data } => {
                 self.write(segment, position, &data).map(|()| Done::Written)
             }
-            Task::Sync => self.sync_written().map(|()| Done::Synced),
+            Task::Sync { shared_device } => self.sync_written(shared_device).map(|()| Done::Synced),
             Task::SyncNames => self.sync_names().map(|()| Done::Unblocked),
             Task::Seal(seal) => {
                 let segment = seal.segment;
@@ -266,7 +269,12 @@ impl LogFiles {
     }
 
     /// Earlier segments were sealed before this one was written.
-    fn sync_written(&mut self) -> Result<(), StorageError> {
+    fn sync_written(&mut self, shared_device: Option<u64>) -> Result<(), StorageError> {
+        let is_on = |device| fs::metadata(&self.directory).is_ok_and(|it| it.dev() == device);
+        if shared_device.is_some_and(is_on) {
+            self.writing = None;
+            return Ok(());
+        }
         if let Some((segment, file)) = self.writing.take() {
             sync(&file, &self.path(segment))?;
         }

@@ -197,7 +197,7 @@ impl Effect {
         }
         log.expire_below(self.start_offset.min(log.log_end_offset()));
         log.finish_background()?;
-        log.sync_for_checkpoint();
+        log.sync_for_checkpoint(None);
         log.finish_background()?;
         Ok(damage)
     }

@@ -3,6 +3,9 @@
 //! A checkpoint notes the journal's durable end, has every log written before it sync its files,
 //! and then stores the mark. The syncs are spread over a part of the ring, so that they do not
 //! reach the device in a burst. An idle shard finishes them at once.
+//!
+//! Each sync flushes the device and so delays the journal's. Many logs therefore only write their
+//! files, and share syncs of the whole file system.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +17,8 @@ const BEGIN_USAGE: f64 = 0.4;
 const END_USAGE: f64 = 0.75;
 /// Logs that sync at the same time once the checkpoint is behind its pace.
 const SYNCS_MAX: usize = 4;
+/// Logs that share a sync of the file system. With more, their metadata would be a burst.
+pub(super) const LOGS_PER_SHARED_SYNC: usize = 32;
 
 #[derive(Debug, Default)]
 pub(super) struct Checkpoints {
@@ -22,6 +27,8 @@ pub(super) struct Checkpoints {
     running: Option<Running>,
     /// The mark of the last checkpoint begun.
     begun: Mark,
+    /// A checkpoint of at least this many logs shares syncs; `None` if the file system cannot.
+    pub(super) logs_per_shared_sync: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -30,6 +37,15 @@ struct Running {
     waiting: BTreeSet<TopicPartition>,
     /// `true` once the log has queued its sync.
     syncing: BTreeMap<TopicPartition, bool>,
+    /// Logs that have written their files since the last shared sync began.
+    unsynced: usize,
+}
+
+/// What the shard must do for a checkpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    SyncFileSystem,
+    Store(Mark),
 }
 
 /// The state of the journal that a decision rests on.
@@ -41,11 +57,18 @@ pub(super) struct Progress {
     pub(super) usage: f64,
     /// The directory of a deleted log is still there.
     pub(super) is_deleting: bool,
+    pub(super) is_syncing_file_system: bool,
 }
 
 impl Checkpoints {
     pub(super) fn journaled(&mut self, log: TopicPartition, sequence: u64) {
         self.dirty.insert(log, sequence);
+    }
+
+    /// How many logs of the running checkpoint share a sync; `None` if each syncs its own files.
+    pub(super) fn sharing(&self) -> Option<usize> {
+        let running = self.running.as_ref()?;
+        self.logs_per_shared_sync.filter(|logs| running.log_count >= *logs)
     }
 
     /// Whether `log` must queue its sync now. Also notes a sync that has finished.
@@ -55,6 +78,7 @@ impl Checkpoints {
         let was_queued = std::mem::replace(is_queued, true);
         if was_queued && !is_syncing {
             running.syncing.remove(&log);
+            running.unsynced += 1;
         }
         !was_queued
     }
@@ -67,19 +91,21 @@ impl Checkpoints {
         }
     }
 
-    /// Pushes the logs whose turn has come to `ready`; gives a mark that can be stored.
+    /// Pushes the logs whose turn has come to `ready`.
     pub(super) fn advance(
         &mut self,
         now: Progress,
         ready: &mut Vec<TopicPartition>,
-    ) -> Option<Mark> {
+    ) -> Option<Step> {
         if now.stored == self.begun && now.durable != self.begun && now.usage >= BEGIN_USAGE {
             self.begun = now.durable;
             let waiting: BTreeSet<_> = self.dirty.keys().copied().collect();
             self.dirty.retain(|_, last| *last >= now.durable.sequence);
             let syncing = BTreeMap::new();
-            self.running = Some(Running { log_count: waiting.len(), waiting, syncing });
+            self.running =
+                Some(Running { log_count: waiting.len(), waiting, syncing, unsynced: 0 });
         }
+        let sharing = self.sharing();
         let running = self.running.as_mut()?;
         // A deleted log's files no longer follow the journal, so its entries stay until they are
         // gone. Nor can a log that reuses the directory write before that.
@@ -95,8 +121,14 @@ impl Checkpoints {
             running.syncing.insert(log, false);
             ready.push(log);
         }
-        let is_done =
-            |running: &mut Running| running.waiting.is_empty() && running.syncing.is_empty();
-        self.running.take_if(is_done).map(|_| self.begun)
+        if now.is_syncing_file_system {
+            return None;
+        }
+        let is_written = running.waiting.is_empty() && running.syncing.is_empty();
+        if sharing.is_some_and(|logs| running.unsynced >= if is_written { 1 } else { logs }) {
+            running.unsynced = 0;
+            return Some(Step::SyncFileSystem);
+        }
+        self.running.take_if(|_| is_written).map(|_| Step::Store(self.begun))
     }
 }

@@ -5,6 +5,7 @@
 
 mod checkpoints;
 mod deletions;
+mod file_system;
 
 use std::collections::VecDeque;
 use std::io;
@@ -14,8 +15,9 @@ use std::time::Duration;
 
 use crossbeam::channel::{Receiver, Sender, unbounded};
 
-use self::checkpoints::{Checkpoints, Progress};
+use self::checkpoints::{Checkpoints, LOGS_PER_SHARED_SYNC, Progress, Step};
 use self::deletions::Deletions;
+use self::file_system::{FileSystem, FileSystemSyncs};
 use super::aligned::Pool;
 use super::allocation::SegmentSpec;
 use super::journal::{Change, Entry, Journal, NewJournal, location, replay};
@@ -71,6 +73,8 @@ impl StorageOptions<'_> {
                 notified,
                 new_journal: paths.get(index).map(create).transpose()?,
                 journal: None,
+                file_system: if count > 0 { FileSystem::open(data_directory)? } else { None },
+                shared_syncs: None,
                 awaiting: VecDeque::new(),
                 checkpoints: Checkpoints::default(),
                 deletions: Deletions::default(),
@@ -95,6 +99,9 @@ pub(crate) struct ShardStorage {
     /// Becomes `journal` with the first log, when the event loop is known.
     new_journal: Option<NewJournal>,
     journal: Option<Journal>,
+    /// Becomes `shared_syncs` likewise.
+    file_system: Option<FileSystem>,
+    shared_syncs: Option<FileSystemSyncs>,
     /// Logs that wait for a journal group, in the order of the groups.
     awaiting: VecDeque<(u64, TopicPartition)>,
     checkpoints: Checkpoints,
@@ -118,6 +125,10 @@ impl ShardStorage {
         validate(config)?;
         if let Some(journal) = self.new_journal.take() {
             self.journal = Some(journal.start(&self.preparer, io));
+        }
+        if let Some(file_system) = self.file_system.take() {
+            self.shared_syncs = Some(file_system.start(&self.preparer, io.waker()));
+            self.checkpoints.logs_per_shared_sync = Some(LOGS_PER_SHARED_SYNC);
         }
         let spec = self.segment_spec(directory, config)?;
         let options = LogOptions {
@@ -194,7 +205,8 @@ impl ShardStorage {
         log.follow_journal(journal.durable().sequence);
         let is_syncing = log.journaled.as_ref().is_some_and(|log| log.is_syncing);
         if self.checkpoints.wants_sync(id, is_syncing) {
-            log.sync_for_checkpoint();
+            let shared = self.checkpoints.sharing().and(self.shared_syncs.as_ref());
+            log.sync_for_checkpoint(shared.map(|syncs| syncs.device));
         }
         Ok(Some(log.durable_offset()).filter(|durable| *durable > before))
     }
@@ -222,11 +234,25 @@ impl ShardStorage {
             durable,
             usage: if self.idle_at.is_some() { journal.usage() } else { 1.0 },
             is_deleting: self.deletions.is_busy(),
+            is_syncing_file_system: self
+                .shared_syncs
+                .as_mut()
+                .map_or(Ok(false), FileSystemSyncs::poll)?,
         };
-        if let Some(mark) = self.checkpoints.advance(progress, ready) {
-            journal.store_checkpoint(mark);
+        match self.checkpoints.advance(progress, ready) {
+            Some(Step::Store(mark)) => journal.store_checkpoint(mark),
+            Some(Step::SyncFileSystem) => {
+                self.shared_syncs.iter_mut().for_each(FileSystemSyncs::begin)
+            }
+            None => {}
         }
         Ok(())
+    }
+
+    /// Lets tests with few logs share syncs.
+    #[cfg(test)]
+    pub(super) fn share_syncs_among(&mut self, logs: usize) {
+        self.checkpoints.logs_per_shared_sync = self.shared_syncs.as_ref().map(|_| logs);
     }
 
     /// When [`ShardStorage::commit`] is wanted without any event.

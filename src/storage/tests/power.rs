@@ -65,6 +65,16 @@ pub(in crate::storage) fn intercept_sync(file: &File) -> bool {
     })
 }
 
+/// The same for a sync of the whole file system.
+pub(in crate::storage) fn intercept_file_system_sync() -> bool {
+    DISK.with_borrow_mut(|disk| {
+        let Some(disk) = disk else { return false };
+        disk.capture();
+        disk.inodes.values_mut().for_each(|(_, history)| history.sync());
+        true
+    })
+}
+
 /// Runs `test` with everything below `root`, durable as it is now, on a simulated disk.
 pub(super) fn simulate<T>(root: Option<&Path>, seed: u64, test: impl FnOnce() -> T) -> T {
     let mut disk = SimulatedDisk {

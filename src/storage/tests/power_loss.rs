@@ -1,6 +1,7 @@
 //! Random histories of a shard's storage on the simulated disk, with a power loss before every sync
 //! and after every step, and more during recovery. `STORAGE_SEEDS` sets how many.
 
+use std::ops::Range;
 use std::path::Path;
 
 use rand::seq::IndexedRandom;
@@ -49,6 +50,7 @@ struct History {
     /// For each log the versions that the disk may hold, the present one last.
     logs: Vec<Vec<Version>>,
     epoch: i32,
+    shares_syncs: bool,
 }
 
 impl History {
@@ -182,6 +184,9 @@ impl History {
     /// One process, which ends killed or with a clean shutdown.
     fn run_process(&mut self, root: &Path, layout: Option<LogLayout>) {
         let mut rig = Rig::start(root, &self.settings(self.mode, layout));
+        if self.shares_syncs {
+            rig.storage.share_syncs_among(self.random.random_range(1..3));
+        }
         self.check_images();
         self.logs = (0..2).map(|index| vec![self.recognise(&mut rig, index, true)]).collect();
         let background_share = *[10, 40, 80].choose(&mut self.random).unwrap();
@@ -206,19 +211,31 @@ impl History {
     }
 }
 
-fn run(mode: DurabilityMode, layout: LogLayout) {
-    let seeds = std::env::var("STORAGE_SEEDS").map_or(2, |seeds| seeds.parse().unwrap());
-    run_seeds(mode, layout, 0..seeds);
+fn seeds() -> Range<u64> {
+    0..std::env::var("STORAGE_SEEDS").map_or(2, |seeds| seeds.parse().unwrap())
 }
 
-fn run_seeds(mode: DurabilityMode, layout: LogLayout, seeds: std::ops::Range<u64>) {
+fn run(mode: DurabilityMode, layout: LogLayout) {
+    run_seeds(mode, layout, seeds());
+}
+
+fn run_seeds(mode: DurabilityMode, layout: LogLayout, seeds: Range<u64>) {
+    run_histories(mode, layout, seeds, false);
+}
+
+fn run_histories(mode: DurabilityMode, layout: LogLayout, seeds: Range<u64>, shares_syncs: bool) {
     for seed in seeds {
         let Some(root) = directory(mode) else { return };
         println!("{mode}, {layout:?}, seed {seed}");
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         random.set_stream(mode.name().len() as u64);
-        let mut history =
-            History { random, mode, logs: vec![vec![Version::default()]; 2], epoch: 0 };
+        let mut history = History {
+            random,
+            mode,
+            logs: vec![vec![Version::default()]; 2],
+            epoch: 0,
+            shares_syncs,
+        };
         power::simulate(Some(root.path()), seed, || {
             history.run_process(root.path(), Some(layout));
             history.run_process(root.path(), (!mode.is_synced()).then_some(layout));
@@ -237,6 +254,12 @@ fn segments_keep_what_was_acknowledged() {
 fn the_journal_keeps_what_was_acknowledged() {
     run(DurabilityMode::Fsync, LogLayout::Journal);
     run(DurabilityMode::DirectDsync, LogLayout::Journal);
+}
+
+#[test]
+fn checkpoints_that_share_syncs_keep_what_was_acknowledged() {
+    run_histories(DurabilityMode::Fsync, LogLayout::Journal, seeds(), true);
+    run_histories(DurabilityMode::DirectDsync, LogLayout::Journal, seeds(), true);
 }
 
 #[test]

@@ -51,7 +51,7 @@ pub(super) struct Replica {
 pub(super) struct Rig {
     root: PathBuf,
     config: LogConfig,
-    storage: ShardStorage,
+    pub(super) storage: ShardStorage,
     pub(super) damages: Vec<String>,
     pub(super) disk: Disk,
     pub(super) replicas: Vec<Replica>,

@@ -44,6 +44,28 @@ fn the_journal_commits_all_logs_with_one_write() {
 }
 
 #[test]
+fn a_checkpoint_of_many_logs_takes_few_syncs_and_covers_them_all() {
+    let (root, settings) = fsync(LogLayout::Journal);
+    let settings = Settings { logs: 40, ..settings };
+    let mut rig = Rig::start(root.path(), &settings);
+    let written: Vec<_> = (0..40).map(|index| rig.append(index, EPOCH, b"value")).collect();
+    rig.turn(0..40);
+    rig.settle();
+    let images = power::simulate(Some(root.path()), 0, || {
+        rig.disk.now += 1_000_000_000;
+        rig.settle();
+        power::take_images()
+    });
+    assert_eq!(images.len(), 4, "after 32 logs, after the rest, the header, and now");
+    for image in images {
+        let root = directory(DurabilityMode::Fsync).unwrap();
+        image.write_to(root.path());
+        let mut rig = Rig::start(root.path(), &settings);
+        assert!((0..40).all(|index| rig.read(index).unwrap() == written[index]));
+    }
+}
+
+#[test]
 fn a_full_journal_holds_appends_back_until_a_checkpoint() {
     let (root, settings) = fsync(LogLayout::Journal);
     let mut rig = Rig::start(root.path(), &settings);
