@@ -115,13 +115,14 @@ def remote_wal(result: Json) -> Rows:
 
 def republishing(result: Json) -> Rows:
     for name, cell in cells(result):
-        puts = [flow for flow in cell.get("traffic", []) if flow["purpose"] == "put"]
+        counts = cell.get("storage", {}).get("counts", {})
+        mean = {key: count / len(cell["repeats"]) for key, count in counts.items()}
+        size = mean.get("republished_bytes")
         took = [it["took_ns"] for repeat in cell["repeats"] for it in repeat.get("failovers", [])]
         yield {
             "Cell": name,
-            "Uploaded to the zones": megabytes(
-                [it for it in puts if it["from_zone"] == it["to_zone"]]
-            ),
+            "Republished": "-" if size is None else f"{significant(size / 1e6)} MB",
+            "In": time(mean.get("republish_ns") or None),
             "Outage": time(median(it["acknowledged"] for it in took if "acknowledged" in it)),
             "Ack p50": ack(cell, "p50"),
             "Ack p99": ack(cell, "p99"),

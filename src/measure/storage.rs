@@ -64,6 +64,10 @@ counters! {
     SegmentWaits = "segment_waits",
     /// Times a full journal held appends back.
     JournalWaits = "journal_waits",
+    /// Bytes of batches that a new leader queued for another upload to the remote WAL.
+    RepublishedBytes = "republished_bytes",
+    /// Time in which a shard had batches left to republish.
+    RepublishNs = "republish_ns",
     /// Event-loop iterations that took 1 ms or longer.
     Stalls = "event_loop_stalls",
     /// Time in event-loop iterations of 1 ms or longer.

@@ -8,6 +8,10 @@ use serde::{Deserialize, Serialize};
 use super::schema::Counts;
 pub(crate) use crate::measure::storage::Counter;
 
+/// The counters of bytes that reach the device.
+const WRITTEN: [Counter; 4] =
+    [Counter::PayloadBytes, Counter::PaddingBytes, Counter::JournalBytes, Counter::ZeroFillBytes];
+
 /// Storage of one cell as its brokers reported it. Counts are sums over brokers and repeats, and
 /// include topic creation and warm-up.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -18,8 +22,9 @@ pub struct Storage {
     /// `zero-fill`, `fallocate` or `growing`.
     pub segment_preparation: String,
     /// `syncs`, `records`, `payload_bytes`, `padding_bytes`, `journal_bytes`, `zero_fill_bytes`,
-    /// `rolls`, `checkpoints`, `deletions`, `segment_waits`, `journal_waits`, `event_loop_stalls`
-    /// and `event_loop_stall_ns`. Empty if a broker restarted or was gone at the end.
+    /// `rolls`, `checkpoints`, `deletions`, `segment_waits`, `journal_waits`, `republished_bytes`,
+    /// `republish_ns`, `event_loop_stalls` and `event_loop_stall_ns`. Empty if a broker restarted or
+    /// was gone at the end.
     pub counts: BTreeMap<String, u64>,
     /// Absent without syncs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -80,9 +85,8 @@ impl Storage {
         all.records_per_sync =
             all.count(Counter::Syncs).and_then(|syncs| ratio(records, syncs as f64));
         if let Some(device) = all.device_bytes {
-            let bytes = all.counts.iter().filter(|(name, _)| name.ends_with("_bytes"));
-            all.other_bytes =
-                Some(bytes.fold(device, |left, (_, bytes)| left.saturating_sub(*bytes)));
+            let bytes = WRITTEN.iter().filter_map(|counter| all.count(*counter));
+            all.other_bytes = Some(bytes.fold(device, u64::saturating_sub));
             // Not the payload counter: behind a journal, segments are written late.
             let record_bytes = sent.sent_batch_bytes as f64 / sent.sent_records.max(1) as f64;
             all.device_bytes_per_replicated_byte = ratio(device, records as f64 * record_bytes);
@@ -97,8 +101,13 @@ mod tests {
 
     #[test]
     fn repeats_add_up_unless_one_has_no_counts() {
-        let counts =
-            [("records", 30), ("syncs", 4), ("payload_bytes", 2_000), ("journal_bytes", 3_500)];
+        let counts = [
+            ("records", 30),
+            ("syncs", 4),
+            ("payload_bytes", 2_000),
+            ("journal_bytes", 3_500),
+            ("republished_bytes", 100),
+        ];
         let one = Storage {
             counts: counts.map(|(name, count)| (name.to_owned(), count)).into(),
             device_bytes: Some(6_000),

@@ -209,6 +209,13 @@ fn after_the_loss_of_a_bucket_the_log_is_stored_again_but_for_what_the_slow_tier
             "optimized" => wait("the rest", || again(&cluster) > 0.0),
             _ => wait("all of it", || again(&cluster) >= all_bytes),
         }
+        let counted = |name: &str| {
+            cluster.broker_metrics(next).value(&format!("ackmark_broker_log_{name}_total"))
+        };
+        wait("the counters", || {
+            let least = if republish == "optimized" { 1.0 } else { all_bytes };
+            counted("republished_bytes") >= least && counted("republish_seconds") > 0.0
+        });
 
         // A broker that is alone has nobody to tell of its objects, and sends what it has for a while.
         cluster.restart_broker(leader);

@@ -184,7 +184,7 @@ impl<L: Log> RemoteWal<L> {
         };
         match copy.purpose {
             Purpose::Again => {
-                let is_taken = self.uploads.republish(at.io.now(), copy.partition, batches);
+                let is_taken = self.upload_again(at.io.now(), copy.partition, batches);
                 let reached = if is_taken { slice.offsets.end } else { copy.offsets.start };
                 self.uploads.catalogue.copies.ended(&copy, reached);
                 self.ask(at);

@@ -74,6 +74,8 @@ pub(super) struct RemoteWal<L: Log> {
     object_events: ObjectEvents,
     tiering: Tiering,
     copying: Option<Copying<L>>,
+    /// Up to when the running republishing has been counted.
+    republishing_since: Option<MonotonicTime>,
     /// As all shards meet it; shard 0's alone.
     outage: Outage,
     /// Where the slices of objects under way will lie.
@@ -106,6 +108,7 @@ impl<L: Log> RemoteWal<L> {
             object_events: ObjectEvents::default(),
             tiering: Tiering::default(),
             copying: None,
+            republishing_since: None,
             outage: Outage::default(),
             laid_out: BTreeMap::new(),
             waiting: BTreeMap::new(),
@@ -181,6 +184,7 @@ impl<L: Log> RemoteWal<L> {
         });
         if !is_idle {
             self.copy_next(at, replicas);
+            self.count_republishing(now);
         }
     }
 

@@ -12,11 +12,12 @@ use crate::engine::OperationId;
 use crate::host::env::{Log, Reading, ShardEnv, Wanted};
 use crate::host::replicas::Replica;
 use crate::host::shard::Context;
+use crate::measure::storage::{Counter, StorageCounters};
 use crate::object_storage::Request;
 use crate::protocol::remote_wal::index::end_at_election;
 use crate::protocol::remote_wal::{Batch, Known, Location, Outlook};
 use crate::record;
-use crate::types::{LeaderEpoch, MonotonicTime, Offset};
+use crate::types::{LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 
 /// Reads that were asked for, each with its zone.
 #[derive(Default)]
@@ -82,8 +83,31 @@ impl<L: Log> RemoteWal<L> {
         if !matches!(replica.log.read(at.io, operation, wanted, &mut runs), Ok(Reading::Done(_))) {
             return;
         }
-        self.uploads.republish(now, replica.id, batches(&runs, epoch));
+        self.upload_again(now, replica.id, batches(&runs, epoch));
         self.ask(at);
+    }
+
+    /// Queues and counts batches to republish; returns whether there was space for them.
+    pub(super) fn upload_again(
+        &mut self,
+        now: MonotonicTime,
+        id: TopicPartition,
+        batches: Vec<Batch<Bytes>>,
+    ) -> bool {
+        let bytes = batches.iter().map(|batch| batch.bytes as u64).sum();
+        let is_queued = self.uploads.republish(now, id, batches);
+        if is_queued {
+            StorageCounters::global().add(Counter::RepublishedBytes, bytes);
+            self.republishing_since.get_or_insert(now);
+        }
+        is_queued
+    }
+
+    /// Counts the time since the last call, if batches were being republished.
+    pub(super) fn count_republishing(&mut self, now: MonotonicTime) {
+        let Some(since) = self.republishing_since else { return };
+        StorageCounters::global().add(Counter::RepublishNs, now.0.saturating_sub(since.0));
+        self.republishing_since = self.uploads.is_republishing().then_some(now.max(since));
     }
 }
 

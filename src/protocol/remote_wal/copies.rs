@@ -91,6 +91,11 @@ impl Copies {
         self.planned.get(&partition) == Some(&epoch)
     }
 
+    /// Whether something is left to republish.
+    pub(super) fn has_republishing(&self) -> bool {
+        self.wanted.values().any(|wanted| !is_empty(&wanted.again))
+    }
+
     /// The leader of this epoch stores these again.
     pub(super) fn store_again(
         &mut self,

@@ -102,6 +102,8 @@ pub struct Uploads<D, T> {
     /// Offsets that are neither published nor given up, ascending.
     pending: BTreeMap<TopicPartition, Vec<Range<Offset>>>,
     successes_missing: u32,
+    /// No object from this sequence number on holds republished batches.
+    republished_until: u64,
 }
 
 impl<D, T> Uploads<D, T> {
@@ -121,6 +123,7 @@ impl<D, T> Uploads<D, T> {
             catalogue: Catalogue::default(),
             pending: BTreeMap::new(),
             successes_missing: 0,
+            republished_until: 0,
         }
     }
 
@@ -173,7 +176,16 @@ impl<D, T> Uploads<D, T> {
         }
         closed.extend(self.batcher.take());
         closed.into_iter().for_each(|closed| self.close(closed));
+        self.republished_until = self.next_sequence;
         true
+    }
+
+    /// Whether batches to republish are still being read or uploaded.
+    pub(crate) fn is_republishing(&self) -> bool {
+        let waiting = self.ready.front().map(|object| &object.sequence);
+        let oldest = self.in_flight.keys().next().or(waiting);
+        oldest.is_some_and(|sequence| *sequence < self.republished_until)
+            || self.catalogue.copies.has_republishing()
     }
 
     /// When [`Uploads::tick`] or something of the catalogue is wanted.
