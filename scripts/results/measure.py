@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Measure the published results with a release build of the current commit.
 
-Finished experiments are kept in STAGE/COMMIT and skipped by the next call. Once all are there they
-replace results/, and the tables in the docs are generated. A result is kept whatever it shows;
-delete its folder to measure it again. ACKMARK names the program.
+Finished experiments are kept in STAGE/COMMIT and skipped by the next call. At the end they
+replace their predecessors in results/, and the tables in the docs are generated. A result is kept
+whatever it shows; delete its folder to measure it again. ACKMARK names the program.
 Exit status: 1 if an experiment left no result or its run failed, 2 for bad arguments.
 """
 
@@ -164,8 +164,8 @@ def machine(result: Json) -> str:
 
 
 def publish(steps: list[Step], stage: Path, results: Path) -> None:
-    """Copies the results of `steps`, and removes those of workloads that no longer exist."""
-    for step in steps:
+    """Copies the finished `steps`, and removes the results of workloads that no longer exist."""
+    for step in (it for it in steps if (stage / it.name).exists()):
         name = step.name
         if step.matches("baselines"):
             name = name.replace("/", f"/{machine(load(stage / name))}/")
@@ -219,14 +219,11 @@ def main() -> int:
         if table := doc_tables.render(name, stage):
             print(f"\n== {name}\n{table}", end="")
     done = sum((stage / step.name).exists() for step in everything)
-    if options.quick or done < len(everything):
-        print(f"\n{done} of {len(everything)} experiments are in {stage}; nothing is published")
-    else:
+    print(f"\n{done} of {len(everything)} experiments are in {stage}")
+    if done and not options.quick:
         publish(everything, stage, ROOT / "results")
         doc_tables.write()
-        print(
-            "\npublished: check the text around the tables and the README's findings, then commit"
-        )
+        print("published: check the text around the tables and the README's findings, then commit")
     for failure in failures:
         print(failure, file=sys.stderr)
     return 1 if failures else 0

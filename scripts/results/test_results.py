@@ -77,6 +77,12 @@ class Results(unittest.TestCase):
         found = [str(file.parent.relative_to(results)) for file in results.rglob(RESULT)]
         self.assertCountEqual(found, [BASELINE, other, "experiments/new"])
 
+    def test_an_experiment_that_was_not_measured_keeps_its_result(self) -> None:
+        kept = self.folder / "results/experiments/kept"
+        shutil.copytree(RESULTS / BASELINE, kept)
+        measure.publish([plan.Step("experiments/kept", 1)], self.folder / "stage", kept.parents[1])
+        self.assertTrue((kept / RESULT).exists())
+
     def test_targets_of_merged_workloads_run_their_successors(self) -> None:
         for name, variants in [
             ("group-bounce", ["processes"]),
