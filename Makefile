@@ -187,7 +187,7 @@ experiment-%: build
 WEED = target/seaweedfs/bin/weed
 MEASURE = ACKMARK=$(ACKMARK) scripts/results/measure.py --data "$(DATA)" --kafka "$(KAFKA)" --weed "$(WEED)" $(if $(QUICK),--quick)
 
-# measure and publish all results in about two hours; resumes; ONLY="NAME...", QUICK=1
+# measure and publish the experiments in about two hours; resumes; ONLY="NAME..." or storage, QUICK=1
 results: build kafka $(WEED)
 	$(MEASURE) $(ONLY)
 
@@ -229,7 +229,7 @@ test-peers: build kafka
 	ACKMARK=$(ACKMARK) KAFKA="$(KAFKA)" DATA="$(DATA)" scripts/peers/run.sh
 	ACKMARK=$(ACKMARK) KAFKA="$(KAFKA)" DATA="$(DATA)" QUICK=1 scripts/compare_kafka.sh latency
 
-# measure ackmark and Apache Kafka in turns on this disk into results/vs-kafka, in 12 minutes; QUICK=1 for a look
+# measure ackmark and Apache Kafka in turns on this disk into results/vs-kafka; QUICK=1 for a look
 compare-kafka: build kafka
 	ACKMARK=$(ACKMARK) KAFKA="$(KAFKA)" DATA="$(DATA)" QUICK=$(QUICK) scripts/compare_kafka.sh $(COMPARE)
 

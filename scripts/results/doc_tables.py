@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 import rows
-from stored import OUTPUT, RESULT, ROOT, Json, load, program, provenance
+from stored import OUTPUT, RESULT, ROOT, Json, figure_lines, load, program, provenance
 
 PAGES = [ROOT / "docs" / name for name in ("experiments.md", "performance.md", "vs-kafka.md")]
 BLOCK = re.compile(r"^<!-- ([\w-]+) -->\n(.*?)^<!-- end -->$", re.MULTILINE | re.DOTALL)
@@ -61,11 +61,21 @@ def comparison(folder: Path) -> str:
     return f"{text}{provenance(result)}.\n"
 
 
+def storage(results: Path) -> str | None:
+    outputs = [file.read_text() for file in sorted(results.glob(f"storage/*/{OUTPUT}"))]
+    table = markdown(
+        {"Figure": name, "Value": value, "From": detail or "-"}
+        for output in outputs
+        for name, value, detail in figure_lines(output)
+    )
+    caption = "; ".join(dict.fromkeys(output.splitlines()[0] for output in outputs))
+    return f"{table}{caption}.\n" if table else None
+
+
 def render(name: str, results: Path) -> str | None:
     """The text of a block, or None without a result for it."""
     if name == "storage":
-        outputs = sorted(results.glob(f"storage/*/{OUTPUT}"))
-        return "\n".join(f"```\n{output.read_text()}```\n" for output in outputs) or None
+        return storage(results)
     if name in COMPARISONS:
         folder = results / "vs-kafka" / name
         return comparison(folder) if folder.exists() else None
@@ -80,11 +90,10 @@ def render(name: str, results: Path) -> str | None:
 
 def regenerated(page: Path, results: Path) -> str:
     def block(match: re.Match[str]) -> str:
-        name, old = match.groups()
+        name = match[1]
         if name not in NAMES:
             raise SystemExit(f"{page}: table {name!r}: must be one of {', '.join(NAMES)}")
-        # Until their output is published, the storage figures exist only in the page.
-        text = render(name, results) or (old if name == "storage" else MISSING)
+        text = render(name, results) or MISSING
         return f"<!-- {name} -->\n{text}<!-- end -->"
 
     return BLOCK.sub(block, page.read_text())

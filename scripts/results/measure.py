@@ -23,7 +23,7 @@ import doc_tables
 import plan
 import seaweedfs
 from plan import Step
-from stored import OUTPUT, RESULT, ROOT, Json, load, program
+from stored import OUTPUT, RESULT, ROOT, Json, figure_lines, load, program
 
 STATUS = "exit-status"
 INTERRUPTED = 130
@@ -113,18 +113,23 @@ def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
         **environ,
         "ACKMARK": str(Path(shutil.which(program()) or program()).resolve()),
         "DATA": str(options.data.resolve()),
+        "KAFKA": str(options.kafka.resolve()),
     }
+    command = list(step.command)
+    if options.quick:
+        environment |= {"ROUNDS": "1", "CONCURRENCY": "16"}
+        command += [] if command[0] == "cargo" else ["--rounds=1", "--seconds=8"]
     ended = subprocess.run(
-        step.command, cwd=ROOT, env=environment, stdout=subprocess.PIPE, text=True, check=False
+        command, cwd=ROOT, env=environment, stdout=subprocess.PIPE, text=True, check=False
     )
     print(ended.stdout)
     # Status 1 is a missed target, which is a result.
-    if ended.returncode not in (0, 1) or not ended.stdout:
-        raise NotMeasured(f"{' '.join(step.command)} ended with status {ended.returncode}")
+    if ended.returncode not in (0, 1) or not figure_lines(ended.stdout):
+        raise NotMeasured(f"{' '.join(command)} gave no figure (status {ended.returncode})")
     cpu = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())[:1]
     head = ", ".join([output(program(), "--version"), *cpu, output("uname", "-srm")])
     figures = re.sub(r"; results in .*", "", ended.stdout)
-    (out / OUTPUT).write_text(f"{head}\n$ {' '.join(step.command)}\n{figures}")
+    (out / OUTPUT).write_text(f"{head}\n$ {' '.join(command)}\n{figures}")
     return ended.returncode
 
 
@@ -181,7 +186,9 @@ def publish(steps: list[Step], stage: Path, results: Path) -> None:
 def parse_arguments(steps: list[Step]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
-    add("only", nargs="*", metavar="NAME", help="experiments or sections (default: all)")
+    add(
+        "only", nargs="*", metavar="NAME", help="experiments or sections (default: all but storage)"
+    )
     add("--list", action="store_true", help="print the experiments with estimated times")
     add("--quick", action="store_true", help="short runs of any build; only prints the tables")
     add("--data", type=Path, default=".", help="a directory on the device to measure")
@@ -191,7 +198,9 @@ def parse_arguments(steps: list[Step]) -> argparse.Namespace:
     options = parser.parse_args()
     for word in options.only:
         if not any(step.matches(word) for step in steps):
-            parser.error(f"experiment {word!r}: must be one that `make results-plan` lists")
+            parser.error(
+                f"experiment {word!r}: must be storage or one that `make results-plan` lists"
+            )
     if not options.data.is_dir():
         parser.error(f"--data {options.data}: must be a directory")
     if not options.list and not shutil.which(program()):
@@ -202,7 +211,7 @@ def parse_arguments(steps: list[Step]) -> argparse.Namespace:
 def main() -> int:
     everything = plan.steps()
     options = parse_arguments(everything)
-    steps = [it for it in everything if not options.only or any(map(it.matches, options.only))]
+    steps = plan.selected(options.only)
     if options.list:
         for step in steps:
             print(f"{step.name:45}{step.seconds:5.0f} s")

@@ -17,7 +17,19 @@ KAFKA_CANDIDATES = {
     "few-threads": ("1GiB", "num.io.threads=2,num.network.threads=2"),
     "two-fetchers": ("1GiB", "num.replica.fetchers=2"),
 }
-STORAGE_ROWS = ["rolls", "amplification", "flat-out", "journal-partitions", "cached-partitions"]
+# The rows of `make bench-storage`, with their minutes.
+STORAGE_ROWS = {
+    "rolls": 18,
+    "default": 2,
+    "amplification": 5,
+    "flat-out": 40,
+    "journal-partitions": 8,
+    "cached-partitions": 4,
+    "kafka": 12,
+    "half-hour": 61,
+    "gate": 1,
+    "torture": 41,
+}
 
 
 @dataclass(frozen=True)
@@ -33,7 +45,13 @@ class Step:
     def matches(self, word: str) -> bool:
         """Whether `word` names this step, its section, or the experiment it is a variant of."""
         section, name = self.name.split("/")
-        return word in (section, name, self.name) or name.startswith(word + "-")
+        is_variant = name == word or name.startswith(word + "-")
+        return word in (section, self.name) or (is_variant and self.is_default)
+
+    @property
+    def is_default(self) -> bool:
+        """The storage benchmarks take three hours of their own, so they must be named."""
+        return not self.name.startswith("storage/")
 
     @property
     def uses_kafka(self) -> bool:
@@ -67,11 +85,7 @@ def steps() -> list[Step]:
         return Step(f"{section}/{workload.stem}", estimate(workload), workload)
 
     search = WORKLOADS / "vs-kafka/settings.toml"
-    storage = ("scripts/bench_storage.py", "--rounds=1", "--seconds=8", *STORAGE_ROWS)
     journal = (
-        "env",
-        "ROUNDS=1",
-        "CONCURRENCY=16",
         "cargo",
         "bench",
         "--quiet",
@@ -86,6 +100,13 @@ def steps() -> list[Step]:
             for name in KAFKA_CANDIDATES
         ),
         *(of("vs-kafka", it) for it in sorted(WORKLOADS.glob("vs-kafka/*.toml")) if it != search),
-        Step("storage/log-writer", 360, command=storage),
-        Step("storage/journal", 30, command=journal),
+        *(
+            Step(f"storage/{row}", 60 * minutes, command=("scripts/bench_storage.py", row))
+            for row, minutes in STORAGE_ROWS.items()
+        ),
+        Step("storage/raft-engine", 330, command=journal),
     ]
+
+
+def selected(words: list[str]) -> list[Step]:
+    return [it for it in steps() if (any(map(it.matches, words)) if words else it.is_default)]

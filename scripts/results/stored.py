@@ -3,6 +3,7 @@
 import gzip
 import json
 import os
+import re
 import statistics
 from collections.abc import Iterable
 from pathlib import Path
@@ -22,6 +23,13 @@ def program() -> str:
 def load(folder: Path) -> Json:
     result: Json = json.loads(gzip.decompress((folder / RESULT).read_bytes()))
     return result
+
+
+def figure_lines(output: str) -> list[tuple[str, str, str]]:
+    """Name, value and detail of each figure that a storage benchmark has printed."""
+    rows = re.findall(r"^(.+?) +([\d.]+)  [<>]= \S+ +(?:met|MISSED) *(.*)$", output, re.MULTILINE)
+    pairs = re.findall(r"^(concurrency \d+): ([\d.]+)x", output, re.MULTILINE)
+    return rows + [(f"journal alone, {at}: appends / raft-engine", it, "") for at, it in pairs]
 
 
 def median(values: Iterable[float]) -> float | None:

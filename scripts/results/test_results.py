@@ -14,7 +14,7 @@ from unittest.mock import patch
 import doc_tables
 import plan
 import seaweedfs
-from stored import RESULT, ROOT
+from stored import RESULT, ROOT, figure_lines
 
 import measure
 
@@ -27,7 +27,22 @@ class Results(unittest.TestCase):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
 
     def test_the_plan_takes_about_two_hours(self) -> None:
-        self.assertLess(sum(step.seconds for step in plan.steps()) / 60, 135)
+        self.assertLess(sum(step.seconds for step in plan.selected([])) / 60, 135)
+
+    def test_storage_rows_run_only_when_named(self) -> None:
+        names = [step.name for step in plan.selected(["default", "storage/gate"])]
+        self.assertEqual(names, ["baselines/default", "storage/gate"])
+        self.assertEqual(len(plan.selected([]) + plan.selected(["storage"])), len(plan.steps()))
+
+    def test_a_missed_storage_figure_is_published_like_any_other(self) -> None:
+        output = (
+            "a: p50    1.64  <= 1.5    MISSED 4 ms / 2 ms\n"
+            "b         1.09  <= 1.15   met\n"
+            "c            -  <= 3      not measured: no fio\n"
+        )
+        self.assertEqual(
+            figure_lines(output), [("a: p50", "1.64", "4 ms / 2 ms"), ("b", "1.09", "")]
+        )
 
     def test_every_table_is_in_the_docs_once(self) -> None:
         text = "".join(page.read_text() for page in doc_tables.PAGES)
