@@ -245,6 +245,7 @@ def fio(bench: Bench, mode: str, preparation: str, seconds: float) -> Json:
     command += {
         "zero-fill": ["--overwrite=1"],
         "fallocate": ["--fallocate=native"],
+        "recycle": ["--overwrite=1"],
         "growing": ["--fallocate=none", "--create_on_open=1"],
     }[preparation]
     written, elapsed_ms = 0, 0

@@ -60,7 +60,9 @@ impl Workload {
         });
         let ahead = match self.storage_method(cell).1 {
             Preparation::ZeroFill => 2 * segments,
-            Preparation::Fallocate => written.min(segments).max(RESERVED_BYTES_MIN * logs),
+            Preparation::Fallocate | Preparation::Recycle => {
+                written.min(segments).max(RESERVED_BYTES_MIN * logs)
+            }
             Preparation::Growing => REPLICA_BYTES * logs,
         };
         written.min(retained).saturating_add(ahead)

@@ -73,7 +73,9 @@ impl StorageConfig {
     pub fn segment_preparation(&self, mode: DurabilityMode) -> Preparation {
         match self.layout.under(mode) {
             LogLayout::Journal => Preparation::Growing,
-            LogLayout::Segments => self.preparation.unwrap_or(Preparation::default_for(mode)),
+            LogLayout::Segments => {
+                self.preparation.unwrap_or(Preparation::default_for(mode)).under(mode)
+            }
         }
     }
 }

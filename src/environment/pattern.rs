@@ -176,7 +176,7 @@ fn prepare(pattern: &Pattern) -> io::Result<()> {
     match pattern.preparation {
         Preparation::ZeroFill => zero_filled(&pattern.path, pattern.file_bytes),
         Preparation::Growing => put_on_device(&created(&pattern.path)?, &pattern.path),
-        Preparation::Fallocate => {
+        Preparation::Fallocate | Preparation::Recycle => {
             let file = created(&pattern.path)?;
             // Reserving saves time later and nothing else, so a file system without it will do.
             let _ = system_calls::reserve(&file, pattern.file_bytes);

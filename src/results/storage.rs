@@ -19,7 +19,7 @@ const WRITTEN: [Counter; 4] =
 pub struct Storage {
     /// The layout in use: `segments` or `journal`.
     pub log_layout: String,
-    /// `zero-fill`, `fallocate` or `growing`.
+    /// `zero-fill`, `fallocate`, `growing` or `recycle`.
     pub segment_preparation: String,
     /// `syncs`, `records`, `payload_bytes`, `padding_bytes`, `journal_bytes`, `zero_fill_bytes`,
     /// `rolls`, `checkpoints`, `deletions`, `segment_waits`, `journal_waits`, `republished_bytes`,

@@ -61,7 +61,11 @@ impl Files {
 
     fn preparation(self, mode: DurabilityMode) -> Preparation {
         match self {
-            Files::Segments(chosen) => chosen.unwrap_or(Preparation::default_for(mode)),
+            Files::Segments(chosen) => match chosen.unwrap_or(Preparation::default_for(mode)) {
+                // A floor's file is written once, like a log's before retention begins.
+                Preparation::Recycle => Preparation::Fallocate,
+                preparation => preparation,
+            },
             Files::Journal => Preparation::ZeroFill,
         }
     }

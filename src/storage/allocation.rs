@@ -31,6 +31,8 @@ pub(super) struct SegmentSpec {
     /// The `direct` mode leaves its appends in the device's cache. Any sync flushes all of that and
     /// holds up the appends meanwhile, so its rolls do not sync.
     pub(super) defers_syncs: bool,
+    /// Whether expired segments are reused; only a shard's logs do that.
+    pub(super) recycles: bool,
     pub(super) direct: bool,
     pub(super) block_bytes: usize,
 }
@@ -41,7 +43,7 @@ impl SegmentSpec {
         match self.preparation {
             Preparation::Growing => 0,
             Preparation::ZeroFill => self.capacity_bytes,
-            Preparation::Fallocate => {
+            Preparation::Fallocate | Preparation::Recycle => {
                 let bytes = wanted_bytes.max(self.allocation_bytes_min);
                 device::align_up(bytes, PIECE_BYTES).min(self.capacity_bytes)
             }

@@ -100,6 +100,11 @@ impl PartitionLog {
             match result.map_err(|error| self.health.fail(error))? {
                 Done::Nothing | Done::Deleted => {}
                 Done::Unblocked => self.segments.background.barriers -= 1,
+                Done::Recycled(spare) => self.segments.spare = Some(spare),
+                Done::Restarted => {
+                    self.segments.background.barriers -= 1;
+                    self.segments.spare = None;
+                }
                 Done::Located { segment, end_offset, end_position } => {
                     self.segments.background.barriers -= 1;
                     self.segments.located(segment, end_offset, end_position);

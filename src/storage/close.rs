@@ -81,6 +81,9 @@ impl PartitionLog {
                 segment.store_index(end_offset)?;
             }
         }
+        if is_closing {
+            files.remove_spare()?;
+        }
         checkpoint::store_epochs(self.directory(), &self.contents.epochs)?;
         producer_state::store(self.directory(), &self.contents.producers)?;
         files.sync_names()?;

@@ -15,7 +15,7 @@
 //! | `segments` layout | `write`, `commit`, `flushing`, `submit`, `mode` |
 //! | `journal` layout | `journaled`, `journal`, `shard` |
 //! | rolling and shortening | `segments`, `segment`, `cut`, `retention`, `delete`, `unwritten` |
-//! | background threads | `background`, `queue`, `tasks`, `preparer`, `allocation`, `reclaim` |
+//! | background threads | `background`, `queue`, `tasks`, `preparer`, `allocation`, `reclaim`, `recycle` |
 //! | start and stop | `open`, `recovery`, `scan`, `rest`, `close`, `stored_files`, `versions` |
 //! | small files | `index`, `checkpoint`, `log_start`, `producer_state` |
 
@@ -47,6 +47,7 @@ mod queue;
 mod read;
 mod reclaim;
 mod recovery;
+mod recycle;
 mod rest;
 mod retention;
 mod scan;

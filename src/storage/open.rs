@@ -162,7 +162,7 @@ impl<'a> LogOptions<'a> {
         let Recovered { segments, epochs, producers, report, start_offset, .. } = recovered;
         let end = report.log_end_offset;
         let start = LogPosition { segment: end, position: 0, offset: end };
-        let tail = Tail::new(config, spec.block_bytes, pool, start);
+        let tail = Tail::new(config, spec, pool, start);
         let directory = self.directory.to_path_buf();
         let files = LogFiles::new(
             directory.clone(),
@@ -212,6 +212,7 @@ pub(super) fn segment_spec(
         preparation,
         keeps_size: preparation == Preparation::Growing || !(mode.is_synced() || mode.is_direct()),
         defers_syncs: false,
+        recycles: false,
         direct: mode.is_direct(),
         block_bytes,
     }

@@ -41,6 +41,12 @@ pub(super) struct Prepared {
     pub(super) allocated_bytes: u64,
 }
 
+/// An unused name for a prepared file.
+pub(super) fn prepared_path(directory: &Path) -> PathBuf {
+    let count = PREPARED_COUNT.fetch_add(1, Ordering::Relaxed);
+    directory.join(format!("next-{}-{count}{PREPARED_SUFFIX}", std::process::id()))
+}
+
 /// Creates a segment file in `directory` under a temporary name. `pause` runs between the pieces
 /// of a zero-fill.
 pub(super) fn prepare(
@@ -49,8 +55,7 @@ pub(super) fn prepare(
     allocated_bytes: u64,
     pause: impl FnMut() -> io::Result<()>,
 ) -> Result<Prepared, StorageError> {
-    let count = PREPARED_COUNT.fetch_add(1, Ordering::Relaxed);
-    let path = directory.join(format!("next-{}-{count}{PREPARED_SUFFIX}", std::process::id()));
+    let path = prepared_path(directory);
     let file = spec.create(&path, allocated_bytes, pause).inspect_err(|_| {
         // Best effort: recovery removes a leftover.
         let _ = fs::remove_file(&path);

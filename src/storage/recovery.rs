@@ -31,7 +31,7 @@ use super::{StorageError, device, producer_state, versions};
 pub struct Recovery {
     /// Bytes of segments that were read and checked; 0 after a clean close.
     pub scanned_bytes: u64,
-    /// Bytes cut off, to the last that was not zero.
+    /// Bytes cut off, to the last that was not zero. Stale bytes of recycled files count too.
     pub truncated_bytes: u64,
     /// Batches checked.
     pub batches: u64,
@@ -277,7 +277,8 @@ impl Recoverer<'_> {
         segment.end_position = end_position;
         segment.issued_end = end_position;
         if rest.nonzero_end > end_position {
-            self.is_torn = true;
+            // A recycled file ends in stale batches, and the next segment may still continue it.
+            self.is_torn |= rest.has_batch;
             self.report.truncated_bytes += rest.nonzero_end - end_position;
             self.report.hole |= rest.has_batch;
             let erased = self.spec.erase(&file, end_position, rest.nonzero_end);

@@ -14,6 +14,7 @@ use super::background::Background;
 use super::contents::Contents;
 use super::disk_faults::DiskFaults;
 use super::preparer::{Order, Prepared, Preparer, prepare};
+use super::recycle::Spare;
 use super::segment::{Handle, Sealing, Segment};
 use super::tasks::{Seal, Task, name_segment};
 use crate::engine::{FileId, Io};
@@ -33,6 +34,8 @@ pub(super) struct Segments {
     preparer: Preparer,
     /// The next segment's file.
     pub(super) order: Option<Arc<Order>>,
+    /// Is used before `order`.
+    pub(super) spare: Option<Spare>,
     /// Of rolled segments that are not completely written yet.
     pub(super) seals: VecDeque<Seal>,
     seals_queued: usize,
@@ -60,6 +63,7 @@ impl Segments {
             background,
             preparer,
             order: None,
+            spare: None,
             seals: VecDeque::new(),
             seals_queued: 0,
             closing: Vec::new(),
@@ -132,6 +136,9 @@ impl Segments {
             self.note_stall();
             return self.prepare_now().map(Some);
         }
+        if let Some(spare) = self.spare.take_if(|_| self.seals_queued < SEALS_QUEUED_MAX) {
+            return spare.open(self.spec).map(Some);
+        }
         let previous_bytes = self.list[at.saturating_sub(1)].end_position;
         let order = self.order(previous_bytes);
         order.hurry();
@@ -168,14 +175,14 @@ impl Segments {
         let (at, spec) = (self.holding(base_offset), self.spec);
         let segment = &mut self.list[at];
         segment.issued_end = end;
-        if spec.preparation == Preparation::Fallocate
+        if matches!(spec.preparation, Preparation::Fallocate | Preparation::Recycle)
             && segment.allocated_bytes < spec.capacity_bytes.min(end + end / 4)
         {
             let bytes = spec.allocation(end * 2);
             segment.allocated_bytes = bytes;
             self.background.push(Task::Allocate { segment: base_offset, bytes });
         }
-        if end >= spec.capacity_bytes / 2 {
+        if end >= spec.capacity_bytes / 2 && self.spare.is_none() {
             let order = self.order(spec.capacity_bytes);
             if end >= spec.capacity_bytes / 4 * 3 {
                 order.hurry();

@@ -17,7 +17,9 @@ use crate::config::node::LogConfig;
 use crate::types::Offset;
 
 use super::aligned::{Chunk, Pool};
+use super::allocation::SegmentSpec;
 use super::device::{align_up, memory_alignment};
+use super::recycle::header_gap;
 use super::tail_chunk::{Batch, GroupBytes, LogPosition, TailChunk};
 
 /// Large enough that cutting a commit group at a chunk's end costs nothing (a 1 MiB write takes
@@ -49,17 +51,20 @@ pub(super) struct Tail {
     chunk_bytes: usize,
     memory_bytes_max: usize,
     block_bytes: usize,
+    /// See [`header_gap`].
+    aligns_headers: bool,
     pool: Option<Arc<Pool>>,
 }
 
 impl Tail {
-    /// An empty tail; the first append goes to `position`, a multiple of `block_bytes`.
+    /// An empty tail; the first append goes to `position`, a multiple of the block size.
     pub(super) fn new(
         config: &LogConfig,
-        block_bytes: usize,
+        spec: SegmentSpec,
         pool: Option<Arc<Pool>>,
         start: LogPosition,
     ) -> Tail {
+        let block_bytes = spec.block_bytes;
         let chunk_bytes = (config.memory_bytes / 4).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
         let mut tail = Tail {
             chunks: VecDeque::new(),
@@ -70,6 +75,7 @@ impl Tail {
             chunk_bytes: chunk_bytes.next_multiple_of(memory_alignment(block_bytes)),
             memory_bytes_max: config.memory_bytes,
             block_bytes,
+            aligns_headers: spec.recycles,
             pool,
         };
         tail.start_chunk(start, 0);
@@ -129,9 +135,14 @@ impl Tail {
         end_offset: Offset,
         edit: impl FnOnce(&mut [u8]),
     ) {
+        let aligns_headers = self.aligns_headers;
         let chunk = self.active_mut();
         let held_before = chunk.held_bytes();
         let range = chunk.memory.append(batch, edit);
+        if aligns_headers {
+            // Chunks of the direct modes begin and end at block boundaries, so the gap fits.
+            chunk.memory.pad_to(range.end + header_gap(range.end));
+        }
         chunk.batches.push(Batch {
             base_offset,
             end_offset,
@@ -151,16 +162,15 @@ impl Tail {
         let block_bytes = self.block_bytes;
         let start = self.unissued.byte;
         let chunk = &mut self.chunks[(number - self.first_chunk) as usize];
-        let payload_end = chunk.memory.filled();
-        let end = payload_end.next_multiple_of(block_bytes);
+        let end = chunk.memory.filled().next_multiple_of(block_bytes);
         chunk.memory.pad_to(end);
-        let batches = chunk.batches.iter().rev().take_while(|batch| batch.end() > start);
+        let batches = chunk.batches_after(start);
         let group = GroupBytes {
             records: batches.map(|batch| batch.end_offset.0.abs_diff(batch.base_offset.0)).sum(),
             segment: chunk.segment,
             position: chunk.file_position + start as u64,
             data: chunk.memory.view(start..end),
-            payload_bytes: payload_end - start,
+            payload_bytes: chunk.payload_bytes_after(start),
             end_offset: chunk.end_offset(),
         };
         self.unissued.byte = end;
@@ -356,8 +366,8 @@ impl Tail {
         let numbered = (self.first_chunk..).zip(&self.chunks);
         let unissued = numbered.map(|(number, chunk)| match number.cmp(&self.unissued.chunk) {
             std::cmp::Ordering::Less => 0,
-            std::cmp::Ordering::Equal => chunk.batches_end().saturating_sub(self.unissued.byte),
-            std::cmp::Ordering::Greater => chunk.batches_end(),
+            std::cmp::Ordering::Equal => chunk.payload_bytes_after(self.unissued.byte),
+            std::cmp::Ordering::Greater => chunk.payload_bytes_after(0),
         });
         unissued.sum()
     }

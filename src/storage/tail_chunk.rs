@@ -45,6 +45,15 @@ impl TailChunk {
         self.batches.last().map_or(0, Batch::end)
     }
 
+    /// The batches that end after `byte`, newest first.
+    pub(super) fn batches_after(&self, byte: usize) -> impl Iterator<Item = &Batch> {
+        self.batches.iter().rev().take_while(move |batch| batch.end() > byte)
+    }
+
+    pub(super) fn payload_bytes_after(&self, byte: usize) -> usize {
+        self.batches_after(byte).map(|batch| batch.length as usize).sum()
+    }
+
     /// Memory is there from the first byte on.
     pub(super) fn held_bytes(&self) -> usize {
         if self.memory.filled() > 0 { self.memory.capacity() } else { 0 }

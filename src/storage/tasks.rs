@@ -13,6 +13,7 @@ use super::index::Index;
 use super::log_start::{self, LogStart};
 use super::queue::Executor;
 use super::reclaim::Reclaimer;
+use super::recycle::Spare;
 use super::segment::{find_batch, index_path, remove_if_there, remove_segment, segment_path};
 use super::{StorageError, checkpoint, delete, device, producer_state};
 use crate::measure::storage::{Counter, StorageCounters};
@@ -106,6 +107,9 @@ pub(super) enum Done {
         end_offset: Offset,
         end_position: u64,
     },
+    /// As `Unblocked`; the spare file is gone too.
+    Restarted,
+    Recycled(Spare),
     Sealed(Offset),
     Written,
     Synced,
@@ -118,6 +122,8 @@ pub(super) struct LogFiles {
     directory: PathBuf,
     spec: SegmentSpec,
     reclaimer: Reclaimer,
+    /// Until it is named as a segment.
+    spare: Option<Spare>,
     /// As stored.
     pub(super) recovery_point: Offset,
     /// The segment that [`Task::Write`] wrote last.
@@ -147,6 +153,7 @@ impl Executor for LogFiles {
             }
             Task::Rename { from, segment } => {
                 name_segment(&from, &self.path(segment))?;
+                self.spare.take_if(|spare| spare.path == from);
                 if std::mem::take(&mut self.lacks_first_segment) || !self.spec.defers_syncs {
                     self.sync_names()?;
                 }
@@ -176,14 +183,18 @@ impl Executor for LogFiles {
                 self.writing = None;
                 self.unsynced_start = None;
                 self.recovery_point = Offset::ZERO;
+                if self.spec.recycles {
+                    self.remove_spare()?;
+                    self.sync_names()?;
+                }
                 log_start::restart(&self.directory, at)?;
                 self.deferred.clear();
                 self.sync_names()?;
                 self.lacks_first_segment = true;
-                Ok(Done::Unblocked)
+                Ok(Done::Restarted)
             }
             Task::AdvanceStart { start, unsealed, expired } => {
-                self.advance_start(start, &unsealed, &expired).map(|()| Done::Nothing)
+                self.advance_start(start, &unsealed, &expired)
             }
             Task::Delete => {
                 self.writing = None;
@@ -204,6 +215,7 @@ impl LogFiles {
             directory,
             spec,
             reclaimer,
+            spare: None,
             recovery_point,
             writing: None,
             deferred: Vec::new(),
@@ -370,17 +382,38 @@ impl LogFiles {
         start: LogStart,
         unsealed: &[Offset],
         expired: &[Offset],
-    ) -> Result<(), StorageError> {
+    ) -> Result<Done, StorageError> {
         match self.unsynced_start {
             Some(_) => self.store_unsynced_start(start)?,
             None => self.store_start(start, unsealed)?,
         }
         self.lacks_first_segment |= start.first_segment.is_some_and(|it| !self.path(it).exists());
+        let mut done = Done::Nothing;
         for &segment in expired {
-            self.reclaimer.remove(&self.path(segment))?;
+            match self.recycle(segment)? {
+                Some(spare) => done = Done::Recycled(spare),
+                None => self.reclaimer.remove(&self.path(segment))?,
+            }
             StorageCounters::global().mark(Counter::Deletions);
         }
-        Ok(())
+        Ok(done)
+    }
+
+    fn recycle(&mut self, segment: Offset) -> Result<Option<Spare>, StorageError> {
+        if !self.spec.recycles || self.spare.is_some() {
+            return Ok(None);
+        }
+        self.spare = Spare::take(&self.path(segment), self.spec)?;
+        // Under its old name, recovery would remove the file with the appends that it gets next.
+        if self.spare.is_some() && self.unsynced_start.is_none() {
+            self.sync_names()?;
+        }
+        Ok(self.spare.clone())
+    }
+
+    /// Durable once the directory is.
+    pub(super) fn remove_spare(&mut self) -> Result<(), StorageError> {
+        self.spare.take().map_or(Ok(()), |spare| remove_if_there(&spare.path))
     }
 }
 

@@ -39,14 +39,18 @@ pub enum Preparation {
     Fallocate,
     /// Appends extend the file, as in Kafka by default.
     Growing,
+    /// As `Fallocate`, but the files of expired segments are overwritten instead of freed. Only
+    /// the direct modes can do that.
+    Recycle,
 }
 
 impl Preparation {
     /// Every preparation, by name.
-    pub const ALL: [(&str, Preparation); 3] = [
+    pub const ALL: [(&str, Preparation); 4] = [
         ("zero-fill", Preparation::ZeroFill),
         ("fallocate", Preparation::Fallocate),
         ("growing", Preparation::Growing),
+        ("recycle", Preparation::Recycle),
     ];
 
     /// As written in configuration and reports.
@@ -56,9 +60,19 @@ impl Preparation {
 
     /// What a broker uses under `mode` unless it is configured otherwise.
     pub fn default_for(mode: DurabilityMode) -> Preparation {
-        match mode.is_synced() || mode.is_direct() {
-            true => Preparation::Fallocate,
-            false => Preparation::Growing,
+        match mode {
+            DurabilityMode::Direct => Preparation::Recycle,
+            _ if mode.is_synced() => Preparation::Fallocate,
+            _ => Preparation::Growing,
+        }
+    }
+
+    /// The preparation that `mode` runs with. A buffered write to a recycled file would read the
+    /// page first.
+    pub(crate) fn under(self, mode: DurabilityMode) -> Preparation {
+        match self {
+            Preparation::Recycle if !mode.is_direct() => Preparation::Fallocate,
+            _ => self,
         }
     }
 }

@@ -138,10 +138,12 @@ pub(crate) fn run_prepared(
     arguments.retain(|argument| !argument.starts_with("--fallocate="));
     let own: &[&str] = match preparation {
         Preparation::ZeroFill => &["--overwrite=1"],
-        Preparation::Fallocate if job.mode.is_synced() || job.mode.is_direct() => {
+        Preparation::Fallocate | Preparation::Recycle
+            if job.mode.is_synced() || job.mode.is_direct() =>
+        {
             &["--fallocate=native"]
         }
-        Preparation::Fallocate => &["--fallocate=keep"],
+        Preparation::Fallocate | Preparation::Recycle => &["--fallocate=keep"],
         Preparation::Growing => &["--fallocate=none", "--create_on_open=1"],
     };
     arguments.extend(own.iter().map(|argument| (*argument).to_owned()));

@@ -9,11 +9,12 @@ use crate::experiment::values::{Bytes, Values, bytes};
 use crate::types::Preparation;
 
 /// `None` is the default of each durability mode.
-pub(super) const PREPARATIONS: [(&str, Option<Preparation>); 4] = [
+pub(super) const PREPARATIONS: [(&str, Option<Preparation>); 5] = [
     ("by-mode", None),
     ("zero-fill", Some(Preparation::ZeroFill)),
     ("fallocate", Some(Preparation::Fallocate)),
     ("growing", Some(Preparation::Growing)),
+    ("recycle", Some(Preparation::Recycle)),
 ];
 
 /// A directory; empty text for none.

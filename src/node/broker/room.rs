@@ -138,7 +138,7 @@ pub(super) fn resources(config: &BrokerConfig, open: &OpenReplicas) -> Option<Re
         free_bytes: space.f_bavail.saturating_mul(space.f_frsize),
         replica_bytes: match config.storage.segment_preparation(config.log.durability) {
             // There is no file before the first record.
-            Preparation::Fallocate | Preparation::Growing => 0,
+            Preparation::Fallocate | Preparation::Growing | Preparation::Recycle => 0,
             Preparation::ZeroFill => config.log.segment_bytes,
         },
         replicas,

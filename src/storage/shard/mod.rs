@@ -27,7 +27,7 @@ use super::{PartitionLog, Preparer, Recovery, StorageError, delete, device, vali
 use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
 use crate::engine::{Io, OperationId};
-use crate::types::{DurabilityMode, LogLayout, MonotonicTime, Offset, TopicPartition};
+use crate::types::{DurabilityMode, LogLayout, MonotonicTime, Offset, Preparation, TopicPartition};
 
 /// What fallocate reserves for a log's first records.
 const FIRST_ALLOCATION_BYTES: u64 = 1 << 20;
@@ -173,6 +173,7 @@ impl ShardStorage {
         Ok(SegmentSpec {
             allocation_bytes_min: FIRST_ALLOCATION_BYTES,
             defers_syncs: mode == DurabilityMode::Direct,
+            recycles: spec.preparation == Preparation::Recycle,
             ..spec
         })
     }

@@ -10,6 +10,7 @@ pub(super) mod power;
 mod power_loss;
 mod reads;
 mod recoveries;
+mod recycling;
 mod rig;
 mod segments;
 mod shard;

@@ -50,7 +50,14 @@ struct History {
     /// For each log the versions that the disk may hold, the present one last.
     logs: Vec<Vec<Version>>,
     epoch: i32,
-    shares_syncs: bool,
+    variant: Variant,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Variant {
+    Plain,
+    SharesSyncs,
+    Recycles,
 }
 
 impl History {
@@ -58,7 +65,11 @@ impl History {
         let random = &mut self.random;
         let layout = layout.unwrap_or_else(|| LogLayout::ALL.choose(random).unwrap().1);
         let mut settings = Settings::small(mode, layout);
-        settings.storage.preparation = Some(Preparation::ALL.choose(random).unwrap().1);
+        let fresh = [Preparation::ZeroFill, Preparation::Fallocate, Preparation::Growing];
+        settings.storage.preparation = Some(match self.variant {
+            Variant::Recycles => Preparation::Recycle,
+            _ => *fresh.choose(random).unwrap(),
+        });
         settings.log.commit_pipeline_depth = random.random_range(1..4);
         settings.shards = random.random_range(1..3);
         settings
@@ -184,7 +195,7 @@ impl History {
     /// One process, which ends killed or with a clean shutdown.
     fn run_process(&mut self, root: &Path, layout: Option<LogLayout>) {
         let mut rig = Rig::start(root, &self.settings(self.mode, layout));
-        if self.shares_syncs {
+        if self.variant == Variant::SharesSyncs {
             rig.storage.share_syncs_among(self.random.random_range(1..3));
         }
         self.check_images();
@@ -220,22 +231,17 @@ fn run(mode: DurabilityMode, layout: LogLayout) {
 }
 
 fn run_seeds(mode: DurabilityMode, layout: LogLayout, seeds: Range<u64>) {
-    run_histories(mode, layout, seeds, false);
+    run_histories(mode, layout, seeds, Variant::Plain);
 }
 
-fn run_histories(mode: DurabilityMode, layout: LogLayout, seeds: Range<u64>, shares_syncs: bool) {
+fn run_histories(mode: DurabilityMode, layout: LogLayout, seeds: Range<u64>, variant: Variant) {
     for seed in seeds {
         let Some(root) = directory(mode) else { return };
         println!("{mode}, {layout:?}, seed {seed}");
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         random.set_stream(mode.name().len() as u64);
-        let mut history = History {
-            random,
-            mode,
-            logs: vec![vec![Version::default()]; 2],
-            epoch: 0,
-            shares_syncs,
-        };
+        let mut history =
+            History { random, mode, logs: vec![vec![Version::default()]; 2], epoch: 0, variant };
         power::simulate(Some(root.path()), seed, || {
             history.run_process(root.path(), Some(layout));
             history.run_process(root.path(), (!mode.is_synced()).then_some(layout));
@@ -258,8 +264,15 @@ fn the_journal_keeps_what_was_acknowledged() {
 
 #[test]
 fn checkpoints_that_share_syncs_keep_what_was_acknowledged() {
-    run_histories(DurabilityMode::Fsync, LogLayout::Journal, seeds(), true);
-    run_histories(DurabilityMode::DirectDsync, LogLayout::Journal, seeds(), true);
+    run_histories(DurabilityMode::Fsync, LogLayout::Journal, seeds(), Variant::SharesSyncs);
+    run_histories(DurabilityMode::DirectDsync, LogLayout::Journal, seeds(), Variant::SharesSyncs);
+}
+
+#[test]
+fn recycled_segments_revive_nothing_and_keep_what_was_acknowledged() {
+    for mode in [DurabilityMode::Direct, DurabilityMode::DirectDsync] {
+        run_histories(mode, LogLayout::Segments, seeds(), Variant::Recycles);
+    }
 }
 
 #[test]

@@ -1,0 +1,147 @@
+//! Expired segments that are overwritten as new ones.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
+
+use super::bench::directory;
+use super::rig::{Rig, Settings};
+use crate::storage::StoredBatches;
+use crate::storage::preparer::PREPARED_SUFFIX;
+use crate::storage::segment::{list_names, segment_path};
+use crate::types::{DurabilityMode, LeaderEpoch, LogLayout, Offset, Preparation};
+
+const MODES: [DurabilityMode; 2] = [DurabilityMode::Direct, DurabilityMode::DirectDsync];
+
+fn start(mode: DurabilityMode) -> Option<(TempDir, Settings, Rig)> {
+    let root = directory(mode)?;
+    let mut settings = Settings { logs: 1, ..Settings::small(mode, LogLayout::Segments) };
+    settings.storage.preparation = Some(Preparation::Recycle);
+    let rig = Rig::start(root.path(), &settings);
+    Some((root, settings, rig))
+}
+
+/// Commits batches with values of these sizes as one group.
+fn commit(rig: &mut Rig, sizes: &[usize]) -> Vec<Vec<u8>> {
+    let append = |size: &usize| rig.append(0, LeaderEpoch(0), &vec![7; *size]);
+    let batches = sizes.iter().map(append).collect();
+    rig.turn([0]);
+    rig.settle();
+    batches
+}
+
+fn expire_all(rig: &mut Rig) {
+    let log = &mut rig.replicas[0].log;
+    log.advance_log_start(&mut rig.disk, log.log_end_offset()).unwrap();
+    rig.turn([0]);
+    rig.settle();
+}
+
+fn active_segment(rig: &Rig) -> PathBuf {
+    rig.replicas[0].log.segments.active().path.clone()
+}
+
+fn prepared_files(directory: &Path) -> Vec<PathBuf> {
+    let names = list_names(directory).unwrap().into_iter();
+    names.filter(|name| name.ends_with(PREPARED_SUFFIX)).map(|it| directory.join(it)).collect()
+}
+
+#[test]
+fn a_log_under_retention_keeps_writing_the_same_files() {
+    for (_root, _, mut rig) in MODES.into_iter().filter_map(start) {
+        // Held open, so that no inode number is reused.
+        let mut files = Vec::new();
+        for _ in 0..30 {
+            commit(&mut rig, &[3500]);
+            files.push(fs::File::open(active_segment(&rig)).unwrap());
+            let log = &mut rig.replicas[0].log;
+            log.advance_log_start(&mut rig.disk, Offset((log.log_end_offset().0 - 6).max(0)))
+                .unwrap();
+            rig.turn([0]);
+            rig.settle();
+        }
+        let inodes: BTreeSet<_> = files.iter().map(|it| it.metadata().unwrap().ino()).collect();
+        assert!(inodes.len() <= 3, "ten segments in {} files", inodes.len());
+        assert!(files.iter().all(|it| it.metadata().unwrap().nlink() == 1), "a file was freed");
+        let directory = rig.directory(0);
+        rig.close();
+        assert!(prepared_files(&directory).len() <= 1, "the spare file is removed");
+    }
+}
+
+#[test]
+fn stale_batches_behind_a_rolled_segment_do_not_end_the_log() {
+    for (root, settings, mut rig) in MODES.into_iter().filter_map(start) {
+        commit(&mut rig, &[3500; 3]);
+        expire_all(&mut rig);
+        let mut written = commit(&mut rig, &[100]);
+        let (recycled, stale) = (active_segment(&rig), fs::read(active_segment(&rig)).unwrap());
+        assert_eq!(stale[9000], 7, "the file is recycled");
+        rig.replicas[0].log.roll();
+        written.extend(commit(&mut rig, &[200]));
+        drop(rig);
+        // As before its seal.
+        fs::write(&recycled, stale).unwrap();
+        let _ = fs::remove_file(recycled.with_extension("index"));
+
+        let directory = recycled.parent().unwrap();
+        let stored = StoredBatches::open(directory).unwrap().map(|it| it.unwrap().bytes.to_vec());
+        assert_eq!(stored.collect::<Vec<_>>(), written);
+        assert_eq!(Rig::start(root.path(), &settings).read(0).unwrap(), written.concat());
+    }
+}
+
+/// Both generations have batches of the same sizes, so each new batch lies on a stale one.
+#[test]
+fn no_torn_write_gives_a_stale_batch_a_new_offset() {
+    for first_size in 410..440 {
+        let Some((root, settings, mut rig)) = start(DurabilityMode::Direct) else { return };
+        let sizes = [first_size, 100];
+        commit(&mut rig, &sizes);
+        let stale = fs::read(active_segment(&rig)).unwrap();
+        expire_all(&mut rig);
+        let written = commit(&mut rig, &sizes);
+        assert_eq!(rig.read(0).unwrap(), written.concat());
+        let path = active_segment(&rig);
+        drop(rig);
+        let mut torn = fs::read(&path).unwrap();
+        torn[512..1024].copy_from_slice(&stale[512..1024]);
+        fs::write(&path, torn).unwrap();
+
+        let recovered = Rig::start(root.path(), &settings).read(0).unwrap();
+        // The last bytes of the first batch are the same in both generations.
+        let may_be_torn = written[0].len() > 512;
+        assert!(recovered == written[0] || (may_be_torn && recovered.is_empty()), "{first_size}");
+    }
+}
+
+#[test]
+fn a_restart_at_an_earlier_offset_revives_nothing() {
+    for (root, settings, mut rig) in MODES.into_iter().filter_map(start) {
+        commit(&mut rig, &[100, 100]);
+        expire_all(&mut rig);
+        assert_eq!(prepared_files(&rig.directory(0)).len(), 1);
+        rig.replicas[0].log.restart(&mut rig.disk, Offset::ZERO).unwrap();
+        rig.turn([0]);
+        rig.settle();
+        assert!(prepared_files(&rig.directory(0)).is_empty());
+        let written = commit(&mut rig, &[50]);
+        drop(rig);
+        assert_eq!(Rig::start(root.path(), &settings).read(0).unwrap(), written.concat());
+    }
+}
+
+#[test]
+fn a_segment_that_a_backup_links_to_is_not_overwritten() {
+    let Some((root, _, mut rig)) = start(DurabilityMode::Direct) else { return };
+    commit(&mut rig, &[100]);
+    let backup = root.path().join("backup");
+    fs::hard_link(segment_path(&rig.directory(0), Offset::ZERO), &backup).unwrap();
+    let before = fs::read(&backup).unwrap();
+    expire_all(&mut rig);
+    commit(&mut rig, &[200]);
+    assert!(fs::read(&backup).unwrap() == before);
+}
