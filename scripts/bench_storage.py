@@ -9,6 +9,7 @@ Exit status: 0 if every target is met, 1 if one is missed or not measured, 2 for
 
 import argparse
 import json
+import math
 import os
 import shutil
 import statistics
@@ -18,6 +19,7 @@ import tempfile
 import time
 import tomllib
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -33,6 +35,7 @@ SYNCED_MODES = ("fsync", "direct-fsync", "direct-dsync")
 BACKLOG_MS = 500
 # Exit status of ackmark when the checker finds a violation.
 DATA_WRONG = 6
+STEAL_PERCENT_MIN = 0.5
 
 Json = dict[str, Any]
 
@@ -172,8 +175,17 @@ class Bench:
 
 
 def latency_ms(cells: list[Json], percentile: str) -> float | None:
-    values = [cell["latency"]["acknowledged"]["percentiles_ns"].get(percentile) for cell in cells]
-    return None if None in values else float(statistics.median(values)) / 1e6
+    """The median over the rounds, provided that no round with too few samples could change it.
+
+    Such a round's percentile lies between the deepest one that it has and its maximum.
+    """
+    lows, highs = [], []
+    for latency in (cell["latency"]["acknowledged"] for cell in cells):
+        known = latency["percentiles_ns"]
+        lows.append(known.get(percentile, max(known.values(), default=0)))
+        highs.append(known.get(percentile, latency.get("max_ns", math.inf)))
+    low, high = statistics.median(lows), statistics.median(highs)
+    return float(low) / 1e6 if low == high else None
 
 
 def ratio(name: str, ours: float | None, control: float | None, target: float) -> Figure:
@@ -391,22 +403,45 @@ def gate(bench: Bench) -> Iterator[Figure]:
         yield ratio(f"gate, {cell['name']}: p50 / earlier release", new, base, 1)
 
 
-def torture(bench: Bench) -> Iterator[Figure]:
+def torture_in(bench: Bench, layout: str, folder: Path) -> Figure:
     minutes = (bench.options.seconds or 1200) // 60
-    for layout in ("segments", "journal"):
-        folder = bench.folder("torture")
-        command = [bench.options.ackmark, "torture", "--data", bench.data, "--log-layout", layout]
-        command += [
-            "--retention-bytes",
-            "1MiB",
-            *(["--minutes", minutes] if minutes else ["--quick"]),
-        ]
-        output = bench.execute(folder, command, (0, DATA_WRONG))
-        *_, rounds, totals, verdict = output.splitlines()
-        lost = int(totals.split(": ")[1].split()[0])
-        figure = Figure(f"torture, {layout}: records lost", lost, 0, rounds)
-        figure = provided(figure, lost > 0 or verdict == "PASS", f"DATA IS WRONG, see {folder}")
-        yield provided(figure, lost > 0 or "page-cache-loss" in output, "no page cache was lost")
+    command = [bench.options.ackmark, "torture", "--data", bench.data, "--log-layout", layout]
+    command += ["--retention-bytes", "1MiB", *(["--minutes", minutes] if minutes else ["--quick"])]
+    output = bench.execute(folder, command, (0, DATA_WRONG))
+    *_, rounds, totals, verdict = output.splitlines()
+    lost = int(totals.split(": ")[1].split()[0])
+    figure = Figure(f"torture, {layout}: records lost", lost, 0, rounds)
+    figure = provided(figure, lost > 0 or verdict == "PASS", f"DATA IS WRONG, see {folder}")
+    return provided(figure, lost > 0 or "page-cache-loss" in output, "no page cache was lost")
+
+
+def torture(bench: Bench) -> Iterator[Figure]:
+    """Both layouts at once: nothing here is timed."""
+    layouts = ("segments", "journal")
+    folders = [bench.folder("torture") for _ in layouts]
+    with ThreadPoolExecutor() as threads:
+        yield from threads.map(partial(torture_in, bench), layouts, folders)
+
+
+def cpu_ticks() -> tuple[int, int]:
+    """Stolen and total CPU time since boot."""
+    ticks = [int(word) for word in Path("/proc/stat").read_text().split()[1:9]]
+    return ticks[-1], sum(ticks)
+
+
+def with_steal(figures: Iterator[Figure]) -> Iterator[Figure]:
+    """Add the hypervisor's share of the CPU time: a throttled machine has tails of its own."""
+    stolen_before, total_before = cpu_ticks()
+    percent = 0.0
+    for figure in figures:
+        stolen, total = cpu_ticks()
+        # Figures from the same runs follow each other at once.
+        if total - total_before > os.sysconf("SC_CLK_TCK"):
+            percent = 100 * (stolen - stolen_before) / (total - total_before)
+            stolen_before, total_before = stolen, total
+        if percent >= STEAL_PERCENT_MIN:
+            figure.detail = "; ".join(filter(None, [figure.detail, f"{percent:.1f} % stolen"]))
+        yield figure
 
 
 ROWS = {
@@ -501,7 +536,7 @@ def main() -> int:
         bench = Bench(options, Path(data), out)
         for name in options.rows or ROWS:
             try:
-                for figure in ROWS[name](bench):
+                for figure in with_steal(ROWS[name](bench)):
                     print(figure, flush=True)
                     all_met &= figure.is_met()
             except NotMeasured as error:

@@ -28,7 +28,7 @@ STORAGE_ROWS = {
     "kafka": 12,
     "half-hour": 61,
     "gate": 1,
-    "torture": 41,
+    "torture": 21,
 }
 
 

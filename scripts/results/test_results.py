@@ -4,6 +4,7 @@ import argparse
 import gzip
 import json
 import re
+import runpy
 import shutil
 import subprocess
 import tempfile
@@ -43,6 +44,16 @@ class Results(unittest.TestCase):
         self.assertEqual(
             figure_lines(output), [("a: p50", "1.64", "4 ms / 2 ms"), ("b", "1.09", "")]
         )
+
+    def test_a_round_without_a_percentile_counts_where_it_cannot_move_the_median(self) -> None:
+        latency_ms = runpy.run_path(str(ROOT / "scripts/bench_storage.py"))["latency_ms"]
+
+        def median(*percentiles: dict[str, float]) -> object:
+            rounds = [{"percentiles_ns": it, "max_ns": 9e6} for it in percentiles]
+            return latency_ms([{"latency": {"acknowledged": it}} for it in rounds], "p99.9")
+
+        self.assertEqual(median({"p99.9": 1e6}, {"p99.9": 2e6}, {"p99": 3e6}), 2)
+        self.assertIsNone(median({"p99.9": 1e6}, {"p99.9": 2e6}, {"p99": 1e6}))
 
     def test_every_table_is_in_the_docs_once(self) -> None:
         text = "".join(page.read_text() for page in doc_tables.PAGES)
