@@ -387,7 +387,13 @@ def half_hour(bench: Bench) -> Iterator[Figure]:
 def gate(bench: Bench) -> Iterator[Figure]:
     if not bench.options.against:
         raise NotMeasured("needs --against PROGRAM, a build of an earlier release")
-    file = bench.workload("gate", {})
+    # Releases pin their threads differently, which can hide a difference in the code.
+    yield from gate_with(bench, pin=True)
+    yield from gate_with(bench, pin=False)
+
+
+def gate_with(bench: Bench, pin: bool) -> Iterator[Figure]:
+    file = bench.workload("gate", {"cluster": {"pin": pin}})
     command = [bench.options.ackmark, "gate", file, "--against", bench.options.against, "--json"]
     command += [
         "--rounds",
@@ -400,7 +406,8 @@ def gate(bench: Bench) -> Iterator[Figure]:
     for cell in json.loads(bench.execute(file.parent, command, (0, 1)))["report"]["cells"]:
         row = next(row for row in cell["rows"] if row["name"].endswith(" p50"))
         new, base = (row[side] and row[side] / 1e6 for side in ("new", "base"))
-        yield ratio(f"gate, {cell['name']}: p50 / earlier release", new, base, 1)
+        placement = "pinned" if pin else "unpinned"
+        yield ratio(f"gate, {cell['name']}, {placement}: p50 / earlier release", new, base, 1)
 
 
 def torture_in(bench: Bench, layout: str, folder: Path) -> Figure:
