@@ -23,16 +23,27 @@ GROUPS = ["upgrade", "bounce", "defaults", "scale", "leader", "coordinator", "he
 TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
     "last-replica-standing": ("experiments/last-replica-standing-*", rows.losses),
     "unclean-recovery": ("experiments/unclean-recovery-*", rows.losses),
-    "rebalance": ("experiments/rebalance", rows.pauses),
+    "isr-gate": ("experiments/isr-gate experiments/isr-gate-3-voters", rows.isr_gate),
+    "heartbeat-partition": ("experiments/heartbeat-partition", rows.visibility),
+    "premature-expansion": ("experiments/premature-expansion", rows.expansions),
+    "leader-failover": ("experiments/failover*", rows.failovers),
+    "default": ("baselines/*/default baselines/default", rows.durability_modes),
+    "durability": ("experiments/durability", rows.sustained_rates),
     "rebalance-restarts": ("experiments/rebalance", rows.restarts),
     "rebalance-zombies": ("experiments/rebalance-zombies", rows.zombies),
     "group-policies": ("experiments/group-policies", rows.pauses),
+    "group-durability": ("experiments/group-durability", rows.offset_commits),
+    "group-durability-min-isr": ("experiments/group-durability-min-isr", rows.group_events),
     "group-drain": ("experiments/group-drain", rows.drain),
     **{f"group-{name}": (f"experiments/group-{name}", rows.group_events) for name in GROUPS},
     "remote-wal": ("experiments/remote-wal", rows.remote_wal),
     "remote-wal-republish": ("experiments/remote-wal-republish", rows.republishing),
     "s3": ("experiments/s3", rows.latency),
     "scale": ("experiments/scale", rows.latency),
+    "event-loops": (
+        "experiments/scale-shards experiments/scale-spin experiments/scale-connections",
+        rows.latency,
+    ),
     "idle-partitions": ("experiments/scale-idle experiments/scale-loss", rows.idle_partitions),
     "idempotence": ("experiments/idempotence", rows.idempotence),
     "settings": ("vs-kafka/settings-*", rows.kafka_settings),
@@ -52,12 +63,11 @@ def markdown(table: Iterable[dict[str, object]]) -> str:
 
 def comparison(folder: Path) -> str:
     report = subprocess.check_output([program(), "report", folder], text=True)
-    found = re.search(r"^Apache Kafka beside.*\n(.+\n)*", report, re.MULTILINE)
-    text = f"```\n{found[0]}```\n\n" if found else "No cell was measured on both systems.\n\n"
+    found = re.search(r"^Apache Kafka beside.*\n.*\n((?:.+\n)+)", report, re.MULTILINE)
     result = load(folder)
-    # CPU times are comparable only where the result records the heap that Kafka had.
-    if "kafka_heap_bytes" in result["workload"]["cluster"]:
-        text += markdown(rows.broker_cpu(result))
+    text = "No cell was measured on both systems.\n\n"
+    if found:
+        text = markdown(rows.comparison(result, found[1]))
     return f"{text}{provenance(result)}.\n"
 
 

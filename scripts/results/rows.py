@@ -1,5 +1,6 @@
 """The rows that one result contributes to a table of the docs, as heading and value."""
 
+import re
 import statistics
 from collections.abc import Iterator
 
@@ -7,13 +8,29 @@ from stored import Json, ack, broker_total, median, significant, time
 
 Rows = Iterator[dict[str, object]]
 
+# By the factor that was not observed as the workload asked for it.
+CAVEATS = {
+    "mode": "window full",
+    "rate": "below rate",
+    "replication": "partly direct",
+    "consumer": "consumer behind",
+    "followers": "followers behind",
+}
+
 
 def label(result: Json, cell: Json) -> str:
     """The words of a cell's name that tell it from the others."""
     shared = set.intersection(*(set(other["name"].split()) for other in result["cells"]))
     words = [word for word in cell["name"].split() if word not in shared]
-    status = "" if cell["status"] == "complete" else f" ({cell['status']})"
-    return f"`{' '.join(words) or result['workload']['name']}`{status}"
+    return f"`{' '.join(words) or result['workload']['name']}`{caveat(cell)}"
+
+
+def caveat(cell: Json) -> str:
+    """Says so if a cell is incomplete or did not run as its name says."""
+    notes = [] if cell["status"] == "complete" else [cell["status"]]
+    differing = [it["factor"] for it in cell.get("observed", []) if it["verdict"] == "differs"]
+    notes += [CAVEATS.get(it, f"{it} differs") for it in differing]
+    return f" ({', '.join(notes)})" if notes else ""
 
 
 def cells(result: Json) -> Iterator[tuple[str, Json]]:
@@ -85,7 +102,7 @@ def group_events(result: Json) -> Rows:
         row: dict[str, object] = {"Cell": name}
         for number, costs in enumerate(zip(*(it["events"] for it in groups), strict=False), 1):
             rounds = median(cost["rounds"] for cost in costs)
-            row[f"{number}. {costs[0]['kind']}"] = f"{unread(list(costs))} s, {rounds} rounds"
+            row[f"{number}. {costs[0]['kind'].split()[0]}"] = f"{unread(list(costs))} ({rounds:g})"
         yield row | {"Records repeated": sum(group["duplicate_records"] for group in groups)}
 
 
@@ -105,12 +122,98 @@ def latency(result: Json) -> Rows:
         yield {"Cell": name, "Ack p50": ack(cell, "p50"), "Ack p99": ack(cell, "p99")}
 
 
+def durability_modes(result: Json) -> Rows:
+    table: dict[str, dict[str, object]] = {}
+    for cell in result["cells"]:
+        mode, acks = cell["factors"]["durability"], cell["factors"]["acks"]
+        row = table.setdefault(mode, {"Mode": f"`{mode}`"})
+        row[f"`acks={acks}` p50"] = ack(cell, "p50") + caveat(cell)
+        row[f"`acks={acks}` p99"] = ack(cell, "p99")
+    yield from table.values()
+
+
+def sustained_rates(result: Json) -> Rows:
+    table: dict[str, dict[str, object]] = {}
+    for sweep in result["sweeps"]:
+        acks, mode = sweep["name"].split()
+        rate = sweep.get("saturation", {}).get("rate_per_s")
+        table.setdefault(mode, {"Mode": f"`{mode}`"})[f"`{acks}`"] = f"{rate:,}/s" if rate else "-"
+    yield from table.values()
+
+
+def consumed(cell: Json, percentile: str) -> str:
+    return time(cell["latency"]["consumed"]["percentiles_ns"].get(percentile))
+
+
+def isr_gate(result: Json) -> Rows:
+    for cell in (it for it in result["cells"] if it["factors"]["acks"] == "1"):
+        gate, wait, delay = (cell["factors"][it] for it in ("hwm_gate", "isr_wait", "commit_delay"))
+        # Without the gate, or without the wait, one commit delay stands for all.
+        if delay != "0s" and (gate, wait) != ("kip966", "controller"):
+            continue
+        p50 = {
+            it["name"]: it["latency"]["percentiles_ns"].get("p50")
+            for it in cell["isr"]["intervals"]
+        }
+        yield {
+            "Gate": f"`{gate}`{caveat(cell)}",
+            "Wait": f"`{wait}`",
+            "Voters": result["workload"]["cluster"]["controllers"],
+            "Delay": delay,
+            "AlterPartition": time(p50.get("alter_commit")),
+            "Stall": time(p50.get("expand_stall")) if gate == "kip966" else "-",
+            "Ack": ack(cell, "p50"),
+            "Consumed": consumed(cell, "p50"),
+        }
+
+
+def visibility(result: Json) -> Rows:
+    for name, cell in cells(result):
+        yield {"Cell": name, "Ack p99": ack(cell, "p99"), "Consumed p99": consumed(cell, "p99")}
+
+
+def expansions(result: Json) -> Rows:
+    for name, cell in cells(result):
+        yield {
+            "Cell": name,
+            "ISR expansions": sum(it["expands"] for it in cell["isr"]["partitions"]),
+            "Consumed p99": consumed(cell, "p99"),
+        }
+
+
+def failovers(result: Json) -> Rows:
+    parts = {
+        "Detection": "detection",
+        "First ack": "acknowledged",
+        "High watermark moves": "high_watermark_moved",
+    }
+    for cell in result["cells"]:
+        took = [it["took_ns"] for repeat in cell["repeats"] for it in repeat.get("failovers", [])]
+        name = f"`{result['workload']['name']}`, `acks={cell['factors']['acks']}`{caveat(cell)}"
+        yield {"Workload": name, "Kills": len(took)} | {
+            heading: time(median(it[part] for it in took if part in it))
+            for heading, part in parts.items()
+        }
+
+
+def offset_commits(result: Json) -> Rows:
+    for name, cell in cells(result):
+        commit = cell["group"]["answers"]["OffsetCommit"]["percentiles_ns"].get("p50")
+        moved = pause(events(cell, "join"), "transferred")
+        yield {"Cell": name, "OffsetCommit p50": time(commit), "Join: moved": moved}
+
+
 def remote_wal(result: Json) -> Rows:
     for name, cell in cells(result):
         flows = [it for it in cell.get("traffic", []) if it["purpose"] == "replication"]
         crossed = megabytes([it for it in flows if it["from_zone"] != it["to_zone"]])
         if cell["factors"]["acks"] == "all" or cell["factors"]["rate_per_s"] == 1000:
-            yield {"Cell": name, "Ack p50": ack(cell, "p50"), "Cross-zone replication": crossed}
+            yield {
+                "Cell": name,
+                "Ack p50": ack(cell, "p50"),
+                "Ack p99": ack(cell, "p99"),
+                "Cross-zone replication": crossed,
+            }
 
 
 def republishing(result: Json) -> Rows:
@@ -119,9 +222,11 @@ def republishing(result: Json) -> Rows:
         mean = {key: count / len(cell["repeats"]) for key, count in counts.items()}
         size = mean.get("republished_bytes")
         took = [it["took_ns"] for repeat in cell["repeats"] for it in repeat.get("failovers", [])]
+        uploaded = sum(it["bytes"] for it in cell["traffic"] if it["purpose"] == "put")
         yield {
             "Cell": name,
-            "Republished": "-" if size is None else f"{significant(size / 1e6)} MB",
+            "All uploads": f"{significant(uploaded / len(cell['repeats']) / 1e6)} MB",
+            "Republished": "-" if size is None else f"{size / 1e6:.1f} MB",
             "In": time(mean.get("republish_ns") or None),
             "Outage": time(median(it["acknowledged"] for it in took if "acknowledged" in it)),
             "Ack p50": ack(cell, "p50"),
@@ -173,11 +278,40 @@ def idempotence(result: Json) -> Rows:
         yield row
 
 
-def broker_cpu(result: Json) -> Rows:
-    for name, cell in cells(result):
-        totals = (broker_total(repeat, "repeat_cpu_seconds") for repeat in cell["repeats"])
-        if used := median(total for total in totals if total):
-            yield {"Cell": name, "Brokers' CPU time per repeat": time(used, 10**9)}
+def broker_cpu(cell: Json) -> float | None:
+    totals = (broker_total(repeat, "repeat_cpu_seconds") for repeat in cell["repeats"])
+    return median(total for total in totals if total)
+
+
+def comparison(result: Json, report: str) -> Rows:
+    """One row per cell and figure of `report`, the comparison that `ackmark report` prints."""
+    pairs: dict[str, dict[str, Json]] = {}
+    for cell in result["cells"]:
+        system = cell["factors"]["system"]
+        pairs.setdefault(cell["name"].replace(f" {system}", ""), {})[system] = cell
+    figures: dict[str, list[list[str]]] = {}
+    name = ""
+    for line in report.splitlines():
+        first, *columns = re.split(r" {2,}", line)
+        name = first or name
+        figures.setdefault(name, []).append(columns)
+    headings = ("Cell", "Figure", "ackmark", "Kafka", "Kafka / ackmark", "95 % interval")
+    for name, lines in figures.items():
+        ours, theirs = pairs[name]["ackmark"], pairs[name]["kafka"]
+        # With acks=all a record is consumed about when it is acknowledged.
+        shown = r"ack p(50|99)|records.*|outage.*" + "|consumed p50" * name.startswith("acks=1")
+        lines = [it for it in lines if re.fullmatch(shown, it[0]) or kafka_wins(it[0], it[3])]
+        if (our_cpu := broker_cpu(ours)) and (their_cpu := broker_cpu(theirs)):
+            times = [time(our_cpu, 10**9), time(their_cpu, 10**9)]
+            lines.append(["broker CPU", *times, significant(their_cpu / our_cpu), ""])
+        title = f"`{name}`{caveat(ours)}{caveat(theirs).replace('(', '(Kafka ')}"
+        for *values, interval in lines:
+            yield dict(zip(headings, [title, *values, interval.split(":")[0]], strict=True))
+            title = ""
+
+
+def kafka_wins(figure: str, ratio: str) -> bool:
+    return float(ratio) > 1 if figure.startswith("records") else float(ratio) < 1
 
 
 def kafka_settings(result: Json) -> Rows:

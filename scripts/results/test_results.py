@@ -14,8 +14,9 @@ from unittest.mock import patch
 
 import doc_tables
 import plan
+import rows
 import seaweedfs
-from stored import RESULT, ROOT, figure_lines
+from stored import OUTPUT, RESULT, ROOT, figure_lines, load
 
 import measure
 
@@ -54,6 +55,46 @@ class Results(unittest.TestCase):
 
         self.assertEqual(median({"p99.9": 1e6}, {"p99.9": 2e6}, {"p99": 3e6}), 2)
         self.assertIsNone(median({"p99.9": 1e6}, {"p99.9": 2e6}, {"p99": 1e6}))
+
+    def test_every_step_has_a_result_of_a_clean_release_build(self) -> None:
+        latest = max(int(it.name[1:]) for it in ROOT.glob("fixtures/results/v*"))
+        for step in plan.steps():
+            folder = RESULTS / (BASELINE if step.matches("baselines") else step.name)
+            with self.subTest(step.name):
+                if step.workload:
+                    result = load(folder)
+                    self.assertRegex(result["tool"]["commit"], r"^[0-9a-f]{12}$")
+                    self.assertEqual(result["tool"]["build"], "release")
+                    self.assertEqual(result["schema_version"], latest)
+                else:
+                    self.assertRegex((folder / OUTPUT).read_text(), r"^ackmark \S+ \([0-9a-f]+\)")
+
+    def test_a_comparison_keeps_kafkas_wins_and_says_how_a_cell_ran(self) -> None:
+        def cell(system: str, cpu: float, verdict: str) -> dict[str, object]:
+            broker = {"name": "broker-1", "process": {"repeat_cpu_seconds": cpu}}
+            return {
+                "name": f"acks=all {system} 5/s",
+                "status": "complete",
+                "factors": {"system": system},
+                "observed": [{"factor": "mode", "verdict": verdict}],
+                "repeats": [{"nodes": [broker]}],
+            }
+
+        result = {"cells": [cell("ackmark", 2, "confirmed"), cell("kafka", 3, "differs")]}
+        report = (
+            "acks=all 5/s  ack p50       1 ms  2 ms  2.00  1.5 to 2.5\n"
+            "              ack p99.9     8 ms  4 ms  0.50  too few repeats: 0.4, 0.6\n"
+            "              consumed p50  1 ms  2 ms  2.00  one repeat\n"
+        )
+        title = "`acks=all 5/s` (Kafka window full)"
+        self.assertEqual(
+            [list(row.values()) for row in rows.comparison(result, report)],
+            [
+                [title, "ack p50", "1 ms", "2 ms", "2.00", "1.5 to 2.5"],
+                ["", "ack p99.9", "8 ms", "4 ms", "0.50", "too few repeats"],
+                ["", "broker CPU", "2.00 s", "3.00 s", "1.50", ""],
+            ],
+        )
 
     def test_every_table_is_in_the_docs_once(self) -> None:
         text = "".join(page.read_text() for page in doc_tables.PAGES)
