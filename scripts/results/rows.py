@@ -4,7 +4,7 @@ import re
 import statistics
 from collections.abc import Iterator
 
-from stored import Json, ack, broker_total, median, significant, time
+from stored import Json, ack, broker_total, consumed, median, significant, time
 
 Rows = Iterator[dict[str, object]]
 
@@ -45,6 +45,11 @@ def events(cell: Json, kind: str) -> list[Json]:
     return [
         it for group in of_repeats(cell, "group") for it in group["events"] if it["kind"] == kind
     ]
+
+
+def failover_times(repeats: list[Json], interval: str) -> list[int]:
+    took = (it["took_ns"] for repeat in repeats for it in repeat.get("failovers", []))
+    return [it[interval] for it in took if interval in it]
 
 
 def pause(costs: list[Json], *classes: str) -> str:
@@ -141,10 +146,6 @@ def sustained_rates(result: Json) -> Rows:
     yield from table.values()
 
 
-def consumed(cell: Json, percentile: str) -> str:
-    return time(cell["latency"]["consumed"]["percentiles_ns"].get(percentile))
-
-
 def isr_gate(result: Json) -> Rows:
     for cell in (it for it in result["cells"] if it["factors"]["acks"] == "1"):
         gate, wait, delay = (cell["factors"][it] for it in ("hwm_gate", "isr_wait", "commit_delay"))
@@ -188,10 +189,10 @@ def failovers(result: Json) -> Rows:
         "High watermark moves": "high_watermark_moved",
     }
     for cell in result["cells"]:
-        took = [it["took_ns"] for repeat in cell["repeats"] for it in repeat.get("failovers", [])]
+        kills = sum(len(repeat.get("failovers", [])) for repeat in cell["repeats"])
         name = f"`{result['workload']['name']}`, `acks={cell['factors']['acks']}`{caveat(cell)}"
-        yield {"Workload": name, "Kills": len(took)} | {
-            heading: time(median(it[part] for it in took if part in it))
+        yield {"Workload": name, "Kills": kills} | {
+            heading: time(median(failover_times(cell["repeats"], part)))
             for heading, part in parts.items()
         }
 
@@ -221,14 +222,13 @@ def republishing(result: Json) -> Rows:
         counts = cell.get("storage", {}).get("counts", {})
         mean = {key: count / len(cell["repeats"]) for key, count in counts.items()}
         size = mean.get("republished_bytes")
-        took = [it["took_ns"] for repeat in cell["repeats"] for it in repeat.get("failovers", [])]
         uploaded = sum(it["bytes"] for it in cell["traffic"] if it["purpose"] == "put")
         yield {
             "Cell": name,
             "All uploads": f"{significant(uploaded / len(cell['repeats']) / 1e6)} MB",
             "Republished": "-" if size is None else f"{size / 1e6:.1f} MB",
             "In": time(mean.get("republish_ns") or None),
-            "Outage": time(median(it["acknowledged"] for it in took if "acknowledged" in it)),
+            "Outage": time(median(failover_times(cell["repeats"], "acknowledged"))),
             "Ack p50": ack(cell, "p50"),
             "Ack p99": ack(cell, "p99"),
         }
@@ -253,9 +253,8 @@ def idle_partitions(result: Json) -> Rows:
         return
     repeats = [it for cell in result["cells"][1:] for it in cell["repeats"]]
     faults = [it for repeat in repeats for it in repeat.get("events", []) if "back_us" in it]
-    took = [it["took_ns"] for repeat in repeats for it in repeat.get("failovers", [])]
     start = max((it["back_us"] - it["until_us"] for it in faults), default=None)
-    elected = max((it["all_elected"] for it in took if "all_elected" in it), default=None)
+    elected = max(failover_times(repeats, "all_elected"), default=None)
     yield {"Measure": "broker start until unfenced, longest", "Result": time(start, 1000)}
     yield {"Measure": "fencing until all partitions have new leaders", "Result": time(elected)}
 
@@ -298,8 +297,10 @@ def comparison(result: Json, report: str) -> Rows:
     headings = ("Cell", "Figure", "ackmark", "Kafka", "Kafka / ackmark", "95 % interval")
     for name, lines in figures.items():
         ours, theirs = pairs[name]["ackmark"], pairs[name]["kafka"]
+        shown = r"ack p(50|99)|records.*|outage.*"
         # With acks=all a record is consumed about when it is acknowledged.
-        shown = r"ack p(50|99)|records.*|outage.*" + "|consumed p50" * name.startswith("acks=1")
+        if name.startswith("acks=1"):
+            shown += "|consumed p50"
         lines = [it for it in lines if re.fullmatch(shown, it[0]) or kafka_wins(it[0], it[3])]
         if (our_cpu := broker_cpu(ours)) and (their_cpu := broker_cpu(theirs)):
             times = [time(our_cpu, 10**9), time(their_cpu, 10**9)]

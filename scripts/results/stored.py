@@ -6,6 +6,7 @@ import os
 import re
 import statistics
 from collections.abc import Iterable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -49,8 +50,12 @@ def time(value: float | None, unit_ns: int = 1) -> str:
     return f"{significant(ns / scale)} {unit}"
 
 
-def ack(cell: Json, percentile: str) -> str:
-    return time(cell["latency"]["acknowledged"]["percentiles_ns"].get(percentile))
+def time_until(event: str, cell: Json, percentile: str) -> str:
+    return time(cell["latency"][event]["percentiles_ns"].get(percentile))
+
+
+ack = partial(time_until, "acknowledged")
+consumed = partial(time_until, "consumed")
 
 
 def broker_total(repeat: Json, figure: str) -> float | None:
