@@ -140,7 +140,7 @@ pub fn unsound(result: &RunResult) -> Option<String> {
             return Some(format!("{} is partial ({})", cell.name, reason(&cell.status_reason)));
         }
         if let Some((name, count)) = cell.errors.first_key_value() {
-            return Some(format!("{}: {} batches failed with {name}", cell.name, count.batches));
+            return Some(format!("{}: {}", cell.name, count.describe(name)));
         }
         let is_empty = cell.factors.acks != "0" && cell.latency.acknowledged.count == 0;
         is_empty.then(|| format!("{} has no samples", cell.name))

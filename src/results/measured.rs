@@ -28,15 +28,10 @@ use super::group::{self, Watched};
 use super::isr::isr;
 use super::schema;
 use super::traffic::{Flow, traffic};
+use super::warnings::warnings;
 
 /// Largest difference at p50 between the stages' sums and the latency that still counts as agreement.
 pub const RECONCILIATION_TOLERANCE: f64 = 0.05;
-
-/// Below this share of the asked rate a cell is called overloaded.
-pub(super) const ACHIEVED_SHARE_MIN: f64 = 0.98;
-/// Without the rates, which stand beside it: several cells share the sentence.
-pub(super) const OVERLOADED: &str =
-    "overloaded, less was achieved than offered: latencies grow with the run's length";
 
 /// The bands of [`schema::StageBand`]: a percentile and the quantiles whose records stand for it.
 const STAGE_BANDS: [(&str, f64, f64); 2] = [("p50", 0.45, 0.55), ("p99", 0.985, 0.995)];
@@ -400,41 +395,6 @@ fn repeat(measured: &Measured) -> schema::Repeat {
         device: measured.device.clone(),
         contamination: measured.contamination.clone(),
     }
-}
-
-fn warnings(cell: &schema::Cell) -> Vec<String> {
-    let mut warnings = Vec::new();
-    let (rate, counts) = (&cell.rate, &cell.counts);
-    if let Some(asked) = rate.asked_per_s
-        && cell.status == schema::Status::Complete
-        && rate.achieved_per_s < ACHIEVED_SHARE_MIN * asked
-    {
-        warnings.push(OVERLOADED.to_owned());
-    }
-    if counts.unanswered_records + counts.unsent_records > 0 {
-        warnings.push(format!(
-            "{} records unanswered and {} never sent at the end: their latencies are missing",
-            counts.unanswered_records, counts.unsent_records
-        ));
-    }
-    for (name, count) in &cell.errors {
-        warnings.push(format!("{} batches failed with {name}", count.batches));
-    }
-    if let Some(lost) = cell.isr.as_ref().map(|isr| isr.lost_events).filter(|&lost| lost > 0) {
-        warnings.push(format!("{lost} events of ISRs were lost: their figures are too low"));
-    }
-    if cell.reconciliation.agrees == Some(false) {
-        warnings.push(format!(
-            "the stages do not account for the latency within {:.0} % at p50",
-            100.0 * RECONCILIATION_TOLERANCE
-        ));
-    }
-    if cell.factors.load_mode == "closed" {
-        warnings.push(
-            "closed loop: a slow answer delays the load, so the tail is understated".to_owned(),
-        );
-    }
-    warnings
 }
 
 /// Three decimals: beyond them a figure here is noise.

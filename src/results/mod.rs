@@ -32,3 +32,4 @@ pub mod storage;
 pub mod sweeps;
 pub mod time;
 pub mod traffic;
+mod warnings;

@@ -15,8 +15,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::evidence::Evidence;
-use super::measured::{Measured, OVERLOADED};
+use super::measured::Measured;
 use super::schema::{Cell, RunResult, Status};
+use super::warnings::OVERLOADED;
 use crate::config::workload::Workload;
 
 /// One factor or setting of a cell, as asked for and as observed.

@@ -213,6 +213,24 @@ fn overload_and_loss_are_called_by_name() {
 }
 
 #[test]
+fn a_shortfall_that_failed_records_explain_is_not_overload() {
+    let (workload, cells) = planned();
+    let asked = cell(&workload, &cells[0], &[], None).rate.asked_per_s.expect("an open loop");
+    let warnings = |failed_share: f64| {
+        let repeats = [0, 1].map(|number| {
+            let mut faulty = repeat(number, 100, 100 * US);
+            faulty.counts.failed_records = ((asked - 100.0) * failed_share) as u64;
+            faulty
+        });
+        cell(&workload, &cells[0], &repeats, None).warnings.join("\n")
+    };
+    assert!(!warnings(1.0).contains("overloaded"), "{}", warnings(1.0));
+    assert!(warnings(0.5).contains("overloaded"), "{}", warnings(0.5));
+    let one = schema::ErrorCount { batches: 1, records: 9 };
+    assert_eq!(one.describe("TIMEOUT"), "1 batch failed with TIMEOUT");
+}
+
+#[test]
 fn a_member_that_is_refused_is_named_with_the_code() {
     use crate::measure::group::account::Account;
     use crate::measure::group::observed::{Observed, Sight, Trouble};

@@ -1,7 +1,7 @@
 //! Observations of the load: what was sent, what arrived, and what limited it.
 
 use super::{Context, Observation, Verdict};
-use crate::results::measured::ACHIEVED_SHARE_MIN;
+use crate::results::warnings::ACHIEVED_SHARE_MIN;
 
 /// From this share of a CPU on, a driver thread has no headroom.
 const DRIVER_CPUS_MAX: f64 = 0.9;
