@@ -118,8 +118,9 @@ impl Following {
         replicas: &mut Replicas<P::Log>,
     ) {
         self.deadline = None;
-        let leaders: Vec<BrokerId> = replicas.followed.leaders().collect();
-        for leader in leaders {
+        let mut previous = None;
+        while let Some(leader) = replicas.followed.leader_after(previous) {
+            previous = Some(leader);
             self.send_fetch(at, replicas, leader);
             self.send_acknowledgements(at, replicas, leader);
         }

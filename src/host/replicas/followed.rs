@@ -24,8 +24,9 @@ pub(in crate::host) struct Followers {
 }
 
 impl Followed {
-    pub(in crate::host) fn leaders(&self) -> impl Iterator<Item = BrokerId> {
-        self.by_leader.keys().copied()
+    /// Steps through the leaders without holding a borrow; `None` gives the first.
+    pub(in crate::host) fn leader_after(&self, previous: Option<BrokerId>) -> Option<BrokerId> {
+        self.by_leader.keys().copied().find(|leader| Some(*leader) > previous)
     }
 
     /// Whether anybody follows `leader`.
