@@ -118,9 +118,8 @@ impl Following {
         replicas: &mut Replicas<P::Log>,
     ) {
         self.deadline = None;
-        let mut previous = None;
-        while let Some(leader) = replicas.followed.leader_after(previous) {
-            previous = Some(leader);
+        let leaders: Vec<BrokerId> = replicas.followed.leaders().collect();
+        for leader in leaders {
             self.send_fetch(at, replicas, leader);
             self.send_acknowledgements(at, replicas, leader);
         }

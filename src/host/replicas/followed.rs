@@ -24,9 +24,8 @@ pub(in crate::host) struct Followers {
 }
 
 impl Followed {
-    /// Steps through the leaders without holding a borrow; `None` gives the first.
-    pub(in crate::host) fn leader_after(&self, previous: Option<BrokerId>) -> Option<BrokerId> {
-        self.by_leader.keys().copied().find(|leader| Some(*leader) > previous)
+    pub(in crate::host) fn leaders(&self) -> impl Iterator<Item = BrokerId> {
+        self.by_leader.keys().copied()
     }
 
     /// Whether anybody follows `leader`.
