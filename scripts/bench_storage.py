@@ -365,7 +365,9 @@ def typical_p99_ms(intervals: list[Json]) -> float | None:
 def half_hour(bench: Bench) -> Iterator[Figure]:
     modes = bench.modes("page-cache", "fsync")
     cells = bench.run("storage/half-hour", watch_disk=True, matrix={"durability": modes})
-    yield Figure("half-hour: peak disk use, GB", bench.peak_disk_bytes / 1e9, 8)
+    yield Figure(
+        f"half-hour, {' and '.join(modes)}: peak disk use, GB", bench.peak_disk_bytes / 1e9, 8
+    )
     for cell in cells:
         name, repeat = f"half-hour, {cell['factors']['durability']}", cell["repeats"][0]
         brokers = [node["process"] for node in repeat["nodes"] if node["name"].startswith("broker")]

@@ -26,10 +26,11 @@ STORAGE_ROWS = {
     "journal-partitions": 8,
     "cached-partitions": 4,
     "kafka": 12,
-    "half-hour": 61,
     "gate": 1,
     "torture": 21,
 }
+# A step each, so that an interruption costs one of them.
+HALF_HOUR_MODES = ("fsync", "page-cache")
 
 
 @dataclass(frozen=True)
@@ -103,6 +104,14 @@ def steps() -> list[Step]:
         *(
             Step(f"storage/{row}", 60 * minutes, command=("scripts/bench_storage.py", row))
             for row, minutes in STORAGE_ROWS.items()
+        ),
+        *(
+            Step(
+                f"storage/half-hour-{mode}",
+                1830,
+                command=("scripts/bench_storage.py", "half-hour", f"--mode={mode}"),
+            )
+            for mode in HALF_HOUR_MODES
         ),
         Step("storage/raft-engine", 330, command=journal),
     ]
