@@ -47,7 +47,7 @@ pub(super) fn warnings(cell: &schema::Cell) -> Vec<String> {
 
 impl schema::Counts {
     /// Failed records lower the achieved rate, but build no backlog: they are not overload.
-    pub(crate) fn failed_per_s(&self, measured_s: f64) -> f64 {
+    fn failed_per_s(&self, measured_s: f64) -> f64 {
         if measured_s > 0.0 { self.failed_records as f64 / measured_s } else { 0.0 }
     }
 }

@@ -91,10 +91,7 @@ fn doubts(survey: &Survey) -> Vec<String> {
     }
     for part in [Part::Light, Part::Half, Part::Gate, Part::NoWait, Part::Partitions] {
         let is_overloaded = |cell: &&Cell| {
-            let share = rounds(Some(cell), |it| {
-                let completed_per_s = it.achieved_per_s + it.counts.failed_per_s(it.measured_s);
-                Some(completed_per_s / cell.rate.asked_per_s?)
-            });
+            let share = rounds(Some(cell), |it| Some(it.achieved_per_s / cell.rate.asked_per_s?));
             Estimate::of(&share).is_some_and(|share| share.median < ACHIEVED_MIN)
         };
         let names: Vec<&str> =
