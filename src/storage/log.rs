@@ -10,6 +10,7 @@ use super::allocation::SegmentSpec;
 use super::contents::Contents;
 use super::health::Health;
 use super::journaled::Journaled;
+use super::lookalike::Lookalikes;
 use super::segments::Segments;
 use super::tail_chunk::LogPosition;
 use super::write::Writes;
@@ -84,8 +85,7 @@ impl PartitionLog {
         self.health.check()?;
         let header = self.contents.check(batch, base_offset, end_offset, leader_epoch, stamp)?;
         self.make_files()?;
-        self.make_room(batch.len())?;
-        let position = self.writes.tail.append_position();
+        let position = self.place(batch)?;
         self.writes.tail.append(batch, base_offset, end_offset, |copy| {
             if stamp {
                 record::stamp(copy, base_offset, leader_epoch);
@@ -176,6 +176,24 @@ impl PartitionLog {
     pub(super) fn evictable_offset(&self) -> Offset {
         let durable = self.writes.durable_offset;
         self.journaled.as_ref().map_or(durable, |log| log.written_offset.min(durable))
+    }
+
+    /// Makes room for the next batch where its payload cannot be taken for a batch. Gives its
+    /// position in the active segment.
+    fn place(&mut self, batch: &[u8]) -> Result<u64, StorageError> {
+        let base_offset = self.log_end_offset();
+        // Twice at most: a new segment has no earlier offset.
+        loop {
+            self.make_room(batch.len())?;
+            let (position, active) =
+                (self.writes.tail.append_position(), self.segments.active_mut());
+            let lookalikes = Lookalikes::find(batch, base_offset, active.base_offset, position);
+            if !lookalikes.of_earlier {
+                active.is_reusable &= !lookalikes.of_later;
+                return Ok(position);
+            }
+            self.roll();
+        }
     }
 
     /// Rolls the segment or begins a chunk so that `batch_bytes` fit.

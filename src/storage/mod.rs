@@ -11,7 +11,7 @@
 //!
 //! | part | modules |
 //! |---|---|
-//! | append and read | `log`, `contents`, `tail`, `aligned`, `read` |
+//! | append and read | `log`, `contents`, `tail`, `aligned`, `lookalike`, `read` |
 //! | `segments` layout | `write`, `commit`, `flushing`, `submit`, `mode` |
 //! | `journal` layout | `journaled`, `journal`, `shard` |
 //! | rolling and shortening | `segments`, `segment`, `cut`, `retention`, `delete`, `unwritten` |
@@ -39,6 +39,7 @@ mod journal;
 mod journaled;
 mod log;
 mod log_start;
+mod lookalike;
 mod mode;
 mod open;
 mod preparer;

@@ -207,10 +207,13 @@ impl Recoverer<'_> {
             self.is_torn = true;
             return self.discard(&path);
         }
+        // Nothing is missing so far, whatever lay behind the last batch.
+        self.report.hole = false;
         let metadata = fs::metadata(&path).map_err(StorageError::io("open the segment", &path))?;
         let modified_ms = metadata.mtime() * 1000 + metadata.mtime_nsec() / 1_000_000;
         let mut segment = Segment::new(self.directory, base_offset, Handle::Closed);
         (segment.sealing, segment.allocated_bytes) = (Sealing::Done, metadata.len());
+        segment.is_reusable = false;
         let stored = Index::load(&index_path(&path), base_offset);
         match stored.filter(|stored| self.is_trusted(stored, next)) {
             Some(stored) => {
@@ -277,8 +280,7 @@ impl Recoverer<'_> {
         segment.end_position = end_position;
         segment.issued_end = end_position;
         if rest.nonzero_end > end_position {
-            // A recycled file ends in stale batches, and the next segment may still continue it.
-            self.is_torn |= rest.has_batch;
+            // A recycled file ends in stale bytes, and the next segment may still continue it.
             self.report.truncated_bytes += rest.nonzero_end - end_position;
             self.report.hole |= rest.has_batch;
             let erased = self.spec.erase(&file, end_position, rest.nonzero_end);

@@ -8,7 +8,8 @@
 //!   moves the log back to such offsets, and it removes the spare file first.
 //! - The CRC of a batch does not cover its offset, so a torn write could give a stale batch a new
 //!   offset. The log therefore keeps offset and CRC in one sector: see [`header_gap`].
-//! - Recovery tells stale bytes from lost writes by their offsets, and truncates both.
+//! - A file is not reused if a record's value in it could pass for a later batch: see `lookalike`.
+//! - Recovery truncates what follows a segment's last batch, and draws no conclusion from it.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;

@@ -1,15 +1,14 @@
 //! Looks at what lies behind the last good batch of a segment: nothing, a torn tail, or a hole.
+//!
+//! A batch found here may be a record's value, so it is reported and decides nothing.
 
 use crate::record::{BatchHeader, HEADER_BYTES, check_crc, parse_batch};
 use crate::types::Offset;
 
 use super::StorageError;
 use super::allocation::PIECE_BYTES;
+use super::lookalike::{MAGIC, MAGIC_AT};
 use super::scan::Window;
-
-/// Where a batch header keeps its magic, and the one magic there is: what candidates are found by.
-const MAGIC_AT: usize = 16;
-const MAGIC: u8 = 2;
 
 /// A batch behind a hole continues the same log, so it is not further on than this.
 const OFFSETS_AHEAD_MAX: i64 = 1 << 31;

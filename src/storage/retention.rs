@@ -67,7 +67,10 @@ impl PartitionLog {
         self.write_behind();
         self.start_offset = to;
         let segments = &mut self.segments;
-        let expired = segments.remove(..segments.holding(to));
+        let count = segments.holding(to);
+        let expired = segments.list[..count].iter().map(|it| (it.base_offset, it.is_reusable));
+        let expired = expired.collect();
+        segments.remove(..count);
         let first_segment = segments.list[0].base_offset;
         // The epoch that covers the first batch stays.
         let epochs = &mut self.contents.epochs;

@@ -7,6 +7,7 @@
 //!
 //! Zeros and batches cannot be confused: a batch is accepted only with the offset that must come
 //! next, and a header that starts inside padding would need an offset of zero past the log's start.
+//! A segment never begins with padding, which `lookalike` relies on.
 
 use std::borrow::Borrow;
 use std::fs::File;
@@ -59,6 +60,7 @@ fn padding(bytes: &[u8], position: u64) -> Step {
     let unit = PADDING_UNIT_BYTES as u64;
     let length = (unit - position % unit) as usize;
     match bytes.get(..length) {
+        Some(_) if position == 0 => Step::Bad,
         Some(gap) if gap.iter().all(|byte| *byte == 0) => Step::Padding(length),
         Some(_) if bytes.len() >= HEADER_BYTES => Step::Bad,
         _ => Step::Short(length.max(HEADER_BYTES)),

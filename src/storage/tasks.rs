@@ -64,7 +64,8 @@ pub(super) enum Task {
     AdvanceStart {
         start: LogStart,
         unsealed: Vec<Offset>,
-        expired: Vec<Offset>,
+        /// With whether the file may be recycled.
+        expired: Vec<(Offset, bool)>,
     },
     /// Removes the directory.
     Delete,
@@ -381,7 +382,7 @@ impl LogFiles {
         &mut self,
         start: LogStart,
         unsealed: &[Offset],
-        expired: &[Offset],
+        expired: &[(Offset, bool)],
     ) -> Result<Done, StorageError> {
         match self.unsynced_start {
             Some(_) => self.store_unsynced_start(start)?,
@@ -389,8 +390,8 @@ impl LogFiles {
         }
         self.lacks_first_segment |= start.first_segment.is_some_and(|it| !self.path(it).exists());
         let mut done = Done::Nothing;
-        for &segment in expired {
-            match self.recycle(segment)? {
+        for &(segment, is_reusable) in expired {
+            match if is_reusable { self.recycle(segment)? } else { None } {
                 Some(spare) => done = Done::Recycled(spare),
                 None => self.reclaimer.remove(&self.path(segment))?,
             }

@@ -9,6 +9,7 @@ use tempfile::TempDir;
 
 use super::bench::directory;
 use super::rig::{Rig, Settings};
+use crate::record::{self, BatchBuilder};
 use crate::storage::StoredBatches;
 use crate::storage::preparer::PREPARED_SUFFIX;
 use crate::storage::segment::{list_names, segment_path};
@@ -144,4 +145,73 @@ fn a_segment_that_a_backup_links_to_is_not_overwritten() {
     expire_all(&mut rig);
     commit(&mut rig, &[200]);
     assert!(fs::read(&backup).unwrap() == before);
+}
+
+/// The value that puts a batch with `base_offset` at byte `at` of the batch that holds it.
+fn value_with_batch(base_offset: i64, at: usize) -> Vec<u8> {
+    let mut builder = BatchBuilder::default();
+    builder.start(0);
+    builder.push(0, None, b"never appended");
+    let mut inner = builder.finish().to_vec();
+    record::stamp(&mut inner, Offset(base_offset), LeaderEpoch(0));
+    // The batch header, and the first record's fields up to its value.
+    [vec![7; at - 69], inner].concat()
+}
+
+fn commit_value(rig: &mut Rig, value: &[u8]) -> Vec<u8> {
+    let batch = rig.append(0, LeaderEpoch(0), value);
+    rig.turn([0]);
+    rig.settle();
+    batch
+}
+
+#[test]
+fn a_batch_in_a_stale_value_does_not_end_the_log() {
+    let Some((root, settings, mut rig)) = start(DurabilityMode::Direct) else { return };
+    commit_value(&mut rig, &value_with_batch(5_000_000, 5000));
+    expire_all(&mut rig);
+    let mut written = commit(&mut rig, &[100]);
+    assert_eq!(fs::read(active_segment(&rig)).unwrap()[4999], 7, "the file is recycled");
+    rig.replicas[0].log.roll();
+    written.extend(commit(&mut rig, &[200]));
+    drop(rig);
+    assert_eq!(Rig::start(root.path(), &settings).read(0).unwrap(), written.concat());
+}
+
+#[test]
+fn a_batch_in_a_stale_value_does_not_continue_the_log() {
+    for restarts in [false, true] {
+        for (root, settings, mut rig) in MODES.into_iter().filter_map(start) {
+            let stale = commit_value(&mut rig, &value_with_batch(4, 4096));
+            assert_eq!(record::parse_batch(&stale[4096..]).unwrap().base_offset, Offset(4));
+            if restarts {
+                rig.close();
+                rig = Rig::start(root.path(), &settings);
+            }
+            expire_all(&mut rig);
+            let written = commit(&mut rig, &[100]);
+            drop(rig);
+            assert_eq!(Rig::start(root.path(), &settings).read(0).unwrap(), written.concat());
+        }
+    }
+}
+
+#[test]
+fn a_batch_in_a_value_does_not_replace_one_whose_first_sectors_were_lost() {
+    let mode = DurabilityMode::Fsync;
+    let settings = Settings { logs: 1, ..Settings::small(mode, LogLayout::Segments) };
+    for (earlier, boundary) in [(0, 512), (0, 4096), (1, 512), (1, 4096)] {
+        let root = directory(mode).unwrap();
+        let mut rig = Rig::start(root.path(), &settings);
+        let kept = commit(&mut rig, &vec![100; earlier]).concat();
+        let value = value_with_batch(2 * earlier as i64, boundary - kept.len());
+        let torn = commit_value(&mut rig, &value);
+        let active = rig.replicas[0].log.segments.active();
+        let (path, position) = (active.path.clone(), active.end_position as usize - torn.len());
+        drop(rig);
+        let mut bytes = fs::read(&path).unwrap();
+        bytes[position..position + boundary - kept.len()].fill(0);
+        fs::write(&path, bytes).unwrap();
+        assert_eq!(Rig::start(root.path(), &settings).read(0).unwrap(), kept, "{boundary}");
+    }
 }
