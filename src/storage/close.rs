@@ -34,7 +34,7 @@ impl PartitionLog {
     fn check_closable(&mut self) -> Result<(), StorageError> {
         self.health.check()?;
         let undurable_bytes = self.undurable_bytes();
-        if undurable_bytes > 0 || self.in_flight() > 0 {
+        if undurable_bytes > 0 || self.groups_in_flight() > 0 {
             let directory = self.directory().to_path_buf();
             return Err(StorageError::Busy { directory, undurable_bytes });
         }

@@ -130,8 +130,12 @@ impl PartitionLog {
         self.journaled.as_ref().map_or(self.writes.undurable_bytes(), |log| log.undurable_bytes)
     }
 
-    /// Commit groups in flight.
+    /// Operations whose completion is still to come: commit groups, and the sync of `flush.ms`.
     pub fn in_flight(&self) -> usize {
+        self.groups_in_flight() + usize::from(self.writes.is_flushing())
+    }
+
+    pub(super) fn groups_in_flight(&self) -> usize {
         // A held task waits for a journal group, if not for one of these.
         self.writes.in_flight().max(usize::from(self.segments.background.holds_tasks()))
     }

@@ -68,6 +68,11 @@ impl Writes {
         self.commits.in_flight()
     }
 
+    /// Whether the sync of `flush.ms` is in flight.
+    pub(super) fn is_flushing(&self) -> bool {
+        self.flushing.background.is_some()
+    }
+
     pub(super) fn check_invariants(&self) {
         let undurable = self.commits.payload_bytes() + self.tail.unissued_bytes();
         assert_eq!(self.undurable_bytes, undurable, "undurable bytes");

@@ -160,10 +160,12 @@ fn flush_ms_syncs_in_the_background_and_counts_from_the_oldest_record() {
     bench.disk.now = due.0;
     bench.log.on_deadline(&mut bench.disk, &mut bench.operation).expect("started");
     assert_eq!(bench.disk.pending.len(), 1);
+    assert_eq!(bench.log.in_flight(), 1, "a deleted log has to stay for the completion");
     assert_eq!(bench.log.deadline(), None);
     bench.append(7, 100);
     assert_eq!(bench.start(), Some(Offset(9)), "nobody waits for the background sync");
     assert_eq!(bench.complete(0), None);
+    assert_eq!(bench.log.in_flight(), 0);
     assert_eq!(bench.log.deadline(), Some(due.plus(FLUSH.interval)));
     bench.append(3, 100);
     assert_eq!(bench.start(), None, "ten since the sync was issued");
