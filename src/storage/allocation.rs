@@ -10,7 +10,7 @@ use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
 use super::aligned::Chunk;
-use super::{StorageError, device};
+use super::{StorageError, device, space};
 use crate::measure::storage::{Counter, StorageCounters};
 use crate::types::Preparation;
 
@@ -58,10 +58,12 @@ impl SegmentSpec {
         pause: impl FnMut() -> io::Result<()>,
     ) -> Result<File, StorageError> {
         let file = device::open_segment(path, true, self.direct)?;
-        let mut prepared = self.allocate(&file, bytes);
-        if self.preparation == Preparation::ZeroFill {
-            prepared = prepared.and_then(|()| self.fill(&file, bytes, pause));
-        }
+        let mut prepared = match self.preparation {
+            Preparation::ZeroFill => space::require(&file, bytes)
+                .and_then(|()| self.allocate(&file, bytes))
+                .and_then(|()| self.fill(&file, bytes, pause)),
+            _ => self.allocate(&file, bytes),
+        };
         if !self.keeps_size && !self.defers_syncs {
             prepared = prepared.and_then(|()| device::sync_all(&file));
         }
@@ -69,10 +71,10 @@ impl SegmentSpec {
         Ok(file)
     }
 
-    /// Reserves the first `bytes`. A file system without fallocate, or too full for it, may still
-    /// take the appends.
+    /// Reserves the first `bytes`. A file system without fallocate, or nearly full, may still take
+    /// the appends.
     pub(super) fn allocate(&self, file: &File, bytes: u64) -> io::Result<()> {
-        if bytes == 0 {
+        if bytes == 0 || !space::may_reserve(file, bytes) {
             return Ok(());
         }
         // The size of a zero-filled file shows how far the fill came.
@@ -81,7 +83,7 @@ impl SegmentSpec {
             false => FallocateFlags::empty(),
         };
         match rustix::fs::fallocate(file, flags, 0, bytes) {
-            Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSPC) => Ok(()),
+            Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSPC | Errno::DQUOT) => Ok(()),
             Err(error) => Err(error.into()),
         }
     }

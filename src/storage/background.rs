@@ -98,7 +98,7 @@ impl PartitionLog {
         }
         while let Some(result) = self.segments.background.queue.take_result() {
             match result.map_err(|error| self.health.fail(error))? {
-                Done::Nothing | Done::Deleted => {}
+                Done::Nothing => {}
                 Done::Unblocked => self.segments.background.barriers -= 1,
                 Done::Recycled(spare) => self.segments.spare = Some(spare),
                 Done::Restarted => {

@@ -2,12 +2,13 @@
 
 use std::fs;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use uuid::Uuid;
 
-use super::segment::list_names;
-use super::{PartitionLog, StorageError, device};
+use super::checkpoint::TEMPORARY_SUFFIX;
+use super::segment::{list_names, list_segments, remove_if_there, remove_segment, segment_path};
+use super::{PartitionLog, StorageError, device, space};
 use crate::engine::Io;
 
 /// Suffix of a directory that is being removed. A partition's directory ends in digits.
@@ -30,26 +31,46 @@ impl PartitionLog {
 
 /// Removes the log in `directory`, if there is one; atomic under a crash.
 pub(crate) fn remove_log(directory: &Path) -> Result<(), StorageError> {
-    let renamed = directory.with_file_name(format!("{}{DELETED_SUFFIX}", Uuid::new_v4().simple()));
-    match fs::rename(directory, &renamed) {
-        Err(error) if error.kind() != ErrorKind::NotFound => {
-            return Err(StorageError::io("delete", directory)(error));
-        }
-        _ => device::sync_parent(directory)?,
-    }
+    let renamed = rename_deleted(directory)?;
+    device::sync_parent(directory)?;
     remove_directory(&renamed)
 }
 
-/// Finishes the deletions that a crash interrupted.
+/// Frees the name `directory`, and gives the path to remove once its parent has been synced.
+///
+/// On a full disk the new name may not fit. Segments then go first, the newest first, so that a
+/// crash leaves a shorter log.
+pub(super) fn rename_deleted(directory: &Path) -> Result<PathBuf, StorageError> {
+    let renamed = directory.with_file_name(format!("{}{DELETED_SUFFIX}", Uuid::new_v4().simple()));
+    loop {
+        match fs::rename(directory, &renamed) {
+            Err(error) if space::is_full(&error) => match list_segments(directory)?.pop() {
+                Some(last) => remove_segment(&segment_path(directory, last))?,
+                None => return remove_directory(directory).map(|()| renamed),
+            },
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                return Err(StorageError::io("delete", directory)(error));
+            }
+            _ => return Ok(renamed),
+        }
+    }
+}
+
+/// Finishes the deletions that a crash interrupted, and removes the trial files that it left.
 pub(super) fn remove_leftovers(data_directory: &Path) -> Result<(), StorageError> {
     // After a killed process the renames may not be durable yet.
     device::sync_directory(data_directory)?;
-    let names = list_names(data_directory)?;
-    let mut leftovers = names.iter().filter(|name| name.ends_with(DELETED_SUFFIX));
-    leftovers.try_for_each(|name| remove_directory(&data_directory.join(name)))
+    for name in list_names(data_directory)? {
+        if name.ends_with(DELETED_SUFFIX) {
+            remove_directory(&data_directory.join(name))?;
+        } else if name.starts_with(device::TRIAL_PREFIX) && name.ends_with(TEMPORARY_SUFFIX) {
+            remove_if_there(&data_directory.join(name))?;
+        }
+    }
+    Ok(())
 }
 
-fn remove_directory(directory: &Path) -> Result<(), StorageError> {
+pub(super) fn remove_directory(directory: &Path) -> Result<(), StorageError> {
     // The preparer may create one more file while the first pass runs.
     match fs::remove_dir_all(directory).or_else(|_| fs::remove_dir_all(directory)) {
         Err(error) if error.kind() != ErrorKind::NotFound => {

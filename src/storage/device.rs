@@ -14,10 +14,13 @@ use crate::engine::passes_page_cache;
 use crate::types::DurabilityMode;
 
 use super::aligned::MEMORY_ALIGNMENT_BYTES;
-use super::{StorageError, substitute};
+use super::{StorageError, space, substitute};
 
 /// Assumed where the device behind a directory is unknown: what today's disks use inside.
 const PHYSICAL_BLOCK_BYTES_ASSUMED: usize = 4096;
+
+/// Of the files that O_DIRECT is checked with.
+pub(super) const TRIAL_PREFIX: &str = "direct-check-";
 
 /// `statfs` types that are named in messages.
 const FILE_SYSTEMS_IN_MEMORY: [(u64, &str); 2] = [(0x0102_1994, "tmpfs"), (0x8584_58f6, "ramfs")];
@@ -47,7 +50,7 @@ pub(super) fn block_bytes(directory: &Path, mode: DurabilityMode) -> Result<usiz
         return Ok(disk.block_bytes());
     }
     // Shards may check the same directory at the same time.
-    let trial = format!("direct-check-{}.tmp", uuid::Uuid::new_v4().simple());
+    let trial = format!("{TRIAL_PREFIX}{}.tmp", uuid::Uuid::new_v4().simple());
     let direct = direct_io(&directory.join(trial))?;
     direct.map(|direct| direct.block_bytes).map_err(|reason| StorageError::DirectUnavailable {
         directory: directory.to_path_buf(),
@@ -60,7 +63,7 @@ pub(super) fn block_bytes(directory: &Path, mode: DurabilityMode) -> Result<usiz
 /// reaches no device there. The one check of everybody who writes directly, since the flag, and even
 /// a stated alignment, prove nothing: a trial write is looked for in the page cache.
 ///
-/// Errors: the trial file could not be made, looked at or removed.
+/// Errors: the trial file could not be made, looked at or removed, or the disk is full.
 pub fn direct_io(trial: &Path) -> Result<Result<DirectIo, String>, StorageError> {
     // A plain open first, so that a full or read-only disk is not blamed on O_DIRECT.
     File::create(trial).map_err(StorageError::io("create a file to check O_DIRECT with", trial))?;
@@ -195,6 +198,9 @@ fn check_direct(path: &Path) -> Result<Result<DirectIo, String>, StorageError> {
         match passes_page_cache(&file, block_bytes) {
             Ok(true) => {}
             Ok(false) => return Ok(Err(buffered_reason(&file))),
+            Err(error) if space::is_full(&error) => {
+                return Err(StorageError::io("write the file to check O_DIRECT with", path)(error));
+            }
             Err(error) => return Ok(Err(format!("a trial write failed ({error})"))),
         }
     }

@@ -149,6 +149,11 @@ impl StorageError {
         let path = path.to_path_buf();
         move |source| StorageError::Io { action, path, source }
     }
+
+    /// Whether the call may succeed once space has been freed.
+    pub(super) fn is_disk_full(&self) -> bool {
+        matches!(self, StorageError::Io { source, .. } if super::space::is_full(source))
+    }
 }
 
 /// The whole chain of causes in one line.

@@ -15,7 +15,7 @@
 //! | `segments` layout | `write`, `commit`, `flushing`, `submit`, `mode` |
 //! | `journal` layout | `journaled`, `journal`, `shard` |
 //! | rolling and shortening | `segments`, `segment`, `cut`, `retention`, `delete`, `unwritten` |
-//! | background threads | `background`, `queue`, `tasks`, `preparer`, `allocation`, `reclaim`, `recycle` |
+//! | background threads | `background`, `queue`, `tasks`, `preparer`, `allocation`, `space`, `reclaim`, `recycle` |
 //! | start and stop | `open`, `recovery`, `scan`, `rest`, `close`, `stored_files`, `versions` |
 //! | small files | `index`, `checkpoint`, `log_start`, `producer_state` |
 
@@ -55,6 +55,7 @@ mod scan;
 mod segment;
 mod segments;
 mod shard;
+mod space;
 mod stored;
 mod stored_files;
 mod submit;

@@ -46,6 +46,8 @@ pub(super) struct Segments {
     /// Those whose file was not ready for their first write.
     pub(super) stall_count: u64,
     is_stalled: bool,
+    /// `order` repeats one that failed.
+    is_reordered: bool,
 }
 
 impl Segments {
@@ -70,6 +72,7 @@ impl Segments {
             begun_count: 0,
             stall_count: 0,
             is_stalled: false,
+            is_reordered: false,
         }
     }
 
@@ -146,7 +149,13 @@ impl Segments {
             self.note_stall();
             return Ok(None);
         }
-        self.order.take().and_then(|order| order.take()).transpose()
+        let prepared = self.order.take().and_then(|order| order.take()).transpose();
+        self.is_reordered = prepared.is_err() && !self.is_reordered;
+        if self.is_reordered {
+            // It may have failed long ago, on a disk that was full then.
+            return self.take_prepared(at);
+        }
+        prepared
     }
 
     fn note_stall(&mut self) {

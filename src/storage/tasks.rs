@@ -15,7 +15,7 @@ use super::queue::Executor;
 use super::reclaim::Reclaimer;
 use super::recycle::Spare;
 use super::segment::{find_batch, index_path, remove_if_there, remove_segment, segment_path};
-use super::{StorageError, checkpoint, delete, device, producer_state};
+use super::{StorageError, checkpoint, device, producer_state};
 use crate::measure::storage::{Counter, StorageCounters};
 use crate::record::Producers;
 use crate::types::{LeaderEpoch, Offset, TopicId};
@@ -67,8 +67,6 @@ pub(super) enum Task {
         /// With whether the file may be recycled.
         expired: Vec<(Offset, bool)>,
     },
-    /// Removes the directory.
-    Delete,
 }
 
 /// A rolled segment to be synced and indexed, so that recovery need not scan it.
@@ -114,7 +112,6 @@ pub(super) enum Done {
     Sealed(Offset),
     Written,
     Synced,
-    Deleted,
 }
 
 /// The background side of one log.
@@ -197,10 +194,6 @@ impl Executor for LogFiles {
             Task::AdvanceStart { start, unsealed, expired } => {
                 self.advance_start(start, &unsealed, &expired)
             }
-            Task::Delete => {
-                self.writing = None;
-                delete::remove_log(&self.directory).map(|()| Done::Deleted)
-            }
         }
     }
 }
@@ -279,6 +272,11 @@ impl LogFiles {
         }
         self.writing = Some((segment, file));
         Ok(())
+    }
+
+    /// Closes the segment that was written last. [`Task::Sync`] does not cover it any more.
+    pub(super) fn close_segment(&mut self) {
+        self.writing = None;
     }
 
     /// Earlier segments were sealed before this one was written.

@@ -7,14 +7,27 @@ use std::fs;
 
 use super::background::Gate;
 use super::queue::Executor;
+use super::space::{self, Promise};
 use super::tasks::Task;
 use super::{PartitionLog, StorageError};
+use crate::types::Preparation;
 
 impl PartitionLog {
     /// Whether it has files. One that has none takes its first record only after
     /// [`PartitionLog::make_files`], which [`PartitionLog::append`] calls if nobody else did.
     pub fn has_files(&self) -> bool {
         self.has_files
+    }
+
+    /// Whether the disk has space for [`PartitionLog::make_files`], beside the logs that are being
+    /// created.
+    pub(crate) fn has_space_for_files(&self) -> bool {
+        self.directory().parent().is_none_or(|it| space::admits_log(it, self.first_fill_bytes()))
+    }
+
+    fn first_fill_bytes(&self) -> u64 {
+        let spec = self.segments.spec;
+        if spec.preparation == Preparation::ZeroFill { spec.capacity_bytes } else { 0 }
     }
 
     /// Makes directory and first segment, if they are not there yet. A log from
@@ -43,6 +56,7 @@ impl PartitionLog {
         segments.active_mut().allocated_bytes = segments.spec.allocation(0);
         segments.begun_count += 1;
         self.has_files = true;
+        self.writes.promise = Some(Promise::new(self.first_fill_bytes()));
         Ok(())
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::checkpoint::{EPOCHS_FILE, METADATA_FILE, RECOVERY_POINT_FILE};
 use super::close::CLEAN_SHUTDOWN_FILE;
-use super::journal::location;
+use super::journal::location::Location;
 use super::segment::list_names;
 use super::{StorageError, index, is_log, log_start, producer_state};
 use crate::types::Format;
@@ -22,12 +22,15 @@ const TEXT_FILES: [&str; 6] = [
 ];
 
 /// Checks every log and journal of a broker. Only reads.
-pub(crate) fn check_versions(data_directory: &Path) -> Result<(), StorageError> {
+pub(crate) fn check_versions(
+    data_directory: &Path,
+    journal_directory: Option<&Path>,
+) -> Result<(), StorageError> {
     // Whoever claims the directory reports what is wrong with it.
     let Ok(names) = list_names(data_directory) else { return Ok(()) };
     let logs = names.iter().map(|name| data_directory.join(name));
     logs.filter(|directory| is_log(directory)).try_for_each(|log| check_log(&log))?;
-    location::check_versions(data_directory)
+    Location::find(data_directory, journal_directory)?.check_versions()
 }
 
 pub(super) fn check_log(directory: &Path) -> Result<(), StorageError> {

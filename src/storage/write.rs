@@ -20,6 +20,7 @@ use super::flushing::Flushing;
 use super::log::LogStats;
 use super::mode::Plan;
 use super::segments::Segments;
+use super::space::Promise;
 use super::submit::Engine;
 use super::tail::Tail;
 use super::tail_chunk::{GroupBytes, LogPosition};
@@ -43,6 +44,8 @@ pub(super) struct Writes {
     undurable_bytes: usize,
     /// But for what is said of segments.
     pub(super) stats: LogStats,
+    /// Of a new log, until its first write.
+    pub(super) promise: Option<Promise>,
 }
 
 impl Writes {
@@ -57,6 +60,7 @@ impl Writes {
             durable_offset: end,
             undurable_bytes: 0,
             stats: LogStats::default(),
+            promise: None,
         }
     }
 
@@ -91,6 +95,7 @@ impl Writes {
     pub(super) fn count(&mut self, group: &GroupBytes) {
         let payload_bytes = group.payload_bytes as u64;
         let padding_bytes = group.data.len() as u64 - payload_bytes;
+        self.promise = None;
         self.stats.groups += 1;
         self.stats.payload_bytes += payload_bytes;
         self.stats.padding_bytes += padding_bytes;

@@ -49,8 +49,8 @@ impl host::Log for Log {
             return Ok(false);
         }
         // The files are created in the background, where a failure ends the broker.
-        if let Some(remedy) = self.log.directory().parent().and_then(room::full_disk) {
-            self.refuse(&remedy);
+        if !self.log.has_files() && !self.log.has_space_for_files() {
+            self.refuse(&room::full_disk());
             return Ok(false);
         }
         self.log.make_files()?;

@@ -114,7 +114,7 @@ pub enum BrokerError {
 /// `stops_with_input`. Prints one JSON line with its address once it listens.
 pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerError> {
     storage::validate(&config.log)?;
-    storage::check_versions(&config.data_dir)?;
+    storage::check_versions(&config.data_dir, config.storage.journal_directory.as_deref())?;
     let owner = Owner { role: "broker", node: config.node_id, cluster_id: &config.cluster_id };
     let data_directory = data_directory::claim(&config.data_dir, owner)?;
     let cpus = cpus(&config)?;

@@ -98,6 +98,25 @@ impl Process {
         Process { events, ..self }
     }
 
+    /// Completes a start that a full disk held up, and clears the way for the log.
+    fn before_open(
+        &mut self,
+        id: TopicPartition,
+        directory: &Path,
+        now: MonotonicTime,
+    ) -> Result<(), StorageError> {
+        let mut warnings = Vec::new();
+        let started = self.storage.finish_start(now, &mut warnings);
+        warnings.iter().for_each(|warning| tell(format_args!("{warning}")));
+        started?;
+        self.stored.claim(id, directory)?;
+        self.open.check_descriptors().map_err(|source| StorageError::Io {
+            action: "open the log",
+            path: directory.to_owned(),
+            source,
+        })
+    }
+
     /// Where a limit is reached, one partition is not served, and the others are; any other error
     /// means that what is stored cannot be trusted.
     fn not_served(
@@ -161,13 +180,9 @@ impl ShardEnv for Process {
             OFFSETS_TOPIC => self.config.offsets_log(),
             _ => self.config.log,
         };
-        self.stored.claim(id, &directory)?;
-        let opened = match self.open.check_descriptors() {
-            Ok(()) => self.storage.open_log(id, &directory, &config, io),
-            Err(source) => {
-                Err(StorageError::Io { action: "open the log", path: directory.clone(), source })
-            }
-        };
+        let opened = self
+            .before_open(id, &directory, io.now())
+            .and_then(|()| self.storage.open_log(id, &directory, &config, io));
         let (log, recovery) = match opened {
             Ok(opened) => opened,
             Err(error) => return self.not_served(id, &directory, error),
@@ -212,10 +227,16 @@ impl ShardEnv for Process {
     }
 
     fn delete_stored_log(&mut self, id: TopicPartition) -> Result<(), HostError> {
+        self.storage.forget_log(id);
         self.stored.delete(id)
     }
 
     fn set_stored_log_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {
+        if self.storage.awaits_space() {
+            // The journal may still hold records of it.
+            self.stored.postpone(id);
+            return Ok(());
+        }
         self.stored.set_aside(id)
     }
 

@@ -15,9 +15,6 @@ use crate::protocol::controller::{
 };
 use crate::types::{EngineKind, Preparation};
 
-/// Directory, metadata and segment: an inode and a block each.
-const NEW_LOG_FILES: u64 = 3;
-
 /// What connections take of the files that this process may have open.
 #[derive(Clone, Copy, Debug)]
 struct Connections {
@@ -162,20 +159,12 @@ pub(super) fn remedy(error: &io::Error) -> Option<String> {
             "the host has no file to open left: raise fs.file-max and restart the broker"
                 .to_owned(),
         ),
-        libc::ENOSPC | libc::EDQUOT => Some(
-            "the disk of data_dir is full: free space, or move data_dir to a larger disk, and \
-             restart the broker"
-                .to_owned(),
-        ),
+        libc::ENOSPC | libc::EDQUOT => Some(format!("{}, and restart the broker", full_disk())),
         _ => None,
     }
 }
 
-/// What to do about it, if the file system of `directory` has no space for a new log.
-pub(super) fn full_disk(directory: &std::path::Path) -> Option<String> {
-    let space = statvfs(directory).ok()?;
-    // File systems without a limit state a size of zero.
-    let is_full = (space.f_blocks > 0 && space.f_bavail < NEW_LOG_FILES)
-        || (space.f_files > 0 && space.f_favail < NEW_LOG_FILES);
-    remedy(&io::Error::from_raw_os_error(libc::ENOSPC)).filter(|_| is_full)
+/// What to do about a disk that has no space for a new log.
+pub(super) fn full_disk() -> &'static str {
+    "the disk of data_dir is full: free space, or move data_dir to a larger disk"
 }

@@ -12,7 +12,7 @@ use crate::storage::aligned::Chunk;
 use crate::storage::allocation::{PIECE_BYTES, zeros};
 use crate::storage::queue::Executor;
 use crate::storage::segment::remove_if_there;
-use crate::storage::{StorageError, device, versions};
+use crate::storage::{StorageError, device, space, versions};
 
 #[derive(Debug)]
 pub(super) struct JournalFile {
@@ -60,25 +60,39 @@ impl JournalFile {
             block_bytes,
             is_closed: false,
         };
-        let temporary = path.with_extension("tmp");
-        remove_if_there(&temporary)?;
-        let file = if old.is_some() {
+        if old.is_some() {
             let file = device::open_segment(path, false, direct)?;
             // Replay has cached it in large folios, or cached what direct writes must evict.
             device::drop_clean_pages(&file);
-            file
-        } else {
-            let file = device::open_segment(&temporary, true, direct)?;
-            let filled = fill(&file, length, block_bytes, direct);
-            filled.map_err(StorageError::io("fill the journal", &temporary))?;
-            file
-        };
+            let mut journal = JournalFile { path: path.to_path_buf(), file, header };
+            journal.store(header)?;
+            return device::sync_parent(path).map(|()| journal);
+        }
+        let temporary = path.with_extension("tmp");
+        remove_if_there(&temporary)?;
+        // The disk need not have space for both.
+        remove_if_there(path)?;
+        let journal = JournalFile::create(&temporary, path, header, direct).inspect_err(|_| {
+            // The first error is the one to report, and the next start tries again.
+            let _ = fs::remove_file(&temporary);
+        })?;
+        device::sync_parent(path).map(|()| journal)
+    }
+
+    fn create(
+        temporary: &Path,
+        path: &Path,
+        header: Header,
+        direct: bool,
+    ) -> Result<JournalFile, StorageError> {
+        let (file, length) =
+            (device::open_segment(temporary, true, direct)?, RING_START + header.ring_bytes);
+        let filled = space::require(&file, length)
+            .and_then(|()| fill(&file, length, header.block_bytes, direct));
+        filled.map_err(StorageError::io("fill the journal", path))?;
         let mut journal = JournalFile { path: path.to_path_buf(), file, header };
         journal.store(header)?;
-        if old.is_none() {
-            fs::rename(&temporary, path).map_err(StorageError::io("name the journal", path))?;
-        }
-        device::sync_parent(path)?;
+        fs::rename(temporary, path).map_err(StorageError::io("name the journal", path))?;
         Ok(journal)
     }
 

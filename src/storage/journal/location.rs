@@ -1,89 +1,209 @@
-//! Where a broker's journals are.
+//! Where a broker's journals are, and whether they are its own.
 //!
 //! By default they are in `journal` within the data directory. Elsewhere they get a directory with
-//! a random name, and the data directory's `journal-location` (version, path) points to it. So
-//! they are found after the setting has changed, and are never replayed into another broker's logs.
+//! a random name. The data directory's `journal-location` points to it, so they are found after the
+//! setting has changed. Its `owner` points back, so a copy of the data directory does not take them
+//! over. Both files hold a version and a path.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use uuid::Uuid;
 
 use super::file::JournalFile;
-use crate::storage::checkpoint::{self, Lines};
+use super::marker::Marker;
+use crate::storage::checkpoint::{self, Lines, TEMPORARY_SUFFIX};
 use crate::storage::open::make_directory;
 use crate::storage::segment::{list_names, remove_if_there};
 use crate::storage::{StorageError, device, versions};
 
 const LOCATION_FILE: &str = "journal-location";
+const OWNER_FILE: &str = "owner";
 const DEFAULT_DIRECTORY: &str = "journal";
 const SUFFIX: &str = ".journal";
 
-/// The directory that the last start used, or would have.
-fn current(data_directory: &Path) -> Result<PathBuf, StorageError> {
-    let path = data_directory.join(LOCATION_FILE);
-    versions::check_text(&path)?;
-    let Some(text) = checkpoint::read(&path)? else {
-        return Ok(data_directory.join(DEFAULT_DIRECTORY));
-    };
-    let mut lines = Lines::new(&path, &text);
-    lines.literal("0")?;
-    let expected = "an existing directory: mount the journal's device, or delete this file to start \
-                    without the records that only the journal holds";
-    lines.next_with(expected, |line| Some(PathBuf::from(line)).filter(|path| path.is_dir()))
+/// Journals are changed only by their owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Owner {
+    ThisBroker,
+    /// The data directory of which this one is a copy.
+    Another,
+    /// Release ce0d03a recorded none, and the directory is not where the settings say.
+    Unknown,
 }
 
 /// The journals that the last start left.
-pub(super) fn existing(data_directory: &Path) -> Result<Vec<PathBuf>, StorageError> {
-    let directory = current(data_directory)?;
-    let names = list_names(&directory)?.into_iter().filter(|name| name.ends_with(SUFFIX));
-    Ok(names.map(|name| directory.join(name)).collect())
+#[derive(Debug)]
+pub(in crate::storage) struct Location {
+    data_directory: PathBuf,
+    /// The setting `journal_directory`, absolute.
+    parent: Option<PathBuf>,
+    /// What `journal-location` says.
+    stored: Option<PathBuf>,
+    pub(super) directory: PathBuf,
+    pub(super) owner: Owner,
 }
 
-/// Refuses journals of a newer format; changes nothing.
-pub(in crate::storage) fn check_versions(data_directory: &Path) -> Result<(), StorageError> {
-    existing(data_directory)?.iter().try_for_each(|path| JournalFile::open(path).map(drop))
+impl Location {
+    /// Changes nothing. Journals that were copied or moved to `parent` are found there.
+    pub(in crate::storage) fn find(
+        data_directory: &Path,
+        parent: Option<&Path>,
+    ) -> Result<Location, StorageError> {
+        let file = data_directory.join(LOCATION_FILE);
+        let mut location = Location {
+            data_directory: data_directory.to_path_buf(),
+            parent: parent.map(absolute).transpose()?,
+            stored: load_path(&file)?,
+            directory: data_directory.join(DEFAULT_DIRECTORY),
+            owner: Owner::ThisBroker,
+        };
+        let Some(stored) = location.stored.clone() else { return Ok(location) };
+        let copied = location.parent.as_ref().zip(stored.file_name());
+        let copied = copied.map(|(parent, name)| parent.join(name)).filter(|it| it.is_dir());
+        let is_own = stored.is_dir() && location.owner_of(&stored) == Owner::ThisBroker;
+        location.directory = copied.filter(|_| !is_own).unwrap_or(stored);
+        location.owner = location.owner_of(&location.directory);
+        if location.directory.is_dir() {
+            return Ok(location);
+        }
+        let problem = format!(
+            "`{}` is not an existing directory: mount the journal's device, or delete this file to \
+             start without the records that only the journal holds",
+            location.directory.display()
+        );
+        Err(StorageError::Checkpoint { path: file, line: 2, problem })
+    }
+
+    /// A data directory that was moved, or no longer points to `directory`, has no claim to it.
+    fn owner_of(&self, directory: &Path) -> Owner {
+        let Ok(Some(owner)) = load_path(&directory.join(OWNER_FILE)) else {
+            return if self.is_in_parent(directory) { Owner::ThisBroker } else { Owner::Unknown };
+        };
+        let claimed = load_path(&owner.join(LOCATION_FILE)).ok().flatten();
+        let is_claimed = claimed.is_some_and(|claimed| is_same(&claimed, directory));
+        match is_claimed && !is_same(&owner, &self.data_directory) {
+            true => Owner::Another,
+            false => Owner::ThisBroker,
+        }
+    }
+
+    fn is_in_parent(&self, directory: &Path) -> bool {
+        self.parent.as_deref().zip(directory.parent()).is_some_and(|(a, b)| is_same(a, b))
+    }
+
+    fn files(&self, suffix: &str) -> Result<Vec<PathBuf>, StorageError> {
+        let names = list_names(&self.directory)?.into_iter().filter(|name| name.ends_with(suffix));
+        Ok(names.map(|name| self.directory.join(name)).collect())
+    }
+
+    pub(super) fn journals(&self) -> Result<Vec<PathBuf>, StorageError> {
+        self.files(SUFFIX)
+    }
+
+    /// Refuses journals of a newer format; changes nothing.
+    pub(in crate::storage) fn check_versions(&self) -> Result<(), StorageError> {
+        versions::check_text(&self.directory.join(OWNER_FILE))?;
+        self.journals()?.iter().try_for_each(|path| JournalFile::open(path).map(drop))
+    }
+
+    /// Removes what an interrupted start left.
+    pub(in crate::storage) fn remove_temporary_files(&self) -> Result<(), StorageError> {
+        if self.owner != Owner::ThisBroker {
+            return Ok(());
+        }
+        self.files(TEMPORARY_SUFFIX)?.iter().try_for_each(|path| remove_if_there(path))
+    }
+
+    /// Durably declares that no journal holds anything.
+    pub(in crate::storage) fn remove_markers(&self) -> Result<(), StorageError> {
+        let markers = Marker::list(&self.data_directory)?;
+        markers.iter().try_for_each(Marker::remove)?;
+        if markers.is_empty() { Ok(()) } else { device::sync_directory(&self.data_directory) }
+    }
+
+    /// Paths for `count` journals where the settings want them. Removes this broker's others, which
+    /// must have been replayed.
+    pub(in crate::storage) fn assign(
+        &self,
+        count: usize,
+        warnings: &mut Vec<String>,
+    ) -> Result<Vec<PathBuf>, StorageError> {
+        let (old, is_own) = (&self.directory, self.owner == Owner::ThisBroker);
+        let is_kept = is_own && self.stored.is_some() && self.is_in_parent(old);
+        let external = self.parent.as_ref().filter(|_| count > 0).map(|parent| match is_kept {
+            true => old.clone(),
+            false => parent.join(format!("journal-{}", Uuid::new_v4().simple())),
+        });
+        let directory = external.clone().unwrap_or(self.data_directory.join(DEFAULT_DIRECTORY));
+        let path = |shard| directory.join(format!("shard-{shard}{SUFFIX}"));
+        let paths: Vec<PathBuf> = (0..count).map(path).collect();
+        for unused in self.journals()?.iter().filter(|path| is_own && !paths.contains(path)) {
+            remove_if_there(unused)?;
+        }
+        if count > 0 {
+            make_directory(&directory)?;
+        }
+        self.point_to(external.as_deref())?;
+        if !is_own {
+            warnings.push(format!(
+                "{}: left as it is, since it {} to the data directory of which this one is a copy; \
+                 this broker no longer uses it",
+                old.display(),
+                if self.owner == Owner::Another { "belongs" } else { "may belong" },
+            ));
+        } else if directory != *old || count == 0 {
+            remove_empty(old);
+        }
+        Ok(paths)
+    }
+
+    /// Writes only what has changed, which an ordinary start on a full disk relies on.
+    fn point_to(&self, external: Option<&Path>) -> Result<(), StorageError> {
+        let file = self.data_directory.join(LOCATION_FILE);
+        let Some(directory) = external else {
+            remove_if_there(&file)?;
+            return self.stored.as_ref().map_or(Ok(()), |_| device::sync_parent(&file));
+        };
+        let stored = store_path(&directory.join(OWNER_FILE), &absolute(&self.data_directory)?)
+            .and_then(|()| store_path(&file, directory));
+        if stored.is_err() && load_path(&file)?.is_none_or(|it| it != directory) {
+            remove_empty(directory);
+        }
+        stored
+    }
 }
 
-/// Paths for `count` journals below `parent`, or in the data directory. Removes all others, which
-/// must have been replayed.
-pub(in crate::storage) fn assign(
-    data_directory: &Path,
-    parent: Option<&Path>,
-    count: usize,
-) -> Result<Vec<PathBuf>, StorageError> {
-    let (old, default) = (current(data_directory)?, data_directory.join(DEFAULT_DIRECTORY));
-    let directory = match parent.filter(|_| count > 0) {
-        None => default.clone(),
-        Some(parent) => {
-            let absolute = std::path::absolute(parent);
-            let parent = absolute.map_err(StorageError::io("resolve the path", parent))?;
-            match old.parent() == Some(&parent) {
-                true => old.clone(),
-                false => parent.join(format!("journal-{}", Uuid::new_v4().simple())),
-            }
-        }
-    };
-    let path = |shard| directory.join(format!("shard-{shard}{SUFFIX}"));
-    let paths: Vec<PathBuf> = (0..count).map(path).collect();
-    for unused in existing(data_directory)?.iter().filter(|path| !paths.contains(path)) {
-        remove_if_there(unused)?;
+/// Removes a directory of journals unless it holds one, or anything else.
+fn remove_empty(directory: &Path) {
+    if list_names(directory).is_ok_and(|names| names.iter().all(|name| name == OWNER_FILE)) {
+        let _ = fs::remove_file(directory.join(OWNER_FILE));
+        let _ = fs::remove_dir(directory);
     }
-    if count > 0 {
-        make_directory(&directory)?;
+}
+
+fn load_path(file: &Path) -> Result<Option<PathBuf>, StorageError> {
+    versions::check_text(file)?;
+    let Some(text) = checkpoint::read(file)? else { return Ok(None) };
+    let mut lines = Lines::new(file, &text);
+    lines.literal("0")?;
+    lines.next_with("a path", |line| Some(PathBuf::from(line))).map(Some)
+}
+
+fn store_path(file: &Path, path: &Path) -> Result<(), StorageError> {
+    if !load_path(file).is_ok_and(|stored| stored.as_deref() == Some(path)) {
+        checkpoint::replace(file, format!("0\n{}\n", path.display()).as_bytes())?;
     }
-    if directory != old {
-        let location = data_directory.join(LOCATION_FILE);
-        if directory == default {
-            remove_if_there(&location)?;
-        } else {
-            checkpoint::replace(&location, format!("0\n{}\n", directory.display()).as_bytes())?;
-        }
-        device::sync_directory(data_directory)?;
-    }
-    if directory != old || count == 0 {
-        // Stays if it holds anything else.
-        let _ = fs::remove_dir(old);
-    }
-    Ok(paths)
+    device::sync_parent(file)
+}
+
+fn absolute(path: &Path) -> Result<PathBuf, StorageError> {
+    std::path::absolute(path).map_err(StorageError::io("resolve the path", path))
+}
+
+/// Whether both exist and are one file.
+fn is_same(a: &Path, b: &Path) -> bool {
+    let identity = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
+    identity(a).is_some_and(|it| Some(it) == identity(b))
 }

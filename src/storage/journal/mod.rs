@@ -3,12 +3,15 @@
 //! A group is written at once when the journal is idle; what arrives meanwhile forms the next.
 //! Space is reused behind the last checkpoint, and a full journal holds groups back.
 //!
-//! `format` has the bytes, `file` the blocking operations, `location` the directory, and `replay`
-//! the recovery. Checkpoints are driven by `shard`.
+//! `format` has the bytes, `file` the blocking operations, `location` the directory, `marker` which
+//! journals a start must find, and `replay` with `effect` the recovery. Checkpoints are driven by
+//! `shard`.
 
+mod effect;
 mod file;
 mod format;
 pub(super) mod location;
+mod marker;
 pub(super) mod replay;
 
 use std::collections::VecDeque;
@@ -20,6 +23,7 @@ use std::sync::Arc;
 use self::file::JournalFile;
 pub(super) use self::format::{Change, Entry, Mark};
 use self::format::{GROUP_HEADER_BYTES, GroupHeader, Header};
+use self::marker::Marker;
 use super::aligned::Chunk;
 use super::mode::Plan;
 use super::queue::{Notifier, Queue};
@@ -44,6 +48,7 @@ pub(super) struct NewJournal {
     header_file: JournalFile,
     /// Opened separately, so that a failed sync is reported to both.
     ring_file: File,
+    marker: Marker,
     config: LogConfig,
 }
 
@@ -51,6 +56,7 @@ impl NewJournal {
     /// Blocks. Whatever the file at `path` holds must have been replayed.
     pub(super) fn create(
         path: &Path,
+        data_directory: &Path,
         bytes: u64,
         config: &LogConfig,
     ) -> Result<NewJournal, StorageError> {
@@ -63,11 +69,19 @@ impl NewJournal {
         check_group_fits(config.message_bytes_max + block_bytes, ring_bytes, block_bytes)?;
         let header_file = JournalFile::begin(path, ring_bytes, block_bytes, direct)?;
         let ring_file = device::open_segment(path, false, direct)?;
-        Ok(NewJournal { path: path.to_path_buf(), header_file, ring_file, config: *config })
+        let marker = Marker::new(data_directory, path, header_file.header.incarnation);
+        marker.create()?;
+        Ok(NewJournal { path: path.to_path_buf(), header_file, ring_file, marker, config: *config })
+    }
+
+    /// Blocks.
+    pub(super) fn close(mut self) -> Result<(), StorageError> {
+        self.header_file.close()?;
+        self.marker.remove()
     }
 
     pub(super) fn start(self, preparer: &Preparer, io: &mut dyn Io) -> Journal {
-        let NewJournal { path, header_file, ring_file, config } = self;
+        let NewJournal { path, header_file, ring_file, marker, config } = self;
         let header = header_file.header;
         let group_bytes = GROUP_BYTES_MAX.min(header.ring_bytes / 8) as usize;
         let group_bytes = group_bytes.next_multiple_of(header.block_bytes);
@@ -78,6 +92,7 @@ impl NewJournal {
         };
         Journal {
             path,
+            marker,
             file: io.register_file(ring_file.into(), config.durability.is_direct()),
             headers: preparer.queue(header_file, Some(Notifier { log: None, waker: io.waker() })),
             preparer: preparer.clone(),
@@ -117,6 +132,7 @@ struct Submitted {
 #[derive(Debug)]
 pub(super) struct Journal {
     path: PathBuf,
+    marker: Marker,
     file: FileId,
     headers: Arc<Queue<JournalFile>>,
     preparer: Preparer,
@@ -263,6 +279,7 @@ impl Journal {
     /// Blocks. The logs' files durably hold everything.
     pub(super) fn close(self, io: &mut dyn Io) -> Result<(), StorageError> {
         io.close_file(self.file);
-        self.headers.drain().close()
+        self.headers.drain().close()?;
+        self.marker.remove()
     }
 }

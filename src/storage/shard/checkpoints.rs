@@ -55,7 +55,7 @@ pub(super) struct Progress {
     pub(super) durable: Mark,
     /// From 0 to 1; 1 also for an idle shard.
     pub(super) usage: f64,
-    /// The directory of a deleted log is still there.
+    /// The directory of a deleted log is still there, and lacks entries or has a successor.
     pub(super) is_deleting: bool,
     pub(super) is_syncing_file_system: bool,
 }
@@ -83,12 +83,14 @@ impl Checkpoints {
         !was_queued
     }
 
-    pub(super) fn deleted(&mut self, log: TopicPartition) {
-        self.dirty.remove(&log);
+    /// Gives whether the journal has entries that the log's files have not taken over.
+    pub(super) fn deleted(&mut self, log: TopicPartition) -> bool {
+        let mut is_behind = self.dirty.remove(&log).is_some();
         if let Some(running) = &mut self.running {
-            running.waiting.remove(&log);
-            running.syncing.remove(&log);
+            is_behind |= running.waiting.remove(&log);
+            is_behind |= running.syncing.remove(&log).is_some();
         }
+        is_behind
     }
 
     /// Pushes the logs whose turn has come to `ready`.

@@ -6,28 +6,30 @@
 mod checkpoints;
 mod deletions;
 mod file_system;
+mod startup;
 
 use std::collections::VecDeque;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crossbeam::channel::{Receiver, Sender, unbounded};
 
 use self::checkpoints::{Checkpoints, LOGS_PER_SHARED_SYNC, Progress, Step};
-use self::deletions::Deletions;
-use self::file_system::{FileSystem, FileSystemSyncs};
+use self::deletions::{Deletion, Deletions};
+use self::file_system::FileSystemSyncs;
+use self::startup::{Started, Startup};
 use super::aligned::Pool;
 use super::allocation::SegmentSpec;
-use super::journal::{Change, Entry, Journal, NewJournal, location, replay};
+use super::journal::{Change, Entry, Journal};
 use super::open::{LogOptions, segment_spec};
-use super::queue::Notifier;
-use super::{PartitionLog, Preparer, Recovery, StorageError, delete, device, validate};
+use super::queue::{Notifier, lock};
+use super::{PartitionLog, Preparer, Recovery, StorageError, device, validate};
 use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
 use crate::engine::{Io, OperationId};
-use crate::types::{DurabilityMode, LogLayout, MonotonicTime, Offset, Preparation, TopicPartition};
+use crate::types::{DurabilityMode, MonotonicTime, Offset, Preparation, TopicPartition};
 
 /// What fallocate reserves for a log's first records.
 const FIRST_ALLOCATION_BYTES: u64 = 1 << 20;
@@ -49,40 +51,34 @@ pub(crate) struct StorageOptions<'a> {
 
 impl StorageOptions<'_> {
     /// Replays the journals and gives each shard's storage, with a line for each damage found.
-    /// Blocks.
+    /// Blocks. On a full disk, [`ShardStorage::open_log`] tries again, and fails while it stays full.
     pub(crate) fn open(&self) -> Result<(Vec<ShardStorage>, Vec<String>), StorageError> {
-        let StorageOptions { data_directory, log, storage, shards, preparer, .. } = *self;
-        let mode = log.durability;
-        let direct_block_bytes =
-            mode.is_direct().then(|| device::block_bytes(data_directory, mode)).transpose()?;
-        delete::remove_leftovers(data_directory)?;
-        let damages = replay::replay_all(data_directory, log, preparer)?;
-        let count = if storage.layout.under(mode) == LogLayout::Journal { shards } else { 0 };
-        let paths = location::assign(data_directory, storage.journal_directory.as_deref(), count)?;
+        let startup = Arc::new(Mutex::new(Startup::begin(self)?));
         let shard = |index: usize| {
-            let create =
-                |path: &std::path::PathBuf| NewJournal::create(path, storage.journal_bytes, log);
             let (notify, notified) = unbounded();
-            Ok(ShardStorage {
-                config: storage.clone(),
-                mode,
-                direct_block_bytes,
-                preparer: preparer.clone(),
+            let mut shard = ShardStorage {
+                config: self.storage.clone(),
+                mode: self.log.durability,
+                startup: Some((Arc::clone(&startup), index)),
+                started: Started::default(),
+                preparer: self.preparer.clone(),
                 pool: Arc::new(Pool::new(self.pool_bytes)),
                 notify,
                 notified,
-                new_journal: paths.get(index).map(create).transpose()?,
                 journal: None,
-                file_system: if count > 0 { FileSystem::open(data_directory)? } else { None },
                 shared_syncs: None,
                 awaiting: VecDeque::new(),
                 checkpoints: Checkpoints::default(),
-                deletions: Deletions::default(),
+                deletions: None,
                 idle_at: None,
                 failure: None,
-            })
+            };
+            shard.take_started();
+            shard
         };
-        Ok(((0..shards).map(shard).collect::<Result<_, StorageError>>()?, damages))
+        let shards = (0..self.shards).map(shard).collect();
+        let warnings = lock(&startup).take_warnings();
+        Ok((shards, warnings))
     }
 }
 
@@ -90,22 +86,22 @@ impl StorageOptions<'_> {
 pub(crate) struct ShardStorage {
     config: StorageConfig,
     mode: DurabilityMode,
-    direct_block_bytes: Option<usize>,
+    /// With this shard's index, until the start is complete.
+    startup: Option<(Arc<Mutex<Startup>>, usize)>,
+    /// Its files become `journal` and `shared_syncs` with the first log, when the event loop is known.
+    started: Started,
     preparer: Preparer,
     pool: Arc<Pool>,
     /// Logs with finished background tasks.
     notify: Sender<TopicPartition>,
     notified: Receiver<TopicPartition>,
-    /// Becomes `journal` with the first log, when the event loop is known.
-    new_journal: Option<NewJournal>,
     journal: Option<Journal>,
-    /// Becomes `shared_syncs` likewise.
-    file_system: Option<FileSystem>,
     shared_syncs: Option<FileSystemSyncs>,
     /// Logs that wait for a journal group, in the order of the groups.
     awaiting: VecDeque<(u64, TopicPartition)>,
     checkpoints: Checkpoints,
-    deletions: Deletions,
+    /// From the first one on.
+    deletions: Option<Deletions>,
     /// When the journal counts as idle; `None` if it does.
     idle_at: Option<MonotonicTime>,
     /// Of a completion; reported by the next commit.
@@ -113,6 +109,41 @@ pub(crate) struct ShardStorage {
 }
 
 impl ShardStorage {
+    fn take_started(&mut self) {
+        let started = self.startup.as_ref().and_then(|(startup, index)| lock(startup).take(*index));
+        if let Some(started) = started {
+            (self.startup, self.started) = (None, started);
+        }
+    }
+
+    /// Whether a full disk has kept the start from completing: logs may lack what a journal holds.
+    pub(crate) fn awaits_space(&self) -> bool {
+        self.startup.is_some()
+    }
+
+    /// Completes such a start, and pushes a line for each damage found. Blocks.
+    pub(crate) fn finish_start(
+        &mut self,
+        now: MonotonicTime,
+        warnings: &mut Vec<String>,
+    ) -> Result<(), StorageError> {
+        if let Some((startup, _)) = &self.startup {
+            let mut startup = lock(startup);
+            let retried = startup.retry(now);
+            warnings.extend(startup.take_warnings());
+            retried?;
+        }
+        self.take_started();
+        Ok(())
+    }
+
+    /// A log that is not open is about to be removed: replay must not bring it back.
+    pub(crate) fn forget_log(&mut self, id: TopicPartition) {
+        if let Some((startup, _)) = &self.startup {
+            lock(startup).forget_log(id);
+        }
+    }
+
     /// Opens the log of `id`. Blocks only to recover an existing directory, or to zero-fill a first
     /// segment.
     pub(crate) fn open_log(
@@ -123,10 +154,11 @@ impl ShardStorage {
         io: &mut dyn Io,
     ) -> Result<(PartitionLog, Recovery), StorageError> {
         validate(config)?;
-        if let Some(journal) = self.new_journal.take() {
+        self.finish_start(io.now(), &mut Vec::new())?;
+        if let Some(journal) = self.started.journal.take() {
             self.journal = Some(journal.start(&self.preparer, io));
         }
-        if let Some(file_system) = self.file_system.take() {
+        if let Some(file_system) = self.started.file_system.take() {
             self.shared_syncs = Some(file_system.start(&self.preparer, io.waker()));
             self.checkpoints.logs_per_shared_sync = Some(LOGS_PER_SHARED_SYNC);
         }
@@ -141,10 +173,15 @@ impl ShardStorage {
             pool: Some(Arc::clone(&self.pool)),
             is_journaled: self.journal.is_some() && config.durability == self.mode,
         };
-        if self.deletions.contains(directory) {
-            self.deletions.await_directory(directory, id);
+        if let Some(deletions) = self.deletions.as_mut().filter(|it| it.contains(directory)) {
             let mut log = options.without_files();
             log.segments.background.awaits_directory = true;
+            if deletions.await_directory(directory, id) {
+                // A checkpoint may have passed the deletion, and the new log's entries must not be
+                // replayed into the old one.
+                self.journal_deletion(&log)?;
+                log.segments.background.wake();
+            }
             return Ok((log, Recovery::of_nothing()));
         }
         let (mut log, recovery) = options.open()?;
@@ -161,12 +198,12 @@ impl ShardStorage {
         config: &LogConfig,
     ) -> Result<SegmentSpec, StorageError> {
         let mode = config.durability;
-        let block_bytes = match self.direct_block_bytes {
+        let block_bytes = match self.started.direct_block_bytes {
             _ if !mode.is_direct() => 1,
             Some(known) => known,
             None => {
                 let checked = device::block_bytes(directory.parent().unwrap_or(directory), mode)?;
-                *self.direct_block_bytes.insert(checked)
+                *self.started.direct_block_bytes.insert(checked)
             }
         };
         let spec = segment_spec(config, self.config.segment_preparation(mode), block_bytes);
@@ -191,7 +228,8 @@ impl ShardStorage {
             return Ok(None);
         }
         if log.segments.background.awaits_directory {
-            log.segments.background.awaits_directory = self.deletions.contains(log.directory());
+            log.segments.background.awaits_directory =
+                self.deletions.as_ref().is_some_and(|it| it.contains(log.directory()));
         }
         let Some(journal) = self.journal.as_mut().filter(|_| log.journaled.is_some()) else {
             return log.start_writes(io, next_operation);
@@ -220,7 +258,9 @@ impl ShardStorage {
     ) -> Result<(), StorageError> {
         self.failure.take().map_or(Ok(()), Err)?;
         ready.extend(self.notified.try_iter());
-        let Some(journal) = &mut self.journal else { return self.deletions.advance(0, ready) };
+        let Some(journal) = &mut self.journal else {
+            return self.deletions.as_mut().map_or(Ok(()), |it| it.advance(0, ready));
+        };
         journal.submit(io)?;
         let (now, durable) = (io.now(), journal.durable());
         self.idle_at = match self.awaiting.is_empty() {
@@ -229,12 +269,12 @@ impl ShardStorage {
         };
         let done = self.awaiting.partition_point(|(sequence, _)| *sequence < durable.sequence);
         ready.extend(self.awaiting.drain(..done).map(|(_, id)| id));
-        self.deletions.advance(durable.sequence, ready)?;
+        self.deletions.as_mut().map_or(Ok(()), |it| it.advance(durable.sequence, ready))?;
         let progress = Progress {
             stored: journal.checkpoint(),
             durable,
             usage: if self.idle_at.is_some() { journal.usage() } else { 1.0 },
-            is_deleting: self.deletions.is_busy(),
+            is_deleting: self.deletions.as_ref().is_some_and(Deletions::has_urgent),
             is_syncing_file_system: self
                 .shared_syncs
                 .as_mut()
@@ -288,23 +328,32 @@ impl ShardStorage {
         if !log.has_files() {
             return Ok(());
         }
-        let mut sequence = None;
-        if let (Some(journal), Some(journaled)) = (&mut self.journal, &log.journaled) {
-            let (topic_id, name) = (id.topic, journaled.name.as_str());
-            let entry = Entry { topic_id, name, change: Change::Delete, batch: &[] };
-            sequence = Some(journal.append(&entry)?);
-            self.checkpoints.deleted(id);
-        }
-        self.deletions.push(log.directory(), Arc::clone(&log.segments.background.queue), sequence);
-        log.segments.background.wake();
+        let sequence = self.journal_deletion(log)?;
+        // Files that lack entries must be gone before a checkpoint drops those.
+        let is_urgent = self.checkpoints.deleted(id);
+        let (directory, background) = (log.directory().to_path_buf(), &log.segments.background);
+        let deletion = Deletion { directory, queue: Arc::clone(&background.queue), sequence };
+        let first = || Deletions::new(&self.preparer, io.waker());
+        self.deletions.get_or_insert_with(first).push(deletion, is_urgent);
+        background.wake();
         Ok(())
+    }
+
+    /// Has replay remove what is in the directory of `log`. Gives the group that says so.
+    fn journal_deletion(&mut self, log: &PartitionLog) -> Result<Option<u64>, StorageError> {
+        let (Some(journal), Some(journaled)) = (&mut self.journal, &log.journaled) else {
+            return Ok(None);
+        };
+        let (topic_id, name) = (log.topic_id, journaled.name.as_str());
+        journal.append(&Entry { topic_id, name, change: Change::Delete, batch: &[] }).map(Some)
     }
 
     /// Finishes deletions and empties the journal. Blocks. Every log must have been closed without
     /// an error.
     pub(crate) fn close(&mut self, io: &mut dyn Io) -> Result<(), StorageError> {
         self.idle_at = None;
-        self.deletions.finish()?;
+        self.deletions.as_mut().map_or(Ok(()), Deletions::finish)?;
+        self.started.journal.take().map_or(Ok(()), |unused| unused.close())?;
         self.journal.take().map_or(Ok(()), |journal| journal.close(io))
     }
 }

@@ -96,7 +96,7 @@ impl Rig {
         self.root.join(format!("topic-{index}"))
     }
 
-    fn open(&mut self, index: usize, topic: TopicId) -> Replica {
+    pub(super) fn open(&mut self, index: usize, topic: TopicId) -> Replica {
         let id = TopicPartition { topic, partition: PartitionId(index as i32) };
         let directory = self.directory(index);
         let (log, _) = self.storage.open_log(id, &directory, &self.config, &mut self.disk).unwrap();

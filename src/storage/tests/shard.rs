@@ -13,14 +13,14 @@ use crate::types::{
     DurabilityMode, KnownProducer, LeaderEpoch, LogLayout, Offset, ProducerId, TopicId,
 };
 
-const EPOCH: LeaderEpoch = LeaderEpoch(0);
+pub(super) const EPOCH: LeaderEpoch = LeaderEpoch(0);
 
-fn fsync(layout: LogLayout) -> (TempDir, Settings) {
+pub(super) fn fsync(layout: LogLayout) -> (TempDir, Settings) {
     (directory(DurabilityMode::Fsync).unwrap(), Settings::small(DurabilityMode::Fsync, layout))
 }
 
 /// Commits `count` batches to the first log, three to a segment and one to a journal block.
-fn fill(rig: &mut Rig, count: usize) -> Vec<u8> {
+pub(super) fn fill(rig: &mut Rig, count: usize) -> Vec<u8> {
     let commit = |_| {
         let batch = rig.append(0, EPOCH, &[7; 3500]);
         rig.turn([0]);
@@ -126,7 +126,7 @@ fn a_journal_elsewhere_is_replayed_after_the_setting_has_gone() {
     settings.storage.journal_directory = Some(mounted.clone());
     let written = fill(&mut Rig::start(root.path(), &settings), 2);
     fs::rename(&mounted, &unmounted).unwrap();
-    let error = check_versions(root.path()).unwrap_err().to_string();
+    let error = check_versions(root.path(), None).unwrap_err().to_string();
     assert!(error.contains("journal-location") && error.contains("mount"), "{error}");
     fs::rename(&unmounted, &mounted).unwrap();
     assert!(Rig::start(root.path(), &plain).read(0).unwrap() == written);
@@ -230,14 +230,14 @@ fn every_file_of_a_newer_version_is_refused_by_name() {
             false => *newer.iter_mut().find(|byte| **byte == b'0').unwrap() = b'9',
         }
         fs::write(&path, newer).unwrap();
-        let error = check_versions(root.path()).unwrap_err().to_string();
+        let error = check_versions(root.path(), None).unwrap_err().to_string();
         assert!(
             error.starts_with(path.to_str().unwrap()) && error.contains("version 9"),
             "{error}"
         );
         fs::write(&path, intact).unwrap();
     }
-    check_versions(root.path()).unwrap();
+    check_versions(root.path(), None).unwrap();
 }
 
 #[test]

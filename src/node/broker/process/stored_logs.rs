@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
+use std::io::ErrorKind::{QuotaExceeded, StorageFull};
 use std::path::{Path, PathBuf};
 
 use crate::host::HostError;
@@ -18,13 +19,16 @@ const STRAY_DIRECTORY: &str = "stray";
 pub(super) struct StoredLogs {
     data_dir: PathBuf,
     directories: BTreeMap<TopicPartition, PathBuf>,
+    /// Directories of unknown topics that a full disk kept from being set aside.
+    postponed: BTreeMap<PathBuf, TopicPartition>,
     has_strays: bool,
 }
 
 impl StoredLogs {
     pub(super) fn new(data_dir: &Path) -> StoredLogs {
         let has_strays = data_dir.join(STRAY_DIRECTORY).is_dir();
-        StoredLogs { data_dir: data_dir.to_owned(), directories: BTreeMap::new(), has_strays }
+        let (directories, postponed) = (BTreeMap::new(), BTreeMap::new());
+        StoredLogs { data_dir: data_dir.to_owned(), directories, postponed, has_strays }
     }
 
     /// Lists the data directory.
@@ -51,6 +55,14 @@ impl StoredLogs {
         directory: &Path,
     ) -> Result<(), StorageError> {
         self.directories.remove(&id);
+        if let Some(&other) = self.postponed.get(directory).filter(|other| **other != id) {
+            self.move_aside(other, directory).map_err(|source| StorageError::Io {
+                action: "set the log aside",
+                path: directory.to_owned(),
+                source,
+            })?;
+        }
+        self.postponed.remove(directory);
         let path = self.stray_path(id);
         if self.has_strays && path.is_dir() && !directory.exists() {
             tell(format_args!("{}: restoring from {}", directory.display(), path.display()));
@@ -62,23 +74,49 @@ impl StoredLogs {
 
     /// The log could not be opened after all.
     pub(super) fn release(&mut self, id: TopicPartition, directory: &Path) {
-        if directory.is_dir() {
+        if directory.is_dir() && !self.postponed.contains_key(directory) {
             self.directories.insert(id, directory.to_owned());
         }
     }
 
     pub(super) fn delete(&mut self, id: TopicPartition) -> Result<(), HostError> {
         let Some(directory) = self.directories.remove(&id) else { return Ok(()) };
+        self.postponed.remove(&directory);
         storage::remove_log(&directory)?;
         tell(format_args!("{}: removed, as topic {} was deleted", directory.display(), id.topic));
         Ok(())
     }
 
     pub(super) fn set_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {
-        let Some(directory) = self.directories.remove(&id) else { return Ok(()) };
+        let Some(directory) = self.directories.get(&id).cloned() else { return Ok(()) };
+        match self.move_aside(id, &directory) {
+            Err(error) if matches!(error.kind(), StorageFull | QuotaExceeded) => self.postpone(id),
+            moved => moved.map_err(failed("set aside", &directory))?,
+        }
+        Ok(())
+    }
+
+    /// Sets the log aside only once another needs its directory.
+    pub(super) fn postpone(&mut self, id: TopicPartition) {
+        let Some(directory) = self.directories.get(&id) else { return };
+        tell(format_args!(
+            "{}: the controllers do not know topic {}, and the disk is full; the directory can be \
+             removed if the topic was deleted",
+            directory.display(),
+            id.topic
+        ));
+        self.postponed.insert(directory.clone(), id);
+    }
+
+    fn move_aside(&mut self, id: TopicPartition, directory: &Path) -> io::Result<()> {
         let stray = self.stray_path(id);
-        let made = fs::create_dir_all(self.data_dir.join(STRAY_DIRECTORY));
-        made.and_then(|()| rename(&directory, &stray)).map_err(failed("set aside", &directory))?;
+        // An operator may have removed it.
+        if !directory.exists() {
+            return Ok(());
+        }
+        fs::create_dir_all(self.data_dir.join(STRAY_DIRECTORY))?;
+        rename(directory, &stray)?;
+        self.directories.remove(&id);
         tell(format_args!(
             "{}: the controllers do not know topic {}; moved to {}, which can be removed if the \
              topic was deleted",
