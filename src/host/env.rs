@@ -15,7 +15,9 @@ use crate::object_storage;
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::controller::Resources;
 use crate::storage::{Contents, SegmentSummary, StorageError};
-use crate::types::{BrokerEpoch, Flush, LeaderEpoch, MonotonicTime, Offset, TopicPartition};
+use crate::types::{
+    BrokerEpoch, Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId, TopicPartition,
+};
 
 /// See the module. One for each shard.
 pub trait ShardEnv {
@@ -331,6 +333,9 @@ pub trait Log {
     fn durable_offset(&self) -> Offset;
     /// An hour has passed: see [`crate::record::Producers::age`].
     fn age_producers(&mut self);
+    /// A log that began behind deleted records takes every unknown producer for a forgotten one.
+    /// Those with ids from `first_unissued` on are new instead.
+    fn bound_forgotten_producers(&mut self, _first_unissued: ProducerId) {}
     /// Bytes appended that are not durable yet.
     fn undurable_bytes(&self) -> usize;
     /// Bytes of memory that recent batches take.

@@ -3,6 +3,8 @@
 //! As in Kafka, each replica deletes whole segments, oldest first, and only committed ones. Unlike
 //! Kafka's, checks do not visit every log: each is checked when it has grown or something is due.
 
+mod triggers;
+
 use std::time::Duration;
 
 use super::metadata::log_policy::LogPolicy;

@@ -1,5 +1,5 @@
-//! The first record of a batch under any of Kafka's codecs. It identifies the whole batch to the
-//! measuring consumer, so the rest is not decompressed.
+//! Records under any of Kafka's codecs. The first identifies the whole batch to the measuring
+//! consumer, so the rest is not decompressed for that.
 
 use std::borrow::Cow;
 use std::io::{self, Read};
@@ -25,22 +25,40 @@ pub(crate) fn first_value(batch: &[u8]) -> Result<Option<Cow<'_, [u8]>>, BatchEr
     let (compression, body) = (header.compression()?, &batch[HEADER_BYTES..header.size_bytes]);
     let plain = match compression {
         Compression::None => return Ok(first_record(body)?.value.map(Cow::Borrowed)),
-        Compression::Gzip => read_record(flate2::bufread::MultiGzDecoder::new(body)),
-        Compression::Lz4 => read_record(lz4_flex::frame::FrameDecoder::new(body)),
-        Compression::Zstd => {
-            ruzstd::decoding::StreamingDecoder::new(body).ok().and_then(read_record)
-        }
-        Compression::Snappy if body.starts_with(XERIAL_MAGIC) => {
-            let rest = body.get(XERIAL_HEADER_BYTES..).unwrap_or_default();
-            read_record(Xerial { rest, block: io::Cursor::default() })
-        }
-        Compression::Snappy => snappy_block(body).ok(),
+        _ => decode(body, compression, read_record),
     };
     let plain = plain.ok_or(BatchError::NotCompressed { compression })?;
     Ok(first_record(&plain)?.value.map(|value| Cow::Owned(value.to_vec())))
 }
 
-fn read_record(mut decoder: impl Read) -> Option<Vec<u8>> {
+/// The records in `body`, as far as [`PLAIN_BYTES_MAX`].
+pub(super) fn decompress(body: &[u8], compression: Compression) -> Option<Vec<u8>> {
+    decode(body, compression, |decoder| {
+        let mut plain = Vec::new();
+        decoder.take(PLAIN_BYTES_MAX as u64).read_to_end(&mut plain).ok().map(|_| plain)
+    })
+}
+
+/// What `read` takes from the front of `body`, or more.
+fn decode(
+    mut body: &[u8],
+    compression: Compression,
+    read: fn(&mut dyn Read) -> Option<Vec<u8>>,
+) -> Option<Vec<u8>> {
+    match compression {
+        Compression::None => read(&mut body),
+        Compression::Gzip => read(&mut flate2::bufread::MultiGzDecoder::new(body)),
+        Compression::Lz4 => read(&mut lz4_flex::frame::FrameDecoder::new(body)),
+        Compression::Zstd => read(&mut ruzstd::decoding::StreamingDecoder::new(body).ok()?),
+        Compression::Snappy if body.starts_with(XERIAL_MAGIC) => {
+            let rest = body.get(XERIAL_HEADER_BYTES..).unwrap_or_default();
+            read(&mut Xerial { rest, block: io::Cursor::default() })
+        }
+        Compression::Snappy => snappy_block(body).ok(),
+    }
+}
+
+fn read_record(decoder: &mut dyn Read) -> Option<Vec<u8>> {
     let mut plain = vec![0; LENGTH_BYTES_MAX];
     decoder.read_exact(&mut plain).ok()?;
     let (length, used) = varint::read_i32(&plain).ok()?;
@@ -104,6 +122,21 @@ mod tests {
             (3, lz4.finish().unwrap()),
             (4, compress_to_vec(plain, CompressionLevel::Fastest)),
         ]
+    }
+
+    #[test]
+    fn an_unset_largest_timestamp_is_read_from_the_records_under_every_codec() {
+        let mut builder = BatchBuilder::default();
+        builder.start(1_000);
+        [0, 70, 30].into_iter().for_each(|delta_ms| builder.push(delta_ms, None, b"value"));
+        let plain = builder.finish();
+        for (codec, body) in encodings(&plain[HEADER_BYTES..]) {
+            let batch = [&plain[..HEADER_BYTES], &body[..]].concat();
+            let mut header = parse_batch(&plain).unwrap();
+            (header.size_bytes, header.attributes) = (batch.len(), codec.into());
+            header.max_timestamp_ms = -1;
+            assert_eq!(crate::record::largest_timestamp_ms(&batch, &header), 1_070, "{codec}");
+        }
     }
 
     #[test]

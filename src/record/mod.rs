@@ -17,6 +17,7 @@ mod compressed;
 mod error;
 mod producers;
 mod records;
+mod timestamps;
 pub mod varint;
 
 pub use batch::{
@@ -29,6 +30,7 @@ pub(crate) use compressed::first_value;
 pub use error::BatchError;
 pub use producers::Producers;
 pub use records::{Header, Headers, Record, Records, records, validate_records};
+pub(crate) use timestamps::{TIMESTAMP_AHEAD_MS_MAX, largest_timestamp_ms};
 
 #[cfg(test)]
 mod tests;

@@ -13,6 +13,9 @@ use crate::types::{KnownProducer, LastBatches, Offset, ProducerEpoch, ProducerId
 /// the day that Kafka's `producer.id.expiration.ms` gives it.
 const AGE_MAX: u8 = 24;
 
+/// As `forgotten_below`: any producer may have been forgotten.
+const UNBOUNDED: ProducerId = ProducerId(i64::MAX);
+
 /// The producers of one log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Producers {
@@ -33,7 +36,7 @@ impl Producers {
     /// Those of a log that begins at `start`, of which nothing is taken in yet. Where it does not
     /// begin with the first offset there is, others may have been before.
     pub fn starting_at(start: Offset) -> Producers {
-        let forgotten_below = ProducerId(if start > Offset::ZERO { i64::MAX } else { 0 });
+        let forgotten_below = if start > Offset::ZERO { UNBOUNDED } else { ProducerId(0) };
         Producers { known: BTreeMap::new(), end_offset: start, forgotten_below }
     }
 
@@ -56,6 +59,16 @@ impl Producers {
     /// A producer with a smaller id that is not known may have been forgotten.
     pub fn forgotten_below(&self) -> ProducerId {
         self.forgotten_below
+    }
+
+    /// Whether every unknown producer counts as forgotten, also one whose id is yet to be issued.
+    pub(crate) fn lacks_bound(&self) -> bool {
+        self.forgotten_below == UNBOUNDED
+    }
+
+    /// No id from `first_unissued` on has been issued yet, so none of those was forgotten.
+    pub(crate) fn bound_forgotten(&mut self, first_unissued: ProducerId) {
+        self.forgotten_below = self.forgotten_below.min(first_unissued);
     }
 
     /// What is remembered of each producer, by id.

@@ -48,8 +48,7 @@ pub fn records(batch: &[u8]) -> Result<Records<'_>, BatchError> {
         record_count: header.record_count,
         last_offset_delta: header.last_offset_delta,
     })?;
-    let cursor = Cursor { rest: &batch[HEADER_BYTES..header.size_bytes] };
-    Ok(Records { cursor, index: 0, count, failed: false })
+    Ok(Records::new(&batch[HEADER_BYTES..header.size_bytes], count))
 }
 
 /// Checks the records of an uncompressed produced batch: as many as claimed, offset deltas 0, 1, 2
@@ -78,6 +77,13 @@ pub struct Records<'a> {
     index: usize,
     count: usize,
     failed: bool,
+}
+
+impl<'a> Records<'a> {
+    /// Of the uncompressed bytes behind a batch header.
+    pub(super) fn new(plain: &'a [u8], count: usize) -> Records<'a> {
+        Records { cursor: Cursor { rest: plain }, index: 0, count, failed: false }
+    }
 }
 
 impl<'a> Iterator for Records<'a> {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::measure::clock;
 use crate::record;
-use crate::types::{LeaderEpoch, Offset, TopicId};
+use crate::types::{LeaderEpoch, Offset, ProducerId, TopicId};
 
 use super::allocation::SegmentSpec;
 use super::contents::Contents;
@@ -123,6 +123,11 @@ impl PartitionLog {
     /// Another hour has passed for them.
     pub fn age_producers(&mut self) {
         self.contents.producers.age();
+    }
+
+    /// See [`record::Producers::bound_forgotten`].
+    pub(crate) fn bound_forgotten_producers(&mut self, first_unissued: ProducerId) {
+        self.contents.producers.bound_forgotten(first_unissued);
     }
 
     /// Bytes appended that are not durable yet.

@@ -9,7 +9,8 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crate::record::{Producers, check_crc};
+use crate::measure::clock;
+use crate::record::{Producers, TIMESTAMP_AHEAD_MS_MAX, check_crc};
 use crate::types::{LeaderEpoch, Offset};
 
 use super::allocation::{PIECE_BYTES, SegmentSpec};
@@ -221,6 +222,11 @@ impl Recoverer<'_> {
                 self.trust(&mut segment, stored)?;
             }
             None => self.scan(&mut segment, modified_ms)?,
+        }
+        // Earlier releases accepted any timestamp, and such a segment would never expire.
+        let now_ms = clock::wall_ms().max(modified_ms);
+        if segment.largest_timestamp_ms > now_ms.saturating_add(TIMESTAMP_AHEAD_MS_MAX) {
+            segment.largest_timestamp_ms = modified_ms;
         }
         self.segments.push(segment);
         Ok(())

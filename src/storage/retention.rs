@@ -79,7 +79,8 @@ impl PartitionLog {
         let unsealed = segments.list.iter().rev().take_while(|it| it.sealing == Sealing::No);
         let unsealed = unsealed.filter(|it| it.issued_end > 0).map(|it| it.base_offset).collect();
         let start = LogStart { offset: to, first_segment: Some(first_segment) };
-        segments.background.push(Task::AdvanceStart { start, unsealed, expired });
+        let capacity_bytes = segments.spec.capacity_bytes;
+        segments.background.push(Task::AdvanceStart { start, unsealed, expired, capacity_bytes });
         if let Some(journaled) = &mut self.journaled {
             journaled.record(Change::LogStart(to), &self.writes.tail);
             segments.background.wake();

@@ -109,7 +109,7 @@ impl Segment {
         self.end_position = position + header.size_bytes as u64;
         let timestamp_ms = match header.max_timestamp_ms {
             ..0 => written_ms(),
-            timestamp_ms => timestamp_ms,
+            timestamp_ms => timestamp_ms.max(header.base_timestamp_ms),
         };
         self.largest_timestamp_ms = self.largest_timestamp_ms.max(timestamp_ms);
     }

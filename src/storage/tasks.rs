@@ -66,6 +66,8 @@ pub(super) enum Task {
         unsealed: Vec<Offset>,
         /// With whether the file may be recycled.
         expired: Vec<(Offset, bool)>,
+        /// The topic's segment size, which may have changed.
+        capacity_bytes: u64,
     },
 }
 
@@ -191,7 +193,8 @@ impl Executor for LogFiles {
                 self.lacks_first_segment = true;
                 Ok(Done::Restarted)
             }
-            Task::AdvanceStart { start, unsealed, expired } => {
+            Task::AdvanceStart { start, unsealed, expired, capacity_bytes } => {
+                self.spec.capacity_bytes = capacity_bytes;
                 self.advance_start(start, &unsealed, &expired)
             }
         }

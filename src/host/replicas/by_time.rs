@@ -49,7 +49,8 @@ impl Search {
 
     /// Takes in the batch that holds the offset asked for; whether it is one.
     fn take(&mut self, batch: &[u8]) -> bool {
-        let Ok(header) = record::parse_batch(batch) else { return false };
+        let Ok(mut header) = record::parse_batch(batch) else { return false };
+        header.max_timestamp_ms = record::largest_timestamp_ms(batch, &header);
         match self.moment {
             Moment::Since(time) if header.max_timestamp_ms < time => {
                 self.low = header.end_offset();

@@ -64,11 +64,14 @@ impl<L: Log> Replicas<L> {
         produce: &ProducePart,
     ) -> Result<(), ErrorCode> {
         let slot = self.slot(produce.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let replica = self.get(slot).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let replica = self.get_mut(slot).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let bytes_max = replica.retention.admit(at.shard.config.log.message_bytes_max)?;
         let header = record::validate_produced(&produce.records, bytes_max)
             .map_err(|error| error.error_code())?;
+        let append_started = at.io.now();
         if replica.machine.is_leader() {
+            replica.retention.check_timestamps(&header, at.env)?;
+            replica.roll_if_old(append_started);
             self.require_files(at, slot)?;
         }
         let sequence =
@@ -83,7 +86,7 @@ impl<L: Log> Replicas<L> {
         let input_data = InputData::Produced {
             part: produce,
             record_count: i64::from(header.record_count),
-            append_started: at.io.now(),
+            append_started,
         };
         self.step_with(at, slot, input, &input_data);
         Ok(())

@@ -9,7 +9,10 @@ use crate::host::shard::{Context, Shard};
 use crate::host::slots::Slot;
 use crate::protocol::group::coordinator::OFFSETS_TOPIC;
 use crate::protocol::retention::{Progress, Schedule, Segment, end_of_older};
-use crate::types::{DurabilityMode, ErrorCode, MonotonicTime, Offset, TopicPartition};
+use crate::record::{BatchHeader, TIMESTAMP_AHEAD_MS_MAX};
+use crate::types::{DurabilityMode, ErrorCode, MonotonicTime, Offset, ProducerId, TopicPartition};
+
+const INVALID_TIMESTAMP: ErrorCode = ErrorCode::Other(32);
 
 /// Internal topics keep little, and disk space comes back a segment at a time.
 const INTERNAL_SEGMENT_BYTES_MAX: u64 = 16 << 20;
@@ -18,6 +21,10 @@ const INTERNAL_SEGMENT_BYTES_MAX: u64 = 16 << 20;
 #[derive(Default)]
 pub(super) struct Retention {
     schedule: Schedule,
+    /// The log is also checked once it is committed this far.
+    check_offset: Option<Offset>,
+    /// Timestamps up to this one are accepted without reading the clock.
+    timestamp_max_ms: i64,
     deletions: Vec<Deletion>,
     /// The topic asks for syncs that its log cannot make.
     lacks_flush: bool,
@@ -43,6 +50,19 @@ impl Retention {
         let of_topic = self.schedule.policy().message_bytes_max;
         Ok(of_topic.map_or(bytes_max, |bytes| bytes_max.min(bytes as usize)))
     }
+
+    /// Refuses a batch from the future, which would keep all later ones from expiring.
+    pub(super) fn check_timestamps(
+        &mut self,
+        header: &BatchHeader,
+        env: &impl ShardEnv,
+    ) -> Result<(), ErrorCode> {
+        let timestamp_ms = header.max_timestamp_ms.max(header.base_timestamp_ms);
+        if timestamp_ms > self.timestamp_max_ms {
+            self.timestamp_max_ms = env.wall_ms().saturating_add(TIMESTAMP_AHEAD_MS_MAX);
+        }
+        if timestamp_ms > self.timestamp_max_ms { Err(INVALID_TIMESTAMP) } else { Ok(()) }
+    }
 }
 
 impl<L: Log> Replica<L> {
@@ -51,6 +71,13 @@ impl<L: Log> Replica<L> {
         let limit_ms = self.retention.schedule.policy().local_retention_ms;
         let end = limit_ms.and_then(|ms| end_of_older(&self.segments(), ms, wall_ms));
         end.unwrap_or(self.log.log_start_offset())
+    }
+
+    /// Before an append: begins a new segment if the active one is older than `segment.ms`.
+    pub(super) fn roll_if_old(&mut self, now: MonotonicTime) {
+        if self.retention.schedule.must_roll(now) {
+            self.log.roll();
+        }
     }
 
     /// The segments that have records above the log start.
@@ -71,7 +98,8 @@ impl<L: Log> Replica<L> {
             committed: self.machine.high_watermark().min(self.machine.durable_offset()),
             active_segment_start: self.log.active_segment_start(),
         };
-        if !self.retention.schedule.observe(now, progress) {
+        let has_grown = self.retention.check_offset.is_some_and(|at| at <= progress.committed);
+        if !self.retention.schedule.observe(now, progress) && !has_grown {
             return false;
         }
         let segments = self.segments();
@@ -79,6 +107,8 @@ impl<L: Log> Replica<L> {
         if let Some(start) = decision.delete_before {
             self.machine.raise_log_start(start);
         }
+        let start = self.machine.log_start_offset();
+        self.retention.check_offset = self.retention.schedule.next_check_by_size(&segments, start);
         if decision.rolls {
             self.log.roll();
         }
@@ -143,6 +173,9 @@ impl<L: Log> Replicas<L> {
         now: MonotonicTime,
     ) {
         let Some(replica) = self.get_mut(slot) else { return };
+        if replica.log.contents().producers.lacks_bound() {
+            replica.log.bound_forgotten_producers(ProducerId(at.shard.metadata.next_producer_id()));
+        }
         let has_rolled = replica.retention.schedule.has_limits() && replica.expire(now, at.env);
         let start = replica.machine.log_start_offset().min(replica.machine.durable_offset());
         let has_moved = start > replica.log.log_start_offset();

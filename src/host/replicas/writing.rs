@@ -119,6 +119,9 @@ impl<L: Log> Replicas<L> {
     ) {
         let InputData::Fetched { batches, received } = input_data else { return };
         let Some(replica) = self.get_mut(slot) else { return };
+        if count > 0 {
+            replica.roll_if_old(*received);
+        }
         let appended = batches.iter().take(count).try_for_each(|batch| {
             let BatchSpan { base_offset, end_offset, leader_epoch } = batch.span;
             replica.log.append(&batch.bytes, base_offset, end_offset, leader_epoch, false)

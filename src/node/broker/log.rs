@@ -10,7 +10,7 @@ use crate::engine::{Io, OperationId};
 use crate::host::{self, Reading, Wanted};
 use crate::node::tell;
 use crate::storage::{self, Contents, DiskRead, PartitionLog, Read, SegmentSummary, StorageError};
-use crate::types::{DurabilityMode, Flush, LeaderEpoch, MonotonicTime, Offset};
+use crate::types::{DurabilityMode, Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId};
 
 /// A log, counted while it has files open.
 pub(super) struct Log {
@@ -184,6 +184,10 @@ impl host::Log for Log {
 
     fn age_producers(&mut self) {
         self.log.age_producers();
+    }
+
+    fn bound_forgotten_producers(&mut self, first_unissued: ProducerId) {
+        self.log.bound_forgotten_producers(first_unissued);
     }
 
     fn undurable_bytes(&self) -> usize {

@@ -151,3 +151,13 @@ fn half_written_files_of_a_crash_are_removed() {
     assert_eq!(left, Vec::<String>::new());
     assert!(bench.log.log_end_offset() > Offset(0));
 }
+
+#[test]
+fn a_stored_timestamp_in_the_far_future_gives_way_to_the_time_of_the_write() {
+    let mut bench = ten_batches(DurabilityMode::PageCache).expect("any directory");
+    bench.log.segments.active_mut().largest_timestamp_ms = i64::MAX;
+    bench.log.close(&mut bench.disk).expect("closed");
+    bench.reopen(config(DurabilityMode::PageCache));
+    let largest_ms = bench.log.segment_summaries()[0].largest_timestamp_ms;
+    assert!((1..=crate::measure::clock::wall_ms()).contains(&largest_ms), "{largest_ms}");
+}

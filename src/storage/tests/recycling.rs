@@ -215,3 +215,16 @@ fn a_batch_in_a_value_does_not_replace_one_whose_first_sectors_were_lost() {
         assert_eq!(Rig::start(root.path(), &settings).read(0).unwrap(), kept, "{boundary}");
     }
 }
+
+#[test]
+fn segments_of_a_topics_own_size_are_recycled() {
+    for (_root, _, mut rig) in MODES.into_iter().filter_map(start) {
+        rig.replicas[0].log.set_segment_bytes(24 << 10);
+        commit(&mut rig, &[3500; 6]);
+        let expired = fs::File::open(active_segment(&rig)).unwrap();
+        expire_all(&mut rig);
+        commit(&mut rig, &[100]);
+        let reused = fs::metadata(active_segment(&rig)).unwrap();
+        assert_eq!(reused.ino(), expired.metadata().unwrap().ino());
+    }
+}

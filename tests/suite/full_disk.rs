@@ -1,0 +1,82 @@
+//! A broker on a small file system of its own, mounted in a namespace.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::Command;
+
+use ackmark::faults::loop_disk::{LoopDisk, enter_mount_namespace};
+use ackmark::record::BatchBuilder;
+use ackmark::types::{Acks, DurabilityMode, ErrorCode};
+
+use crate::client::{command, produce, wait_for};
+use crate::cluster::{Cluster, Shape};
+use crate::log_rules::{list_offset, produce_batch};
+
+/// Runs `test` with broker 1 on an empty ext4 of 32 MiB, where it has the `partitions` of topic `t`.
+fn on_small_disk(mode: DurabilityMode, partitions: usize, test: impl FnOnce(&mut Cluster)) {
+    if let Err(error) = enter_mount_namespace() {
+        return eprintln!("SKIPPED: {error}");
+    }
+    let mut cluster = Cluster::start(Shape::plain(mode));
+    cluster.stop_broker(1);
+    let data_dir = cluster.data_dir(1);
+    let _disk = LoopDisk::create(&data_dir.with_extension("image"), &data_dir, 32 << 20).unwrap();
+    cluster.restart_broker(1);
+    create(&cluster, "t", partitions);
+    wait_for("a leader", || list_offset(cluster.address(1), -1));
+    test(&mut cluster);
+    cluster.kill_broker(1);
+}
+
+fn create(cluster: &Cluster, topic: &str, partitions: usize) {
+    let replicas = vec!["1"; partitions].join(",");
+    let create = ["topics", "--create", "--topic", topic, "--replica-assignment", &replicas];
+    wait_for("the topic", || {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ackmark"));
+        command.args(create).args(["--config", "min.insync.replicas=1", "--bootstrap"]);
+        command.arg(cluster.address(2).to_string()).output().unwrap().status.success().then_some(())
+    });
+}
+
+/// Creates a file that takes every free block.
+fn fill(path: &Path) {
+    let file = File::create(path).unwrap();
+    let mut length = 0;
+    for step in [1 << 20, 1 << 10] {
+        while rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), length, step)
+            .is_ok()
+        {
+            length += step;
+        }
+    }
+}
+
+#[test]
+fn first_records_of_many_partitions_do_not_reserve_the_whole_disk() {
+    on_small_disk(DurabilityMode::Fsync, 60, |cluster| {
+        let mut batch = BatchBuilder::default();
+        batch.start(0);
+        batch.push(0, None, b"value");
+        assert_eq!(produce_batch(cluster.address(1), 60, &batch.finish()), [ErrorCode::None; 60]);
+    });
+}
+
+#[test]
+fn a_direct_mode_starts_on_a_full_disk_and_removes_a_deleted_topic() {
+    on_small_disk(DurabilityMode::DirectDsync, 1, |cluster| {
+        create(cluster, "large", 1);
+        for topic in ["t", "large"] {
+            wait_for(topic, || produce(cluster.address(1), topic, Acks::All, "value").ok());
+        }
+        cluster.stop_broker(1);
+        // Temporary files of logs are not part of what a clean stop vouches for.
+        fill(&cluster.data_dir(1).join("large-0/filler.tmp"));
+        command(cluster.address(2), &["topics", "--delete", "--topic", "large"]);
+        cluster.restart_broker(1);
+        wait_for("the other topic", || produce(cluster.address(1), "t", Acks::All, "value").ok());
+        let names = fs::read_dir(cluster.data_dir(1)).unwrap().map(|it| it.unwrap().file_name());
+        let names: Vec<_> = names.map(|name| name.into_string().unwrap()).collect();
+        assert!(!names.iter().any(|it| it.ends_with(".tmp") || it == "large-0"), "{names:?}");
+        assert!(cluster.said_by_broker(1).contains("No space left"));
+    });
+}
