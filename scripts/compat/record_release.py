@@ -3,10 +3,12 @@
 
 import argparse
 import gzip
+import json
 import os
 import signal
 import subprocess
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from program import RELEASES, ROOT, TIMEOUT_S, Program, wait_until
@@ -22,15 +24,24 @@ TOPICS = {
     "empty": ("3:1:2", 0),
 }
 RECORD_BYTES = 4000
+# The rest of each broker's [log] table in the `storage-*` fixtures.
+STORAGE = {
+    1: '"fsync"\nlayout = "journal"\njournal_bytes = "4MiB"',
+    2: '"direct"',
+    3: '"direct-dsync"\nlayout = "journal"\njournal_bytes = "4MiB"\njournal_directory = "journals"',
+}
+# Records of their topics: retention deletes some, and the last arrive just before the stop.
+RETAINED_RECORDS = 900
+LAST_RECORDS = 5
 
 
-def configure(folder: Path) -> None:
-    """Small segments, frequent snapshots, short sessions and a durability mode per broker."""
+def configure(folder: Path, logs: dict[int, str]) -> None:
+    """Small segments, frequent snapshots, short sessions and log settings per broker."""
     for file in folder.glob("controller-*.toml"):
         file.write_text(f'session_timeout = "3s"\nsnapshot_interval_entries = 8\n{file.read_text()}')
-    for broker, mode in DURABILITY.items():
+    for broker, settings in logs.items():
         file = folder / f"broker-{broker}.toml"
-        log = f'"{mode}"\nsegment_bytes = "1MiB"\nmessage_bytes_max = "512KiB"'
+        log = f'{settings}\nsegment_bytes = "1MiB"\nmessage_bytes_max = "512KiB"'
         text = file.read_text().replace('"page-cache"', log)
         file.write_text(f'heartbeat_interval = "200ms"\n{text}')
 
@@ -38,6 +49,10 @@ def configure(folder: Path) -> None:
 def kcat(bootstrap: str, *arguments: str, stdin: str = "") -> str:
     command = ["kcat", "-q", "-b", bootstrap, *arguments]
     return subprocess.check_output(command, input=stdin, text=True, timeout=TIMEOUT_S)
+
+
+def lines(offsets: range) -> str:
+    return "".join(f"{offset:x<{RECORD_BYTES}}\n" for offset in offsets)
 
 
 def fill(program: Program, bootstrap: str, topic: str, idempotent: bool) -> None:
@@ -49,7 +64,7 @@ def fill(program: Program, bootstrap: str, topic: str, idempotent: bool) -> None
         create += ["--config", "unclean.recovery.strategy=Manual"]
     program.output(*create, "--bootstrap", bootstrap)
     wait_until(topic, lambda: f'"{topic}"' in kcat(bootstrap, "-L"))
-    records = "".join(f"{index:x<{RECORD_BYTES}}\n" for index in range(count))
+    records = lines(range(count))
     settings = ["batch.num.messages=30", "max.in.flight=1", f"enable.idempotence={int(idempotent)}"]
     kcat(bootstrap, "-P", "-t", topic, *(f"-X{setting}" for setting in settings), stdin=records)
     if kcat(bootstrap, "-C", "-e", "-t", topic) != records:
@@ -61,7 +76,7 @@ def record_cluster(program: Program, controllers: int, stop: str, out: Path) -> 
     folder = program.directory / name
     with program.cluster(name, controllers):
         pass
-    configure(folder)
+    configure(folder, {broker: f'"{mode}"' for broker, mode in DURABILITY.items()})
     # Consumer groups and idempotent producers arrived in the same release.
     has_groups = program.run("groups", "--help").returncode == 0
     with program.cluster(name) as cluster:
@@ -72,11 +87,58 @@ def record_cluster(program: Program, controllers: int, stop: str, out: Path) -> 
         if stop == "killed":
             for pid in cluster.node_pids:
                 os.kill(pid, signal.SIGKILL)
+    pack(folder, out)
+
+
+def expire_some(program: Program, bootstrap: str, broker: int) -> int:
+    """Fills a topic on `broker` until retention has deleted segments. Returns its log start."""
+    topic = f"retained-{broker}"
+    topics = ["topics", "--bootstrap", bootstrap, "--topic", topic]
+    limit = "retention.bytes=1048576"
+    program.output(*topics, "--create", "--replica-assignment", str(broker), "--config", limit)
+    wait_until(topic, lambda: f'"{topic}"' in kcat(bootstrap, "-L"))
+    settings = ["-Xbatch.num.messages=30", "-Xenable.idempotence=1"]
+    kcat(bootstrap, "-P", "-t", topic, *settings, stdin=lines(range(RETAINED_RECORDS)))
+
+    def start() -> int:
+        return int(kcat(bootstrap, "-Q", "-t", f"{topic}:0:-2").split()[-1])
+
+    # Less than two segments are left.
+    wait_until("retention", lambda: (RETAINED_RECORDS - start()) * RECORD_BYTES < 2 << 20)
+    program.output(*topics, "--alter", "--config", "retention.bytes=-1")
+    return start()
+
+
+def record_storage(program: Program, stop: str, out: Path) -> None:
+    """Journals, recycled segments and log start offsets. `log-starts.json` lists the last."""
+    name = f"storage-{stop}"
+    folder = program.directory / name
+    with program.cluster(name):
+        pass
+    configure(folder, STORAGE)
+    last = lines(range(RETAINED_RECORDS, RETAINED_RECORDS + LAST_RECORDS))
+    with program.cluster(name) as cluster:
+        bootstrap = cluster.bootstrap
+        starts = {f"retained-{n}": expire_some(program, bootstrap, n) for n in STORAGE}
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda topic: kcat(bootstrap, "-P", "-t", topic, stdin=last), starts))
+        if stop == "killed":
+            for pid in cluster.node_pids:
+                os.kill(pid, signal.SIGKILL)
+    segments = folder.glob("broker-[13]/retained-*/*.log")
+    value = last.split()[-1].encode()
+    if stop == "killed" and any(value in segment.read_bytes() for segment in segments):
+        raise SystemExit("a checkpoint emptied a journal before the kill; record again")
+    (folder / "log-starts.json").write_text(json.dumps(starts))
+    pack(folder, out)
+
+
+def pack(folder: Path, out: Path) -> None:
     for output in folder.glob("*.log"):
         output.unlink()
     options = ["--sparse", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]
     archive = subprocess.check_output(["tar", "-c", *options, "-C", str(folder), "."])
-    (out / f"{name}.tar.gz").write_bytes(gzip.compress(archive))
+    (out / f"{folder.name}.tar.gz").write_bytes(gzip.compress(archive))
 
 
 def main() -> None:
@@ -90,8 +152,9 @@ def main() -> None:
     out.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(dir=os.environ.get("DATA", ROOT / "target")) as scratch:
         program = Program(arguments.binary.resolve(), Path(scratch).resolve())
-        for controllers in (1, 3):
-            for stop in ("stopped", "killed"):
+        for stop in ("killed", "stopped"):
+            record_storage(program, stop, out)
+            for controllers in (1, 3):
                 record_cluster(program, controllers, stop, out)
         result = program.measure()
         (out / "result.json.gz").write_bytes(gzip.compress((result / "result.json").read_bytes()))

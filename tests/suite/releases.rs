@@ -18,7 +18,11 @@ use tempfile::TempDir;
 use crate::client::{ackmark, fetch, produce, try_command_json, wait_for};
 use crate::runs::Run;
 
-const RELEASES: [&str; 2] = ["1722c1f", "e2c5aed"];
+const RELEASES: [&str; 3] = ["1722c1f", "e2c5aed", "ce0d03a"];
+/// Those from this index on have journals and retention.
+const FIRST_WITH_STORAGE: usize = 2;
+/// The log end offset of their `retained-*` topics.
+const RETAINED_END: i64 = 905;
 /// Record counts, as in `scripts/compat/record_release.py`.
 const TOPICS: [(&str, i64); 6] = [
     ("only-1", 300),
@@ -101,25 +105,29 @@ impl Upgraded {
     /// Appends a record to every topic and reads all records back. Each topic already has
     /// `appended` more records than the fixture.
     fn assert_whole(&self, appended: i64) {
-        let value = |offset: i64| format!("{offset:x<4000}");
         for (topic, count) in TOPICS {
-            let last = count + appended;
-            let append = || produce(self.leader(topic)?, topic, Acks::All, &value(last)).ok();
-            assert_eq!(wait_for(topic, append), Offset(last), "{topic}");
-            let mut next = 0;
-            while next <= last {
-                let bytes = wait_for(topic, || {
-                    let fetched = fetch(self.leader(topic)?, topic, PartitionId(0), Offset(next))?;
-                    Some(fetched.records.concat()).filter(|bytes| !bytes.is_empty())
-                });
-                for (_, range) in record::batches(&bytes).map(Result::unwrap) {
-                    for found in record::records(&bytes[range]).unwrap() {
-                        assert!(
-                            found.unwrap().value == Some(value(next).as_bytes()),
-                            "{topic}: {next}"
-                        );
-                        next += 1;
-                    }
+            self.assert_continues(topic, 0, count + appended);
+        }
+    }
+
+    /// Appends a record at offset `last` and reads the records from `first` on.
+    fn assert_continues(&self, topic: &str, first: i64, last: i64) {
+        let value = |offset: i64| format!("{offset:x<4000}");
+        let append = || produce(self.leader(topic)?, topic, Acks::All, &value(last)).ok();
+        assert_eq!(wait_for(topic, append), Offset(last), "{topic}");
+        let mut next = first;
+        while next <= last {
+            let bytes = wait_for(topic, || {
+                let fetched = fetch(self.leader(topic)?, topic, PartitionId(0), Offset(next))?;
+                Some(fetched.records.concat()).filter(|bytes| !bytes.is_empty())
+            });
+            for (_, range) in record::batches(&bytes).map(Result::unwrap) {
+                for found in record::records(&bytes[range]).unwrap() {
+                    assert!(
+                        found.unwrap().value == Some(value(next).as_bytes()),
+                        "{topic}: {next}"
+                    );
+                    next += 1;
                 }
             }
         }
@@ -168,6 +176,29 @@ fn a_killed_cluster_of_every_release_serves_every_record() {
             wait_for("the election", || cluster.ask(elect));
             cluster.assert_whole(0);
             cluster.assert_committed_offset(release);
+        }
+    }
+}
+
+/// After the kill, the last records of brokers 1 and 3 are only in their journals. That of broker 3
+/// is outside its data directory, and has moved with the folder.
+#[test]
+fn journals_and_log_starts_of_every_release_are_taken_over() {
+    for release in &RELEASES[FIRST_WITH_STORAGE..] {
+        for name in ["storage-killed", "storage-stopped"] {
+            println!("{release} {name}");
+            let folder = unpack(release, name);
+            let starts = fs::read(folder.path().join("log-starts.json")).unwrap();
+            let starts: BTreeMap<String, i64> = serde_json::from_slice(&starts).unwrap();
+            assert_eq!(starts.len(), 3);
+            let cluster = Upgraded::start(&folder);
+            for (topic, start) in &starts {
+                cluster.assert_continues(topic, *start, RETAINED_END);
+                let leader = wait_for(topic, || cluster.leader(topic));
+                let expired = fetch(leader, topic, PartitionId(0), Offset(start - 1));
+                assert!(*start > 0 && expired.is_none(), "{topic}");
+            }
+            assert_eq!(cluster.0.stop(), Vec::<String>::new());
         }
     }
 }
