@@ -3,7 +3,9 @@
 
 mod jks;
 mod keystore;
+mod oauth;
 mod properties;
+mod providers;
 mod sasl;
 mod tls;
 
@@ -57,7 +59,7 @@ impl AccessArguments {
         let protocol = file.take("security.protocol").map(|setting| setting.choice(&PROTOCOLS));
         let (uses_tls, uses_sasl) = protocol.transpose()?.unwrap_or_default();
         let tls = self.tls.resolve(&mut file, uses_tls)?;
-        let login = self.sasl.resolve(&mut file, uses_sasl)?;
+        let login = self.sasl.resolve(&mut file, uses_sasl, tls.as_ref())?;
         file.unused().iter().for_each(|note| super::say(note));
         Ok((servers, Access { tls, login }))
     }

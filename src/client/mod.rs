@@ -21,6 +21,7 @@ pub mod leadership;
 pub mod link;
 pub mod logged_in;
 pub mod metadata_log;
+pub(crate) mod oauth;
 pub mod quorum;
 pub(crate) mod run_topics;
 pub mod sasl;

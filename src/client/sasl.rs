@@ -1,6 +1,5 @@
-//! Logging in (SASL): what a client and a broker say to each other on a new connection before anything
-//! else. By PLAIN, which tells the broker the password, or by SCRAM (RFC 5802), which shows that both
-//! know it.
+//! SASL authentication of a new connection: PLAIN, SCRAM (RFC 5802), or OAUTHBEARER with the tokens of
+//! `oauth`.
 //!
 //! A [`Talk`] neither sends nor waits: [`super::blocking`] and [`super::logged_in`] do.
 
@@ -15,6 +14,7 @@ use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use kafka_protocol::protocol::StrBytes;
 use ring::{digest, hmac, pbkdf2};
 
+use super::oauth;
 use crate::types::ErrorCode;
 use crate::wire::{ApiKey, Request, Response};
 
@@ -62,10 +62,19 @@ pub struct Login {
     pub password: Arc<str>,
 }
 
+impl Login {
+    fn mechanism_name(&self) -> &'static str {
+        oauth::message_of(self).map_or(self.mechanism.name(), |_| "OAUTHBEARER")
+    }
+
+    fn user_name(&self) -> &str {
+        oauth::message_of(self).map_or(self.user.as_str(), |_| "(OAuth token)")
+    }
+}
+
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Login { mechanism, user, password: _ } = self;
-        write!(f, "Login({} as {user:?})", mechanism.name())
+        write!(f, "Login({} as {:?})", self.mechanism_name(), self.user_name())
     }
 }
 
@@ -73,7 +82,7 @@ impl fmt::Debug for Login {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoginError {
     /// The broker wants to be talked to in another way.
-    #[error("the broker takes no {wanted}: {}", offered(.known))]
+    #[error("SASL mechanism {wanted} is not enabled on this listener: {}", offered(.known))]
     Mechanism {
         /// What was asked for.
         wanted: &'static str,
@@ -91,14 +100,14 @@ pub enum LoginError {
         message: Option<String>,
     },
     /// Its answer breaks the mechanism's rules.
-    #[error("the broker's part of the login is wrong: {0}")]
+    #[error("invalid SASL response from the broker: {0}")]
     Malformed(&'static str),
 }
 
 fn offered(known: &[String]) -> String {
     match known {
-        [] => "the listener has no SASL mechanism enabled".to_owned(),
-        known => format!("it takes {}", known.join(", ")),
+        [] => "it has none".to_owned(),
+        known => format!("it offers {}", known.join(", ")),
     }
 }
 
@@ -166,11 +175,13 @@ impl Talk {
         let Login { mechanism, user, password } = &self.login;
         let message = match &self.step {
             Step::Handshake => {
-                let mechanism = StrBytes::from_static_str(mechanism.name());
+                let mechanism = StrBytes::from_static_str(self.login.mechanism_name());
                 let request = SaslHandshakeRequest::default().with_mechanism(mechanism);
                 return (HANDSHAKE_VERSION, Request::SaslHandshake(request));
             }
-            Step::First if *mechanism == Mechanism::Plain => format!("\0{user}\0{password}"),
+            Step::First if *mechanism == Mechanism::Plain => {
+                oauth::message_of(&self.login).unwrap_or_else(|| format!("\0{user}\0{password}"))
+            }
             Step::First => format!("{BINDING}{}", self.first_bare()),
             Step::Last { message, .. } => message.clone(),
         };
@@ -187,7 +198,7 @@ impl Talk {
             Response::SaslHandshake(answer) => {
                 if answer.error_code != ErrorCode::None.code() {
                     let known = answer.mechanisms.iter().map(ToString::to_string).collect();
-                    let wanted = self.login.mechanism.name();
+                    let wanted = self.login.mechanism_name();
                     return Err(LoginError::Mechanism { wanted, known });
                 }
                 self.step = Step::First;
@@ -198,7 +209,7 @@ impl Talk {
         };
         if answer.error_code != ErrorCode::None.code() {
             return Err(LoginError::Refused {
-                user: self.login.user.clone(),
+                user: self.login.user_name().to_owned(),
                 error: ErrorCode::from_code(answer.error_code),
                 message: answer.error_message.map(|message| message.to_string()),
             });
@@ -211,6 +222,14 @@ impl Talk {
                 let is_proven = text.strip_prefix("v=") == Some(signature.as_str());
                 let unproven = LoginError::Malformed("it does not know the password itself");
                 is_proven.then_some(true).ok_or(unproven)
+            }
+            // OAUTHBEARER rejects a token with a challenge that holds the reason (RFC 7628, 3.2.2).
+            _ if !text.is_empty() && oauth::message_of(&self.login).is_some() => {
+                Err(LoginError::Refused {
+                    user: self.login.user_name().to_owned(),
+                    error: ErrorCode::SaslAuthenticationFailed,
+                    message: Some(text.to_owned()),
+                })
             }
             _ => match Hash::of(self.login.mechanism) {
                 None => Ok(true),

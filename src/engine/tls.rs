@@ -4,7 +4,10 @@
 //!
 //! A connection without TLS has no `Session`; all that it pays is to look.
 
-mod any_name;
+#[cfg(test)]
+mod tests;
+mod verifier;
+mod x509;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, IoSlice, Write as _};
@@ -20,6 +23,8 @@ use rustls::{
     RootCertStore,
 };
 
+pub(crate) use self::verifier::Trust;
+use self::verifier::Verifier;
 use super::framing::{FrameReader, SendQueue};
 
 /// What one read takes off a socket: a few of TLS's records, which have up to 16 KiB.
@@ -31,6 +36,11 @@ const PIECES_MAX: usize = 64;
 pub(crate) const CLIENT_CERTIFICATE_HINT: &str =
     "; the listener may require a client certificate that it trusts (--tls-cert, --tls-key)";
 
+/// Appended to errors that a key or signature of an unsupported type causes.
+pub(crate) const ALGORITHM_HINT: &str = "; supported are RSA from 2048 bits, ECDSA P-256 and P-384, \
+    and Ed25519, but not P-521, Ed448, DSA or SHA-1: use a certificate of a supported type, or \
+    connect through a TLS proxy such as stunnel";
+
 /// A client's certificate chain, leaf first, and its private key.
 pub(crate) type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
@@ -41,6 +51,9 @@ pub struct Tls {
     config: Arc<ClientConfig>,
     /// What addresses were looked up from, and the certificates of who listens there must be for.
     names: Arc<Mutex<BTreeMap<SocketAddr, ServerName<'static>>>>,
+    /// Takes precedence over `names`: several brokers can share an address.
+    server_name: Option<ServerName<'static>>,
+    verifies_names: bool,
 }
 
 impl Tls {
@@ -54,7 +67,7 @@ impl Tls {
 
     /// As [`Tls::trusting`], presenting `identity` to peers that ask for a certificate.
     pub(crate) fn new(
-        authorities: RootCertStore,
+        trust: impl Into<Trust>,
         identity: Option<Identity>,
         verifies_names: bool,
     ) -> Result<Tls, rustls::Error> {
@@ -62,14 +75,11 @@ impl Tls {
         let provider = ring::default_provider();
         let keys = provider.key_provider;
         let algorithms = provider.signature_verification_algorithms;
+        let verifier = Verifier { trust: trust.into(), verifies_names, algorithms };
         let builder = ClientConfig::builder_with_provider(Arc::new(provider))
-            .with_safe_default_protocol_versions()?;
-        let builder = if verifies_names {
-            builder.with_root_certificates(authorities)
-        } else {
-            let verifier = any_name::AnyName { authorities, algorithms };
-            builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier))
-        };
+            .with_safe_default_protocol_versions()?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier));
         let config = match identity {
             Some((chain, key)) => {
                 let key = CertifiedKey::new(chain, keys.load_private_key(key)?);
@@ -82,20 +92,41 @@ impl Tls {
             }
             None => builder.with_no_client_auth(),
         };
-        Ok(Tls { config: Arc::new(config), names: Arc::default() })
+        Ok(Tls {
+            config: Arc::new(config),
+            names: Arc::default(),
+            server_name: None,
+            verifies_names,
+        })
+    }
+
+    /// Whether a certificate must be valid for the server's name.
+    pub(crate) fn verifies_names(&self) -> bool {
+        self.verifies_names
+    }
+
+    /// The same settings for connections to `host`, which is sent as the server name (SNI) and which
+    /// the certificate must be valid for.
+    pub(crate) fn for_host(&self, host: &str) -> Tls {
+        Tls { server_name: ServerName::try_from(host.to_owned()).ok(), ..self.clone() }
     }
 
     /// Who listens at `address` was found by the name `host`, and must have a certificate for it. An
     /// address that was found by no name needs one for itself.
     pub fn found_by(&self, host: &str, address: SocketAddr) {
         if let Ok(name @ ServerName::DnsName(_)) = ServerName::try_from(host.to_owned()) {
-            self.names.lock().unwrap_or_else(PoisonError::into_inner).insert(address, name);
+            let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+            // A connection to one particular broker must not redirect those to the bootstrap address.
+            if self.server_name.is_none() || !names.contains_key(&address) {
+                names.insert(address, name);
+            }
         }
     }
 
     fn name_of(&self, address: SocketAddr) -> ServerName<'static> {
         let names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
-        names.get(&address).cloned().unwrap_or_else(|| ServerName::from(address.ip()))
+        let name = self.server_name.as_ref().or(names.get(&address));
+        name.cloned().unwrap_or_else(|| ServerName::from(address.ip()))
     }
 
     /// Begins to talk with who listens at `address`.
@@ -146,13 +177,19 @@ pub enum TlsError {
         address: SocketAddr,
     },
     /// Its certificate may be anybody's.
-    #[error("the certificate of {address} is signed by nobody who is trusted here")]
+    #[error(
+        "the certificate of {address} is not signed by a trusted authority: add its CA, or the \
+         certificate itself, to --tls-ca or ssl.truststore.location"
+    )]
     Untrusted {
         /// Whose.
         address: SocketAddr,
     },
     /// Its certificate is another host's.
-    #[error("the certificate of {address} is not for {name}, but for {presented}")]
+    #[error(
+        "the certificate of {address} is not for {name}, but for {presented}: use that name, or set \
+         ssl.endpoint.identification.algorithm= in --command-config to skip the check"
+    )]
     Name {
         /// Whose.
         address: SocketAddr,
@@ -162,7 +199,7 @@ pub enum TlsError {
         presented: String,
     },
     /// Its certificate is wrong in another way.
-    #[error("the certificate of {address} is refused: {why}")]
+    #[error("the certificate of {address} is refused: {}", explained(.why))]
     Certificate {
         /// Whose.
         address: SocketAddr,
@@ -179,6 +216,16 @@ pub enum TlsError {
     },
 }
 
+fn explained(error: &CertificateError) -> String {
+    match error {
+        CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+        | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            format!("a key or signature in its chain is of an unsupported type{ALGORITHM_HINT}")
+        }
+        error => error.to_string(),
+    }
+}
+
 fn hint(error: &rustls::Error) -> &'static str {
     match error {
         rustls::Error::AlertReceived(
@@ -189,6 +236,12 @@ fn hint(error: &rustls::Error) -> &'static str {
         ) => CLIENT_CERTIFICATE_HINT,
         // A Java server that rejects the certificate can send an alert that does not decrypt.
         rustls::Error::DecryptError => CLIENT_CERTIFICATE_HINT,
+        // What a server sends if the client offers no signature scheme for its key.
+        rustls::Error::AlertReceived(AlertDescription::HandshakeFailure) => {
+            "; the broker may require a client certificate (--tls-cert), or have a key of an \
+             unsupported type such as P-521, Ed448 or DSA: use an RSA, P-256, P-384 or Ed25519 key, \
+             or connect through a TLS proxy such as stunnel"
+        }
         _ => "",
     }
 }

@@ -3,8 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use super::providers::Providers;
 use crate::config::files;
 use crate::config::units::{self, Scalar};
+
+/// Prefixes of the keys that can have an effect.
+const CONNECTION_KEYS: [&str; 4] = ["bootstrap.", "security.", "ssl.", "sasl."];
 
 /// One value. Not `Debug`: it may be a password.
 pub(super) struct Setting {
@@ -29,35 +33,23 @@ pub(super) struct Properties {
 
 impl Properties {
     pub(super) fn read(file: &Path) -> Result<Properties, String> {
-        let bytes = files::read_text(file)
+        let text = text_of(file)
             .map_err(|error| format!("--command-config {}: {error}", file.display()))?;
-        // Java's own encoding for these files is Latin-1.
-        let text = String::from_utf8(bytes)
-            .unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect());
         Properties::parse(&file.display().to_string(), &text)
     }
 
+    /// Placeholders in connection settings are resolved.
     pub(super) fn parse(file: &str, text: &str) -> Result<Properties, String> {
-        let mut settings = BTreeMap::new();
-        let text = text.replace("\r\n", "\n");
-        let mut lines = text.split(['\n', '\r']).map(str::trim).zip(1..);
-        while let Some((line, number)) = lines.next() {
-            if line.is_empty() || line.starts_with(['#', '!']) {
-                continue;
+        let entries = entries(file, text)?.into_iter();
+        let settings = entries.map(|(key, setting)| (key.to_ascii_lowercase(), setting)).collect();
+        let mut properties = Properties { file: file.to_owned(), settings };
+        let providers = Providers::take(&mut properties);
+        for (key, Setting { origin, value }) in &mut properties.settings {
+            if CONNECTION_KEYS.iter().any(|prefix| key.starts_with(prefix)) {
+                *value = providers.resolve(value).map_err(|error| format!("{origin}: {error}"))?;
             }
-            let mut line = line.to_owned();
-            while line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1 {
-                line.pop();
-                line.push_str(lines.next().map_or("", |(next, _)| next));
-            }
-            let (key, rest) = line.split_at(line.find(['=', ':', ' ', '\t']).unwrap_or(line.len()));
-            let rest = rest.trim_start();
-            let origin = format!("{file}:{number}: {key}");
-            let value = unescape(rest.strip_prefix(['=', ':']).unwrap_or(rest).trim())
-                .ok_or_else(|| format!("{origin}: \\u must be followed by four hex digits"))?;
-            settings.insert(key.to_ascii_lowercase(), Setting { origin, value });
         }
-        Ok(Properties { file: file.to_owned(), settings })
+        Ok(properties)
     }
 
     pub(super) fn name(&self) -> &str {
@@ -79,6 +71,36 @@ impl Properties {
         keys.dedup();
         (!keys.is_empty()).then(|| format!("{}: not used: {}", self.file, keys.join(", ")))
     }
+}
+
+pub(super) fn text_of(file: &Path) -> std::io::Result<String> {
+    // Java's own encoding for these files is Latin-1.
+    Ok(String::from_utf8(files::read_text(file)?)
+        .unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect()))
+}
+
+/// Keys and values in the order of the file.
+pub(super) fn entries(file: &str, text: &str) -> Result<Vec<(String, Setting)>, String> {
+    let mut entries = Vec::new();
+    let text = text.replace("\r\n", "\n");
+    let mut lines = text.split(['\n', '\r']).map(str::trim).zip(1..);
+    while let Some((line, number)) = lines.next() {
+        if line.is_empty() || line.starts_with(['#', '!']) {
+            continue;
+        }
+        let mut line = line.to_owned();
+        while line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1 {
+            line.pop();
+            line.push_str(lines.next().map_or("", |(next, _)| next));
+        }
+        let (key, rest) = line.split_at(line.find(['=', ':', ' ', '\t']).unwrap_or(line.len()));
+        let rest = rest.trim_start();
+        let origin = format!("{file}:{number}: {key}");
+        let value = unescape(rest.strip_prefix(['=', ':']).unwrap_or(rest).trim())
+            .ok_or_else(|| format!("{origin}: \\u must be followed by four hex digits"))?;
+        entries.push((key.to_owned(), Setting { origin, value }));
+    }
+    Ok(entries)
 }
 
 fn unescape(text: &str) -> Option<String> {

@@ -9,6 +9,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use super::properties::Properties;
 use crate::client::sasl::{Login, Mechanism};
 use crate::config::files;
+use crate::engine::tls::Tls;
 
 /// Holds the password where no file does.
 const PASSWORD: &str = "ACKMARK_PASSWORD";
@@ -39,6 +40,7 @@ impl SaslArguments {
         &self,
         file: &mut Properties,
         is_required: bool,
+        tls: Option<&Tls>,
     ) -> Result<Option<Login>, String> {
         if !is_required && self.user.is_none() {
             return match self.password_file {
@@ -47,17 +49,22 @@ impl SaslArguments {
             };
         }
         let named = file.take("sasl.mechanism").or_else(|| file.take("sasl.mechanisms"));
-        let mechanism = match (self.sasl, named) {
-            (Some(mechanism), _) => mechanism,
-            (None, Some(setting)) => setting.choice(&Mechanism::ALL)?,
-            (None, None) => Mechanism::ScramSha512,
-        };
         let jaas = file.take("sasl.jaas.config").map(|setting| {
             let form = r#"LoginModule required username="NAME" password="SECRET";"#;
             jaas_options(&setting.value)
                 .ok_or_else(|| format!("{}: must have the form {form}", setting.origin))
         });
         let mut jaas = jaas.transpose()?.unwrap_or_default();
+        let mechanism = match (self.sasl, named) {
+            (Some(mechanism), _) => mechanism,
+            (None, Some(setting)) if setting.value.eq_ignore_ascii_case("OAUTHBEARER") => {
+                return super::oauth::resolve(file, jaas, tls).map(Some);
+            }
+            (None, Some(setting)) => setting.choice(&Mechanism::ALL).map_err(|error| {
+                format!("{error}, or OAUTHBEARER; use a listener with one of these, or mutual TLS")
+            })?,
+            (None, None) => Mechanism::ScramSha512,
+        };
         let [user, password] = ["username", "password"]
             .map(|key| jaas.remove(key).or_else(|| Some(file.take(&format!("sasl.{key}"))?.value)));
         let user = self.user.clone().or(user).ok_or_else(|| {

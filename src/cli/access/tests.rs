@@ -1,10 +1,15 @@
 use std::fs;
+use std::io::{Read as _, Write as _};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::Parser;
+use kafka_protocol::messages::SaslAuthenticateResponse;
 
 use super::keystore::{Keystore, Passwords};
 use super::*;
-use crate::client::sasl::{Login, Mechanism};
+use crate::client::sasl::{Login, Mechanism, Talk};
+use crate::wire::{Request, Response};
 
 #[derive(Parser)]
 struct Command {
@@ -103,4 +108,114 @@ fn pem_may_be_on_one_line() {
         assert_eq!(store.certificates, [made.cert.der().clone()]);
         assert_eq!(store.key.unwrap().secret_der(), made.signing_key.serialize_der());
     }
+}
+
+#[test]
+fn placeholders_are_resolved_or_refused_but_never_sent() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().display();
+    fs::write(folder.path().join("secrets"), "word=old\nword=${f:again}\nWord=other").unwrap();
+    fs::write(folder.path().join("word"), "whole file").unwrap();
+    let password = |value: &str| {
+        let text = format!(
+            "security.protocol=SASL_PLAINTEXT\nsasl.username=me\nsasl.password={value}\n\
+             client.id=${{unused:key}}\nconfig.providers=f, d,Env,vault\n\
+             config.providers.f.class=a.FileConfigProvider\n\
+             config.providers.d.class=a.DirectoryConfigProvider\n\
+             config.providers.Env.class=a.EnvVarConfigProvider\nconfig.providers.vault.class=a.Vault"
+        );
+        let (_, access) = resolve("--bootstrap a:1 --command-config", text)?;
+        Ok::<_, String>(access.login.unwrap().password.to_string())
+    };
+    assert_eq!(password(&format!("${{f:{path}/secrets:word}}")).unwrap(), "${f:again}");
+    assert_eq!(password(&format!("<${{d:{path}:word}}>${{x}}${{")).unwrap(), "<whole file>${x}${");
+    assert_eq!(password("${Env:PATH}").unwrap(), std::env::var("PATH").unwrap());
+    for (value, expected) in [
+        (format!("${{f:{path}/secrets:absent}}"), "no such key"),
+        (format!("${{d:{path}:absent}}"), "No such file"),
+        ("${Env:ACKMARK_NOT_SET}".to_owned(), "is not set"),
+        ("${vault:a:b}".to_owned(), "a.Vault is not supported"),
+        ("${hunter2:a}".to_owned(), "is not declared"),
+    ] {
+        let error = password(&value).unwrap_err();
+        assert!(error.contains(":3: sasl.password: ") && error.contains(expected), "{error}");
+        assert!(!error.contains("hunter2"), "{error}");
+    }
+}
+
+/// The first message after an OAUTHBEARER handshake with these properties.
+fn bearer_message(properties: &str) -> Result<String, String> {
+    let text =
+        format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n{properties}");
+    let (_, access) = resolve("--bootstrap a:1 --command-config", text)?;
+    let mut talk = Talk::new(&access.login.unwrap());
+    let Request::SaslHandshake(handshake) = talk.question().1 else { panic!("no handshake") };
+    assert_eq!(handshake.mechanism.as_str(), "OAUTHBEARER");
+    talk.answered(Response::SaslHandshake(Default::default())).unwrap();
+    let Request::SaslAuthenticate(request) = talk.question().1 else { panic!("no token") };
+    let mut respond = |text: &'static str| {
+        let response = SaslAuthenticateResponse::default().with_auth_bytes(text.into());
+        talk.answered(Response::SaslAuthenticate(response))
+    };
+    assert!(respond("invalid_token").unwrap_err().to_string().ends_with("FAILED: invalid_token"));
+    assert_eq!(respond(""), Ok(true));
+    Ok(String::from_utf8(request.auth_bytes.to_vec()).unwrap())
+}
+
+#[test]
+fn a_bearer_token_comes_from_a_file_or_is_unsecured() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, "abc\n").unwrap();
+    let properties = format!(
+        "sasl.oauthbearer.token.endpoint.url=file://{}\nsasl.oauthbearer.extensions=a=1, b=2",
+        file.path().display()
+    );
+    assert_eq!(
+        bearer_message(&properties).unwrap(),
+        "n,,\x01auth=Bearer abc\x01a=1\x01b=2\x01\x01"
+    );
+    for properties in [
+        "sasl.jaas.config=M required unsecuredLoginStringClaim_sub=\"alice\";",
+        "sasl.oauthbearer.config=principal=alice",
+    ] {
+        let message = bearer_message(properties).unwrap();
+        let claims = URL_SAFE_NO_PAD.decode(message.split('.').nth(1).unwrap()).unwrap();
+        let claims: serde_json::Value = serde_json::from_slice(&claims).unwrap();
+        assert_eq!(claims["sub"], "alice");
+        assert_eq!(claims["exp"].as_u64(), claims["iat"].as_u64().map(|now| now + 3_600));
+    }
+    assert!(bearer_message("").unwrap_err().contains("set the URL to file:PATH"));
+}
+
+#[test]
+fn a_bearer_token_is_requested_with_the_client_s_credentials() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let properties = format!(
+        "sasl.oauthbearer.token.endpoint.url=http://{}/token\nsasl.jaas.config=M required \
+         clientId='id' clientSecret='hunter2' scope='a b' extension_logicalCluster='c';",
+        listener.local_addr().unwrap()
+    );
+    let responses = [
+        "200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n{\"acc\r\n11\r\ness_token\":\"abc\"}\r\n0\r\n\r\n",
+        "401 Unauthorized\r\n\r\n{\"error\":\"invalid_client\"}",
+    ];
+    let server = std::thread::spawn(move || {
+        responses.map(|response| {
+            let (mut socket, _) = listener.accept().unwrap();
+            let mut request = Vec::new();
+            while !request.ends_with(b"grant_type=client_credentials&scope=a%20b") {
+                let mut byte = [0];
+                socket.read_exact(&mut byte).unwrap();
+                request.extend(byte);
+            }
+            write!(socket, "HTTP/1.1 {response}").unwrap();
+            String::from_utf8(request).unwrap()
+        })
+    });
+    let message = bearer_message(&properties).unwrap();
+    assert_eq!(message, "n,,\x01auth=Bearer abc\x01logicalCluster=c\x01\x01");
+    let error = bearer_message(&properties).unwrap_err();
+    assert!(error.contains("401 Unauthorized, invalid_client") && !error.contains("hunter2"));
+    let [request, _] = server.join().unwrap();
+    assert!(request.starts_with("POST /token ") && request.contains("Basic aWQ6aHVudGVyMg==\r\n"));
 }

@@ -8,7 +8,7 @@ use rustls::RootCertStore;
 use super::keystore::{Keystore, Passwords};
 use super::properties::Properties;
 use crate::config::files;
-use crate::engine::tls::{Identity, Tls};
+use crate::engine::tls::{ALGORITHM_HINT, Identity, Tls, Trust};
 
 // Java's keys, then librdkafka's. A `location` is a file; the others hold PEM text.
 const AUTHORITIES: &[&str] =
@@ -29,7 +29,7 @@ pub(super) struct TlsArguments {
     /// Encrypt connections (TLS), for Kafka's SSL and SASL_SSL listeners
     #[arg(long)]
     tls: bool,
-    /// Trust the authorities in this PEM file instead of the system's; implies --tls
+    /// Trust the certificates in this PEM file instead of the system's; implies --tls
     #[arg(long, value_name = "FILE")]
     tls_ca: Option<PathBuf>,
     /// Client certificate chain in PEM, for mutual TLS; implies --tls
@@ -64,27 +64,28 @@ impl TlsArguments {
             rustls::Error::InconsistentKeys(_) => {
                 format!("{origin}: the private key does not belong to the first certificate")
             }
-            error => format!("{origin}: {error}"),
+            error => format!("{origin}: {error}{ALGORITHM_HINT}"),
         })
     }
 
-    fn authorities(&self, file: &mut Properties) -> Result<RootCertStore, String> {
+    fn authorities(&self, file: &mut Properties) -> Result<Trust, String> {
         let store = file.take("ssl.truststore.password").map(|setting| setting.value);
         let passwords = Passwords { store, key: None };
         let flag = ("--tls-ca", self.tls_ca.as_deref());
-        let mut authorities = RootCertStore::empty();
         let Some((origin, store)) = load(flag, file, AUTHORITIES, &passwords)? else {
+            let mut authorities = RootCertStore::empty();
             authorities.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
             let none = "--tls: this system has no trusted authorities: pass --tls-ca FILE";
-            return if authorities.is_empty() { Err(none.to_owned()) } else { Ok(authorities) };
+            return if authorities.is_empty() {
+                Err(none.to_owned())
+            } else {
+                Ok(authorities.into())
+            };
         };
-        for certificate in store.certificates {
-            authorities.add(certificate).map_err(|error| format!("{origin}: {error}"))?;
-        }
-        if authorities.is_empty() {
+        if store.certificates.is_empty() {
             return Err(format!("{origin}: {NO_CERTIFICATE}"));
         }
-        Ok(authorities)
+        Trust::configured(store.certificates).map_err(|error| format!("{origin}: {error}"))
     }
 
     fn identity(&self, file: &mut Properties) -> Result<Option<(String, Identity)>, String> {

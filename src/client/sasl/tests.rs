@@ -66,7 +66,10 @@ fn refusals_are_told_in_the_broker_s_words() {
     let known = vec![StrBytes::from_static_str("GSSAPI")];
     let handshake = SaslHandshakeResponse::default().with_error_code(33).with_mechanisms(known);
     let error = talk.answered(Response::SaslHandshake(handshake)).expect_err("a refusal");
-    assert_eq!(error.to_string(), "the broker takes no PLAIN: it takes GSSAPI");
+    assert_eq!(
+        error.to_string(),
+        "SASL mechanism PLAIN is not enabled on this listener: it offers GSSAPI"
+    );
     let refusal = SaslAuthenticateResponse::default()
         .with_error_code(58)
         .with_error_message(Some(StrBytes::from_static_str("Invalid username or password")));

@@ -1,0 +1,66 @@
+//! Kafka's `config.providers` (KIP-421): `${provider:path:key}` in a value stands for a secret that is
+//! kept elsewhere. Messages never contain a resolved value.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use super::properties::{self, Properties};
+
+/// The class of each provider, by name.
+pub(super) struct Providers(BTreeMap<String, String>);
+
+impl Providers {
+    pub(super) fn take(file: &mut Properties) -> Providers {
+        let names = file.take("config.providers").map(|it| it.value).unwrap_or_default();
+        let provider = |name: &str| {
+            let key = format!("config.providers.{name}.class").to_ascii_lowercase();
+            Some((name.to_owned(), file.take(&key)?.value))
+        };
+        Providers(names.split(',').map(str::trim).filter_map(provider).collect())
+    }
+
+    /// `text` with every placeholder replaced. Replacements are not searched again.
+    pub(super) fn resolve(&self, mut text: &str) -> Result<String, String> {
+        let mut resolved = String::new();
+        while let Some((before, rest)) = text.split_once("${")
+            && let Some((inside, after)) = rest.split_once('}')
+        {
+            resolved.push_str(before);
+            match inside.split_once(':') {
+                Some((name, reference)) => resolved.push_str(&self.look_up(name, reference)?),
+                None => resolved.extend(["${", inside, "}"]),
+            }
+            text = after;
+        }
+        Ok(resolved + text)
+    }
+
+    fn look_up(&self, name: &str, reference: &str) -> Result<String, String> {
+        // It may be a password that only looks like a placeholder, so it is not shown.
+        let class = self.0.get(name).ok_or(
+            "has a ${provider:...} placeholder, but its provider is not declared: list it in \
+             config.providers and set config.providers.NAME.class, or use --password-file",
+        )?;
+        let (path, key) = reference.split_once(':').unwrap_or(("", reference));
+        let value = match class.rsplit('.').next() {
+            Some("FileConfigProvider") => from_file(path, key),
+            Some("DirectoryConfigProvider") => {
+                properties::text_of(&Path::new(path).join(key)).map_err(|error| error.to_string())
+            }
+            Some("EnvVarConfigProvider") => {
+                std::env::var(key).map_err(|_| "the environment variable is not set".to_owned())
+            }
+            _ => Err(format!(
+                "{class} is not supported: use FileConfigProvider, DirectoryConfigProvider, \
+                 EnvVarConfigProvider or --password-file"
+            )),
+        };
+        value.map_err(|error| format!("cannot resolve ${{{name}:{reference}}}: {error}"))
+    }
+}
+
+fn from_file(path: &str, key: &str) -> Result<String, String> {
+    let text = properties::text_of(Path::new(path)).map_err(|error| error.to_string())?;
+    let entry = properties::entries(path, &text)?.into_iter().rfind(|(name, _)| name == key);
+    entry.map(|(_, setting)| setting.value).ok_or_else(|| "the file has no such key".to_owned())
+}
