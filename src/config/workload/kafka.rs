@@ -1,10 +1,90 @@
-//! What Apache Kafka's nodes cannot be told or made to do, and so no workload may ask of them.
+//! Workloads that name Apache Kafka: their defaults, and what they may not ask for.
 
+use std::time::Duration;
+
+use crate::config::units::{show_duration, show_size};
 use crate::experiment::factor::{Factor, Level};
 use crate::experiment::replication::factors::{FACTORS, Factors};
 use crate::types::{DurabilityMode, SystemKind};
 
-use super::{FaultKind, Workload};
+use super::{Cluster, FaultKind, Load, Workload};
+
+/// The default of `max.in.flight.requests.per.connection`.
+const IN_FLIGHT: usize = 5;
+const LEVEL_WINDOW: Duration = Duration::from_secs(5);
+/// Kafka gains nothing from more, and leaves the rest to the page cache.
+const HEAP_BYTES_MAX: u64 = 6 << 30;
+
+/// Gives the keys that a workload with Kafka leaves out the values of an ordinary Kafka deployment,
+/// and notes each. `is_set` takes `table.key`.
+pub(super) fn apply_defaults(workload: &mut Workload, is_set: impl Fn(&str) -> bool) {
+    if !workload.matrix.systems.contains(&SystemKind::Kafka) {
+        return;
+    }
+    let Workload { cluster, load, notes, .. } = workload;
+    if !is_set(IN_FLIGHT_KEY) {
+        load.in_flight_max = IN_FLIGHT;
+        notes.push(format!(
+            "{}{IN_FLIGHT} for every system, as in Kafka's producer",
+            note(IN_FLIGHT_KEY)
+        ));
+    }
+    if !is_set(LEVEL_KEY) {
+        load.level_window = LEVEL_WINDOW;
+        notes.push(format!(
+            "{}{}, to warm up the JVMs",
+            note(LEVEL_KEY),
+            show_duration(LEVEL_WINDOW)
+        ));
+    }
+    if !is_set(HEAP_KEY) {
+        cluster.kafka_heap_bytes = heap_bytes(memory_bytes().unwrap_or(0), cluster.brokers);
+        let heap = show_size(cluster.kafka_heap_bytes);
+        notes.push(format!("{}{heap}, by this host's memory", note(HEAP_KEY)));
+    }
+}
+
+const IN_FLIGHT_KEY: &str = "load.in_flight_max";
+const LEVEL_KEY: &str = "load.level_window";
+const HEAP_KEY: &str = "cluster.kafka_heap_bytes";
+
+fn note(key: &str) -> String {
+    format!("change of method with Kafka: {key} defaults to ")
+}
+
+/// The heaps take at most half the memory together. A power of two, so that similar hosts agree.
+fn heap_bytes(memory_bytes: u64, brokers: usize) -> u64 {
+    let share = (memory_bytes / 2 / brokers as u64).max(Cluster::kafka_heap_bytes().default);
+    HEAP_BYTES_MAX.min(1 << share.ilog2())
+}
+
+/// The host's memory, or the container's limit if that is lower.
+fn memory_bytes() -> Option<u64> {
+    let first_number = |file| {
+        let text = std::fs::read_to_string(file).ok()?;
+        text.split_whitespace().find_map(|word| word.parse::<u64>().ok())
+    };
+    let limits = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
+    let total = first_number("/proc/meminfo")? << 10;
+    Some(limits.into_iter().filter_map(first_number).fold(total, u64::min))
+}
+
+impl Workload {
+    /// Without the default heap and warm-up, which are for JVMs that the run starts.
+    pub(crate) fn for_running_cluster(mut self) -> Workload {
+        let mut was_defaulted = |key| {
+            let position = self.notes.iter().position(|it| it.starts_with(&note(key)));
+            position.map(|position| self.notes.remove(position)).is_some()
+        };
+        if was_defaulted(LEVEL_KEY) {
+            self.load.level_window = Load::level_window().default;
+        }
+        if was_defaulted(HEAP_KEY) {
+            self.cluster.kafka_heap_bytes = Cluster::kafka_heap_bytes().default;
+        }
+        self
+    }
+}
 
 /// Whether a key of the matrix means nothing to Kafka: its cells would differ in nothing but their
 /// names. The rules and settings that a matrix varies are this product's own.
@@ -53,6 +133,28 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+
+    #[test]
+    fn a_workload_with_kafka_gets_its_window_a_warm_up_and_a_heap_unless_it_sets_them() {
+        let read = |rest: &str| {
+            Workload::from_text(Path::new("n.toml"), &format!("name = 'n'\n{rest}")).unwrap()
+        };
+        let settings =
+            |it: &Workload| (it.load.in_flight_max, it.load.level_window.as_secs(), it.notes.len());
+        assert_eq!(settings(&read("")), (256, 0, 0));
+        let both = "matrix.system = ['ackmark', 'kafka']";
+        assert_eq!(settings(&read(both)), (5, 5, 3));
+        assert_eq!(read(both).cluster.kafka_heap_bytes, heap_bytes(memory_bytes().unwrap(), 3));
+        assert_eq!(settings(&read(both).for_running_cluster()), (5, 0, 1));
+        let set = read(&format!(
+            "{both}\ncluster.kafka_heap_bytes = '300MiB'\n\
+             load = {{ in_flight_max = 256, level_window = '2s' }}"
+        ));
+        assert_eq!((settings(&set), set.cluster.kafka_heap_bytes), ((256, 2, 0), 300 << 20));
+        assert_eq!(set.clone().for_running_cluster(), set);
+        let heaps = [0, 4, 15, 512].map(|gib| heap_bytes(gib << 30, 3) >> 20);
+        assert_eq!(heaps, [256, 512, 2_048, 6_144]);
+    }
 
     #[test]
     fn what_kafka_lacks_is_refused_where_it_is_asked_for() {

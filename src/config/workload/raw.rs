@@ -98,7 +98,12 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     let premises = (group.is_some(), matrix.replications.iter().any(|it| it.has_store()));
     let faults = fault::faults(&source, of_nodes, (&cluster, &load), premises)?;
     let notes = Vec::new();
-    let workload = Workload { name, cluster, load, matrix, faults, group, notes };
+    let mut workload = Workload { name, cluster, load, matrix, faults, group, notes };
+    kafka::apply_defaults(&mut workload, |key| match key.split_once('.') {
+        Some(("load", key)) => raw.load.get(key).is_some(),
+        Some((_, key)) => raw.cluster.get(key).is_some(),
+        None => false,
+    });
     if let (Some(problem), Some(list)) = (kafka::problem(&workload), raw.matrix.get("system")) {
         return Err(source.refused("matrix.system", list.span(), "[…]", problem));
     }

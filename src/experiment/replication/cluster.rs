@@ -147,7 +147,7 @@ keys! {
         /// retention.bytes of the cells' topics, per partition. With -1 nothing is deleted, unless
         /// the run would not fit the disk: then it chooses a limit and reports it.
         retention_bytes: Option<u64> = key(None, SizeLimit);
-        /// Java heap of each Apache Kafka broker.
+        /// Java heap of each Apache Kafka broker. With Kafka the default fits the host: up to 6GiB.
         // Small enough for several brokers on one host.
         kafka_heap_bytes: u64 = key(256 << 20, bytes(128 << 20..=1 << 40));
         /// Further properties of Apache Kafka's brokers, such as "num.io.threads=4".
