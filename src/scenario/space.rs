@@ -46,8 +46,10 @@ pub(super) fn with_retention(settings: &Settings, progress: &Progress) -> Settin
     {
         let fits = |it: &Workload| require(premises, it, it.required_bytes()).is_ok();
         workload.fit_retention(BUDGET_BYTES.min(short.free_bytes / 2), fits);
-        if !fits(workload) {
-            return settings.clone();
+        let has_room = fits(workload);
+        if !has_room {
+            // The refusal is to state the least space with which the run would start.
+            workload.fit_retention(0, |_| false);
         }
         let segments = match workload.cluster.segment_bytes {
             bytes if bytes == settings.workload.cluster.segment_bytes => String::new(),
@@ -61,7 +63,9 @@ pub(super) fn with_retention(settings: &Settings, progress: &Progress) -> Settin
             short.free_bytes as f64 / 1e9,
             show_size(workload.cluster.retention_bytes.unwrap_or(0))
         );
-        progress.note(&note);
+        if has_room {
+            progress.note(&note);
+        }
         workload.notes.push(note);
     }
     fitted
@@ -86,4 +90,33 @@ pub(super) fn journal_folder(settings: &Settings) -> Result<Option<RunFolder>, R
     }
     require_free_space(directory, workload.planned_journal_bytes()).map_err(UnfitError::from)?;
     Ok(folder)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_that_cannot_fit_is_refused_for_the_least_space_that_would_do() {
+        let text = "name = 't'\nload.duration = '1h'\n\
+                    matrix = { partitions = 10000, rate = '200M/s', record_bytes = '512KiB' }";
+        let workload = Workload::from_text(Path::new("t.toml"), text).unwrap();
+        let mut least = workload.clone();
+        (least.cluster.segment_bytes, least.cluster.retention_bytes) = (2 << 20, Some(2 << 20));
+        let premises = Premises {
+            data_dir: std::env::temp_dir(),
+            executable: "ackmark".into(),
+            floors: false,
+            metrics: None,
+            kafka: None,
+            hosts: None,
+        };
+        let subject = Subject::Embedded(premises);
+        let settings = Settings { workload, subject, run_id: String::new() };
+        let fitted =
+            with_retention(&settings, &Progress::new(crossbeam::channel::unbounded().0, false))
+                .workload;
+        assert_eq!(fitted.planned_bytes(), least.planned_bytes());
+        assert!(fitted.planned_bytes() < settings.workload.planned_bytes() / 100);
+    }
 }
