@@ -9,7 +9,6 @@ use clap::Args;
 use crate::client::access::Access;
 use crate::client::blocking::Client;
 use crate::client::run_topics::RunTopics;
-use crate::driver::error::DriverError;
 use crate::results::{folder, time};
 use crate::scenario::run::{self, RunError, Settings};
 use crate::scenario::subject::{self, Subject};
@@ -27,7 +26,8 @@ const PREFIX_LENGTH_MAX: usize = 150;
 
 /// Run a workload against an existing Kafka or ackmark cluster
 ///
-/// The workload must name one engine and one durability mode: those the brokers run with.
+/// The workload must name one engine and one durability mode: those ackmark's brokers run with.
+/// Kafka's topics get the mode as flush.messages and flush.ms.
 /// Every cell gets a new topic. These topics are deleted when the run ends or is interrupted.
 #[derive(Debug, Args)]
 pub struct DriveArguments {
@@ -79,7 +79,7 @@ pub fn run(arguments: &DriveArguments) -> Result<Exit, Failure> {
             super::say(&not_deleted(&name, "interrupted twice"));
         }
     })?;
-    let (workload, _) = arguments.overrides.read(&arguments.workload)?;
+    let workload = arguments.overrides.read(&arguments.workload)?.0.for_running_cluster();
     let (servers, access) = arguments.access.resolve().map_err(Failure::unusable)?;
     check_resolvable(&servers)?;
     folder::prepare(&arguments.out, &workload.name).map_err(|error| Failure::usage(&error))?;
@@ -96,9 +96,8 @@ pub fn run(arguments: &DriveArguments) -> Result<Exit, Failure> {
     let settings = Settings { workload, subject, run_id };
     let outcome = run::run_with_topics(&settings, &topics, &stop, &mut live.progress());
     drop(live);
-    if let Err(RunError::Driver(
-        DriverError::TopicRefused { topic, .. } | DriverError::TopicExists(topic),
-    )) = &outcome
+    if let Err(RunError::Driver(error)) = &outcome
+        && let Some(topic) = error.uncreated_topic()
     {
         topics.forget(topic);
     }

@@ -1,4 +1,4 @@
-//! How a cluster is spoken to.
+//! Encryption and authentication of client connections.
 
 use super::sasl::Login;
 use crate::engine::tls::Tls;
@@ -11,4 +11,13 @@ pub struct Access {
     pub tls: Option<Tls>,
     /// Who logs in on each, if anybody does.
     pub login: Option<Login>,
+}
+
+impl Access {
+    /// For the broker that advertises `address` (`host:port`): its host is the TLS server name.
+    pub(crate) fn for_broker(&self, address: &str) -> Access {
+        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+        let tls = self.tls.as_ref().map(|tls| tls.for_host(host.trim_matches(['[', ']'])));
+        Access { tls, login: self.login.clone() }
+    }
 }

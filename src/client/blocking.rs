@@ -1,5 +1,4 @@
-//! Asking a node one question after another: one connection, one request at a time, each waited
-//! for. For asking a cluster about itself, never for load.
+//! A blocking client with one connection and one request in flight: for administration, not for load.
 
 mod emulated;
 mod negotiated;
@@ -159,6 +158,11 @@ impl Client {
     ) -> Result<Client, ClientError> {
         let failed = |source| ClientError::Connect { address: address.to_owned(), source };
         let socket = connect(access, address, timeout).map_err(failed)?;
+        // An address without a name keeps the name that it was resolved from.
+        let tls = match address.parse::<SocketAddr>() {
+            Ok(_) => access.tls.clone(),
+            Err(_) => access.for_broker(address).tls,
+        };
         let mut client = Client {
             address: address.to_owned(),
             timeout,
@@ -166,7 +170,7 @@ impl Client {
             peer: socket.peer_addr().map_err(failed)?,
             versions: None,
             renew_at: None,
-            stream: match &access.tls {
+            stream: match &tls {
                 None => Box::new(socket),
                 Some(tls) => encrypted(tls, socket, failed)?,
             },
@@ -191,12 +195,12 @@ impl Client {
         }
     }
 
-    /// Another node of the same cluster, in the same way.
+    /// Connects with the same settings to the node of this cluster that advertises `address`.
     ///
     /// # Errors
     /// As [`Client::connect_as`].
     pub fn elsewhere(&self, address: &str) -> Result<Client, ClientError> {
-        Client::connect_as(&self.access, address, self.timeout)
+        Client::connect_as(&self.access.for_broker(address), address, self.timeout)
     }
 
     /// The same, for answers of at most so many bytes.

@@ -1,4 +1,4 @@
-//! One question to every broker of a cluster.
+//! One request to every broker of a cluster.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -20,12 +20,12 @@ pub(super) fn ask_each<T>(
     timeout: Duration,
     ask: impl Fn(&mut Client, &DescribeClusterBroker) -> Option<T>,
 ) -> Option<Vec<T>> {
-    let connect = |address: &str| Client::bootstrap(access, address, timeout).ok();
-    let mut client = connect(&bootstrap.to_string())?;
+    let mut client = Client::bootstrap(access, &bootstrap.to_string(), timeout).ok()?;
     let cluster = describe(&mut client, DescribeClusterRequest::default())?;
     let brokers = cluster.brokers.iter();
     let ask = |broker: &DescribeClusterBroker| {
-        ask(&mut connect(&format!("{}:{}", &*broker.host, broker.port))?, broker)
+        let address = format!("{}:{}", &*broker.host, broker.port);
+        ask(&mut Client::bootstrap(&access.for_broker(&address), &address, timeout).ok()?, broker)
     };
     brokers.map(ask).collect()
 }

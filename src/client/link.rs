@@ -5,6 +5,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::engine::tls::Tls;
 use crate::engine::{ConnectionId, Io};
 use crate::types::MonotonicTime;
 
@@ -18,12 +19,22 @@ pub trait Dial<C> {
     /// Starts to connect.
     fn dial(&mut self, address: SocketAddr) -> C;
 
+    /// Starts to connect with `tls`, which has the server's name. A simulated network ignores it.
+    fn dial_encrypted(&mut self, address: SocketAddr, _tls: &Tls) -> C {
+        self.dial(address)
+    }
+
     /// Closes a connection, up or not.
     fn hang_up(&mut self, connection: C);
 }
 
 impl Dial<ConnectionId> for dyn Io + '_ {
     fn dial(&mut self, address: SocketAddr) -> ConnectionId {
+        self.connect(address)
+    }
+
+    fn dial_encrypted(&mut self, address: SocketAddr, tls: &Tls) -> ConnectionId {
+        self.encrypt(tls.clone());
         self.connect(address)
     }
 
@@ -43,6 +54,8 @@ enum State<C> {
 #[derive(Debug)]
 pub struct Link<C = ConnectionId> {
     address: SocketAddr,
+    /// Set on all links of an event loop or on none: the engine keeps the last one it was given.
+    tls: Option<Tls>,
     state: State<C>,
     next_correlation_id: i32,
 }
@@ -50,8 +63,24 @@ pub struct Link<C = ConnectionId> {
 impl<C: Copy + PartialEq> Link<C> {
     /// Starts to connect.
     pub fn open(dial: &mut (impl Dial<C> + ?Sized), address: SocketAddr) -> Link<C> {
-        let state = State::Connecting(dial.dial(address));
-        Link { address, state, next_correlation_id: 0 }
+        Link::open_with(dial, address, None)
+    }
+
+    /// Starts to connect, with `tls` if there is one.
+    pub(crate) fn open_with(
+        dial: &mut (impl Dial<C> + ?Sized),
+        address: SocketAddr,
+        tls: Option<Tls>,
+    ) -> Link<C> {
+        let state = State::Down { retry_at: MonotonicTime::ZERO };
+        let mut link = Link { address, tls, state, next_correlation_id: 0 };
+        link.reopen_if_due(dial, MonotonicTime::ZERO);
+        link
+    }
+
+    /// Sets the TLS settings, with the server's name, for the next reconnection.
+    pub(crate) fn set_tls(&mut self, tls: Option<Tls>) {
+        self.tls = tls;
     }
 
     /// Where to.
@@ -114,7 +143,10 @@ impl<C: Copy + PartialEq> Link<C> {
     /// Reopens if the pause is over.
     pub fn reopen_if_due(&mut self, dial: &mut (impl Dial<C> + ?Sized), now: MonotonicTime) {
         if self.reopen_at().is_some_and(|at| at <= now) {
-            self.state = State::Connecting(dial.dial(self.address));
+            self.state = State::Connecting(match &self.tls {
+                Some(tls) => dial.dial_encrypted(self.address, tls),
+                None => dial.dial(self.address),
+            });
         }
     }
 

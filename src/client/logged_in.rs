@@ -4,8 +4,7 @@
 //! As in Kafka's Java client, the first request after the renewal time triggers re-authentication,
 //! and requests are held until it completes. That wait is part of their latency.
 //!
-//! A refused login closes its connection, which the app retries like any other. Callers log in once
-//! beforehand to report wrong credentials.
+//! A failed login closes its connection. The app gets the reason as a `PermissionDenied` error.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,9 +13,9 @@ use std::os::fd::OwnedFd;
 
 use bytes::Bytes;
 
-use super::sasl::{Login, Talk};
+use super::sasl::{Login, LoginError, Talk};
 use crate::engine::tls::Tls;
-use crate::engine::{App, ConnectionId, Event, FileId, Io, OperationId, Waker, Write};
+use crate::engine::{App, CloseReason, ConnectionId, Event, FileId, Io, OperationId, Waker, Write};
 use crate::types::MonotonicTime;
 use crate::wire;
 
@@ -40,6 +39,7 @@ enum State {
     LoggingIn,
     Open { renew_at: Option<MonotonicTime> },
     Renewing { held: Vec<(Bytes, Vec<Bytes>)>, held_bytes: usize },
+    Failed(LoginError),
 }
 
 impl Session {
@@ -54,7 +54,7 @@ impl Session {
     fn awaits(&self, frame: &[u8]) -> bool {
         match self.state {
             State::LoggingIn => true,
-            State::Open { .. } => false,
+            State::Open { .. } | State::Failed(_) => false,
             State::Renewing { .. } => frame.starts_with(&CORRELATION_ID.to_be_bytes()),
         }
     }
@@ -72,7 +72,11 @@ impl Session {
                 }
             }
             Ok(Ok(false)) => self.send_step(io, connection),
-            Ok(Err(_)) | Err(_) => io.close(connection),
+            Ok(Err(error)) => {
+                self.state = State::Failed(error);
+                io.close(connection);
+            }
+            Err(_) => io.close(connection),
         }
         false
     }
@@ -115,7 +119,12 @@ impl<A: App> App for LoggedIn<A> {
                 }
             }
             Event::Closed { connection, reason } => {
-                self.sessions.remove(&connection);
+                let reason = match self.sessions.remove(&connection).map(|session| session.state) {
+                    Some(State::Failed(error)) => {
+                        CloseReason::Error(io::Error::new(io::ErrorKind::PermissionDenied, error))
+                    }
+                    _ => reason,
+                };
                 Event::Closed { connection, reason }
             }
             event => event,

@@ -1,4 +1,4 @@
-//! Creates and deletes topics, and asks which of their settings a cluster knows, without creating any.
+//! Creates, validates and deletes topics.
 
 use std::net::SocketAddr;
 use std::thread;
@@ -18,8 +18,8 @@ const CREATE_TOPICS_VERSION: i16 = 7;
 const DELETE_TOPICS_VERSION: i16 = 6;
 /// How long the controller may take to delete topics.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(15);
-/// Between two questions, while the cluster has nobody to answer them.
-const ASK_AGAIN: Duration = Duration::from_millis(50);
+/// While the cluster has no controller.
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 impl Client {
     /// Deletes the topics; returns the cluster's result for each.
@@ -56,22 +56,59 @@ impl Client {
     }
 }
 
-/// Asks the node at `address`, spoken to as `access` says, what it would say if topics with one of the
-/// `settings` each were created; they are not. `name` begins the names of those topics. Asks again for
-/// `patience` while the cluster has no controller.
+/// The result of a validate-only CreateTopics request with one topic for each of `settings`, named
+/// after `name`. Retries for `patience` while the cluster has no controller.
 ///
 /// # Errors
-/// [`ClientError`], as it was in the end.
+/// The last [`ClientError`].
 pub fn would_be_created(
     (address, access): (SocketAddr, &Access),
     name: &str,
     settings: &[(String, String)],
     patience: Duration,
 ) -> Result<Vec<ErrorCode>, ClientError> {
-    let deadline = Instant::now() + patience;
+    let topic = |(index, setting)| {
+        creatable(&format!("{name}-{index}"), (1, 1), std::slice::from_ref(setting))
+    };
+    let topics: Vec<CreatableTopic> = settings.iter().enumerate().map(topic).collect();
+    validate((address, access), &topics, patience)
+}
+
+/// The result of a validate-only CreateTopics request for one topic. `shape` is its number of
+/// partitions and its replication factor.
+pub(crate) fn validate_topic(
+    broker: (SocketAddr, &Access),
+    name: &str,
+    shape: (i32, i16),
+    settings: &[(String, String)],
+    timeout: Duration,
+) -> Result<ErrorCode, ClientError> {
+    Ok(validate(broker, &[creatable(name, shape, settings)], timeout)?[0])
+}
+
+fn creatable(name: &str, shape: (i32, i16), settings: &[(String, String)]) -> CreatableTopic {
+    let config = |(key, value): &(String, String)| {
+        CreatableTopicConfig::default()
+            .with_name(key.clone().into())
+            .with_value(Some(value.clone().into()))
+    };
+    CreatableTopic::default()
+        .with_name(TopicName(name.to_owned().into()))
+        .with_num_partitions(shape.0)
+        .with_replication_factor(shape.1)
+        .with_configs(settings.iter().map(config).collect())
+}
+
+/// One code for each of `topics`.
+fn validate(
+    broker: (SocketAddr, &Access),
+    topics: &[CreatableTopic],
+    timeout: Duration,
+) -> Result<Vec<ErrorCode>, ClientError> {
+    let deadline = Instant::now() + timeout;
     loop {
-        let answer = ask((address, access), name, settings, patience);
-        let is_without_controller = match &answer {
+        let codes = validate_once(broker, topics, timeout);
+        let is_without_controller = match &codes {
             Ok(codes) => codes.iter().any(|code| {
                 matches!(
                     code,
@@ -81,47 +118,34 @@ pub fn would_be_created(
                         | ErrorCode::NetworkException
                 )
             }),
-            // Brokers close the connection when they cannot ask the controller.
+            // Brokers close the connection when they cannot reach the controller.
             Err(error) => matches!(error, ClientError::Broken { .. }),
         };
         if !is_without_controller || Instant::now() >= deadline {
-            return answer;
+            return codes;
         }
-        thread::sleep(ASK_AGAIN);
+        thread::sleep(RETRY_BACKOFF);
     }
 }
 
-fn ask(
+fn validate_once(
     (address, access): (SocketAddr, &Access),
-    name: &str,
-    settings: &[(String, String)],
-    patience: Duration,
+    topics: &[CreatableTopic],
+    timeout: Duration,
 ) -> Result<Vec<ErrorCode>, ClientError> {
-    let topic = |(index, (key, value)): (usize, &(String, String))| {
-        let config = CreatableTopicConfig::default()
-            .with_name(key.clone().into())
-            .with_value(Some(value.clone().into()));
-        CreatableTopic::default()
-            .with_name(TopicName(format!("{name}-{index}").into()))
-            .with_num_partitions(1)
-            .with_replication_factor(1)
-            .with_configs(vec![config])
-    };
-    let topics: Vec<CreatableTopic> = settings.iter().enumerate().map(topic).collect();
-    let names: Vec<TopicName> = topics.iter().map(|topic| topic.name.clone()).collect();
     let request = CreateTopicsRequest::default()
-        .with_topics(topics)
-        .with_timeout_ms(millis(patience))
+        .with_topics(topics.to_vec())
+        .with_timeout_ms(millis(timeout))
         .with_validate_only(true);
-    let mut client = Client::connect_as(access, &address.to_string(), patience)?;
-    let answer = client.call(CREATE_TOPICS_VERSION, &Request::CreateTopics(request))?;
-    let Response::CreateTopics(answer) = answer else {
+    let mut client = Client::connect_as(access, &address.to_string(), timeout)?;
+    let response = client.call(CREATE_TOPICS_VERSION, &Request::CreateTopics(request))?;
+    let Response::CreateTopics(response) = response else {
         return Err(client.unexpected(ApiKey::CreateTopics));
     };
-    let code = |name: &TopicName| {
-        let topic = answer.topics.iter().find(|topic| topic.name == *name);
-        topic.map(|topic| ErrorCode::from_code(topic.error_code))
+    let code = |topic: &CreatableTopic| {
+        let result = response.topics.iter().find(|result| result.name == topic.name);
+        result.map(|result| ErrorCode::from_code(result.error_code))
     };
-    let codes: Option<Vec<ErrorCode>> = names.iter().map(code).collect();
+    let codes: Option<Vec<ErrorCode>> = topics.iter().map(code).collect();
     codes.ok_or_else(|| client.unexpected(ApiKey::CreateTopics))
 }

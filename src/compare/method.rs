@@ -1,14 +1,27 @@
-//! Changes of the way in which logs are stored. They move figures without being regressions.
+//! Changes of the way in which logs are stored or records are batched. They move figures without
+//! being regressions.
 
 use crate::results::schema::{Cell, RunResult};
 
 use super::comparable::{Kind, Obstacle};
 
-/// Layout and preparation of `cell`; `None` if they are not known or [`original`].
+const BROKER_LINGER: &str = "linger per broker";
+
+/// Layout, preparation and batching of `cell`; `None` if they are not known or [`original`].
 pub(crate) fn of(cell: &Cell) -> Option<String> {
-    let storage = cell.storage.as_ref()?;
-    let method = format!("{}, {}", storage.log_layout, storage.segment_preparation);
+    let mut method = match &cell.storage {
+        Some(storage) => format!("{}, {}", storage.log_layout, storage.segment_preparation),
+        None => original(&cell.name).to_owned(),
+    };
+    if batches_as_kafka(cell) {
+        method = format!("{method}, {BROKER_LINGER}");
+    }
     (method != original(&cell.name)).then_some(method)
+}
+
+/// Only cells that depend on `linger_scope` record it. Releases without it lingered per partition.
+fn batches_as_kafka(cell: &Cell) -> bool {
+    cell.observation("linger_scope").is_some_and(|scope| scope.asked == "broker")
 }
 
 /// What the cell called `name` ran with in the releases that did not record it.
@@ -26,9 +39,40 @@ pub(crate) fn changes(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
     };
     let change = |cell: &Cell| {
         let twin = base.cells.iter().find(|twin| twin.factors == cell.factors)?;
-        let (before, after) = (method(base, twin)?, method(new, cell)?);
+        let batching = |cell: &Cell| {
+            if batches_as_kafka(cell) { BROKER_LINGER } else { "linger per partition" }.to_owned()
+        };
+        let known = method(base, twin).zip(method(new, cell));
+        let (before, after) = known.unwrap_or_else(|| (batching(twin), batching(cell)));
         let what = format!("change of method in {}: {before} -> {after}", cell.name);
         (before != after).then_some(Obstacle { kind: Kind::Workload, what })
     };
     new.cells.iter().filter_map(change).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::compare::comparable::obstacles;
+    use crate::results::folder;
+
+    #[test]
+    fn lingering_per_broker_is_a_change_of_method_against_earlier_releases() {
+        let base = folder::load(Path::new("fixtures/results/v2/paced.json")).unwrap();
+        for (scope, is_change) in [("broker", true), ("partition", false)] {
+            let mut new = base.clone();
+            new.workload.load.insert("linger_scope".to_owned(), json!(scope));
+            let observation = json!({ "factor": "linger_scope", "asked": scope, "verdict": "unobserved", "detail": "" });
+            new.cells[0].observed.push(serde_json::from_value(observation).unwrap());
+            assert_eq!(obstacles(&base, &new), obstacles(&base, &base));
+            assert_eq!(of(&new.cells[0]) != of(&base.cells[0]), is_change);
+            let changes = changes(&base, &new);
+            assert_eq!(changes.len(), usize::from(is_change));
+            assert!(changes.iter().all(|change| change.what.ends_with(BROKER_LINGER)));
+        }
+    }
 }

@@ -19,7 +19,6 @@ use crate::types::{MonotonicTime, PartitionId};
 pub struct Batcher {
     payload: Payload,
     builder: BatchBuilder,
-    value: Vec<u8>,
     times: Vec<MonotonicTime>,
     /// When the load began: the zero of its schedules.
     began: MonotonicTime,
@@ -33,7 +32,6 @@ impl Batcher {
         Batcher {
             payload,
             builder: BatchBuilder::with_capacity(batch_bytes),
-            value: vec![0; payload.value_bytes()],
             times: Vec::new(),
             began,
             began_wall_ms: clock::wall_ms(),
@@ -53,6 +51,19 @@ impl Batcher {
         if load.closes_ns(now_ns)? > now_ns {
             return None;
         }
+        self.drain(partition, load, sequence, now)
+    }
+
+    /// As [`Batcher::next`], also if the batch is still lingering.
+    pub(super) fn drain(
+        &mut self,
+        partition: PartitionId,
+        load: &mut PartitionLoad,
+        sequence: Option<&mut Sequence>,
+        now: MonotonicTime,
+    ) -> Option<(BatchFacts, Bytes)> {
+        let now_ns = now.0.checked_sub(self.began.0).filter(|&now_ns| load.has_due(now_ns))?;
+        let value_bytes = self.payload.value_bytes();
         self.builder.start(self.began_wall_ms + (now_ns / 1_000_000) as i64);
         let mut first_sequence = None;
         self.times.clear();
@@ -60,13 +71,13 @@ impl Batcher {
             let intended = MonotonicTime(self.began.0 + due.intended_ns);
             first_sequence.get_or_insert(due.sequence);
             self.times.push(intended);
-            self.payload.write(due.sequence, intended, &mut self.value);
-            self.builder.push(0, key, &self.value);
+            let write = |value: &mut [u8]| self.payload.write(due.sequence, intended, value);
+            self.builder.push_in_place(key, value_bytes, write);
         });
         let facts = BatchFacts {
             partition,
             first_sequence: first_sequence?,
-            value_bytes_each: self.value.len() as u64,
+            value_bytes_each: value_bytes as u64,
             dues: Dues::of(&self.times)?,
             first_sent: now,
             sent: now,

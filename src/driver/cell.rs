@@ -29,7 +29,7 @@ use crate::driver::spec::CellSpec;
 use crate::driver::tap::TapWriter;
 use crate::driver::timeline::Exchange;
 use crate::driver::trackers::Trackers;
-use crate::engine::{App, CloseReason, ConnectionId, Event, Io};
+use crate::engine::{App, ConnectionId, Event, Io};
 use crate::measure::clock;
 use crate::measure::evidence::LoadEvidence;
 use crate::types::{MonotonicTime, PartitionId};
@@ -78,6 +78,8 @@ pub(super) struct CellRun<'a> {
     batcher: Option<Batcher>,
     times: Option<Times>,
     unready: Option<View>,
+    /// Why the latest connection failed during set-up.
+    connect_error: Option<DriverError>,
     end: Option<End>,
 }
 
@@ -130,6 +132,7 @@ impl<'a> CellRun<'a> {
             batcher: None,
             times: None,
             unready: None,
+            connect_error: None,
             end: None,
         }
     }
@@ -152,7 +155,9 @@ impl<'a> CellRun<'a> {
         };
         let mut outcome = self.recorder.finish(at, asked_records_per_s, interrupted);
         merge::limit_to_delivered(self.spec, &mut outcome, &consumer);
-        let producer = self.producers.evidence();
+        let mut producer = self.producers.evidence();
+        producer.lacks_write_permission =
+            self.metadata.as_ref().is_some_and(MetadataClient::lacks_write_permission);
         let evidence = LoadEvidence { producer, consumer, ..LoadEvidence::default() };
         Ok(Part { outcome, evidence })
     }
@@ -165,6 +170,7 @@ impl<'a> CellRun<'a> {
     fn on_view(&mut self, io: &mut dyn Io, mut view: View) {
         let now = io.now();
         let Some(metadata) = &mut self.metadata else { return };
+        self.connect_error.take_if(|_| self.phase == Phase::Describing);
         if self.phase == Phase::Describing && !view.not_ready.is_empty() {
             metadata.refresh(now);
             self.unready = Some(view);
@@ -172,6 +178,9 @@ impl<'a> CellRun<'a> {
         }
         if view.leaders.contains(&None) {
             metadata.refresh(now);
+            if self.phase == Phase::Connecting {
+                return;
+            }
         }
         if let Some(leaders) = self.recorder.leaders(PartitionId(0)) {
             leaders.learned(view.leaders.first().copied().flatten(), now);
@@ -258,6 +267,9 @@ impl<'a> CellRun<'a> {
 
     /// Work while the load runs or drains.
     fn run(&mut self, io: &mut dyn Io, now: MonotonicTime, times: Times) {
+        if let Some(error) = self.producers.take_denied() {
+            return self.fail(error);
+        }
         let fetchers_are_stale = self.fetchers.as_mut().is_some_and(Fetchers::take_is_stale);
         if (self.producers.take_is_stale() || fetchers_are_stale)
             && let Some(metadata) = &mut self.metadata
@@ -351,9 +363,6 @@ impl App for CellRun<'_> {
     fn start(&mut self, io: &mut dyn Io) {
         let now = io.now();
         self.tick_at = now.plus(TICK);
-        if let Some(tls) = &self.spec.access.tls {
-            io.encrypt(tls.clone());
-        }
         self.set_up(io, now);
     }
 
@@ -366,11 +375,12 @@ impl App for CellRun<'_> {
                 self.on_frame(io, connection, frame, received);
             }
             Event::Connected { connection } => self.on_connected(connection),
-            // Trying again would not change who the broker is.
-            Event::Closed { reason: CloseReason::Tls(error), .. } if self.times.is_none() => {
-                self.fail(error.into());
+            Event::Closed { connection, reason } => {
+                if self.times.is_none() {
+                    self.on_closed_in_setup(connection, reason, io.now());
+                }
+                self.on_closed(io, connection);
             }
-            Event::Closed { connection, .. } => self.on_closed(io, connection),
             Event::Deadline
             | Event::Woken
             | Event::Accepted { .. }

@@ -1,8 +1,9 @@
-//! Why a cell could not be run. What went wrong with single records is no error of the cell but
-//! part of its outcome.
+//! Errors that prevent a cell from running. Failures of single records are part of its outcome.
 
 use std::net::SocketAddr;
 use std::time::Duration;
+
+use kafka_protocol::ResponseError;
 
 use crate::driver::spec::SpecError;
 use crate::engine::EngineError;
@@ -19,12 +20,12 @@ pub enum DriverError {
     /// The event loop failed.
     #[error("the driver's event loop failed: {0}")]
     Engine(#[from] EngineError),
-    /// Nobody answered in time.
-    #[error("bootstrap {address}: no answer to {waiting_for} within {waited:?}")]
+    /// A request timed out during set-up.
+    #[error("bootstrap {address}: no response to {waiting_for} within {waited:?}")]
     Bootstrap {
         /// The address given.
         address: SocketAddr,
-        /// What was asked.
+        /// The request.
         waiting_for: ApiKey,
         /// How long.
         waited: Duration,
@@ -42,14 +43,14 @@ pub enum DriverError {
     /// A cell needs a topic of its own, so that offsets begin at zero.
     #[error("topic {0} exists already: a cell needs a new one")]
     TopicExists(String),
-    /// The topic was not created.
+    /// The topic was not created, or cannot be used.
     #[error("topic {topic} was refused: {code}{reason}")]
     TopicRefused {
         /// Its name.
         topic: String,
         /// The cluster's code.
         code: ErrorCode,
-        /// The cluster's words, led by `: `, or nothing.
+        /// Appended to the code: the broker's message led by `: `, the request that failed, or nothing.
         reason: String,
     },
     /// The topic has no leader, or not all replicas in sync, in time.
@@ -70,17 +71,18 @@ pub enum DriverError {
         /// How long.
         waited: Duration,
     },
-    /// A broker has not proved who it is.
+    /// The TLS handshake failed.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// A proxy stands before the brokers, and tells by the name that TLS begins with whom it is for.
-    #[error("several brokers are at {0}, told apart by name alone: name a listener without that")]
+    /// No longer returned: brokers behind one address are selected by TLS server name.
+    #[doc(hidden)]
+    #[error("several brokers share the address {0}")]
     OneAddress(SocketAddr),
-    /// A broker's address cannot be used.
-    #[error("broker address {0} cannot be resolved")]
+    /// A broker's address cannot be resolved or connected to; holds the address and the reason.
+    #[error("{0}")]
     Address(String),
-    /// A broker answered bytes that are no answer.
-    #[error("answer from {address}: {source}")]
+    /// A response cannot be decoded.
+    #[error("response from {address}: {source}")]
     Answer {
         /// Who.
         address: SocketAddr,
@@ -90,10 +92,51 @@ pub enum DriverError {
     /// A request cannot be encoded.
     #[error(transparent)]
     Request(WireError),
-    /// The system gives no thread.
+    /// A thread cannot be started.
     #[error(transparent)]
     Thread(std::io::Error),
     /// Stopped from outside, before the load began.
     #[error("stopped before it was over")]
     Stopped,
+}
+
+/// Begins the reason of a [`DriverError::TopicRefused`] for a topic that exists.
+const IN_RESPONSE: &str = " in the response to ";
+
+impl DriverError {
+    /// `peer` returned `code` to a request for the existing `topic`.
+    pub(super) fn refused(topic: &str, api: ApiKey, code: ErrorCode, peer: &str) -> DriverError {
+        let hint = match is_unauthorized(code) {
+            true => {
+                "; the user needs the Describe, Write and Read permissions on the run's topics \
+                 (see --topic-prefix), and before Kafka 2.8 IdempotentWrite for idempotence"
+            }
+            false => "",
+        };
+        let reason = format!("{IN_RESPONSE}{api} from {peer}{hint}");
+        DriverError::TopicRefused { topic: topic.to_owned(), code, reason }
+    }
+
+    /// The topic whose creation failed, and which the run must therefore not delete.
+    pub(crate) fn uncreated_topic(&self) -> Option<&str> {
+        match self {
+            DriverError::TopicExists(topic) => Some(topic),
+            DriverError::TopicRefused { topic, reason, .. } if !reason.starts_with(IN_RESPONSE) => {
+                Some(topic)
+            }
+            _ => None,
+        }
+    }
+}
+
+pub(super) fn is_unauthorized(code: ErrorCode) -> bool {
+    matches!(
+        ResponseError::try_from_code(code.code()),
+        Some(ResponseError::TopicAuthorizationFailed | ResponseError::ClusterAuthorizationFailed)
+    )
+}
+
+/// Whether Kafka's clients give up at `code` without a retry.
+pub(super) fn is_fatal(code: ErrorCode) -> bool {
+    ResponseError::try_from_code(code.code()).is_some_and(|error| !error.is_retriable())
 }

@@ -4,6 +4,7 @@
 //! Owns the connections and the requests. Leaves positions and the meaning of answers to the
 //! caller. They are connections of their own: a parked fetch would hold up produce answers.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -97,12 +98,12 @@ impl Fetchers {
             let Some(address) = view.address_of(leader) else { continue };
             match self.fetchers.iter_mut().find(|fetcher| fetcher.broker == leader) {
                 Some(fetcher) => {
-                    fetcher.link.moved_to(address);
+                    view.redirect(&mut fetcher.link, leader, address);
                     fetcher.partitions.push(partition);
                 }
                 None => self.fetchers.push(Fetcher {
                     broker: leader,
-                    link: Link::open(io, address),
+                    link: view.connect(io, leader, address),
                     partitions: vec![partition],
                     session: Asking::default(),
                     unnamed: Vec::new(),
@@ -129,9 +130,11 @@ impl Fetchers {
         self.fetchers.drain(..).for_each(|mut fetcher| fetcher.link.give_up(io, now));
     }
 
-    /// Whether every connection is up.
+    /// Whether every connection to a leader is up.
     pub fn are_up(&self) -> bool {
-        self.fetchers.iter().all(|fetcher| fetcher.link.up().is_some())
+        self.fetchers
+            .iter()
+            .all(|fetcher| fetcher.link.up().is_some() || fetcher.partitions.is_empty())
     }
 
     /// Whether a failure says that leaders have moved; asked once, then forgotten.
@@ -293,6 +296,12 @@ impl Fetchers {
     /// The broker at the other end of `connection`, if it is one of these.
     pub fn broker_of(&self, connection: ConnectionId) -> Option<BrokerId> {
         self.position(connection).map(|index| self.fetchers[index].broker)
+    }
+
+    /// The broker and the address that `connection` leads to, if it is one of these.
+    pub(super) fn peer_of(&self, connection: ConnectionId) -> Option<(BrokerId, SocketAddr)> {
+        let fetcher = &self.fetchers[self.position(connection)?];
+        Some((fetcher.broker, fetcher.link.address()))
     }
 
     fn position(&self, connection: ConnectionId) -> Option<usize> {

@@ -69,6 +69,8 @@ pub struct Due {
 pub struct PartitionLoad {
     share: Share,
     batching: Batching,
+    /// A batch is full at the first record that does not fit, not at the last that does.
+    closes_on_overflow: bool,
     end_ns: u64,
     taken: u64,
     source: Source,
@@ -117,9 +119,29 @@ impl PartitionLoad {
             },
             LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => Source::Immediate,
         };
-        let mut load = PartitionLoad { share, batching, end_ns, taken: 0, source, slots };
+        let closes_on_overflow = false;
+        let mut load =
+            PartitionLoad { share, batching, closes_on_overflow, end_ns, taken: 0, source, slots };
         load.plan();
         load
+    }
+
+    /// The same load with the rule of Kafka's producer, which cannot know that a batch is full before
+    /// the next record fails to fit.
+    pub(super) fn closing_on_overflow(mut self) -> PartitionLoad {
+        self.closes_on_overflow = true;
+        self.plan();
+        self
+    }
+
+    /// Whether a record is waiting at `now_ns`, in a closed or an open batch.
+    pub(super) fn has_due(&self, now_ns: u64) -> bool {
+        match &self.source {
+            Source::Scheduled { next, closes_ns } => {
+                closes_ns.is_some() && next.next_ns() <= now_ns
+            }
+            Source::Immediate => now_ns < self.end_ns,
+        }
     }
 
     /// When the next batch closes and wants to be sent; `None` once all batches were.
@@ -134,16 +156,18 @@ impl PartitionLoad {
     /// Calls `put` with each record of the batch that has closed, oldest first, and moves on to
     /// the next batch. Nothing if none has closed by `now_ns`.
     pub fn take_batch(&mut self, now_ns: u64, mut put: impl FnMut(Due)) {
-        self.take_keyed_batch(now_ns, |due, _| put(due));
+        if self.closes_ns(now_ns).is_some_and(|closes_ns| closes_ns <= now_ns) {
+            self.take_keyed_batch(now_ns, |due, _| put(due));
+        }
     }
 
-    /// As [`PartitionLoad::take_batch`], with each record's key.
+    /// As [`PartitionLoad::take_batch`], with each record's key, and also if the batch is still open.
     pub(super) fn take_keyed_batch(
         &mut self,
         now_ns: u64,
         mut put: impl FnMut(Due, Option<&[u8]>),
     ) {
-        if self.closes_ns(now_ns).is_none_or(|closes_ns| closes_ns > now_ns) {
+        if !self.has_due(now_ns) {
             return;
         }
         for _ in 0..self.batching.records_max {
@@ -196,11 +220,12 @@ impl PartitionLoad {
         }
         let linger_ns = u64::try_from(self.batching.linger.as_nanos()).unwrap_or(u64::MAX);
         let lingered_ns = oldest_ns.saturating_add(linger_ns);
-        if linger_ns == 0 || self.batching.records_max == 1 {
+        let closing_record = self.batching.records_max - u64::from(!self.closes_on_overflow);
+        if linger_ns == 0 || closing_record == 0 {
             *closes_ns = Some(oldest_ns);
             return;
         }
-        let full_ns = next.ahead_ns(self.batching.records_max - 1, lingered_ns.min(self.end_ns));
+        let full_ns = next.ahead_ns(closing_record, lingered_ns.min(self.end_ns));
         *closes_ns = Some(full_ns.unwrap_or(lingered_ns));
     }
 }
@@ -246,6 +271,17 @@ mod tests {
         assert_eq!(by_linger.closes_ns(0), Some(5 * MS));
         assert_eq!(take(&mut by_linger, 5 * MS), [0, 1, 2, 3, 4, 5]);
         assert_eq!(by_linger.closes_ns(0), Some(11 * MS));
+    }
+
+    #[test]
+    fn under_kafka_s_rule_the_record_that_does_not_fit_closes_a_batch() {
+        let mut by_size = load(3, 50).closing_on_overflow();
+        assert_eq!(by_size.closes_ns(0), Some(3 * MS));
+        assert_eq!(take(&mut by_size, 3 * MS), [0, 1, 2]);
+        assert!(by_size.has_due(3 * MS));
+        assert_eq!(by_size.closes_ns(0), Some(6 * MS));
+        assert_eq!(load(1, 50).closing_on_overflow().closes_ns(0), Some(MS));
+        assert_eq!(load(1, 0).closing_on_overflow().closes_ns(0), Some(0));
     }
 
     #[test]

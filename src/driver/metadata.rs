@@ -1,43 +1,43 @@
-//! The connection that asks the cluster about itself: creates the topic, waits for its leaders, and
-//! asks again when a leader has moved.
+//! The metadata connection: creates the topic, waits for its leaders, and refreshes the metadata when
+//! a leader has moved.
 //!
 //! States: `Versions` → `Create` → (`Identify`, for an idempotent producer) → `Describe` →
-//! `Settled` → `Describe` (on [`MetadataClient::refresh`]) → … . Each has one request out at most.
-//! A lost connection asks the next known broker. NOT_CONTROLLER leads from `Create` through
+//! `Settled` → `Describe` (on [`MetadataClient::refresh`]) → … . At most one request is in flight.
+//! A lost connection moves to the next known broker. NOT_CONTROLLER leads from `Create` through
 //! `FindController` back to `Versions`, on a connection to the controller.
 
+mod known;
+mod requests;
 mod view;
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    ApiVersionsRequest, ApiVersionsResponse, CreateTopicsRequest, CreateTopicsResponse,
-    InitProducerIdRequest, InitProducerIdResponse, MetadataRequest, MetadataResponse, TopicName,
+    ApiVersionsResponse, CreateTopicsResponse, InitProducerIdResponse, MetadataResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
+use self::known::KnownBrokers;
 pub use self::view::View;
 use crate::client::link::Link;
 use crate::client::versions::{self, API_VERSIONS_VERSION};
 use crate::driver::CLIENT_ID;
-use crate::driver::address::prove_by_name;
-use crate::driver::error::DriverError;
+use crate::driver::error::{self, DriverError};
 use crate::driver::messages::{FETCH, PRODUCE, Versions};
 use crate::driver::spec::CellSpec;
-use crate::engine::tls::Tls;
 use crate::engine::{ConnectionId, Io};
-use crate::types::{BrokerId, ErrorCode, MonotonicTime, ProducerId};
-use crate::wire::{self, ApiKey, Request, Response, VersionRange};
+use crate::types::{Acks, BrokerId, ErrorCode, MonotonicTime, ProducerId};
+use crate::wire::{self, ApiKey, Response, VersionRange};
 
 const CREATE_TOPICS: VersionRange = VersionRange { min: 2, max: 7 };
 pub(super) const METADATA: VersionRange = VersionRange { min: 4, max: 12 };
 const INIT_PRODUCER_ID: VersionRange = VersionRange { min: 0, max: 4 };
 /// The last version of Fetch that identifies topics by name.
 const FETCH_BY_NAME_MAX: i16 = 12;
+/// Write, in a bit field of authorized operations.
+const WRITE_OPERATION: i32 = 1 << 4;
 
 /// Pause between two looks at a topic that is not ready: an election takes a few milliseconds, and
 /// what is waited here is part of every outage that is measured.
@@ -89,14 +89,14 @@ struct Asked {
     at: MonotonicTime,
 }
 
-/// Asks the cluster about itself.
+/// Creates a topic and keeps its metadata current.
 #[derive(Debug)]
 pub struct MetadataClient {
     topic: Topic,
-    known: Vec<SocketAddr>,
+    known: KnownBrokers,
     link: Link,
-    /// Where the link is to reconnect.
-    controller: Option<SocketAddr>,
+    /// The known broker that the link is to move to.
+    controller: Option<usize>,
     step: Step,
     agreed: Agreed,
     asked: Option<Asked>,
@@ -106,7 +106,11 @@ pub struct MetadataClient {
     is_idempotent: bool,
     producer_id: Option<ProducerId>,
     request_timeout: Duration,
-    tls: Option<Tls>,
+    /// Under `acks=0` no produce response names a missing permission.
+    wants_operations: bool,
+    lacks_write_permission: bool,
+    /// The retriable error of the latest response.
+    last_error: Option<DriverError>,
 }
 
 impl MetadataClient {
@@ -119,8 +123,8 @@ impl MetadataClient {
                 replication_factor: spec.replication_factor,
                 configs: spec.topic_configs.clone(),
             },
-            known: vec![bootstrap],
-            link: Link::open(io, bootstrap),
+            known: KnownBrokers::new(bootstrap, spec.access.tls.clone()),
+            link: Link::open_with(io, bootstrap, spec.access.tls.clone()),
             controller: None,
             step: Step::Versions,
             agreed: Agreed::NEWEST,
@@ -131,7 +135,9 @@ impl MetadataClient {
             is_idempotent: spec.idempotent,
             producer_id: None,
             request_timeout: spec.request_timeout,
-            tls: spec.access.tls.clone(),
+            wants_operations: spec.acks == Acks::None,
+            lacks_write_permission: false,
+            last_error: None,
         }
     }
 
@@ -156,8 +162,30 @@ impl MetadataClient {
         }
     }
 
-    /// Asks for a new view, unless one is being asked for; shortly after the last one, if that was
-    /// just now.
+    /// Adds brokers to try if the bootstrap broker cannot be reached.
+    pub(super) fn with_brokers(mut self, addresses: &[SocketAddr]) -> MetadataClient {
+        for address in addresses {
+            self.known.add(*address, None);
+        }
+        self
+    }
+
+    /// The address of the current connection.
+    pub(super) fn address(&self) -> SocketAddr {
+        self.link.address()
+    }
+
+    /// The error of the latest response, which explains a timeout.
+    pub(super) fn take_last_error(&mut self) -> Option<DriverError> {
+        self.last_error.take()
+    }
+
+    /// Whether the cluster reported that the user may not write to the topic.
+    pub(super) fn lacks_write_permission(&self) -> bool {
+        self.lacks_write_permission
+    }
+
+    /// Requests new metadata, unless a request is in flight.
     pub fn refresh(&mut self, now: MonotonicTime) {
         if self.step == Step::Settled {
             self.step = Step::Describe;
@@ -195,9 +223,8 @@ impl MetadataClient {
     pub fn on_closed(&mut self, now: MonotonicTime) {
         self.asked = None;
         self.link.on_closed(now);
-        let current = self.known.iter().position(|known| *known == self.link.address());
-        let next = current.map_or(0, |index| (index + 1) % self.known.len());
-        self.link.redirect(self.known[next]);
+        let next = self.known.select(self.known.current() + 1, &mut self.link);
+        self.link.redirect(next);
     }
 
     /// Sends what is due and gives up a connection that does not answer.
@@ -208,7 +235,8 @@ impl MetadataClient {
         }
         if let Some(controller) = self.controller.take() {
             self.link.give_up(io, now);
-            self.link.moved_to(controller);
+            let address = self.known.select(controller, &mut self.link);
+            self.link.moved_to(address);
         }
         self.link.reopen_if_due(io, now);
         let Some((api, version)) = self.question() else { return Ok(()) };
@@ -255,7 +283,7 @@ impl MetadataClient {
         match response {
             Response::ApiVersions(response) => self.on_versions(&response, now)?,
             Response::CreateTopics(response) => self.on_created(&response)?,
-            Response::InitProducerId(response) => self.on_identified(&response),
+            Response::InitProducerId(response) => self.on_identified(&response)?,
             Response::Metadata(response) if self.step == Step::FindController => {
                 self.on_controller(&response)?;
             }
@@ -263,43 +291,6 @@ impl MetadataClient {
             _ => {}
         }
         Ok(None)
-    }
-
-    fn request(&self, api: ApiKey) -> Request {
-        match api {
-            ApiKey::ApiVersions if self.agreed.api_versions == 0 => {
-                Request::ApiVersions(ApiVersionsRequest::default())
-            }
-            ApiKey::ApiVersions => versions::request(CLIENT_ID),
-            ApiKey::CreateTopics => Request::CreateTopics(self.create_request()),
-            ApiKey::InitProducerId => Request::InitProducerId(
-                InitProducerIdRequest::default()
-                    .with_transactional_id(None)
-                    .with_producer_id((-1).into())
-                    .with_producer_epoch(-1),
-            ),
-            _ => {
-                let topic = MetadataRequestTopic::default()
-                    .with_name(Some(TopicName(self.topic.name.clone())));
-                let request = MetadataRequest::default().with_topics(Some(vec![topic]));
-                Request::Metadata(request.with_allow_auto_topic_creation(false))
-            }
-        }
-    }
-
-    fn create_request(&self) -> CreateTopicsRequest {
-        let configs = self.topic.configs.iter().map(|(name, value)| {
-            CreatableTopicConfig::default()
-                .with_name(StrBytes::from_string(name.clone()))
-                .with_value(Some(StrBytes::from_string(value.clone())))
-        });
-        let topic = CreatableTopic::default()
-            .with_name(TopicName(self.topic.name.clone()))
-            .with_num_partitions(self.topic.partitions)
-            .with_replication_factor(self.topic.replication_factor)
-            .with_configs(configs.collect());
-        let timeout_ms = wire::millis(self.request_timeout);
-        CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(timeout_ms)
     }
 
     fn on_versions(
@@ -336,8 +327,10 @@ impl MetadataClient {
     }
 
     fn on_created(&mut self, response: &CreateTopicsResponse) -> Result<(), DriverError> {
-        let topic = || self.topic.name.to_string();
+        let name = self.topic.name.clone();
+        let topic = || name.to_string();
         let Some(result) = response.topics.first() else { return Ok(()) };
+        self.last_error = None;
         match ErrorCode::from_code(result.error_code) {
             ErrorCode::None => self.step = self.after_create(),
             // The first attempt's answer was lost: it is this cell's topic.
@@ -348,7 +341,7 @@ impl MetadataClient {
             ErrorCode::NotController => self.step = Step::FindController,
             ErrorCode::RequestTimedOut
             | ErrorCode::LeaderNotAvailable
-            | ErrorCode::NetworkException => {}
+            | ErrorCode::NetworkException => self.check(ApiKey::CreateTopics, result.error_code)?,
             code => {
                 let reason = result.error_message.as_ref();
                 let reason = reason.map_or(String::new(), |words| format!(": {words}"));
@@ -362,22 +355,32 @@ impl MetadataClient {
         if self.is_idempotent { Step::Identify } else { Step::Describe }
     }
 
-    /// An error says to ask again: the broker has no ids at hand.
-    fn on_identified(&mut self, response: &InitProducerIdResponse) {
+    fn on_identified(&mut self, response: &InitProducerIdResponse) -> Result<(), DriverError> {
+        self.check(ApiKey::InitProducerId, response.error_code)?;
         if response.error_code == ErrorCode::None.code() {
             self.producer_id = Some(ProducerId(response.producer_id.0));
             self.step = Step::Describe;
         }
+        Ok(())
     }
 
     fn on_controller(&mut self, response: &MetadataResponse) -> Result<(), DriverError> {
-        let controller = self.learn(response)?.address_of(BrokerId(response.controller_id.0));
-        self.controller = controller.filter(|address| *address != self.link.address());
+        let address = self.learn(response)?.address_of(BrokerId(response.controller_id.0));
+        let broker = response.brokers.iter().find(|it| it.node_id == response.controller_id);
+        let host = broker.map(|broker| broker.host.as_str());
+        let index = address.map(|address| self.known.add(address, host));
+        self.controller = index.filter(|index| *index != self.known.current());
         self.step = if self.controller.is_some() { Step::Versions } else { Step::Create };
         Ok(())
     }
 
     fn on_metadata(&mut self, response: &MetadataResponse) -> Result<View, DriverError> {
+        if let Some(topic) = response.topics.first() {
+            self.check(ApiKey::Metadata, topic.error_code)?;
+            // Negative if they were not requested.
+            let operations = topic.topic_authorized_operations;
+            self.lacks_write_permission = operations > 0 && operations & WRITE_OPERATION == 0;
+        }
         let mut view = self.learn(response)?;
         // A cluster with `inter.broker.protocol.version` below 2.8 assigns no topic ids.
         if view.topic_id.is_nil() && view.leaders.iter().any(Option::is_some) {
@@ -389,17 +392,21 @@ impl MetadataClient {
     }
 
     fn learn(&mut self, response: &MetadataResponse) -> Result<View, DriverError> {
-        let view =
+        let mut view =
             View::of(response, self.topic.partitions.unsigned_abs() as usize, self.agreed.load)?;
-        if let Some(tls) = &self.tls {
-            prove_by_name(tls, response, &view.brokers)?;
-        }
-        // None is forgotten: of those that are down now, one may be the first that is back.
-        for (_, address) in &view.brokers {
-            if !self.known.contains(address) {
-                self.known.push(*address);
-            }
+        for (broker, &(id, address)) in response.brokers.iter().zip(&view.brokers) {
+            self.known.add(address, Some(broker.host.as_str()));
+            view.tls.extend(self.known.tls_for(&broker.host).map(|tls| (id, tls)));
         }
         Ok(view)
+    }
+
+    /// Fails at an error that no retry can cure, and keeps any other for the report of a timeout.
+    fn check(&mut self, api: ApiKey, code: i16) -> Result<(), DriverError> {
+        let code = ErrorCode::from_code(code);
+        self.last_error = (code != ErrorCode::None).then(|| {
+            DriverError::refused(&self.topic.name, api, code, &self.link.address().to_string())
+        });
+        self.last_error.take_if(|_| error::is_fatal(code)).map_or(Ok(()), Err)
     }
 }

@@ -1,9 +1,10 @@
 //! How a cell's load is spread over threads and partitions.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use crate::config::workload::{ConsumerThread, Load, Partitioner};
+use crate::config::workload::{ConsumerThread, LingerScope, Load, Partitioner};
 use crate::driver::load::LoadMode;
 use crate::driver::spec::CellSpec;
 use crate::driver::tap::Tap;
@@ -18,6 +19,9 @@ pub(crate) struct Options {
     /// Whether each thread gets one of the caller's CPUs, if there are enough.
     pub(crate) pin: bool,
     pub(crate) partitioner: Partitioner,
+    pub(crate) linger_scope: LingerScope,
+    /// Tried in turn if the bootstrap broker cannot be reached.
+    pub(crate) other_brokers: Vec<SocketAddr>,
     /// At least 1.
     pub(crate) key_count: usize,
     /// Raised while the cell runs, extends the warm-up to this length: what was measured is dropped
@@ -33,6 +37,8 @@ impl Default for Options {
             separate_consumers: false,
             pin: false,
             partitioner: Partitioner::RoundRobin,
+            linger_scope: LingerScope::Broker,
+            other_brokers: Vec::new(),
             key_count: 1,
             tap: Arc::default(),
             warmup_ns: Arc::default(),
@@ -52,6 +58,8 @@ impl Options {
             },
             pin,
             partitioner: load.partitioner,
+            linger_scope: load.linger_scope,
+            other_brokers: Vec::new(),
             key_count: load.key_count,
             tap: Arc::default(),
             warmup_ns: Arc::default(),

@@ -10,11 +10,12 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::config::workload::Partitioner;
+use crate::config::workload::{LingerScope, Partitioner};
 use crate::driver::load::{Batching, LoadMode, PartitionLoad};
 use crate::driver::options::Options;
 use crate::driver::schedule::Share;
 use crate::driver::spec::CellSpec;
+use crate::record;
 
 /// As in the OpenMessaging Benchmark.
 const KEY_BYTES: usize = 10;
@@ -55,6 +56,7 @@ impl Slots {
 #[derive(Debug)]
 pub(super) struct Partitioning {
     pub(super) batching: Batching,
+    pub(super) linger_scope: LingerScope,
     /// By partition, `None` where no key hashes to it. Empty for round-robin.
     slots: Vec<Option<Arc<Slots>>>,
 }
@@ -62,6 +64,7 @@ pub(super) struct Partitioning {
 impl Partitioning {
     /// `spec` has been checked.
     pub(super) fn new(spec: &CellSpec, options: &Options) -> Partitioning {
+        let linger_scope = options.linger_scope;
         let mut random = ChaCha8Rng::seed_from_u64(spec.seed);
         // Streams from 0 on are the partitions' arrivals.
         random.set_stream(u64::MAX);
@@ -72,10 +75,11 @@ impl Partitioning {
         let (mut cycle, run, key_bytes): (Vec<(u32, Option<Key>)>, _, _) = match options.partitioner
         {
             Partitioner::RoundRobin => {
-                return Partitioning { batching: spec.batching(), slots: Vec::new() };
+                return Partitioning { batching: spec.batching(), linger_scope, slots: Vec::new() };
             }
             Partitioner::Sticky => {
-                ((0..spec.partitions).map(|index| (index, None)).collect(), sticky_records(spec), 0)
+                let run = sticky_records(spec, linger_scope);
+                ((0..spec.partitions).map(|index| (index, None)).collect(), run, 0)
             }
             Partitioner::KeyRoundRobin | Partitioner::KeyRandom => {
                 ((0..options.key_count).map(keyed).collect(), 1, KEY_BYTES)
@@ -95,6 +99,7 @@ impl Partitioning {
             |own: Vec<_>| (!own.is_empty()).then(|| Arc::new(Slots { own, cycle_length, run }));
         Partitioning {
             batching: spec.batching_with_key(key_bytes),
+            linger_scope,
             slots: by_partition.into_iter().map(slots).collect(),
         }
     }
@@ -107,21 +112,41 @@ impl Partitioning {
             Some(None) => (None, 0),
             Some(slots) => (slots.clone(), end_ns),
         };
-        PartitionLoad::with_slots(spec.load, self.batching, share, spec.seed, end_ns, slots)
+        let load =
+            PartitionLoad::with_slots(spec.load, self.batching, share, spec.seed, end_ns, slots);
+        match self.linger_scope {
+            LingerScope::Broker => load.closing_on_overflow(),
+            LingerScope::Partition => load,
+        }
     }
 }
 
-/// Records after which the sticky partitioner moves on: the first batch boundary at or after
-/// `batch.size` bytes (KIP-794).
-fn sticky_records(spec: &CellSpec) -> u64 {
+/// Records after which the sticky partitioner switches (KIP-794): when no batch is open after
+/// `batch.size` bytes, and at twice as many at the latest.
+fn sticky_records(spec: &CellSpec, scope: LingerScope) -> u64 {
     let full = spec.batching().records_max;
-    let per_batch = match spec.load {
-        LoadMode::OpenLoop { rate, .. } => {
-            full.min((rate.records_per_s() * spec.linger.as_secs_f64() + 1.0) as u64)
+    let (record_bytes, batch_bytes) =
+        (spec.encoded_record_bytes(0) as u64, spec.batch_bytes as u64);
+    let after_batch_bytes =
+        |per_batch| batch_bytes.div_ceil(record_bytes).next_multiple_of(per_batch);
+    let LoadMode::OpenLoop { rate, .. } = spec.load else { return after_batch_bytes(full) };
+    let per_linger = (rate.records_per_s() * spec.linger.as_secs_f64() + 1.0) as u64;
+    let per_batch = full.min(per_linger);
+    if scope == LingerScope::Partition || spec.linger.is_zero() {
+        return after_batch_bytes(per_batch);
+    }
+    // The record that overflows a batch opens the next, so there is always an open one.
+    let overflows = per_linger > full;
+    let mut records = 1_u64;
+    loop {
+        let bytes =
+            records * record_bytes + records.div_ceil(per_batch) * record::HEADER_BYTES as u64;
+        let has_open_batch = overflows || !records.is_multiple_of(per_batch);
+        if bytes >= batch_bytes * if has_open_batch { 2 } else { 1 } {
+            return records;
         }
-        LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => full,
-    };
-    (spec.batch_bytes.div_ceil(spec.encoded_record_bytes(0)) as u64).next_multiple_of(per_batch)
+        records += 1;
+    }
 }
 
 /// Where Kafka's producer sends a record with this key.

@@ -1,5 +1,6 @@
 //! One thread's part of a cell, and how the threads of a cell start together.
 
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -20,6 +21,7 @@ const BEGIN_PAUSE: Duration = Duration::from_millis(5);
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) partitioning: Partitioning,
+    pub(super) other_brokers: Vec<SocketAddr>,
     /// The first thread has created the topic, and it is ready.
     pub(super) has_topic: AtomicBool,
     /// A thread has failed, so the others stop.
@@ -64,6 +66,7 @@ impl Role {
         let is_split = spec.consume && options.separate_consumers;
         let shared = Arc::new(Shared {
             partitioning: Partitioning::new(spec, options),
+            other_brokers: options.other_brokers.clone(),
             has_topic: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
             began: OnceLock::new(),

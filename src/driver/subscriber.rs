@@ -242,9 +242,6 @@ impl Subscriber<'_> {
 impl App for Subscriber<'_> {
     fn start(&mut self, io: &mut dyn Io) {
         let Shared { bootstrap, spec, .. } = self.shared;
-        if let Some(tls) = &spec.access.tls {
-            io.encrypt(tls.clone());
-        }
         self.metadata = Some(MetadataClient::describe_topic(io, *bootstrap, spec));
     }
 

@@ -19,6 +19,8 @@ impl LoadEvidence {
         own.used_per_leader.extend(producer.used_per_leader);
         own.requests += producer.requests;
         own.window_full += producer.window_full;
+        own.disconnects += producer.disconnects;
+        own.lacks_write_permission |= producer.lacks_write_permission;
         own.in_flight_batches_max += producer.in_flight_batches_max;
         own.throttle.merge(producer.throttle);
 
@@ -63,6 +65,11 @@ pub(crate) struct ProducerEvidence {
     /// Requests after which an in-flight limit or a full socket held the next one back.
     pub(crate) window_full: u64,
     pub(crate) in_flight_batches_max: usize,
+    /// Established connections that a broker closed, warm-up included. Under `acks=0` that is how a
+    /// broker reports an error.
+    pub(crate) disconnects: u64,
+    /// The topic's metadata lists the user's authorized operations, and Write is not among them.
+    pub(crate) lacks_write_permission: bool,
     /// Includes the warm-up and the drain.
     pub(crate) throttle: Throttle,
 }

@@ -3,6 +3,8 @@
 //! Hot path: once the buffer has grown to the largest batch, and as long as earlier batches were
 //! dropped before the next one starts, nothing is allocated.
 
+mod in_place;
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::batch::{

@@ -39,7 +39,9 @@ pub(crate) fn at_default(workload: &Workload, factors: &Factors) -> BTreeSet<Str
         [("cluster", CLUSTER), ("load", LOAD), ("flush", FLUSH), ("factors", FACTORS)]
     {
         for (key, value) in actual[table].as_object().into_iter().flatten() {
-            if released.split(' ').all(|old| old != key) && defaults[table][key] == *value {
+            // A history marks another `linger_scope` as a change of method within the series.
+            let is_omitted = key == "linger_scope" || defaults[table][key] == *value;
+            if released.split(' ').all(|old| old != key) && is_omitted {
                 keys.insert(format!("{table}.{key}"));
             }
         }
@@ -50,8 +52,8 @@ pub(crate) fn at_default(workload: &Workload, factors: &Factors) -> BTreeSet<Str
 /// The added `cluster` and `load` keys with their defaults, which a result without them ran with.
 /// Left out are those that earlier releases had no equivalent of.
 pub(crate) fn implied() -> Vec<(String, Value)> {
-    const OPEN: [&str; 4] =
-        ["segment_preparation", "log_layout", "retention_bytes", "consumer_thread"];
+    const OPEN: [&str; 5] =
+        ["segment_preparation", "log_layout", "retention_bytes", "consumer_thread", "linger_scope"];
     let defaults = defaults().unwrap_or_default();
     let mut implied = Vec::new();
     for (table, released) in [("cluster", CLUSTER), ("load", LOAD)] {

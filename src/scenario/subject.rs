@@ -231,8 +231,8 @@ pub fn check_external(workload: &Workload, bootstrap: &str) -> Result<(), UnfitE
     Err(UnfitError::Faults { bootstrap: bootstrap() })
 }
 
-/// Asks the cluster at `bootstrap` which of the workload's settings of
-/// topics it knows; `run_id` makes names that nobody else has.
+/// Connects to the brokers of the cluster at `bootstrap`, and validates the workload's topic settings
+/// there. `run_id` makes the names unique.
 pub(super) fn ask(
     bootstrap: (SocketAddr, &Access),
     workload: &Workload,
@@ -240,9 +240,16 @@ pub(super) fn ask(
     topics: &RunTopics,
 ) -> Result<External, ClientError> {
     let cells = workload.cells();
-    let settings = cells.first().map(|cell| cell::topic_configs(workload, cell));
+    let first = cells.first();
+    let settings = first.map(|cell| cell::topic_configs(workload, cell)).unwrap_or_default();
     let name = format!("{}asks-{run_id}", topics.prefix());
-    Ok(External::ask(bootstrap, &name, &settings.unwrap_or_default())?.with_topics(topics))
+    let mut external = External::ask(bootstrap, &name, &settings)?.with_topics(topics);
+    if let Some(cell) = first.filter(|_| !external.knows(cell::HWM_GATE)) {
+        external = external.with_flushes(cell.durability);
+    }
+    let partitions = first.map_or(1, |cell| cell.partitions as i32);
+    let shape = (partitions, workload.cluster.replication_factor as i16);
+    external.with_brokers()?.within_policy(&name, shape, &settings)
 }
 
 /// Whether every factor that a topic's setting tells can be told.
@@ -294,8 +301,8 @@ pub(super) fn left_out(external: &External) -> Option<String> {
     let bootstrap = external.bootstrap();
     (!settings.is_empty()).then(|| {
         format!(
-            "the cluster at {bootstrap} does not know these settings of topics, so they were left \
-             out and its own rules hold: {}",
+            "the cluster at {bootstrap} does not accept these topic settings, so they were left \
+             out and its defaults apply: {}",
             settings.join(", ")
         )
     })

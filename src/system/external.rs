@@ -1,39 +1,49 @@
-//! A cluster that somebody else started, perhaps on other hosts, perhaps another product: whatever
-//! speaks the protocol at an address.
+//! A cluster that the run does not start: Kafka, ackmark or another product with the same protocol.
 //!
-//! What it can be told is asked of itself: see [`External::ask`].
+//! Validate-only requests find out which topic settings it accepts: see [`External::ask`].
 
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use crate::client::access::Access;
-use crate::client::blocking::ClientError;
+use crate::client::blocking::{Client, ClientError};
 use crate::client::run_topics::RunTopics;
-use crate::client::topics::would_be_created;
-use crate::types::ErrorCode;
+use crate::client::topics::{validate_topic, would_be_created};
+use crate::types::{DurabilityMode, ErrorCode};
 
 use super::kafka;
 
-/// One that nobody has.
-const NOBODY_S_KEY: &str = "ackmark.nobody.has.this";
-/// How long the cluster may take to say which settings it knows.
+/// A topic setting that no cluster has.
+const BOGUS_KEY: &str = "ackmark.nobody.has.this";
+const FLUSH_INTERVAL_KEY: &str = "flush.ms";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// A broker that was just stopped leaves the metadata within this time.
+const METADATA_DELAY: Duration = Duration::from_secs(1);
+/// How long a broker that responded is used without another check.
+const LIVENESS_INTERVAL: Duration = Duration::from_millis(250);
 
-/// See the module.
+type Setting = (String, String);
+
+/// A running cluster, and the topic settings that it accepts.
 #[derive(Clone, Debug)]
 pub struct External {
     bootstrap: SocketAddr,
     access: Access,
-    left_out: Vec<(String, String)>,
+    /// Advertised and resolved addresses.
+    brokers: Vec<(String, SocketAddr)>,
+    /// The broker that responded last, and when.
+    live: Arc<Mutex<(SocketAddr, Instant)>>,
+    left_out: Vec<Setting>,
+    flush_settings: Vec<Setting>,
     topics: RunTopics,
 }
 
 impl External {
-    /// The cluster at `bootstrap`, to be driven under the topic `settings` named. Those that not
-    /// every Kafka has are asked for: topics with one each are created on paper, under names that
-    /// begin with `name`, and one with a setting that nobody has. A setting is known if its topic
-    /// would not be refused as INVALID_CONFIG, and that other one would: a cluster that takes
-    /// anything says nothing by taking ours.
+    /// The cluster at `bootstrap`, for topics with `settings`. Each setting that Kafka does not have is
+    /// validated in a topic named after `name`. It is known unless that fails with INVALID_CONFIG, or a
+    /// bogus setting passes too.
     ///
     /// # Errors
     /// [`ClientError`].
@@ -42,14 +52,87 @@ impl External {
         name: &str,
         settings: &[(String, String)],
     ) -> Result<External, ClientError> {
-        // Those that every Kafka has are told without asking.
-        let is_own = |(key, _): &&(String, String)| !kafka::TOPIC_KEYS.contains(&key.as_str());
-        let asked: Vec<(String, String)> = settings.iter().filter(is_own).cloned().collect();
-        let bait = (NOBODY_S_KEY.to_owned(), "true".to_owned());
-        let all = [&asked[..], &[bait]].concat();
+        let asked: Vec<Setting> = settings.iter().filter(|it| !is_kafka_s(it)).cloned().collect();
+        let bogus = (BOGUS_KEY.to_owned(), "true".to_owned());
+        let all = [&asked[..], &[bogus]].concat();
         let codes = would_be_created((bootstrap, access), name, &all, REQUEST_TIMEOUT)?;
-        let left_out = unknown(asked, &codes);
-        Ok(External { bootstrap, access: access.clone(), left_out, topics: RunTopics::default() })
+        Ok(External {
+            bootstrap,
+            access: access.clone(),
+            brokers: Vec::new(),
+            live: Arc::new(Mutex::new((bootstrap, Instant::now()))),
+            left_out: unknown(asked, &codes),
+            flush_settings: Vec::new(),
+            topics: RunTopics::default(),
+        })
+    }
+
+    /// Connects to every broker, so that a wrong advertised address is reported before any topic
+    /// exists, and the run can go on without the bootstrap broker.
+    pub(crate) fn with_brokers(self) -> Result<External, ClientError> {
+        let mut client =
+            Client::connect_as(&self.access, &self.bootstrap.to_string(), REQUEST_TIMEOUT)?;
+        let started = Instant::now();
+        let brokers = client.reach_brokers().or_else(|error| {
+            thread::sleep(METADATA_DELAY.checked_sub(started.elapsed()).ok_or(error)?);
+            client.reach_brokers()
+        })?;
+        Ok(External { brokers, ..self })
+    }
+
+    /// Has Kafka's topics flush as `durability` requires. ackmark's brokers get it at their start.
+    pub(crate) fn with_flushes(self, durability: DurabilityMode) -> External {
+        let flush_settings = match durability {
+            DurabilityMode::PageCacheFlush(flush) => vec![
+                (kafka::FLUSH_KEY.to_owned(), flush.messages.to_string()),
+                (FLUSH_INTERVAL_KEY.to_owned(), flush.interval.as_millis().to_string()),
+            ],
+            mode if mode.is_synced() => vec![(kafka::FLUSH_KEY.to_owned(), "1".to_owned())],
+            _ => Vec::new(),
+        };
+        External { flush_settings, ..self }
+    }
+
+    /// Leaves out the fewest of Kafka's settings that make the cluster's topic policy accept a topic
+    /// with `settings` and `shape` (partitions, replication factor).
+    pub(crate) fn within_policy(
+        mut self,
+        name: &str,
+        shape: (i32, i16),
+        settings: &[Setting],
+    ) -> Result<External, ClientError> {
+        let known = settings.iter().filter(|(key, _)| self.knows(key));
+        let wanted: Vec<Setting> = known.chain(&self.flush_settings).cloned().collect();
+        let broker = (self.bootstrap, &self.access);
+        let rejected =
+            rejected(&wanted, |it| validate_topic(broker, name, shape, it, REQUEST_TIMEOUT))?;
+        self.flush_settings.retain(|setting| !rejected.contains(setting));
+        self.left_out.extend(rejected);
+        Ok(self)
+    }
+
+    /// Topic settings to add to those of every cell.
+    pub(crate) fn flush_settings(&self) -> &[Setting] {
+        &self.flush_settings
+    }
+
+    /// The brokers that were running when the run began.
+    pub(crate) fn broker_addresses(&self) -> Vec<SocketAddr> {
+        self.brokers.iter().map(|(_, address)| *address).collect()
+    }
+
+    /// A broker that responds: the one used last, else another. If none does, the one used last.
+    pub(crate) fn live_broker(&self) -> SocketAddr {
+        let mut live = self.live.lock().unwrap_or_else(PoisonError::into_inner);
+        let (last, checked) = *live;
+        if self.brokers.is_empty() || checked.elapsed() < LIVENESS_INTERVAL {
+            return last;
+        }
+        let others = self.brokers.iter().map(|(advertised, _)| advertised.clone());
+        let servers: Vec<String> = [last.to_string()].into_iter().chain(others).collect();
+        let client = Client::bootstrap(&self.access, &servers.join(","), REQUEST_TIMEOUT / 2);
+        *live = (client.map_or(last, |client| client.peer()), Instant::now());
+        live.0
     }
 
     /// The same cluster, with new topics recorded in `topics`.
@@ -62,28 +145,56 @@ impl External {
         self.topics.add(&format!("{name}-{run_id}"))
     }
 
-    /// Where it answers.
+    /// The broker that the run first connected to.
     pub fn bootstrap(&self) -> SocketAddr {
         self.bootstrap
     }
 
-    /// How it is spoken to.
+    /// Encryption and login.
     pub fn access(&self) -> &Access {
         &self.access
     }
 
-    /// Whether its topics can be told `key`.
+    /// Whether its topics accept the setting `key`.
     pub fn knows(&self, key: &str) -> bool {
         self.left_out.iter().all(|(unknown, _)| unknown != key)
     }
 
-    /// The settings that it does not know.
+    /// The settings that it does not accept.
     pub fn left_out(&self) -> &[(String, String)] {
         &self.left_out
     }
 }
 
-/// Those of `asked` that are not known; the last of `codes` is of the setting that nobody has.
+fn is_kafka_s((key, _): &Setting) -> bool {
+    let more = [kafka::RETENTION_KEY, kafka::FLUSH_KEY, FLUSH_INTERVAL_KEY];
+    kafka::TOPIC_KEYS.iter().chain(&more).any(|known| known == key)
+}
+
+/// The smallest set of Kafka's settings without which `validate` accepts `wanted`. Empty if leaving
+/// out settings does not help: creating the topic then reports the cluster's own message.
+fn rejected(
+    wanted: &[Setting],
+    validate: impl Fn(&[Setting]) -> Result<ErrorCode, ClientError>,
+) -> Result<Vec<Setting>, ClientError> {
+    let optional: Vec<&Setting> = wanted.iter().filter(|setting| is_kafka_s(setting)).collect();
+    let mut subsets: Vec<u32> = (0..1 << optional.len()).collect();
+    subsets.sort_by_key(|subset| subset.count_ones());
+    for subset in subsets {
+        let chosen = optional.iter().enumerate().filter(|(bit, _)| subset & (1 << bit) != 0);
+        let without: Vec<Setting> = chosen.map(|(_, setting)| (*setting).clone()).collect();
+        let rest: Vec<Setting> =
+            wanted.iter().filter(|it| !without.contains(it)).cloned().collect();
+        match validate(&rest)? {
+            ErrorCode::None => return Ok(without),
+            ErrorCode::PolicyViolation | ErrorCode::InvalidConfig | ErrorCode::InvalidRequest => {}
+            _ => break,
+        }
+    }
+    Ok(Vec::new())
+}
+
+/// The settings of `asked` that the cluster does not know. The last of `codes` is for the bogus one.
 fn unknown(asked: Vec<(String, String)>, codes: &[ErrorCode]) -> Vec<(String, String)> {
     let tells_apart = codes.last() == Some(&ErrorCode::InvalidConfig);
     let pairs = asked.into_iter().zip(codes);
@@ -106,6 +217,24 @@ mod tests {
         assert_eq!(left_out([None, InvalidConfig, InvalidConfig]), ["b"]);
         assert_eq!(left_out([InvalidConfig; 3]), ["a", "b"]);
         assert!(left_out([InvalidReplicationFactor, None, InvalidConfig]).is_empty());
+    }
+
+    #[test]
+    fn only_the_settings_that_a_policy_rejects_are_left_out() {
+        let [min_isr, unclean] = kafka::TOPIC_KEYS;
+        let wanted = [min_isr, unclean, "flush.messages"].map(|key| (key.into(), "1".into()));
+        let left_out = |forbidden: &[&str], required: &[&str]| -> Vec<String> {
+            let policy = |settings: &[Setting]| {
+                let has = |name: &&str| settings.iter().any(|(key, _)| key == name);
+                let passes = !forbidden.iter().any(has) && required.iter().all(has);
+                Ok(if passes { ErrorCode::None } else { ErrorCode::PolicyViolation })
+            };
+            rejected(&wanted, policy).unwrap().into_iter().map(|(key, _)| key).collect()
+        };
+        assert!(left_out(&[], &[]).is_empty());
+        assert_eq!(left_out(&[unclean], &[min_isr]), [unclean]);
+        assert_eq!(left_out(&["flush.messages", unclean], &[]), [unclean, "flush.messages"]);
+        assert!(left_out(&[unclean], &["cleanup.policy"]).is_empty());
     }
 
     #[test]

@@ -42,11 +42,11 @@ pub enum System {
 }
 
 impl System {
-    /// A broker that answers for the whole cluster.
+    /// A running broker to request metadata from.
     pub fn bootstrap(&self) -> SocketAddr {
         match self {
             System::Embedded(cluster) => cluster.bootstrap(),
-            System::External(external) => external.bootstrap(),
+            System::External(external) => external.live_broker(),
         }
     }
 

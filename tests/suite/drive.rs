@@ -20,9 +20,10 @@ use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
 
 use crate::client::{ackmark, command_json};
-use crate::cluster::{Cluster, Shape};
+use crate::cluster::{Cluster, Shape, wait};
 
 const KAFKA_KEYS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
+const FLUSH_KEYS: [&str; 2] = ["flush.messages", "flush.ms"];
 const OTHER_KEYS: [&str; 4] =
     ["unclean.recovery.strategy", "ackmark.hwm.gate", "ackmark.isr.wait", "ackmark.isr.expand"];
 const CREATE_TOPICS: i16 = 19;
@@ -39,7 +40,8 @@ struct KafkaLike {
 }
 
 impl KafkaLike {
-    fn before(broker: SocketAddr) -> KafkaLike {
+    /// Its topic policy rejects the settings in `forbidden`.
+    fn before(broker: SocketAddr, forbidden: &'static [&str]) -> KafkaLike {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let created = Arc::new(Mutex::new(Vec::new()));
@@ -48,7 +50,7 @@ impl KafkaLike {
             for client in listener.incoming().map_while(Result::ok) {
                 let seen = seen.clone();
                 // A connection that is over is over for both.
-                thread::spawn(move || relay(client, broker, &seen));
+                thread::spawn(move || relay(client, broker, forbidden, &seen));
             }
         });
         KafkaLike { address, created }
@@ -58,6 +60,7 @@ impl KafkaLike {
 fn relay(
     mut client: TcpStream,
     broker: SocketAddr,
+    forbidden: &[&str],
     seen: &Mutex<Vec<Vec<String>>>,
 ) -> io::Result<()> {
     let mut server = TcpStream::connect(broker)?;
@@ -72,7 +75,7 @@ fn relay(
         let mut frame = vec![0; u32::from_be_bytes(length) as usize];
         client.read_exact(&mut frame)?;
         // Whoever creates topics waits for each answer, so that this one is in its turn.
-        match refusal(&frame, seen) {
+        match refusal(&frame, forbidden, seen) {
             Some(answer) => {
                 client.write_all(&(answer.len() as u32).to_be_bytes())?;
                 client.write_all(&answer)?;
@@ -87,7 +90,7 @@ fn relay(
 
 /// Kafka's answer to topics of which some have a setting that it does not know, or which are not to
 /// be created at all.
-fn refusal(frame: &[u8], seen: &Mutex<Vec<Vec<String>>>) -> Option<Bytes> {
+fn refusal(frame: &[u8], forbidden: &[&str], seen: &Mutex<Vec<Vec<String>>>) -> Option<Bytes> {
     if !frame.starts_with(&CREATE_TOPICS.to_be_bytes()) {
         return None;
     }
@@ -99,13 +102,16 @@ fn refusal(frame: &[u8], seen: &Mutex<Vec<Vec<String>>>) -> Option<Bytes> {
     let mut is_refused = validate_only;
     let results = topics.into_iter().map(|topic| {
         let keys: Vec<String> = topic.configs.iter().map(|one| one.name.to_string()).collect();
-        let unknown = keys.iter().find(|key| !KAFKA_KEYS.contains(&key.as_str()));
-        is_refused |= unknown.is_some();
+        let unknown =
+            keys.iter().find(|key| ![KAFKA_KEYS, FLUSH_KEYS].concat().contains(&key.as_str()));
+        let is_forbidden = keys.iter().any(|key| forbidden.contains(&key.as_str()));
+        is_refused |= unknown.is_some() || is_forbidden;
         let result = CreatableTopicResult::default().with_name(topic.name);
         match unknown {
             Some(key) => result
                 .with_error_code(ErrorCode::InvalidConfig.code())
                 .with_error_message(Some(format!("Unknown topic config name: {key}").into())),
+            None if is_forbidden => result.with_error_code(ErrorCode::PolicyViolation.code()),
             None => {
                 if !validate_only {
                     seen.lock().unwrap().push(keys);
@@ -143,7 +149,7 @@ fn left_out(result: &RunResult) -> Option<&String> {
 #[test]
 fn a_cluster_is_told_what_it_knows_and_what_it_was_not_told_is_named() {
     let cluster = Cluster::start(Shape::plain(DurabilityMode::PageCache));
-    let kafka = KafkaLike::before(cluster.address(1));
+    let kafka = KafkaLike::before(cluster.address(1), &[]);
     let folder = tempfile::tempdir().unwrap();
     let result = driven(folder.path(), kafka.address);
     assert!(result.cells[0].latency.acknowledged.count > 0);
@@ -176,4 +182,61 @@ fn a_cluster_of_ours_is_told_everything_wherever_it_was_started() {
     for key in KAFKA_KEYS.iter().chain(&OTHER_KEYS) {
         assert!(topic["configs"][key].is_string(), "{key}: {topic}");
     }
+}
+
+#[test]
+fn a_setting_that_a_policy_forbids_is_left_out_and_durability_becomes_flush_settings() {
+    let cluster = Cluster::start(Shape::steady(DurabilityMode::PageCache));
+    let [min_isr, unclean] = KAFKA_KEYS;
+    for (durability, flush_keys) in
+        [("fsync", &FLUSH_KEYS[..1]), ("page-cache-flush", &FLUSH_KEYS[..])]
+    {
+        let kafka = KafkaLike::before(cluster.address(1), &["unclean.leader.election.enable"]);
+        let folder = tempfile::tempdir().unwrap();
+        let output =
+            drive(folder.path(), &WORKLOAD.replace("page-cache", durability), kafka.address);
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(errors.contains(&format!("{unclean} = false")), "{errors}");
+        assert_eq!(
+            *kafka.created.lock().unwrap(),
+            [[&[min_isr][..], flush_keys].concat()],
+            "{errors}"
+        );
+    }
+}
+
+#[test]
+fn an_advertised_address_that_does_not_work_is_named_before_a_topic_is_created() {
+    let broken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = broken.local_addr().unwrap();
+    thread::spawn(move || broken.incoming().for_each(drop));
+    let shape = Shape::steady(DurabilityMode::PageCache);
+    let cluster = Cluster::start(Shape { advertised: Some([address; 3]), ..shape });
+    let folder = tempfile::tempdir().unwrap();
+    let output = drive(folder.path(), WORKLOAD, cluster.address(1));
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(3), "{errors}");
+    assert!(errors.contains(&format!("connect to broker 1 at {address}")), "{errors}");
+    assert!(errors.contains("advertised.listeners") && !errors.contains("kept topic"), "{errors}");
+}
+
+#[test]
+fn a_run_goes_on_when_its_bootstrap_broker_stops() {
+    let mut cluster =
+        Cluster::start(Shape { metrics: true, ..Shape::steady(DurabilityMode::PageCache) });
+    let bootstrap = cluster.address(1);
+    let workload = "name = 't'\ncluster = { replication_factor = 2, min_isr = 1 }\n\
+                    load = { repeats = 2, duration = '2s', retry = 'until-acknowledged' }\n\
+                    matrix = { rate = 100, partitions = 3 }";
+    let folder = tempfile::tempdir().unwrap();
+    thread::scope(|scope| {
+        scope.spawn(|| drive(folder.path(), workload, bootstrap));
+        wait("the load", || {
+            cluster.broker_metrics(2).value("ackmark_broker_log_records_total") > 0.0
+        });
+        cluster.stop_broker(1);
+    });
+    let stored = fs::read_dir(folder.path().join("out/t")).unwrap().next().unwrap().unwrap();
+    let result = folder::load(&stored.path()).unwrap();
+    assert_eq!((result.status_reason, result.cells[0].repeats.len()), (None, 2));
 }

@@ -10,7 +10,7 @@ use std::thread;
 use ackmark::results::folder;
 use ackmark::types::DurabilityMode;
 use rcgen::{CertifiedKey, generate_simple_self_signed};
-use tokio::io::copy_bidirectional;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::ring;
@@ -138,7 +138,7 @@ fn who_cannot_be_trusted_is_told_apart() {
     assert!(brokers(&right, &["--tls-ca", &here]).status.success());
     for (bootstrap, options, why) in [
         (&right, &[][..], "speaks TLS: --tls does too"),
-        (&right, &["--tls-ca", &elsewhere], "signed by nobody who is trusted here"),
+        (&right, &["--tls-ca", &elsewhere], "not signed by a trusted authority"),
         (&wrong, &["--tls-ca", &elsewhere], "is not for 127.0.0.1, but for elsewhere"),
         (&plain, &["--tls-ca", &here], "does not speak TLS"),
         (&right, &["--tls-ca", &no_certificate], "must have a certificate in PEM"),
@@ -181,10 +181,76 @@ fn mutual_tls_works_by_properties_and_by_flags() {
         (&["--tls-ca", &ca][..], "may require a client certificate"),
         (&["--tls-ca", &ca, "--tls-cert", &cert], "has no private key"),
         (&["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &other_key], "does not belong"),
-        (&["--tls-ca", &cert, "--command-config", &properties], "nobody who is trusted"),
+        (
+            &["--tls-ca", &cert, "--command-config", &properties],
+            "not signed by a trusted authority",
+        ),
     ] {
         let output = brokers(&bootstrap, options);
         let errors = String::from_utf8_lossy(&output.stderr);
         assert!(!output.status.success() && errors.contains(why), "{options:?}: {errors}");
     }
+}
+
+/// Serves TLS at `listener`, for `named` if the client sends a server name and else for `unnamed`.
+/// In responses, `from` becomes `to`.
+fn router(
+    listener: TcpListener,
+    tls: TlsAcceptor,
+    [named, unnamed]: [SocketAddr; 2],
+    [from, to]: [[u8; 13]; 2],
+) {
+    let serve = async move {
+        listener.set_nonblocking(true).unwrap();
+        let listener = tokio::net::TcpListener::from_std(listener).unwrap();
+        loop {
+            let (client, _) = listener.accept().await.unwrap();
+            let tls = tls.clone();
+            tokio::spawn(async move {
+                let client = tls.accept(client).await?;
+                let broker = client.get_ref().1.server_name().map_or(unnamed, |_| named);
+                let (mut responses, mut upstream) = TcpStream::connect(broker).await?.into_split();
+                let (mut requests, mut downstream) = tokio::io::split(client);
+                tokio::spawn(async move { tokio::io::copy(&mut requests, &mut upstream).await });
+                while let Ok(length) = responses.read_u32().await {
+                    let mut frame = vec![0; length as usize];
+                    responses.read_exact(&mut frame).await?;
+                    if let Some(at) = frame.windows(from.len()).position(|bytes| bytes == from) {
+                        frame[at..at + to.len()].copy_from_slice(&to);
+                    }
+                    downstream.write_all(&[&length.to_be_bytes()[..], &frame].concat()).await?;
+                    downstream.flush().await?;
+                }
+                std::io::Result::Ok(())
+            });
+        }
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    thread::spawn(move || runtime.block_on(serve));
+}
+
+/// Brokers 1 and 2 share a port, as `localhost` and as `127.0.0.1`.
+#[test]
+fn brokers_behind_one_address_are_selected_by_server_name() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    let (ca, workload, out) = (path("ca.pem"), path("t.toml"), path("out"));
+    let tls = certified(&["localhost", "127.0.0.1"], ca.as_ref());
+    let listeners = [any_port(), any_port(), any_port()];
+    let addresses = listeners.each_ref().map(|listener| listener.local_addr().unwrap());
+    let shape = Shape { advertised: Some(addresses), ..Shape::steady(DurabilityMode::PageCache) };
+    let cluster = Cluster::start(shape);
+    let encoded = |host: &str, address: SocketAddr| -> [u8; 13] {
+        [host.as_bytes(), &u32::from(address.port()).to_be_bytes()].concat().try_into().unwrap()
+    };
+    let renaming = [encoded("127.0.0.1", addresses[0]), encoded("localhost", addresses[1])];
+    let [_unused, shared, own] = listeners;
+    router(shared, tls.clone(), [cluster.address(1), cluster.address(2)], renaming);
+    router(own, tls, [cluster.address(3); 2], renaming);
+    fs::write(&workload, WORKLOAD).unwrap();
+    let bootstrap = format!("localhost:{}", addresses[1].port());
+    let output =
+        ackmark(&["drive", &workload, "--out", &out, "--bootstrap", &bootstrap, "--tls-ca", &ca]);
+    // A request that reached the wrong broker would fail, and with it the run.
+    assert!(output.status.success(), "{output:?}");
 }

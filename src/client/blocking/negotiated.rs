@@ -2,6 +2,7 @@
 //! to the controller.
 
 use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -44,7 +45,7 @@ impl Client {
     }
 
     /// The address this client is connected to.
-    pub(crate) fn peer(&self) -> std::net::SocketAddr {
+    pub(crate) fn peer(&self) -> SocketAddr {
         self.peer
     }
 
@@ -115,6 +116,36 @@ impl Client {
         Ok(self.metadata(Some(Vec::new()))?.brokers.iter().map(address_of).collect())
     }
 
+    /// Connects to every live broker, and returns its advertised and its resolved address.
+    pub(crate) fn reach_brokers(&mut self) -> Result<Vec<(String, SocketAddr)>, ClientError> {
+        let brokers = self.metadata(Some(Vec::new()))?.brokers;
+        let reach = |broker: &MetadataResponseBroker| {
+            let advertised = address_of(broker);
+            let peer = self.elsewhere(&advertised).and_then(|mut client| {
+                client.version(ApiKey::ApiVersions, 0)?;
+                Ok(client.peer)
+            });
+            let address = format!("broker {} at {advertised}", broker.node_id.0);
+            match peer {
+                Ok(peer) => Ok((advertised, peer)),
+                Err(ClientError::Connect { source, .. } | ClientError::Broken { source, .. }) => {
+                    let reason = format!(
+                        "{source}. The broker advertises this address: check that it is running, \
+                         and that its advertised.listeners can be reached from this host"
+                    );
+                    Err(ClientError::Connect {
+                        address,
+                        source: io::Error::new(source.kind(), reason),
+                    })
+                }
+                Err(error) => {
+                    Err(ClientError::Connect { address, source: io::Error::other(error) })
+                }
+            }
+        };
+        brokers.iter().map(reach).collect()
+    }
+
     /// A SASL listener disconnects on the first request after ApiVersions without giving a reason.
     /// Its handshake response lists its mechanisms; that of other listeners lists none.
     fn missing_login(&self) -> Option<ClientError> {
@@ -122,7 +153,8 @@ impl Client {
             return None;
         }
         let request = SaslHandshakeRequest::default().with_mechanism("PLAIN".into());
-        let response = self.elsewhere(&self.address).ok()?.ask(1, &Request::SaslHandshake(request));
+        let mut client = Client::connect_as(&self.access, &self.address, self.timeout).ok()?;
+        let response = client.ask(1, &Request::SaslHandshake(request));
         let Response::SaslHandshake(response) = response.ok()? else { return None };
         let mechanisms: Vec<&str> = response.mechanisms.iter().map(|name| name.as_str()).collect();
         let message = format!(

@@ -24,7 +24,7 @@ pub use crate::experiment::rebalance::group::{
 pub(crate) use crate::experiment::rebalance::upgrade::Offers;
 pub use crate::experiment::replication::cluster::{Cluster, CommitRouteChoice};
 pub use crate::experiment::replication::load::{
-    Arrival, ConsumerThread, Load, Mode, Pacing, Partitioner, Retry,
+    Arrival, ConsumerThread, LingerScope, Load, Mode, Pacing, Partitioner, Retry,
 };
 pub use crate::experiment::replication::matrix::Matrix;
 pub use fault::{Fault, FaultKind};

@@ -1,5 +1,6 @@
 //! Before the load: the topic, the connections, and the common start of all threads.
 
+use std::io::ErrorKind;
 use std::sync::atomic::Ordering;
 
 use super::{CellRun, POLL, Times};
@@ -9,7 +10,7 @@ use crate::driver::fetcher::Fetchers;
 use crate::driver::metadata::MetadataClient;
 use crate::driver::payload::Payload;
 use crate::driver::progress::Phase;
-use crate::engine::Io;
+use crate::engine::{CloseReason, ConnectionId, Io};
 use crate::types::MonotonicTime;
 
 impl CellRun<'_> {
@@ -29,7 +30,8 @@ impl CellRun<'_> {
                 (false, true) => MetadataClient::produce_to_topic,
                 (false, false) => MetadataClient::describe_topic,
             };
-            self.metadata = Some(connect(io, self.bootstrap, self.spec));
+            self.metadata =
+                Some(connect(io, self.bootstrap, self.spec).with_brokers(&shared.other_brokers));
         }
         if self.phase == Phase::Connecting {
             shared.has_topic.store(true, Ordering::Release);
@@ -48,7 +50,38 @@ impl CellRun<'_> {
         }
     }
 
-    fn setup_failure(&self) -> DriverError {
+    /// A failed TLS handshake or login ends the cell at once. Other failures are retried with new
+    /// metadata, since the broker may be restarting, and reported if set-up times out.
+    pub(super) fn on_closed_in_setup(
+        &mut self,
+        connection: ConnectionId,
+        reason: CloseReason,
+        now: MonotonicTime,
+    ) {
+        let Some(metadata) = &mut self.metadata else { return };
+        let leader = self.producers.peer_of(connection);
+        let peer = match leader.or_else(|| self.fetchers.as_ref()?.peer_of(connection)) {
+            Some((broker, address)) => format!("broker {broker} at {address}"),
+            None if metadata.owns(connection) => format!("the broker at {}", metadata.address()),
+            None => return,
+        };
+        metadata.refresh(now);
+        let error = |why: &str| DriverError::Address(format!("cannot connect to {peer}: {why}"));
+        match reason {
+            CloseReason::Tls(why) => self.fail(why.into()),
+            CloseReason::Error(why) if why.kind() == ErrorKind::PermissionDenied => {
+                self.fail(error(&why.to_string()));
+            }
+            CloseReason::Error(why) => self.connect_error = Some(error(&why.to_string())),
+            _ => self.connect_error = Some(error("the connection was closed")),
+        }
+    }
+
+    fn setup_failure(&mut self) -> DriverError {
+        let refusal = self.metadata.as_mut().and_then(MetadataClient::take_last_error);
+        if let Some(error) = refusal.or_else(|| self.connect_error.take()) {
+            return error;
+        }
         let (topic, waited) = (self.spec.topic.clone(), self.spec.setup_timeout);
         if self.phase == Phase::Connecting {
             return DriverError::Unreachable { topic, waited };

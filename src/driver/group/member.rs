@@ -248,6 +248,7 @@ impl Member {
                 topic_id: view.topic_id,
                 leaders,
                 brokers,
+                tls: view.tls.clone(),
                 not_ready: Vec::new(),
                 producer_id: None,
                 versions: view.versions,

@@ -1,29 +1,35 @@
 //! A topic's leaders and their addresses, from one Metadata response.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use kafka_protocol::messages::MetadataResponse;
 use uuid::Uuid;
 
+use crate::client::link::Link;
 use crate::driver::address::resolve;
 use crate::driver::error::DriverError;
 use crate::driver::messages::Versions;
+use crate::engine::Io;
+use crate::engine::tls::Tls;
 use crate::types::{BrokerId, PartitionId, ProducerId};
 
-/// Who leads what, as one broker told it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A topic's metadata, as one broker reported it.
+#[derive(Clone, Debug)]
 pub struct View {
     /// The topic's id; zero before version 10.
     pub topic_id: Uuid,
     /// The brokers and where they listen.
     pub brokers: Vec<(BrokerId, SocketAddr)>,
+    /// For each broker, TLS with its advertised host as the server name; empty without TLS.
+    pub tls: BTreeMap<BrokerId, Tls>,
     /// The leader of each partition, by index.
     pub leaders: Vec<Option<BrokerId>>,
     /// The id given to the cell's producer, if it is idempotent.
     pub producer_id: Option<ProducerId>,
     /// Partitions whose ISR lacks a replica or that have no leader.
     pub not_ready: Vec<PartitionId>,
-    /// How the brokers are spoken to.
+    /// The negotiated API versions.
     pub versions: Versions,
 }
 
@@ -48,6 +54,7 @@ impl View {
             not_ready: Vec::new(),
             producer_id: None,
             brokers,
+            tls: BTreeMap::new(),
             versions,
         };
         let mut ready = vec![false; partitions];
@@ -66,6 +73,17 @@ impl View {
             .map(|(index, _)| PartitionId(index))
             .collect();
         Ok(view)
+    }
+
+    /// Starts to connect to `broker` at `address`.
+    pub fn connect(&self, io: &mut dyn Io, broker: BrokerId, address: SocketAddr) -> Link {
+        Link::open_with(io, address, self.tls.get(&broker).cloned())
+    }
+
+    /// Has `link` reconnect to `broker` at `address`.
+    pub fn redirect(&self, link: &mut Link, broker: BrokerId, address: SocketAddr) {
+        link.moved_to(address);
+        link.set_tls(self.tls.get(&broker).cloned());
     }
 
     /// Where a broker listens.

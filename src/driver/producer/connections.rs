@@ -41,11 +41,11 @@ impl Producers {
             let known = self.producers.iter().position(|producer| producer.broker == leader);
             let first = known.unwrap_or(self.producers.len());
             if known.is_none() {
-                let open = |_| Producer::new(leader, Link::open(&mut *io, address));
+                let open = |_| Producer::new(leader, view.connect(&mut *io, leader, address));
                 self.producers.extend((0..count).map(open));
             }
             for producer in &mut self.producers[first..first + count] {
-                producer.link.moved_to(address);
+                view.redirect(&mut producer.link, leader, address);
                 producer.has_partitions = true;
             }
             for (rank, &(index, previous)) in led.iter().enumerate() {

@@ -1,29 +1,30 @@
-//! The producer: which connections there are, and when there is something to send; in `requests`, what
-//! leaves; in `answers`, what comes back; in `sequence`, what an idempotent one keeps; in `turns`, which
-//! partition is next; in `connections`, which connection it sends on.
+//! The producer: connections, in-flight windows and retries.
 //!
-//! Owns the in-flight windows, the requests out and the batches to send again. One request carries
-//! a batch of each partition that has one, as those of Kafka's own producer do. Leaves to others when a
-//! batch closes (`load`), what is in it (`batcher`) and what its times mean (`outcome`).
+//! `requests` builds produce requests, `responses` handles responses and failures, `sequence` holds an
+//! idempotent producer's state, `turns` orders the partitions of a connection, and `connections`
+//! assigns partitions to connections. `load` decides when a batch closes, and `batcher` encodes it.
 //!
-//! Hot path: no allocation per record; per batch its buffer, per request its head. No look at partitions
-//! that have nothing to send.
+//! Hot path: no allocation per record; one buffer per batch and one header per request. Partitions
+//! with nothing to send are not visited.
 
-mod answers;
 mod connections;
 mod requests;
+mod responses;
 mod sequence;
 mod turns;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
 
 use crate::client::link::Link;
+use crate::config::workload::LingerScope;
 use crate::driver::batcher::Batcher;
-use crate::driver::load::{LoadMode, PartitionLoad};
+use crate::driver::error::DriverError;
+use crate::driver::load::{Batching, LoadMode, PartitionLoad};
 use crate::driver::messages::PRODUCE;
 use crate::driver::recorder::{BatchFacts, Recorder};
 use crate::driver::role::Role;
@@ -40,7 +41,8 @@ use self::turns::{Turn, Turns};
 /// Under `acks=0` nothing says that the socket has room again, so it is looked at this often.
 const UNSENT_PAUSE: Duration = Duration::from_millis(1);
 
-/// Batches that leave before answers are looked at: a few milliseconds of work at 64 KiB a batch.
+/// Batches after which no further request is sent before responses are read: a few milliseconds of
+/// work at 64 KiB a batch.
 pub const PUMP_BATCHES_MAX: usize = 32;
 
 /// What the producer has to hand for one round of work.
@@ -51,6 +53,18 @@ pub struct Round<'a> {
     pub recorder: &'a mut Recorder,
     /// What consumers wait for.
     pub(super) trackers: &'a mut Trackers,
+}
+
+impl Round<'_> {
+    /// The recorder, set to end the linger of `batch` at `ready`, when its request could first be
+    /// sent. Only the wait after that is schedule lag.
+    fn recorder_for(&mut self, batch: &BatchFacts, ready: Option<MonotonicTime>) -> &mut Recorder {
+        if let Some(ready) = ready {
+            let linger = ready.since(batch.dues.oldest());
+            self.recorder.lingering = Some(Batching { records_max: u64::MAX, linger });
+        }
+        self.recorder
+    }
 }
 
 #[derive(Debug)]
@@ -80,11 +94,13 @@ struct InFlight {
     batch: Option<Bytes>,
 }
 
-/// One without an answer. No partition has two batches in it.
+/// A produce request in flight, with at most one batch of each partition.
 #[derive(Debug)]
 struct Request {
     correlation_id: i32,
     sent: MonotonicTime,
+    /// When its first batch was ready, if batches linger together.
+    ready: Option<MonotonicTime>,
     batches: Vec<InFlight>,
 }
 
@@ -113,6 +129,9 @@ struct Rules {
     version: i16,
     acks: Acks,
     retry: Retry,
+    linger_scope: LingerScope,
+    /// The linger, if a ready batch takes lingering ones along.
+    shared_linger: Option<Duration>,
     connections: usize,
     /// Whether the batches of a partition must be appended in the order they were sent.
     keeps_order: bool,
@@ -144,6 +163,9 @@ pub struct Producers {
     /// Batches.
     in_flight: usize,
     is_stale: bool,
+    has_acknowledgement: bool,
+    /// An authorization error before the first acknowledgement.
+    denied: Option<DriverError>,
     evidence: ProducerEvidence,
     pumped_at: MonotonicTime,
 }
@@ -175,12 +197,17 @@ impl Producers {
             LoadMode::ClosedLoop { in_flight } => Some(role.part_of(in_flight)),
             LoadMode::OpenLoop { .. } | LoadMode::MaxThroughput => None,
         };
+        let linger_scope = role.shared.partitioning.linger_scope;
+        let lingers = matches!(spec.load, LoadMode::OpenLoop { .. }) && !spec.linger.is_zero();
         Producers {
             rules: Rules {
                 topic: StrBytes::from_string(spec.topic.clone()),
                 version: PRODUCE.max,
                 acks: spec.acks,
                 retry: spec.retry,
+                linger_scope,
+                shared_linger: (lingers && linger_scope == LingerScope::Broker)
+                    .then_some(spec.linger),
                 connections: spec.connections,
                 keeps_order: spec.idempotent || spec.keep_history,
                 spread_batches_max: spec
@@ -201,6 +228,8 @@ impl Producers {
             active: VecDeque::new(),
             in_flight: 0,
             is_stale: false,
+            has_acknowledgement: false,
+            denied: None,
             evidence: ProducerEvidence::default(),
             pumped_at: MonotonicTime::ZERO,
         }
@@ -246,12 +275,25 @@ impl Producers {
         }
     }
 
-    /// Whether every connection is up.
+    /// Whether every connection to a leader is up.
     pub fn are_up(&self) -> bool {
-        self.producers.iter().all(|producer| producer.link.up().is_some())
+        self.producers
+            .iter()
+            .all(|producer| producer.link.up().is_some() || !producer.has_partitions)
     }
 
-    /// Batches without an answer, over all connections.
+    /// The error that ends the cell: the user may not write to its topic.
+    pub(super) fn take_denied(&mut self) -> Option<DriverError> {
+        self.denied.take()
+    }
+
+    /// The broker and the address that `connection` leads to, if it is one of these.
+    pub(super) fn peer_of(&self, connection: ConnectionId) -> Option<(BrokerId, SocketAddr)> {
+        let producer = self.producers.iter().find(|producer| producer.link.owns(connection))?;
+        Some((producer.broker, producer.link.address()))
+    }
+
+    /// Batches in flight, over all connections.
     pub fn in_flight_batches(&self) -> usize {
         self.in_flight
     }

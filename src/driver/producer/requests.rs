@@ -1,15 +1,21 @@
-//! What leaves the producer: requests, each with a batch of every partition that has one.
+//! Builds and sends produce requests.
+//!
+//! As in Kafka's `RecordAccumulator`, a request is sent when its connection has room and one batch is
+//! ready: full, or past its linger. Under [`LingerScope::Broker`] it then carries the oldest batch of
+//! every partition on that connection, ready or not, up to `max.request.size`.
 
 use bytes::Bytes;
 
+use crate::config::workload::LingerScope;
 use crate::driver::batcher::Batcher;
 use crate::driver::messages;
 use crate::driver::recorder::BatchFacts;
 use crate::driver::spec::Retry;
 use crate::driver::trackers::Produced;
 use crate::engine::ConnectionId;
-use crate::types::{Acks, PartitionId};
+use crate::types::{Acks, MonotonicTime, PartitionId};
 
+use super::turns::Turn;
 use super::{InFlight, Partition, Producers, Request, Round, Rules, index_of};
 
 /// Bytes of batches after which a request is full: Kafka's `max.request.size`.
@@ -19,8 +25,8 @@ const REQUEST_BYTES_MAX: usize = 1 << 20;
 pub(super) const UNANSWERED_BYTES_MAX: usize = 32 << 20;
 
 impl Producers {
-    /// Sends one request over connection `index`, with at most so many batches, if it has room and one of
-    /// its partitions has a batch. Gives how many it sent.
+    /// Sends one request over connection `index`, if it has room and a batch is ready. Returns the
+    /// number of batches sent, which `batches_max` limits under [`LingerScope::Partition`].
     pub(super) fn send_next(
         &mut self,
         round: &mut Round<'_>,
@@ -41,47 +47,57 @@ impl Producers {
                 return 0;
             }
         }
-        // Who is served gets a new place: nobody has two batches in a request.
+        // A drained partition gets a new place, so it has one batch in the request at most.
         let places = self.producers[index].turns.count();
-        // In a closed loop each batch waits for an answer of its own.
-        let is_closed = self.rules.window_total != usize::MAX;
-        let batches_max = if is_closed { 1 } else { batches_max };
+        let is_closed_loop = self.rules.window_total != usize::MAX;
+        let (batches_max, size_max) = match self.rules.linger_scope {
+            _ if is_closed_loop => (1, usize::MAX),
+            LingerScope::Broker => (usize::MAX, REQUEST_BYTES_MAX),
+            LingerScope::Partition => (batches_max, usize::MAX),
+        };
         let bytes_max = (UNANSWERED_BYTES_MAX / self.rules.window).clamp(1, REQUEST_BYTES_MAX);
-        let (mut batches, mut bytes) = (Vec::new(), 0);
-        while batches.len() < batches_max
-            && bytes < bytes_max
-            && let Some((facts, batch)) = self.next_batch(batcher, index, places)
-        {
-            bytes += batch.len();
+        let (mut batches, mut bytes, mut last_bytes) = (Vec::new(), 0, 0);
+        let (mut ready, mut visited) = (self.pumped_at, None);
+        // A batch is encoded only when it is taken, so the previous one stands for its size.
+        while batches.len() < batches_max && bytes < bytes_max && bytes + last_bytes <= size_max {
+            let next = match self.next_ready(batcher, index, places, &mut ready) {
+                None if !batches.is_empty() => {
+                    self.next_lingering(batcher, index, places, &mut visited)
+                }
+                next => next,
+            };
+            let Some((facts, batch)) = next else { break };
+            last_bytes = batch.len();
+            bytes += last_bytes;
             batches.push((facts, batch));
         }
         let count = batches.len();
         if count > 0 {
-            self.send(round, index, connection, batches);
+            self.send(round, index, connection, batches, self.rules.shared_linger.map(|_| ready));
         }
         count
     }
 
-    /// The next batch for connection `index`, of a partition with one of the first `places`: they take
-    /// turns, failed batches first.
-    fn next_batch(
+    /// The next ready batch for connection `index`, of a partition with one of the first `places`. A
+    /// partition's retries come before its new batches. Lowers `ready` to the time the batch closed.
+    fn next_ready(
         &mut self,
         batcher: &mut Batcher,
         index: usize,
         places: u64,
+        ready: &mut MonotonicTime,
     ) -> Option<(BatchFacts, Bytes)> {
         let now = self.pumped_at;
         while let Some(partition_index) = self.producers[index].turns.take(now, places) {
-            let partition = &mut self.partitions[partition_index];
-            partition.turn = None;
-            let next = if partition.awaits_view || !partition.has_room() {
-                None
-            } else if !partition.resend.is_empty() {
-                (partition.resend_at <= now).then(|| partition.resend.pop_front()).flatten()
-            } else {
-                let Partition { load, sequence, .. } = partition;
-                batcher.next(PartitionId(partition_index as i32), load, sequence.as_mut(), now)
-            };
+            let closes = self.closes(partition_index).filter(|closes| *closes <= now);
+            let Partition { load, sequence, resend, turn, .. } =
+                &mut self.partitions[partition_index];
+            *turn = None;
+            let next = closes.and_then(|closes| {
+                *ready = closes.min(*ready);
+                let id = PartitionId(partition_index as i32);
+                resend.pop_front().or_else(|| batcher.next(id, load, sequence.as_mut(), now))
+            });
             self.line_up(partition_index);
             if next.is_some() {
                 return next;
@@ -90,12 +106,42 @@ impl Producers {
         None
     }
 
+    /// The next batch for connection `index` that is still lingering. Such a batch closes within the
+    /// linger, so later turns are not searched. `visited` is where the search continues.
+    fn next_lingering(
+        &mut self,
+        batcher: &mut Batcher,
+        index: usize,
+        places: u64,
+        visited: &mut Option<(Turn, usize)>,
+    ) -> Option<(BatchFacts, Bytes)> {
+        let now = self.pumped_at;
+        let until = now.plus(self.rules.shared_linger?);
+        loop {
+            let turns = &mut self.producers[index].turns;
+            let (turn, partition_index) = *visited.insert(turns.after(*visited, until, places)?);
+            let partition = &mut self.partitions[partition_index];
+            if partition.awaits_view || !partition.has_room() || !partition.resend.is_empty() {
+                continue;
+            }
+            let id = PartitionId(partition_index as i32);
+            let next = batcher.drain(id, &mut partition.load, partition.sequence.as_mut(), now);
+            if next.is_some() {
+                partition.turn = None;
+                turns.remove(partition_index, turn);
+                self.line_up(partition_index);
+                return next;
+            }
+        }
+    }
+
     fn send(
         &mut self,
         round: &mut Round<'_>,
         index: usize,
         connection: ConnectionId,
         batches: Vec<(BatchFacts, Bytes)>,
+        ready: Option<MonotonicTime>,
     ) {
         let producer = &mut self.producers[index];
         let correlation_id = producer.link.correlation_id();
@@ -116,7 +162,7 @@ impl Producers {
             if facts.attempts == 1 {
                 facts.first_sent = sent;
             }
-            round.recorder.sent(&facts, batch.len());
+            round.recorder_for(&facts, ready).sent(&facts, batch.len());
             if *acks != Acks::None
                 && let Some(sequence) = &mut self.partitions[index_of(facts.partition)].sequence
             {
@@ -133,7 +179,7 @@ impl Producers {
             for out in &batches {
                 self.partitions[index_of(out.facts.partition)].in_flight += 1;
             }
-            producer.in_flight.push_back(Request { correlation_id, sent, batches });
+            producer.in_flight.push_back(Request { correlation_id, sent, ready, batches });
         }
         if !self.rules.keeps_order {
             self.rotate(partition);

@@ -2,6 +2,7 @@
 //! was served longest ago, found without looking at the others.
 
 use std::collections::BTreeSet;
+use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::types::MonotonicTime;
 
@@ -49,7 +50,19 @@ impl Turns {
         Some(partition)
     }
 
-    /// `partition` leaves for another connection.
+    /// The first entry after `previous` whose time is at most `until` and whose place is among the
+    /// first `count` given. It keeps its place.
+    pub(super) fn after(
+        &self,
+        previous: Option<(Turn, usize)>,
+        until: MonotonicTime,
+        count: u64,
+    ) -> Option<(Turn, usize)> {
+        let later = self.order.range((previous.map_or(Unbounded, Excluded), Unbounded)).copied();
+        later.take_while(|((at, _), _)| *at <= until).find(|((_, number), _)| *number <= count)
+    }
+
+    /// Removes the place of `partition`.
     pub(super) fn remove(&mut self, partition: usize, turn: Turn) {
         self.order.remove(&(turn, partition));
     }

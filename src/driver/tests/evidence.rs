@@ -98,10 +98,14 @@ fn a_refused_fetch_is_named() {
 
 #[test]
 fn linger_is_a_stage_of_its_own_and_ends_when_the_batch_is_full() {
-    for (batch_bytes, linger_ms) in [(1 << 16, 10), (400, 2)] {
+    use crate::config::workload::LingerScope::{Broker, Partition};
+    for (linger_scope, batch_bytes, linger_ms) in
+        [(Broker, 1 << 16, 10), (Broker, 400, 3), (Partition, 1 << 16, 10), (Partition, 400, 2)]
+    {
         let linger = Duration::from_millis(10);
         let spec = CellSpec { partitions: 1, linger, batch_bytes, ..spec() };
-        let stages = observe(&mut Fake::new(1), &spec).0.stages;
+        let options = Options { linger_scope, ..Options::default() };
+        let stages = run_with(&mut Fake::new(1), &spec, &options).unwrap().outcome.stages;
         assert_eq!(stages.get(Stage::Linger).max_ns(), Some(linger_ms * MS));
         assert!(stages.get(Stage::ScheduleLag).max_ns() < Some(MS / 10));
     }

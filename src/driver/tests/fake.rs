@@ -17,6 +17,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+use crate::driver::error::is_unauthorized;
 use crate::engine::tls::Tls;
 use crate::engine::{App, CloseReason, ConnectionId, Event, FileId, Io, OperationId, Waker, Write};
 use crate::measure::clock;
@@ -111,6 +112,15 @@ pub struct Fake {
     pub throttle_ms: i32,
     /// The error of every fetched partition.
     pub fetch_error: ErrorCode,
+    /// The topic's error in Metadata responses.
+    pub metadata_error: ErrorCode,
+    pub producer_id_error: ErrorCode,
+    /// The operations that Metadata responses report as authorized, if asked.
+    pub authorized_operations: i32,
+    /// A broker that is advertised and refuses connections.
+    pub unreachable: Option<usize>,
+    /// The size of the largest produce request's batches.
+    pub request_bytes_max: usize,
 }
 
 impl Fake {
@@ -140,6 +150,11 @@ impl Fake {
             version_max: i16::MAX,
             throttle_ms: 0,
             fetch_error: ErrorCode::None,
+            metadata_error: ErrorCode::None,
+            producer_id_error: ErrorCode::None,
+            authorized_operations: -1,
+            unreachable: None,
+            request_bytes_max: 0,
         }
     }
 
@@ -296,10 +311,19 @@ impl Fake {
                 let result = CreatableTopicResult::default().with_name(topic.name.clone());
                 Response::CreateTopics(CreateTopicsResponse::default().with_topics(vec![result]))
             }
-            Request::Metadata(_) => Response::Metadata(self.metadata()),
+            Request::Metadata(request) => {
+                let mut response = self.metadata();
+                response.topics[0].error_code = self.metadata_error.code();
+                if request.include_topic_authorized_operations {
+                    response.topics[0].topic_authorized_operations = self.authorized_operations;
+                }
+                Response::Metadata(response)
+            }
             Request::InitProducerId(request) if request.transactional_id.is_none() => {
                 Response::InitProducerId(
-                    InitProducerIdResponse::default().with_producer_id(PRODUCER_ID.0.into()),
+                    InitProducerIdResponse::default()
+                        .with_producer_id(PRODUCER_ID.0.into())
+                        .with_error_code(self.producer_id_error.code()),
                 )
             }
             other => panic!("{other:?}"),
@@ -341,7 +365,17 @@ impl Fake {
         let topic = &request.topics[0];
         let partitions: BTreeSet<_> = topic.partitions.iter().map(|sent| sent.partition).collect();
         assert_eq!(partitions.len(), topic.partitions.len(), "two batches of one partition");
-        let answers = topic.partitions.iter().map(|sent| self.take_in(broker, sent)).collect();
+        let bytes = topic.partitions.iter().map(|sent| sent.records.len()).sum();
+        self.request_bytes_max = self.request_bytes_max.max(bytes);
+        let mut answers: Vec<_> =
+            topic.partitions.iter().map(|sent| self.take_in(broker, sent)).collect();
+        // Kafka does not keep the request's order.
+        answers.reverse();
+        if request.acks == 0 && answers.iter().any(|it| is_unauthorized(it.error)) {
+            self.close(connection);
+            let reason = CloseReason::Orderly;
+            self.after(self.answer_ns, Item::Deliver(Event::Closed { connection, reason }));
+        }
         if request.acks == 0 || !self.answers {
             return;
         }
@@ -509,7 +543,10 @@ impl Io for Fake {
         self.opened += 1;
         let connection = ConnectionId(self.opened);
         let broker = usize::from(address.port() - self.port);
-        let event = if self.is_alive[broker] {
+        let event = if self.unreachable == Some(broker) {
+            let reason = CloseReason::Error(std::io::ErrorKind::ConnectionRefused.into());
+            Event::Closed { connection, reason }
+        } else if self.is_alive[broker] {
             self.connections.insert(connection, broker);
             Event::Connected { connection }
         } else {

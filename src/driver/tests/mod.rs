@@ -3,7 +3,9 @@
 mod door;
 mod evidence;
 mod fake;
+mod linger;
 mod partitioners;
+mod refusals;
 mod retries;
 mod tcp;
 mod threads;
@@ -590,7 +592,10 @@ fn a_cluster_that_is_not_there_is_named() {
     let mut fake = Fake::new(1);
     fake.kill_at(0, 0);
     let error = run(&mut fake, &spec()).unwrap_err();
-    assert_eq!(error.to_string(), "bootstrap 127.0.0.1:9000: no answer to ApiVersions within 10s");
+    assert_eq!(
+        error.to_string(),
+        "cannot connect to the broker at 127.0.0.1:9000: the connection was closed"
+    );
 }
 
 #[test]

@@ -64,8 +64,9 @@ fn a_key_decides_the_partition() {
 
 #[test]
 fn sticky_moves_on_at_the_first_batch_boundary_after_batch_bytes() {
-    // Ten records exceed the batch size, nine fill a batch.
-    for (linger_ms, run) in [(0, 10), (3, 12), (100, 18)] {
+    // Ten records exceed the batch size, nine fill a batch. Batches that overflow leave no boundary,
+    // so the switch comes at twice the batch size, headers included.
+    for (linger_ms, run) in [(0, 10), (3, 12), (100, 19)] {
         let records = stored(&batched(linger_ms), Partitioner::Sticky, 1);
         assert!(records.chunks(run).all(|run| run.iter().all(|it| *it == (run[0].0, None))));
         assert!(records.chunk_by(|a, b| a == b).any(|stay| stay.len() == run));

@@ -24,8 +24,8 @@ keys! {
     pub struct Load in "load" {
         /// Load before measuring starts; at most duration.
         warmup: Duration = key(Duration::from_millis(500), time());
-        /// Before the first cell of Apache Kafka's cluster: load in windows of this length until the
-        /// p50 of three in a row is level within 10 %; 0s for none.
+        /// Warm-up of Apache Kafka's JVMs: load in windows of this length until the p50 of three in
+        /// a row agrees within 10 %. Defaults to 5s with Kafka.
         // A virtual machine compiles its hot code while it runs.
         level_window: Duration = key(Duration::ZERO, time());
         /// Measured time per cell and repeat; steady: until five rounds are steady.
@@ -39,7 +39,7 @@ keys! {
         seed: u64 = key(1, count(0..=UNBOUNDED));
         /// Producer connections per leader and driver thread.
         connections: usize = key(1, count(1..=1024));
-        /// Unanswered produce requests per connection.
+        /// Produce requests in flight per connection. Defaults to 5 with Kafka.
         // Kafka's 5 would turn an open loop into a closed one.
         in_flight_max: usize = key(256, count(1..=65_536));
         /// Largest record batch; at most cluster.message_bytes_max.
@@ -47,19 +47,20 @@ keys! {
         /// Maximum batching delay (linger.ms).
         // Not at all, to keep the client's own wait out of the latency.
         linger: Duration = key(Duration::ZERO, time());
+        /// broker: as in Kafka's producer, one ready batch takes the others for its broker along;
+        /// partition: each batch waits for its own linger.
+        linger_scope: LingerScope = key(LingerScope::Broker, choice(&LingerScope::ALL));
         /// Share of each payload that compresses away.
         // None, so that no layer can shrink the writes (M35).
         compressibility: f64 = key(0.0, Ratio);
-        /// What is sent again of what failed; if-refused is the default where there are faults,
-        /// until-acknowledged where producers are idempotent.
+        /// Which failed batches are retried. Defaults to if-refused with faults, and to
+        /// until-acknowledged with idempotence.
         retry: Retry = key(Retry::Never, choice(&Retry::ALL));
-        /// Producers are idempotent, as Kafka's are by default: what is sent again is in the log
-        /// once.
+        /// enable.idempotence: a retried batch is appended once.
         idempotent: bool = key(false, Flag);
-        /// How long a produce request waits for its answer.
+        /// request.timeout.ms.
         request_timeout: Duration = key(Duration::from_secs(30), time_above_zero());
-        /// open: on a fixed schedule; closed: the next record when the one before
-        /// was answered; max: every window kept full.
+        /// open: on a fixed schedule; closed: one record per response; max: every window kept full.
         mode: Mode = key(Mode::Open, choice(&Mode::ALL));
         /// Gaps between the records of an open loop.
         arrival: Arrival = key(Arrival::Uniform, choice(&Arrival::ALL));
@@ -170,6 +171,22 @@ impl Mode {
     /// Every mode by its name in a workload.
     pub const ALL: [(&'static str, Mode); 3] =
         [("open", Mode::Open), ("closed", Mode::Closed), ("max", Mode::Max)];
+}
+
+/// `load.linger_scope`: which batches a ready batch is sent with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LingerScope {
+    /// With the oldest batch of every partition on its connection, ready or not, as in Kafka's
+    /// producer.
+    Broker,
+    /// Only with other ready batches.
+    Partition,
+}
+
+impl LingerScope {
+    pub(crate) const ALL: [(&'static str, LingerScope); 2] =
+        [("broker", LingerScope::Broker), ("partition", LingerScope::Partition)];
 }
 
 /// `load.consumer_thread`: where the measuring consumer runs.

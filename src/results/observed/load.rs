@@ -19,21 +19,50 @@ pub(super) fn acks(context: &Context<'_>) -> Observation {
     if context.asked != "0" {
         let detail = format!("{} of {sent} records acknowledged", counts.acknowledged_records);
         return match counts.acknowledged_records {
+            0 if counts.due_records > 0 && context.measured.achieved_per_s == 0.0 => {
+                nothing_delivered(context, "no acknowledgement", detail)
+            }
             0 => context.found(Verdict::Differs, "no acknowledgement", detail),
             _ => context.compared(context.asked, detail),
         };
     }
+    let producer = &context.evidence.load.producer;
+    let cause = match (producer.disconnects, producer.lacks_write_permission) {
+        (0, _) => String::new(),
+        (_, true) => "; TOPIC_AUTHORIZATION_FAILED: the user lacks the Write permission".to_owned(),
+        (count, false) => format!(
+            "; brokers closed {count} connections, which is how they report errors under acks=0: \
+             run with acks=1 to see the error"
+        ),
+    };
+    let is_undelivered = match consumer.committed_per_s {
+        Some(_) => consumer.committed_records == 0,
+        // A restart closes each connection once; a refusal closes it after every reconnection.
+        None => producer.disconnects > 2 * producer.sockets as u64,
+    };
+    if is_undelivered && counts.due_records > 0 {
+        let detail = format!("the {sent} records sent were not delivered{cause}");
+        return nothing_delivered(context, "no delivery", detail);
+    }
     if !consumer.is_present {
-        return context.unobserved("without a measuring consumer, the rate counts records sent");
+        let detail = format!("without a measuring consumer, the rate counts records sent{cause}");
+        return context.unobserved(detail);
     }
     match sent.saturating_sub(counts.consumed_records) {
         0 => context.compared("0", format!("all {sent} records were delivered")),
         missing => {
-            let detail =
-                format!("{missing} of {sent} records sent were not delivered to the consumer");
+            let detail = format!(
+                "{missing} of {sent} records sent were not delivered to the consumer{cause}"
+            );
             context.found(Verdict::Differs, "missing records", detail)
         }
     }
+}
+
+/// Invalid, unless an injected fault may be the cause.
+fn nothing_delivered(context: &Context<'_>, observed: &str, detail: String) -> Observation {
+    let verdict = if context.has_faults() { Verdict::Differs } else { Verdict::Invalid };
+    context.found(verdict, observed, detail)
 }
 
 pub(super) fn connections(context: &Context<'_>) -> Observation {
@@ -120,6 +149,8 @@ pub(super) fn rate(context: &Context<'_>) -> Observation {
         "the driver was the limit"
     } else if measured.counts.failed_records > 0 {
         "records failed"
+    } else if context.evidence.load.producer.disconnects > 0 {
+        "brokers closed connections"
     } else {
         "the cluster did not keep up"
     };
@@ -208,6 +239,7 @@ pub(super) fn driver(context: &Context<'_>) -> Observation {
     // Behind a full window or a lost leader, the lag is the cluster's.
     let was_free = producer.requests > 0
         && producer.window_full == 0
+        && producer.disconnects == 0
         && measured.errors.is_empty()
         && !context.has_faults();
     let service_ns = measured.acknowledged_service.value_at_quantile(0.5).unwrap_or(0);

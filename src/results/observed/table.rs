@@ -2,7 +2,7 @@
 
 use super::{Context, Observation, Verdict, cluster, load};
 use crate::config::units::show_duration;
-use crate::config::workload::Workload;
+use crate::config::workload::{LingerScope, Workload};
 use crate::experiment;
 use crate::results::schema::Factors;
 
@@ -84,6 +84,7 @@ pub(super) const RULES: &[Rule] = &[
     Rule("pin", Source::Measured(cluster::pin), Needs::Nothing),
     Rule("threads", Source::Measured(load::threads), Needs::Nothing),
     Rule("linger", Source::Measured(load::linger), Needs::Nothing),
+    Rule("linger_scope", Source::Reason("a rule of the run's own producer"), Needs::Nothing),
     Rule("consumer", Source::Measured(load::consumer), Needs::Nothing),
     Rule("followers", Source::Measured(load::followers), Needs::Nothing),
     Rule("quota", Source::Measured(load::quota), Needs::Nothing),
@@ -120,7 +121,20 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
         ("quota", "no throttling".to_owned()),
         ("driver", "load on schedule".to_owned()),
     ];
-    of_factors.filter(|(_, value)| !value.is_empty()).chain(others).collect()
+    let scope = linger_scope(workload, factors).map(|name| ("linger_scope", name.to_owned()));
+    of_factors.filter(|(_, value)| !value.is_empty()).chain(others).chain(scope).collect()
+}
+
+/// The workload's `linger_scope`, if the cell's requests depend on it: batches linger, or a request
+/// can reach the limit of either scope, which is 32 batches or 1 MiB.
+fn linger_scope(workload: &Workload, factors: &Factors) -> Option<&'static str> {
+    let (load, partitions) = (&workload.load, factors.partitions as usize);
+    let lingers = factors.load_mode == "open" && !load.linger.is_zero();
+    let bytes = partitions * load.batch_bytes.max(factors.record_bytes);
+    let is_large = partitions > 32 || (partitions > 1 && bytes > 1 << 20);
+    let matters = lingers || (is_large && factors.load_mode != "closed");
+    let name = LingerScope::ALL.iter().find(|(_, scope)| *scope == load.linger_scope);
+    name.filter(|_| matters).map(|(name, _)| *name)
 }
 
 impl Rule {

@@ -228,3 +228,39 @@ fn a_synced_mode_without_a_single_sync_is_invalid() {
     let cell = observed("[matrix]\ndurability = [\"fsync\"]", |_, _| {});
     assert_eq!(cell.status_reason.as_deref(), Some("invalid: durability was not fsync"));
 }
+
+#[test]
+fn a_cell_that_delivered_nothing_is_invalid_and_the_driver_is_not_blamed() {
+    for (has_consumer, is_denied) in [(true, true), (true, false), (false, false)] {
+        let cell = observed("[matrix]\nacks = [0]", |measured, evidence| {
+            (measured.counts.consumed_records, measured.achieved_per_s) = (0, 0.0);
+            (0..9).for_each(|_| measured.schedule_lag.record_ns(1 << 24));
+            let LoadEvidence { producer, consumer, .. } = &mut evidence.load;
+            (producer.disconnects, producer.lacks_write_permission) = (20, is_denied);
+            consumer.is_present = has_consumer;
+            consumer.committed_per_s = has_consumer.then_some(0.0);
+        });
+        assert_eq!(cell.status, Status::Partial);
+        let cause = if is_denied { "TOPIC_AUTHORIZATION_FAILED" } else { "closed 20 connections" };
+        assert!(warns(&cell, cause) && !warns(&cell, "the limit"), "{:?}", cell.warnings);
+    }
+    let cell = observed("", |measured, _| {
+        (measured.counts.acknowledged_records, measured.achieved_per_s) = (0, 0.0);
+    });
+    assert_eq!(cell.status, Status::Partial);
+}
+
+#[test]
+fn the_linger_scope_is_recorded_where_requests_depend_on_it() {
+    for (tables, expected) in [
+        ("", None),
+        ("[matrix]\npartitions = 32", None),
+        ("mode = 'closed'\nlinger = '5ms'\n[matrix]\npartitions = 99", None),
+        ("[matrix]\npartitions = 33", Some("broker")),
+        ("linger = '5ms'", Some("broker")),
+        ("linger = '5ms'\nlinger_scope = 'partition'", Some("partition")),
+    ] {
+        let cell = observed(tables, |_, _| {});
+        assert_eq!(cell.observation("linger_scope").map(|it| it.asked.as_str()), expected);
+    }
+}

@@ -21,6 +21,7 @@ use crate::scenario::faulted::{self, Driven};
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::RunError;
 use crate::scenario::subscribers::Subscribers;
+use crate::system::System;
 use crate::system::embedded::ClusterError;
 use crate::types::ErrorCode;
 
@@ -39,7 +40,11 @@ impl Cells<'_, '_> {
         let shards = workload.matrix.shards.iter().copied().max().unwrap_or(1);
         let taken = if is_local && !pin { workload.cluster.brokers * shards + 1 } else { 0 };
         let cpus = allowed_cpus().map_or(1, |cpus| cpus.len());
-        Options::new(&workload.load, cpus.saturating_sub(taken), pin)
+        let mut options = Options::new(&workload.load, cpus.saturating_sub(taken), pin);
+        if let System::External(external) = &self.system {
+            options.other_brokers = external.broker_addresses();
+        }
+        options
     }
 
     /// Runs a measured cell with all its readers and faults.
@@ -111,6 +116,10 @@ impl Cells<'_, '_> {
         let Cells { run: Run { progress, stop, .. }, system, cpu, watch, .. } = self;
         let deadline = Instant::now() + REGISTER_TIMEOUT;
         let bootstrap = system.bootstrap();
+        let mut spec = spec.clone();
+        if let System::External(external) = &*system {
+            spec.topic_configs.extend_from_slice(external.flush_settings());
+        }
         let mut is_told = false;
         loop {
             let halt = AtomicBool::new(false);
@@ -136,7 +145,7 @@ impl Cells<'_, '_> {
                 let lost = setting_up && running.is_err();
                 halt.store(lost || stop.load(Ordering::Relaxed), Ordering::Relaxed);
             };
-            let error = match observe_cell(bootstrap, spec, &options, &halt, &mut show) {
+            let error = match observe_cell(bootstrap, &spec, &options, &halt, &mut show) {
                 Ok(outcome) => return Ok(outcome),
                 Err(error) => error,
             };

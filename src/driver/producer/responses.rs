@@ -1,11 +1,11 @@
-//! What comes back to the producer, or does not: acknowledgements, refusals, lost connections,
-//! requests out for too long; and which batches are sent again.
+//! Handles produce responses, disconnections and timeouts, and decides which batches are retried.
 
 use std::hint;
 use std::time::Duration;
 
 use bytes::BytesMut;
 
+use crate::driver::error::{self, DriverError};
 use crate::driver::messages;
 use crate::driver::outcome::Failure;
 use crate::driver::recorder::{BatchFacts, Recorder};
@@ -13,7 +13,7 @@ use crate::driver::spec::Retry;
 use crate::driver::trackers::Produced;
 use crate::engine::ConnectionId;
 use crate::types::{ErrorCode, MonotonicTime};
-use crate::wire::ProducePartitionResponse;
+use crate::wire::{ApiKey, ProducePartitionResponse};
 
 use super::{InFlight, Producers, Round, index_of};
 
@@ -26,19 +26,19 @@ const RESEND_PAUSE: Duration = Duration::from_millis(20);
 const INJECTED_DELAY_MAX: Duration = Duration::from_micros(150);
 
 impl Producers {
-    /// The engine says that a connection is gone: what was out on it has failed. Whether it was one
-    /// of these.
+    /// Fails the requests in flight on a closed connection. Returns whether it was a producer's.
     pub fn on_closed(&mut self, round: &mut Round<'_>, connection: ConnectionId) -> bool {
         let own = self.producers.iter().position(|producer| producer.link.owns(connection));
         let Some(index) = own else { return false };
         let now = round.io.now();
+        self.evidence.disconnects += u64::from(self.producers[index].link.up().is_some());
         self.producers[index].link.on_closed(now);
         self.activate(index);
         self.fail_all(round, index, Failure::Disconnected, now);
         true
     }
 
-    /// Takes in an answer read at `received`.
+    /// Handles a response read at `received`.
     pub fn on_frame(
         &mut self,
         round: &mut Round<'_>,
@@ -47,50 +47,60 @@ impl Producers {
         received: MonotonicTime,
     ) {
         let Some(index) = self.position(connection) else { return };
-        let answer = messages::read_produce(self.rules.version, frame, &mut self.evidence.throttle);
+        let response =
+            messages::read_produce(self.rules.version, frame, &mut self.evidence.throttle);
         let producer = &mut self.producers[index];
-        // Answers come in the order of the requests, so this is the first one.
-        let asked = answer.as_ref().ok().and_then(|(correlation_id, _)| {
+        // Responses arrive in request order, so this finds the first entry.
+        let position = response.as_ref().ok().and_then(|(correlation_id, _)| {
             producer.in_flight.iter().position(|out| out.correlation_id == *correlation_id)
         });
-        let (Ok((_, answers)), Some(asked)) = (answer, asked) else {
+        let (Ok((_, mut results)), Some(position)) = (response, position) else {
             producer.link.give_up(round.io, received);
             self.activate(index);
             self.fail_all(round, index, Failure::Malformed, received);
             return;
         };
-        let Some(request) = producer.in_flight.remove(asked) else { return };
-        let broker = producer.broker;
+        let Some(request) = producer.in_flight.remove(position) else { return };
+        let (broker, address) = (producer.broker, producer.link.address());
         self.in_flight -= request.batches.len();
+        // Kafka lists the partitions in no particular order.
+        results.sort_unstable_by_key(|result| result.partition.0);
         for out in request.batches {
             let partition = out.facts.partition;
-            let Some(answer) = answers.iter().find(|answer| answer.partition == partition) else {
+            let found = results.binary_search_by_key(&partition.0, |result| result.partition.0);
+            let Ok(result) = found.map(|position| &results[position]) else {
                 self.fail(round, out, Failure::Malformed, received);
                 continue;
             };
-            if let Some(leaders) = round.recorder.leaders(partition)
-                && answer.error == ErrorCode::None
-            {
-                leaders.answered(connection.0, broker, received);
+            if result.error == ErrorCode::None {
+                self.has_acknowledgement = true;
+                if let Some(leaders) = round.recorder.leaders(partition) {
+                    leaders.answered(connection.0, broker, received);
+                }
+            } else if !self.has_acknowledgement && error::is_unauthorized(result.error) {
+                let (topic, peer) = (&self.rules.topic, format!("broker {broker} at {address}"));
+                self.denied =
+                    Some(DriverError::refused(topic, ApiKey::Produce, result.error, &peer));
             }
-            self.on_answer(round, out, answer, received);
+            self.on_result(round, out, result, request.ready, received);
         }
     }
 
-    fn on_answer(
+    fn on_result(
         &mut self,
         round: &mut Round<'_>,
         out: InFlight,
-        answer: &ProducePartitionResponse,
+        result: &ProducePartitionResponse,
+        ready: Option<MonotonicTime>,
         received: MonotonicTime,
     ) {
-        if answer.error != ErrorCode::None {
-            self.fail(round, out, Failure::Broker(answer.error), received);
+        if result.error != ErrorCode::None {
+            self.fail(round, out, Failure::Broker(result.error), received);
             return;
         }
         let facts = &out.facts;
-        // An answer without an offset is none: nobody could find the batch again.
-        let Some(base_offset) = answer.base_offset else {
+        // Without an offset the batch could not be verified.
+        let Some(base_offset) = result.base_offset else {
             self.fail(round, out, Failure::Malformed, received);
             return;
         };
@@ -100,12 +110,12 @@ impl Producers {
         }
         self.on_batch_ended(index_of(facts.partition));
         let received = self.held_back(round, facts, received);
-        round.recorder.acknowledged(facts, base_offset, answer.stamps, received);
+        round.recorder_for(facts, ready).acknowledged(facts, base_offset, result.stamps, received);
         let end = base_offset.plus(i64::from(facts.dues.records()));
         round.trackers.announce(index_of(facts.partition), Produced::Acknowledged { end });
     }
 
-    /// When an answer read at `received` counts as read: then, but for an injected slowdown.
+    /// `received`, plus any injected slowdown.
     fn held_back(
         &self,
         round: &Round<'_>,
@@ -222,8 +232,8 @@ impl Producers {
     }
 }
 
-/// Whether the answer proves that the batch is not in the log. NOT_LEADER_OR_FOLLOWER does not: a
-/// leader answers it too for what it had appended when it was deposed.
+/// Whether the response proves that the batch is not in the log. NOT_LEADER_OR_FOLLOWER does not: a
+/// leader also returns it for what it had appended when it was deposed.
 fn appended_nothing(failure: Failure) -> bool {
     matches!(
         failure,
@@ -235,7 +245,7 @@ fn appended_nothing(failure: Failure) -> bool {
     )
 }
 
-/// Whether sending the batch again would get the same answer.
+/// Whether a retry would fail in the same way.
 fn is_final(failure: Failure) -> bool {
     matches!(
         failure,
@@ -246,6 +256,8 @@ fn is_final(failure: Failure) -> bool {
                 | ErrorCode::InvalidRequest
                 | ErrorCode::InvalidRequiredAcks
                 | ErrorCode::UnsupportedVersion
+                | ErrorCode::InvalidTopic
+                | ErrorCode::PolicyViolation
         )
-    )
+    ) || matches!(failure, Failure::Broker(code) if error::is_unauthorized(code))
 }
