@@ -12,14 +12,22 @@ fn main() -> io::Result<()> {
     for source in ["src", "build.rs", "Cargo.toml", "Cargo.lock", WORKLOADS] {
         watch(source);
     }
+    let out = env::var_os("OUT_DIR").ok_or_else(|| io::Error::other("OUT_DIR is not set"))?;
+    let out = PathBuf::from(out);
+
     let commit = packaged_commit().or_else(checked_out_commit);
     println!("cargo::rustc-env=ACKMARK_COMMIT={}", commit.as_deref().unwrap_or("unknown"));
+    // Watching the reflog here would recompile the library for every commit. `src/main.rs`
+    // includes it instead, so only the binary depends on it.
+    let empty = out.join("empty");
+    fs::write(&empty, "")?;
+    let reflog = commit.as_deref().and_then(reflog).unwrap_or(empty);
+    println!("cargo::rustc-env=ACKMARK_REFLOG={}", reflog.display());
 
     let mut workloads = Vec::new();
     collect_workloads(Path::new(WORKLOADS), "", &mut workloads)?;
     workloads.sort();
-    let out = env::var_os("OUT_DIR").ok_or_else(|| io::Error::other("OUT_DIR is not set"))?;
-    fs::write(PathBuf::from(out).join("workloads.rs"), format!("&{workloads:?}"))
+    fs::write(out.join("workloads.rs"), format!("&{workloads:?}"))
 }
 
 /// Cargo would rebuild every time for a path that does not exist.
@@ -61,11 +69,27 @@ fn packaged_commit() -> Option<String> {
 fn checked_out_commit() -> Option<String> {
     // Sources unpacked inside another repository must not take its commit.
     fs::metadata(".git").ok()?;
-    // The reflog grows with every commit and checkout.
-    for file in ["HEAD", "logs/HEAD"] {
-        watch(&git(&["rev-parse", "--git-path", file])?);
-    }
     git(&["describe", "--always", "--dirty", "--exclude=*", "--abbrev=12"])
+}
+
+/// The path of HEAD's reflog from `src`, if its last entry is `commit`.
+fn reflog(commit: &str) -> Option<PathBuf> {
+    fs::metadata(".git").ok()?;
+    let path = |file| git(&["rev-parse", "--git-path", file]);
+    let reflog = path("logs/HEAD")?;
+    let entries = fs::read(&reflog).unwrap_or_default();
+    let entries = String::from_utf8_lossy(&entries);
+    let head = entries.lines().last().and_then(|entry| entry.split(' ').nth(1));
+    if !head.is_some_and(|head| head.starts_with(commit.trim_end_matches("-dirty"))) {
+        // The slow way, for a repository without a usable reflog.
+        for file in ["HEAD", "logs/HEAD", "refs/heads", "reftable"] {
+            watch(&path(file)?);
+        }
+        return None;
+    }
+    // Git never changes this file. It disappears with the repository, and so does the reflog.
+    watch(&path("description")?);
+    Some(Path::new("..").join(reflog))
 }
 
 fn git(arguments: &[&str]) -> Option<String> {

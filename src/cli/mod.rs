@@ -50,17 +50,16 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use self::exit::Failure;
 use crate::config::files::expand_home;
+use crate::types::commit::version;
 
 /// Measures what durability costs an acknowledged write: page cache, fsync and O_DIRECT under
 /// Kafka's replication rules.
 #[derive(Debug, Parser)]
-#[command(name = "ackmark", version = VERSION, max_term_width = 100, after_help = AFTER_HELP)]
+#[command(name = "ackmark", version = version(), max_term_width = 100, after_help = AFTER_HELP)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
 }
-
-const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("ACKMARK_COMMIT"), ")");
 
 const AFTER_HELP: &str = "\
 Run a benchmark:

@@ -6,6 +6,8 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod bucket_url;
+#[doc(hidden)]
+pub mod commit;
 mod durability;
 mod error_code;
 mod format;
