@@ -8,6 +8,7 @@ pub(crate) mod affinity;
 mod direct_write;
 mod error;
 pub mod framing;
+#[cfg_attr(not(feature = "glommio"), path = "no_glommio.rs")]
 pub mod glommio;
 pub mod helper;
 mod helper_pool;

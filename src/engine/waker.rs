@@ -28,6 +28,7 @@ impl Waker {
 
     /// A waker over a socket pair, for engines that watch sockets but no other descriptors: each
     /// wake makes eight bytes arrive at the stream returned beside it (fewer when it is full).
+    #[cfg_attr(not(feature = "glommio"), allow(dead_code, reason = "only glommio needs it"))]
     pub(super) fn over_socket() -> io::Result<(Waker, UnixStream)> {
         let (signal, watched) = UnixStream::pair()?;
         signal.set_nonblocking(true)?;

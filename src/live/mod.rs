@@ -7,8 +7,11 @@
 
 mod lines;
 mod metrics;
+#[cfg_attr(not(feature = "tui"), allow(dead_code, reason = "the view reads most of the state"))]
 mod state;
+#[cfg_attr(not(feature = "tui"), path = "no_terminal.rs")]
 pub mod terminal;
+#[cfg(feature = "tui")]
 mod view;
 
 use std::io;
@@ -126,8 +129,7 @@ fn show(told: &Receiver<Update>, state: &Mutex<State>, mut terminal: Option<Term
             Err(RecvTimeoutError::Timeout) => {
                 next_frame = Instant::now() + SNAPSHOT_INTERVAL;
                 if let Some(terminal) = &mut terminal {
-                    let state = held(state);
-                    terminal.draw(|frame| view::draw(frame, &state, Instant::now()));
+                    terminal.draw(&held(state));
                 }
             }
         }

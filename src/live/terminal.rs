@@ -12,7 +12,6 @@ use std::sync::{Mutex, MutexGuard, Once, PoisonError, TryLockError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use ratatui::Frame;
 use ratatui::backend::CrosstermBackend;
 use ratatui::crossterm::cursor::{Hide, Show};
 use ratatui::crossterm::execute;
@@ -21,6 +20,9 @@ use rustix::process::getpgrp;
 use rustix::termios::{
     LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetpgrp, tcsetattr,
 };
+
+use super::state::State;
+use super::view;
 
 /// How long the way back waits for a picture that is being drawn, perhaps by the thread that
 /// panicked.
@@ -67,11 +69,11 @@ impl Terminal {
     }
 
     /// Draws one picture, unless the terminal was given back already.
-    pub(super) fn draw(&mut self, picture: impl FnOnce(&mut Frame<'_>)) {
+    pub(super) fn draw(&mut self, state: &State) {
         let _drawing = held(&DRAWING);
         if IS_TAKEN.load(Ordering::SeqCst) {
             // A terminal that went away has nobody to tell.
-            let _ = self.inner.draw(picture);
+            let _ = self.inner.draw(|frame| view::draw(frame, state, Instant::now()));
         }
     }
 }

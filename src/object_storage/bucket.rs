@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path as Key;
 use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload};
 
+use super::StoreError;
 use super::object::{Life, root};
-use super::{StoreError, s3};
+use super::s3::{self, Environment};
 use crate::types::{BucketUrl, StorePlace};
 
 /// Bucket of brokers without a zone.
@@ -37,13 +37,11 @@ impl Bucket {
         let zone = zone.unwrap_or(NO_ZONE);
         match place {
             StorePlace::Folder(folder) => Bucket::in_folder(&folder.join(zone)),
-            StorePlace::S3(url) => {
-                Bucket::at_service(AmazonS3Builder::from_env(), &url.of_zone(zone))
-            }
+            StorePlace::S3(url) => Bucket::at_service(Environment::from_env(), &url.of_zone(zone)),
         }
     }
 
-    fn at_service(environment: AmazonS3Builder, url: &BucketUrl) -> Result<Bucket, StoreError> {
+    fn at_service(environment: Environment, url: &BucketUrl) -> Result<Bucket, StoreError> {
         Ok(Bucket { store: s3::open(environment, url)?, folder: None })
     }
 
@@ -56,7 +54,7 @@ impl Bucket {
             StorePlace::Folder(_) => Bucket::of_zone(place, zone).map(drop),
             StorePlace::S3(url) => {
                 let url = url.of_zone(zone.unwrap_or(NO_ZONE));
-                s3::check(AmazonS3Builder::from_env(), &url).await
+                s3::check(Environment::from_env(), &url).await
             }
         }
     }
@@ -207,7 +205,6 @@ mod tests {
 
     use super::*;
     use crate::object_storage::object::Origin;
-    use crate::object_storage::s3_service::{BUCKET, KEY_ID, SECRET, Service};
     use crate::types::{BrokerEpoch, BrokerId};
 
     fn object(of: u8) -> Vec<Bytes> {
@@ -302,11 +299,14 @@ mod tests {
         check_sweep(bucket).await;
     }
 
+    #[cfg(feature = "s3")]
     #[tokio::test]
     async fn an_s3_compatible_service_has_buckets() {
+        use crate::object_storage::s3_service::{BUCKET, KEY_ID, SECRET, Service};
+
         let service = Service::start();
         let environment =
-            AmazonS3Builder::new().with_access_key_id(KEY_ID).with_secret_access_key(SECRET);
+            Environment::new().with_access_key_id(KEY_ID).with_secret_access_key(SECRET);
         let url = BucketUrl::read(&service.url(BUCKET)).expect("a good one").of_zone("a");
         let bucket = Bucket::at_service(environment, &url).expect("a good environment");
         check(bucket.clone()).await;

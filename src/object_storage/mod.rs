@@ -10,8 +10,9 @@ pub mod faults;
 pub(crate) mod format;
 pub mod object;
 pub mod profile;
+#[cfg_attr(not(feature = "s3"), path = "no_s3.rs")]
 mod s3;
-#[cfg(test)]
+#[cfg(all(test, feature = "s3"))]
 #[path = "../../tests/support/s3.rs"]
 mod s3_service;
 pub mod service;

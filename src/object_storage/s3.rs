@@ -12,6 +12,9 @@ use rustls::crypto::ring;
 use super::StoreError;
 use crate::types::BucketUrl;
 
+/// Credentials and endpoints from the `AWS_*` variables.
+pub(super) type Environment = AmazonS3Builder;
+
 /// The first that is set counts.
 const ENDPOINTS: [AmazonS3ConfigKey; 2] =
     [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];

@@ -54,7 +54,7 @@ const WRITE_BYTES: [usize; 2] = [4 << 10, 64 << 10];
 const SIDE_DURATION: Duration = Duration::from_millis(350);
 
 /// It stands beside the others for orientation, without a bar.
-const GLOMMIO_ROUNDS: usize = 2;
+const GLOMMIO_ROUNDS: usize = if cfg!(feature = "glommio") { 2 } else { 0 };
 
 /// Writes of a round below which it has no 99th percentile: ten must lie beyond it.
 const P99_COUNT_MIN: u64 = 1_000;
@@ -223,7 +223,7 @@ impl Cell<'_> {
             p99_ratio: p99_ratio(uring, &fio),
             uring: medians(uring),
             fio: medians(&fio),
-            glommio: (index == 0).then(|| medians(&glommio)),
+            glommio: (index == 0 && !glommio.is_empty()).then(|| medians(&glommio)),
         };
         Ok(uring.iter().enumerate().map(cell).collect())
     }

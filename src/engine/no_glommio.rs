@@ -1,0 +1,16 @@
+//! The `glommio` engine in a build without its Cargo feature.
+
+use std::io;
+
+use super::{App, EngineError, Limits, Manner};
+
+/// Refuses to host the app.
+///
+/// # Errors
+/// Always.
+pub fn run<A: App>(_: A, _: Limits, _: Manner) -> Result<A, EngineError> {
+    let message = "this build lacks the Cargo feature `glommio`: use engine uring, or build with \
+                   `--features glommio`";
+    let source = io::Error::new(io::ErrorKind::Unsupported, message);
+    Err(EngineError::Io { engine: "glommio", operation: "starting the executor", source })
+}

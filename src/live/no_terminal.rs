@@ -1,0 +1,33 @@
+//! The terminal view in a build without the Cargo feature `tui`: progress is printed as lines.
+
+use std::io::{self, IsTerminal, Write};
+
+use super::state::State;
+
+pub(super) enum Terminal {}
+
+impl Terminal {
+    /// Prints a notice where the view would have appeared.
+    pub(super) fn take() -> Option<Terminal> {
+        if io::stderr().is_terminal() && io::stdout().is_terminal() {
+            let _ = writeln!(
+                io::stderr(),
+                "no terminal view: this build lacks the Cargo feature `tui`; pass --plain, or build \
+                 with `--features tui`"
+            );
+        }
+        None
+    }
+
+    pub(super) fn draw(&mut self, _: &State) {
+        match *self {}
+    }
+}
+
+/// Whether the view has the terminal: never.
+pub fn is_taken() -> bool {
+    false
+}
+
+/// Does nothing, as the terminal is never taken.
+pub fn restore() {}
