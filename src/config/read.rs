@@ -191,6 +191,8 @@ impl<'a> Source<'a> {
     }
 
     /// An error about the value of `key`, written at `span`.
+    #[cold]
+    #[inline(never)]
     pub(super) fn refused(
         &self,
         key: &str,

@@ -36,31 +36,46 @@ impl Row {
     /// Of a key with one value.
     pub fn one<V: Values>(name: &'static str, meaning: &'static str, key: &Key<V>) -> Row {
         let default = key.values.write(&key.default);
-        let meaning = meaning.trim_start();
-        let entries = [("default", values::json(&default)), ("description", meaning.into())];
-        let schema = values::with(key.values.schema(), entries);
-        let default_shown = match default {
-            Scalar::Text(text) => format!("`{text}`"),
-            other => other.to_string(),
-        };
-        Row { name, meaning, schema, default_shown, allowed: key.values.allowed() }
+        Row::new(name, meaning, default, key.values.schema(), key.values.allowed())
     }
 
     /// Of a key that lists values; a single value needs no brackets.
     pub fn several<V: Values>(name: &'static str, meaning: &'static str, key: &Key<V>) -> Row {
-        let mut row = Row::one(name, meaning, key);
-        let mut item = row.schema;
+        Row::one(name, meaning, key).into_list(key.values.schema())
+    }
+
+    #[inline(never)]
+    fn new(
+        name: &'static str,
+        meaning: &'static str,
+        default: Scalar,
+        schema: Value,
+        allowed: String,
+    ) -> Row {
+        let meaning = meaning.trim_start();
+        let entries = [("default", values::json(&default)), ("description", meaning.into())];
+        let schema = values::with(schema, entries);
+        let default_shown = match default {
+            Scalar::Text(text) => format!("`{text}`"),
+            other => other.to_string(),
+        };
+        Row { name, meaning, schema, default_shown, allowed }
+    }
+
+    #[inline(never)]
+    fn into_list(mut self, single: Value) -> Row {
+        let mut item = self.schema;
         if let Value::Object(item) = &mut item {
             item.remove("description");
         }
         let list = json!({
-            "anyOf": [{ "type": "array" }, key.values.schema()],
+            "anyOf": [{ "type": "array" }, single],
             "minItems": 1,
             "uniqueItems": true,
             "items": item,
         });
-        row.schema = values::with(list, [("description", row.meaning.into())]);
-        row
+        self.schema = values::with(list, [("description", self.meaning.into())]);
+        self
     }
 }
 

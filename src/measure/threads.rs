@@ -23,6 +23,8 @@ pub fn start<T: Send + 'static>(
     name: &str,
     run: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<JoinHandle<T>> {
+    // Boxed, so that std's spawn is compiled once per result type and not once per caller.
+    let run: Box<dyn FnOnce() -> T + Send> = Box::new(run);
     Builder::new().name(name.to_owned()).spawn(run).map_err(|error| refused(name, &error))
 }
 
@@ -35,6 +37,7 @@ pub fn start_in<'scope, T: Send + 'scope>(
     name: &str,
     run: impl FnOnce() -> T + Send + 'scope,
 ) -> io::Result<ScopedJoinHandle<'scope, T>> {
+    let run: Box<dyn FnOnce() -> T + Send + 'scope> = Box::new(run);
     let builder = Builder::new().name(name.to_owned());
     builder.spawn_scoped(scope, run).map_err(|error| refused(name, &error))
 }

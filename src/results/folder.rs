@@ -165,7 +165,7 @@ pub fn parse(file: &Path, bytes: Vec<u8>) -> Result<RunResult, LoadError> {
         drop(value);
         serde_json::from_slice(json).map_err(format)?
     } else if migration::bring_up_to_date(&mut value) {
-        serde_json::from_value(value).map_err(format)?
+        parse_migrated(&value).map_err(format)?
     } else {
         return Err(LoadError::SchemaVersion { file, found });
     };
@@ -174,6 +174,15 @@ pub fn parse(file: &Path, bytes: Vec<u8>) -> Result<RunResult, LoadError> {
     }
     migration::complete_factors(&mut result);
     Ok(result)
+}
+
+/// Goes through text: `from_value` would compile a second deserializer for the whole schema.
+fn parse_migrated(value: &Value) -> serde_json::Result<RunResult> {
+    serde_json::from_slice(&serde_json::to_vec(value)?).map_err(|error| {
+        // The position is not one in the user's file.
+        let position = format!(" at line {} column {}", error.line(), error.column());
+        serde::de::Error::custom(error.to_string().trim_end_matches(&position))
+    })
 }
 
 /// The file that [`load`] reads: a folder's plain one, else its compressed one.
