@@ -331,7 +331,11 @@ impl Following {
                 Some(found) => {
                     match asking.found(found) {
                         ControlFlow::Continue(next) => self.ask_offset(at, replicas, leader, next),
-                        ControlFlow::Break(input) => replicas.step(at, asking.slot, input),
+                        ControlFlow::Break(input) => {
+                            let Asking { slot, fetch, .. } = asking;
+                            let input = fetch::with_files(at, replicas, slot, &fetch, input);
+                            replicas.step(at, slot, input);
+                        }
                     }
                     None
                 }

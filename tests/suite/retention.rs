@@ -158,6 +158,26 @@ fn a_follower_that_was_away_adopts_a_log_start_inside_a_batch() {
 }
 
 #[test]
+fn a_replica_that_never_held_a_record_keeps_its_offsets_across_a_restart() {
+    for durability in [DurabilityMode::PageCache, DurabilityMode::Fsync] {
+        let mut cluster = start_as(Shape::steady(durability), &["min.insync.replicas=2"]);
+        assert_eq!(append(cluster.address(1), 0), Some(Offset::ZERO));
+        assert_eq!(delete_records(cluster.address(1), "t", -1, 50_000), (ErrorCode::None, 10));
+        cluster.stop_broker(3);
+        std::fs::remove_dir_all(cluster.data_dir(3)).unwrap();
+        cluster.restart_broker(3);
+        await_full_isr(&cluster, 3);
+        // Broker 3 is the last leader, and the first to return.
+        [2, 1, 3].into_iter().for_each(|id| cluster.stop_broker(id));
+        cluster.restart_broker(3);
+        let start = wait_for("a leader", || list_offset(cluster.address(3), "t", EARLIEST));
+        assert_eq!(start, 10, "{durability:?}");
+        let next = produce(cluster.address(3), "t", Acks::Leader, "next");
+        assert_eq!(next, Ok(Offset(10)), "{durability:?}");
+    }
+}
+
+#[test]
 fn an_offset_committed_once_survives_compaction_and_a_new_coordinator() {
     const OFFSETS: &str = "__consumer_offsets";
     let mut cluster = start(&[]);

@@ -7,6 +7,7 @@ use crate::engine::ConnectionId;
 use crate::host::env::ShardEnv;
 use crate::host::replicas::{FetchedBatch, InputData, Replicas};
 use crate::host::shard::Context;
+use crate::host::slots::Slot;
 use crate::protocol::fetch_session::{NO_SESSION, SESSIONLESS};
 use crate::protocol::partition::{BatchSpan, FollowerFetch, Input};
 use crate::record;
@@ -91,12 +92,8 @@ pub(super) fn take_answers<P: ShardEnv>(
     for Answered { id, fetch, answer } in answered {
         let Some(slot) = replicas.slot(id) else { continue };
         let has_news = answer.has_news();
-        let (mut input, batches) = input(&fetch, answer);
-        if !batches.is_empty()
-            && let Err(error) = replicas.require_files(at, slot)
-        {
-            input = Input::FetchFailed { request_leader_epoch: fetch.leader_epoch, error };
-        }
+        let (input, batches) = input(&fetch, answer);
+        let input = with_files(at, replicas, slot, &fetch, input);
         replicas.step_with(at, slot, input, &InputData::Fetched { batches: &batches, received });
         let not_before = fetch.not_before;
         let is_known = |next: FollowerFetch| FollowerFetch { not_before, ..next } == fetch;
@@ -105,6 +102,28 @@ pub(super) fn take_answers<P: ShardEnv>(
             replica.next_fetch.take_if(|next| is_known(*next));
         }
     }
+}
+
+/// Creates the log's files if `input` may move its end: by an append, or by a restart at the leader's
+/// log start. A log without files reopens at offset 0. If they cannot be created, `fetch` fails instead.
+pub(super) fn with_files<P: ShardEnv>(
+    at: &mut Context<'_, P>,
+    replicas: &mut Replicas<P::Log>,
+    slot: Slot,
+    fetch: &FollowerFetch,
+    input: Input,
+) -> Input {
+    let needs_files = match &input {
+        Input::FetchedFromLeader { batches, diverging, .. } => {
+            !batches.is_empty() || diverging.is_some()
+        }
+        Input::LeaderOffsets { log_start_offset, .. } => *log_start_offset > Offset::ZERO,
+        _ => false,
+    };
+    if needs_files && let Err(error) = replicas.require_files(at, slot) {
+        return Input::FetchFailed { request_leader_epoch: fetch.leader_epoch, error };
+    }
+    input
 }
 
 /// What one partition of a leader's answer means to the machine, and the batches it refers to.
