@@ -10,7 +10,7 @@ use ackmark::types::{Acks, BrokerId, DurabilityMode, ErrorCode};
 use serde_json::{Value, json};
 
 use crate::client::{
-    command, command_json, committed_values, high_watermark, metadata_records, produce,
+    ackmark, command, command_json, committed_values, high_watermark, metadata_records, produce,
     try_command_json, wait_for,
 };
 use crate::cluster::{Cluster, Shape};
@@ -24,6 +24,7 @@ const TOPICS: [(&str, &str); 5] = [
     ("proactive", "Proactive"),
 ];
 const MANUAL: usize = 3;
+const RECOVERIES: &str = "kafka_replication_unclean_recovery_partitions";
 
 fn create_topics(bootstrap: SocketAddr) {
     for (topic, strategy) in TOPICS {
@@ -80,6 +81,32 @@ fn metric(address: SocketAddr, name: &str) -> u64 {
 fn elect(bootstrap: SocketAddr, arguments: &[&str]) -> Value {
     let answer = command_json(bootstrap, &[&["elect-leaders"], arguments].concat());
     answer["elections"][0].clone()
+}
+
+#[test]
+fn a_timed_out_election_does_not_elect_a_stale_replica_later() {
+    let mut cluster = Cluster::start(Shape::steady(DurabilityMode::PageCache));
+    let bystander = cluster.add_broker();
+    let bystander = cluster.address(bystander);
+    create_topics(bystander);
+    cluster.stop_broker(3);
+    wait_for("a record", || produce(cluster.address(1), "longest", Acks::All, "kept").ok());
+    [2, 1].into_iter().for_each(|id| cluster.stop_broker(id));
+
+    let elect = format!(
+        "elect-leaders --bootstrap {bystander} --topic longest --partition 0 \
+         --election-type longest-log-proactive --timeout 1"
+    );
+    let output = ackmark(&elect.split(' ').collect::<Vec<_>>());
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(!output.status.success() && text.contains("cancelled"), "{text}");
+    let recoveries = || metric(cluster.metrics_address(), RECOVERIES);
+    wait_for("only the proactive topic's recovery", || (recoveries() == 1).then_some(()));
+
+    cluster.restart_broker(3);
+    wait_until(bystander, "proactive", &json!({ "leader": 3 }));
+    cluster.restart_broker(1);
+    wait_until(bystander, "longest", &json!({ "leader": 1 }));
 }
 
 /// Cleanly stopped: 3, then 2 (so that it is in the ELR). Killed: 1, the leader. Then 3 comes back

@@ -1,5 +1,6 @@
 //! `ackmark elect-leaders`: asks for elections, and waits until their outcome shows.
 
+use std::io;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -8,7 +9,7 @@ use serde::Serialize;
 
 use super::{AdminError, ClusterArguments, table};
 use crate::cli::exit::{Exit, Failure};
-use crate::client::blocking::{Client, accepted};
+use crate::client::blocking::{Client, ClientError, accepted};
 use crate::client::describe::Partition;
 use crate::types::{BrokerId, ErrorCode, PartitionId};
 use crate::wire::{
@@ -19,6 +20,8 @@ use crate::wire::{
 const VERSION: i16 = 3;
 /// Between two looks at the partitions.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+/// Time for an election at the last moment to be committed and to reach the broker.
+const PROPAGATION_TIME: Duration = Duration::from_secs(1);
 
 /// Elect leaders of partitions
 #[derive(Debug, Args)]
@@ -53,7 +56,7 @@ pub struct ElectLeadersArguments {
         required_if_eq("election_type", "designated")
     )]
     leader: Option<i32>,
-    /// Election timeout in seconds
+    /// Timeout in seconds; a longest-log election without a leader by then is cancelled
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     timeout: u64,
 }
@@ -125,15 +128,21 @@ pub(super) fn answer(arguments: &ElectLeadersArguments) -> Result<(String, Exit)
         let message = "--leader goes with --election-type designated only";
         return Err(AdminError::Usage(message.to_owned()));
     }
-    let deadline = Instant::now() + Duration::from_secs(arguments.timeout);
     let mut client = arguments.cluster.connect()?;
     let response = ask(arguments, &mut client)?;
+    // Counted from the response, so that the controller's timeout ends first.
+    let timeout = Duration::from_millis(timeout_ms(arguments).unsigned_abs().into());
+    let deadline = Instant::now() + timeout + PROPAGATION_TIME;
     accepted("elect leaders", response.error.code(), None)?;
     let mut elections = outcomes(response);
     await_leaders(arguments, &mut client, &mut elections, deadline)?;
     let failed = elections.iter().any(Outcome::is_failure);
     let exit = if failed { Exit::Invalid } else { Exit::Done };
     Ok((arguments.cluster.render(&Outcomes { elections }, |all| render(&all.elections)), exit))
+}
+
+fn timeout_ms(arguments: &ElectLeadersArguments) -> i32 {
+    i32::try_from(arguments.timeout.saturating_mul(1000)).unwrap_or(i32::MAX)
 }
 
 fn ask(
@@ -147,11 +156,10 @@ fn ask(
             .leader
             .map(|leader| vec![BrokerId(leader); arguments.partition.len()]),
     });
-    let timeout_ms = Duration::from_secs(arguments.timeout).as_millis();
     let request = Request::ElectLeaders(ElectLeadersRequest {
         election_type: arguments.election_type.code(),
         topics: topic.map(|topic| vec![topic]),
-        timeout_ms: i32::try_from(timeout_ms).unwrap_or(i32::MAX),
+        timeout_ms: timeout_ms(arguments),
     });
     // Older versions would drop the election type or the designated leader.
     let needed = i16::from(arguments.election_type.code());
@@ -160,10 +168,17 @@ fn ask(
         let message = format!("this election type needs ElectLeaders version {needed}");
         accepted("elect leaders", ErrorCode::UnsupportedVersion.code(), Some(&message))?;
     }
-    match client.call(VERSION, &request)? {
+    match client.call(VERSION, &request).map_err(outcome_unknown)? {
         Response::ElectLeaders(response) => Ok(response),
         _ => Err(client.unexpected(ApiKey::ElectLeaders).into()),
     }
+}
+
+/// Without a connection the command cannot see an election that the controller has received.
+fn outcome_unknown(error: ClientError) -> ClientError {
+    let ClientError::Broken { address, api, source } = error else { return error };
+    let text = format!("{source}; the election may still take place: check with topics --describe");
+    ClientError::Broken { address, api, source: io::Error::new(source.kind(), text) }
 }
 
 fn outcomes(response: ElectLeadersResponse) -> Vec<Outcome> {
@@ -190,7 +205,8 @@ fn await_leaders(
     deadline: Instant,
 ) -> Result<(), AdminError> {
     loop {
-        let topics = client.topics(arguments.topic.as_slice())?;
+        let is_last = Instant::now() >= deadline;
+        let topics = client.topics(arguments.topic.as_slice()).map_err(outcome_unknown)?;
         let mut pending = false;
         for outcome in elections.iter_mut().filter(|outcome| !outcome.is_failure()) {
             let topic = topics.iter().find(|topic| topic.name == outcome.topic);
@@ -200,15 +216,29 @@ fn await_leaders(
             outcome.leader_epoch = found.map(|partition| partition.leader_epoch);
             let there = found.is_some_and(|partition| shows(arguments, partition));
             pending |= outcome.is_elected() && !there;
-            if outcome.is_elected() && !there && Instant::now() >= deadline {
+            if outcome.is_elected() && !there && is_last {
                 outcome.error = ErrorCode::RequestTimedOut.name();
-                outcome.message = Some(format!("no such leader within {} s", arguments.timeout));
+                outcome.message = Some(timed_out(arguments));
             }
         }
-        if !pending || Instant::now() >= deadline {
+        if !pending || is_last {
             return Ok(());
         }
         thread::sleep(LOOK_INTERVAL);
+    }
+}
+
+fn timed_out(arguments: &ElectLeadersArguments) -> String {
+    let seconds = arguments.timeout;
+    match arguments.election_type {
+        ElectionType::LongestLogBalanced | ElectionType::LongestLogProactive => format!(
+            "no leader within {seconds} s, so the election is cancelled; start the replicas' \
+             brokers or raise --timeout"
+        ),
+        ElectionType::Preferred | ElectionType::Unclean | ElectionType::Designated => format!(
+            "the controller elected a leader, but this broker did not show it within {seconds} s; \
+             check with topics --describe"
+        ),
     }
 }
 

@@ -335,7 +335,7 @@ fn an_election_that_does_not_show_in_time_is_a_failure() {
     let (text, exit) = run_elect(&address, &typed).unwrap();
     expect_test::expect![[r#"
         topic  partition  leader  leader epoch  outcome
-        bench  0          -       4             REQUEST_TIMED_OUT: no such leader within 0 s
+        bench  0          -       4             REQUEST_TIMED_OUT: no leader within 0 s, so the election is cancelled; start the replicas' brokers or raise --timeout
     "#]]
     .assert_eq(&text);
     assert_eq!(exit, Exit::Invalid);

@@ -33,12 +33,14 @@ pub(super) struct Ask {
     pub(super) answer: oneshot::Sender<Response>,
     /// When it was put into the queue.
     pub(super) asked: MonotonicTime,
+    /// When an ElectLeaders request times out.
+    pub(super) deadline: Option<MonotonicTime>,
 }
 
 impl Ask {
     /// Asked now.
     pub(super) fn new(body: Request, answer: oneshot::Sender<Response>) -> Ask {
-        Ask { body, answer, asked: clock::now() }
+        Ask { body, answer, asked: clock::now(), deadline: None }
     }
 }
 
@@ -126,12 +128,22 @@ impl Service {
         request: wire::Request,
     ) -> Result<wire::Response, Closed> {
         let unserved = || WireError::UnknownApi(head.api.code());
+        let deadline = match &request {
+            wire::Request::ElectLeaders(request) => {
+                let timeout_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
+                Some(clock::now().plus(Duration::from_millis(timeout_ms)))
+            }
+            _ => None,
+        };
         let body = match controller_api::request(head.version, request).ok_or_else(unserved)? {
             Asked::Controller(body) => body,
             Asked::Refused(response) => return Ok(response),
         };
         let (answer, answered) = oneshot::channel();
-        self.queue.send(Ask::new(body, answer)).await.map_err(|_| Closed::Unanswered)?;
+        self.queue
+            .send(Ask { deadline, ..Ask::new(body, answer) })
+            .await
+            .map_err(|_| Closed::Unanswered)?;
         let response = answered.await.map_err(|_| Closed::Unanswered)?;
         Ok(controller_api::response(head.version, response).ok_or_else(unserved)?)
     }

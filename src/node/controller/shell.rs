@@ -269,7 +269,7 @@ impl Machine {
             answer: ask.answer,
         };
         self.waiting.insert(request, waiting);
-        self.step(Input::Request { request, body: ask.body });
+        self.step_until(Input::Request { request, body: ask.body }, ask.deadline);
     }
 
     fn committed(&mut self, applied: Applied) {
@@ -299,8 +299,12 @@ impl Machine {
     }
 
     fn step(&mut self, input: Input) {
+        self.step_until(input, None);
+    }
+
+    fn step_until(&mut self, input: Input, deadline: Option<MonotonicTime>) {
         let mut outputs = Vec::new();
-        self.controller.step(clock::now(), input, &mut outputs);
+        self.controller.step_until(clock::now(), input, deadline, &mut outputs);
         self.voter.metrics.recovering(self.controller.recovery_count());
         self.carry_out(outputs);
     }

@@ -1,5 +1,4 @@
-//! Changes of leaders and assignments that somebody asked for: elections, reassignments, and where
-//! a replica lives.
+//! ElectLeaders, AlterPartitionReassignments and AssignReplicasToDirs.
 //!
 //! Source: spec/kip966.md 2.8, 2.5.
 
@@ -22,12 +21,14 @@ impl Controller {
         &mut self,
         now: MonotonicTime,
         request: ElectLeaders,
+        deadline: Option<MonotonicTime>,
     ) -> Vec<(PartitionName, Result<(), Refusal>)> {
         let ElectLeaders { kind, partitions } = request;
         let all = partitions.is_none();
         let names = partitions.unwrap_or_else(|| partition_names(&self.cluster.metadata));
         let elect = |(index, name): (usize, PartitionName)| {
-            let outcome = wish(&kind, index).and_then(|wish| self.grant(now, &name, wish));
+            let outcome =
+                wish(&kind, index).and_then(|wish| self.grant(now, &name, wish, deadline));
             (name, outcome)
         };
         let outcomes = names.into_iter().enumerate().map(elect);
@@ -38,7 +39,7 @@ impl Controller {
         outcomes.filter(needed).collect()
     }
 
-    /// Elections by log or by name are the recovery manager's.
+    /// Longest-log and designated elections need the unclean recovery manager.
     fn check_manager(&self, topic: TopicId, wish: &Wish) -> Result<(), Refusal> {
         let by_manager = match wish {
             Wish::Recover(_) | Wish::Elect(Election::Chosen(_)) => true,
@@ -66,13 +67,14 @@ impl Controller {
         now: MonotonicTime,
         name: &PartitionName,
         wish: Wish,
+        deadline: Option<MonotonicTime>,
     ) -> Result<(), Refusal> {
         let (id, partition) = named(&self.cluster.metadata, name)?;
         self.check_manager(id.topic, &wish)?;
         check_need(partition, &wish)?;
         let election = match wish {
             Wish::Recover(mode) => {
-                self.recovery.begin_on_request(now, id, mode, &self.cluster.metadata);
+                self.recovery.begin_on_request(now, id, mode, deadline, &self.cluster.metadata);
                 return Ok(());
             }
             Wish::Elect(election) => election,
@@ -142,14 +144,14 @@ fn partition_names(metadata: &ClusterMetadata) -> Vec<PartitionName> {
     names.collect()
 }
 
-/// What somebody wants for one partition.
+/// The election requested for one partition.
 #[derive(Clone, Copy, Debug)]
 enum Wish {
     Elect(Election),
     Recover(Mode),
 }
 
-/// What is wished for the partition at `index` of the request.
+/// The election for the partition at `index` of the request.
 fn wish(kind: &ElectionKind, index: usize) -> Result<Wish, Refusal> {
     Ok(match kind {
         ElectionKind::Preferred => Wish::Elect(Election::Preferred),
@@ -218,10 +220,10 @@ fn named<'m>(
     })
 }
 
-/// The replicas that a partition had before it began to move.
+/// The replicas that a partition had before its reassignment.
 ///
 /// # Errors
-/// It does not move.
+/// No reassignment is in progress.
 fn before_reassignment(partition: &PartitionRegistration) -> Result<Vec<BrokerId>, Refusal> {
     let PartitionRegistration { replicas, adding, removing, .. } = partition;
     if adding.is_empty() && removing.is_empty() {

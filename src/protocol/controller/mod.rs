@@ -55,18 +55,18 @@ use self::topic_rules::TopicRules;
 use super::metadata::{ClusterMetadata, Endpoint, PartitionRegistration, Record};
 use crate::types::{BrokerId, MonotonicTime, Offset, TopicPartition};
 
-/// Names a request across the machine's outputs; unique while it is unanswered, chosen by the shell.
+/// Matches a response to its request; chosen by the shell, unique among pending requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
 /// What happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// Somebody asks. Ends with exactly one [`Output::Respond`].
+    /// A request. Ends with exactly one [`Output::Respond`].
     Request {
-        /// Names it.
+        /// Repeated in the response.
         request: RequestId,
-        /// What is asked.
+        /// The request.
         body: Request,
     },
     /// All records below this offset are committed.
@@ -88,19 +88,19 @@ pub enum Output {
         /// Never empty.
         records: Vec<Record>,
     },
-    /// Answer a request.
+    /// Send a response.
     Respond {
-        /// Which.
+        /// The id of its request.
         request: RequestId,
-        /// With what.
+        /// The response.
         response: Response,
     },
     /// Ask a broker where its replicas' logs end (GetReplicaLogInfo), without holding anything else
     /// up. Ends with exactly one [`Request::ReplicaLogs`].
     AskReplicaLogs {
-        /// Names the question in its answer.
+        /// Repeated in [`Request::ReplicaLogs`].
         query: QueryId,
-        /// Whom.
+        /// The broker to query.
         broker: BrokerId,
         /// Where it listens.
         endpoint: Endpoint,
@@ -109,7 +109,7 @@ pub enum Output {
     },
 }
 
-/// The active controller: it hears requests and time pass, and answers once what it decided is
+/// The active controller: handles requests and timeouts, and responds once their records are
 /// committed. What a decision does to brokers, partitions and settings is the `Cluster`'s.
 /// Invariants: `committed_end` is not past what is decided; `waiting` is ordered by offset.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -122,7 +122,7 @@ pub struct Controller {
     waiting: VecDeque<Waiting>,
 }
 
-/// An answer, and the end offset that must be committed before it may go out.
+/// A response, held until the metadata log is committed up to `after`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Waiting {
     after: Offset,
@@ -171,11 +171,23 @@ impl Controller {
         recovery.map_or(others, |recovery| recovery.min(others))
     }
 
-    /// Takes one input.
+    /// Takes one input. A longest-log election requested here never times out.
     pub fn step(&mut self, now: MonotonicTime, input: Input, out: &mut Vec<Output>) {
+        self.step_until(now, input, None, out);
+    }
+
+    /// As [`Controller::step`], for a request that times out at `deadline`: a longest-log election
+    /// that has found no leader by then is cancelled.
+    pub(crate) fn step_until(
+        &mut self,
+        now: MonotonicTime,
+        input: Input,
+        deadline: Option<MonotonicTime>,
+        out: &mut Vec<Output>,
+    ) {
         match input {
             Input::Request { request, body } => {
-                let response = self.decide(now, body);
+                let response = self.decide(now, body, deadline);
                 self.append_batch(out);
                 self.waiting.push_back(Waiting {
                     after: self.cluster.next_offset,
@@ -212,7 +224,12 @@ impl Controller {
         }
     }
 
-    fn decide(&mut self, now: MonotonicTime, body: Request) -> Response {
+    fn decide(
+        &mut self,
+        now: MonotonicTime,
+        body: Request,
+        deadline: Option<MonotonicTime>,
+    ) -> Response {
         match body {
             Request::RegisterBroker(registration) => {
                 Response::RegisterBroker(self.register(now, registration))
@@ -228,7 +245,7 @@ impl Controller {
             Request::DeleteTopics(topics) => Response::DeleteTopics(self.delete_topics(topics)),
             Request::AlterConfigs(request) => Response::AlterConfigs(self.alter_configs(request)),
             Request::ElectLeaders(request) => {
-                Response::ElectLeaders(self.elect_leaders(now, request))
+                Response::ElectLeaders(self.elect_leaders(now, request, deadline))
             }
             Request::ReplicaLogs(logs) => {
                 self.recovery.came_back(now, logs, &self.cluster.metadata);

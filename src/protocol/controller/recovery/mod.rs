@@ -1,9 +1,9 @@
 //! The unclean recovery manager: gives a partition whose ISR and ELR can provide no leader the
 //! replica with the best log, as `unclean.recovery.strategy` allows.
 //!
-//! Every replica is asked for the end of its log, fenced ones too. An answer counts only from the
-//! broker's present life and under the partition's present leader epoch; any other is asked for
-//! again. The highest leader epoch wins, then the longest log; only an unfenced broker may lead.
+//! Every replica, fenced ones too, gets a GetReplicaLogInfo request. A response counts only under the
+//! current broker epoch and leader epoch; otherwise the request is retried. The highest leader epoch
+//! wins, then the longest log; only an unfenced broker may lead.
 //! Nothing is persisted: the next active controller starts over from the metadata alone.
 //!
 //! Source: spec/kip966.md 2.9.
@@ -27,26 +27,26 @@ use super::{Output, ReplicaLogs, ReplicaLogsAnswer};
 use crate::protocol::metadata::ClusterMetadata;
 use crate::types::{BrokerId, Compat, MonotonicTime, TopicPartition};
 
-/// A broker that does not answer is asked again after this, or when it is next heard of.
+/// Retry backoff after a failed request. The broker's next heartbeat ends it early.
 const RETRY_SILENT: Duration = Duration::from_millis(500);
-/// A broker that answered of an older state is asked again after this: it applies the metadata log
-/// a moment later than the controller.
+/// Retry backoff after a response with an older leader epoch: brokers apply the metadata log a moment
+/// after the controller.
 const RETRY_BEHIND: Duration = Duration::from_millis(50);
 
-/// All recoveries, and what happened that they have not looked at yet.
+/// The unclean recoveries in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Recovery {
     tasks: BTreeMap<TopicPartition, Task>,
-    /// Ends of the windows that have not passed.
+    /// Pending ends of proactive windows, and deadlines of operators' requests.
     windows: BTreeSet<(MonotonicTime, TopicPartition)>,
     sender: RequestSender,
-    /// To be looked at.
+    /// Partitions to re-evaluate.
     changed: BTreeSet<TopicPartition>,
 }
 
 impl Recovery {
-    /// The manager of a new active controller. Question numbers start at the clock's reading, so
-    /// that an answer to an earlier controller is not taken for one of its own.
+    /// For a new active controller. Query ids start at the clock's reading, so that a response to an
+    /// earlier controller matches none of them.
     pub(super) fn start_over(now: MonotonicTime) -> Recovery {
         Recovery {
             tasks: BTreeMap::new(),
@@ -56,18 +56,18 @@ impl Recovery {
         }
     }
 
-    /// When it wants to act without being asked.
+    /// When the next window, request timeout or retry backoff ends.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         let window = self.windows.first().map(|&(end, _)| end);
         window.into_iter().chain(self.sender.deadline()).min()
     }
 
-    /// A heartbeat: a broker that could not be asked may be asked now.
+    /// A heartbeat ends the broker's retry backoff.
     pub(super) fn heard_of(&mut self, broker: BrokerId) {
         self.sender.release(broker);
     }
 
-    /// Everything there may be to do, as partitions to look at.
+    /// Marks the partitions that metadata changes or expired timers affect.
     fn collect_changed(&mut self, now: MonotonicTime, cluster: &mut Cluster) {
         let changes = cluster.take_changes();
         let metadata = &cluster.metadata;
@@ -93,7 +93,7 @@ impl Recovery {
         }
     }
 
-    /// A task for the partition, new or the one there is.
+    /// Starts or continues the partition's task, and queues requests for the logs that it lacks.
     fn task(&mut self, now: MonotonicTime, id: TopicPartition, metadata: &ClusterMetadata) {
         let Some(partition) = metadata.partition(id) else { return };
         let task = self.tasks.entry(id).or_insert_with(|| Task::new(now, partition.leader_epoch));
@@ -112,12 +112,14 @@ impl Recovery {
 
     fn end(&mut self, id: TopicPartition) {
         if let Some(task) = self.tasks.remove(&id) {
-            self.windows.remove(&(task.window_end, id));
+            for timer in task.request_deadline.into_iter().chain([task.window_end]) {
+                self.windows.remove(&(timer, id));
+            }
             self.sender.forget(id);
         }
     }
 
-    /// What a broker said, or did not say, to a question.
+    /// Handles a GetReplicaLogInfo response, or the failure of its request.
     pub(super) fn came_back(
         &mut self,
         now: MonotonicTime,
@@ -153,22 +155,28 @@ impl Recovery {
         self.tasks.len()
     }
 
-    /// An operator wants a leaderless partition recovered, whatever its strategy.
+    /// Recovers a leaderless partition whatever its strategy, until `deadline`. Replaces an earlier
+    /// request for the partition.
     pub(super) fn begin_on_request(
         &mut self,
         now: MonotonicTime,
         id: TopicPartition,
         mode: Mode,
+        deadline: Option<MonotonicTime>,
         metadata: &ClusterMetadata,
     ) {
         self.task(now, id, metadata);
         if let Some(task) = self.tasks.get_mut(&id) {
             task.by_request = Some(mode);
+            if let Some(replaced) = std::mem::replace(&mut task.request_deadline, deadline) {
+                self.windows.remove(&(replaced, id));
+            }
+            self.windows.extend(deadline.map(|deadline| (deadline, id)));
         }
         self.changed.insert(id);
     }
 
-    /// Looks at everything that changed: starts and ends recoveries, elects, asks.
+    /// Re-evaluates the changed partitions: starts and ends recoveries, elects, and sends requests.
     pub(super) fn drive(
         &mut self,
         now: MonotonicTime,
@@ -205,6 +213,11 @@ impl Recovery {
         });
         let (Some(partition), Some(rules)) = (leaderless, rules) else { return self.end(id) };
         let strategy = by_strategy(partition, rules.config.unclean_recovery);
+        if let Some(task) = self.tasks.get_mut(&id)
+            && task.request_deadline.take_if(|deadline| *deadline <= now).is_some()
+        {
+            task.by_request = None;
+        }
         let requested = self.tasks.get(&id).is_some_and(|task| task.by_request.is_some());
         if strategy.is_none() && !requested {
             return self.end(id);

@@ -1,4 +1,4 @@
-//! One partition under recovery: which logs have been seen, and which replica they speak for.
+//! One partition under recovery: the logs that replicas have reported, and the choice of a leader.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -25,8 +25,10 @@ pub(in crate::protocol::controller) enum Mode {
 pub(super) struct Task {
     /// What the strategy in force waits for; `None` if it would not recover the partition.
     pub(super) by_strategy: Option<Mode>,
-    /// What an operator asked for.
+    /// The mode of an operator's ElectLeaders request.
     pub(super) by_request: Option<Mode>,
+    /// When that request times out and is cancelled.
+    pub(super) request_deadline: Option<MonotonicTime>,
     /// Leader epoch of the leaderless partition; logs reported under another one do not count.
     pub(super) leader_epoch: LeaderEpoch,
     /// End of the window of a proactive recovery.
@@ -54,7 +56,7 @@ pub(super) fn by_strategy(
     }
 }
 
-/// Whether the metadata names nobody who could lead, as after the last leader's disk was replaced.
+/// Whether ISR, ELR and last known ELR are all empty, as after the last leader's disk was replaced.
 /// Feature levels 0 and 1 have no rule for that, so there too the logs decide, except under
 /// `compat = kafka-4.2`, which never inspects logs.
 pub(super) fn has_no_candidate(partition: &PartitionRegistration) -> bool {
@@ -66,13 +68,14 @@ impl Task {
         Task {
             by_strategy: None,
             by_request: None,
+            request_deadline: None,
             leader_epoch,
             window_end: now.plus(PROACTIVE_WINDOW),
             seen: BTreeMap::new(),
         }
     }
 
-    /// What it waits for; `None` if nobody wants the recovery any more.
+    /// The more eager of strategy and request; `None` if neither calls for a recovery.
     pub(super) fn mode(&self) -> Option<Mode> {
         self.by_strategy.max(self.by_request)
     }
@@ -83,12 +86,12 @@ impl Task {
         self.seen.clear();
     }
 
-    /// A broker's log, reported in this life of it.
+    /// Records the log that a broker reported under `broker_epoch`.
     pub(super) fn see(&mut self, broker: BrokerId, broker_epoch: BrokerEpoch, log: ReplicaLog) {
         self.seen.insert(broker, Seen { broker_epoch, log });
     }
 
-    /// Whether the broker's log is known as of its present life.
+    /// Whether the broker has reported its log under its current broker epoch.
     pub(super) fn knows(&self, broker: BrokerId, metadata: &ClusterMetadata) -> bool {
         let epoch = metadata.broker(broker).map(|registration| registration.epoch);
         self.seen.get(&broker).is_some_and(|seen| Some(seen.broker_epoch) == epoch)

@@ -92,9 +92,17 @@ impl World {
     }
 
     pub(in crate::protocol::controller) fn ask(&mut self, body: Request) -> Response {
+        self.ask_until(body, None)
+    }
+
+    pub(in crate::protocol::controller) fn ask_until(
+        &mut self,
+        body: Request,
+        deadline: Option<MonotonicTime>,
+    ) -> Response {
         let mut out = Vec::new();
         let input = Input::Request { request: RequestId(1), body };
-        self.controller.step(self.now, input, &mut out);
+        self.controller.step_until(self.now, input, deadline, &mut out);
         self.commit(out).expect("every request is answered once its records are committed")
     }
 

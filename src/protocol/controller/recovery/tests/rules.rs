@@ -147,6 +147,49 @@ fn manual_waits_for_an_operator() {
     assert_eq!(scene.elect(ElectionKind::LongestLogBalanced), Err(needless));
 }
 
+const TIMEOUT: Duration = Duration::from_secs(7);
+
+#[test]
+fn a_timed_out_election_ignores_late_responses() {
+    let manual = strategy("Manual");
+    for kind in [ElectionKind::LongestLogBalanced, ElectionKind::LongestLogProactive] {
+        for (waited, leader) in [(TIMEOUT - Duration::from_nanos(1), Some(1)), (TIMEOUT, None)] {
+            let mut scene = Scene::of(&Given { strategy: &manual, ..BALANCED });
+            scene.elect_within(kind.clone(), TIMEOUT);
+            // No tick: the response itself finds the deadline passed.
+            scene.world.pass(waited);
+            scene.answer(1, Some(5), 100);
+            scene.answer(2, Some(5), 90);
+            assert_eq!(scene.leader(), leader, "{kind:?} after {waited:?}");
+            assert_eq!(scene.world.controller.recovery_count(), 0);
+        }
+    }
+}
+
+#[test]
+fn a_timed_out_election_leaves_the_strategy_in_force() {
+    let mut scene = Scene::of(&BALANCED);
+    scene.elect_within(ElectionKind::LongestLogProactive, TIMEOUT);
+    scene.pass(TIMEOUT);
+    scene.answer(3, Some(5), 10);
+    assert_eq!(scene.leader(), None, "3 is not in the last known ELR");
+    scene.answer(1, Some(5), 100);
+    scene.answer(2, Some(5), 120);
+    assert_eq!(scene.leader(), Some(2));
+}
+
+#[test]
+fn a_repeated_election_gets_its_own_timeout() {
+    let manual = strategy("Manual");
+    let mut scene = Scene::of(&Given { strategy: &manual, ..BALANCED });
+    scene.elect_within(ElectionKind::LongestLogBalanced, TIMEOUT);
+    scene.elect_within(ElectionKind::LongestLogBalanced, 2 * TIMEOUT);
+    for recoveries in [1, 0] {
+        scene.pass(TIMEOUT);
+        assert_eq!(scene.world.controller.recovery_count(), recoveries);
+    }
+}
+
 #[test]
 fn an_operator_may_want_it_faster_than_the_strategy() {
     let mut scene = Scene::of(&BALANCED);

@@ -178,6 +178,13 @@ impl Scene {
         self.ask(Request::AlterConfigs(AlterConfigs { resources, validate_only: false }));
     }
 
+    /// Requests an election for every partition, with a timeout.
+    pub(super) fn elect_within(&mut self, kind: ElectionKind, timeout: Duration) {
+        let request = Request::ElectLeaders(ElectLeaders { kind, partitions: None });
+        self.world.ask_until(request, Some(self.world.now.plus(timeout)));
+        self.take_questions();
+    }
+
     pub(super) fn elect(&mut self, kind: ElectionKind) -> Result<(), (ErrorCode, String)> {
         let name = PartitionName { topic: "topic".to_owned(), partition: PartitionId(0) };
         let request = ElectLeaders { kind, partitions: Some(vec![name]) };
