@@ -22,7 +22,7 @@ use bytes::Bytes;
 use self::asking::Asked;
 use self::channel::Channel;
 pub use self::messages::registration;
-use self::metadata_feed::Fed;
+use self::metadata_feed::{Fed, Position};
 use super::env::ShardEnv;
 use super::message::{Message, ShardId, ToController};
 use super::shard::Context;
@@ -63,7 +63,7 @@ pub struct ControllerLink {
     asked: VecDeque<Asked>,
     /// The metadata log: its long poll must not hold up the requests.
     feed: Channel,
-    metadata_end: Offset,
+    position: Position,
     /// How far each shard has applied it.
     applied: BTreeMap<ShardId, Offset>,
     /// Over either connection; or when one was begun, or asked while it owed nothing.
@@ -96,7 +96,7 @@ impl ControllerLink {
             requests: Channel::Down { retry_at: MonotonicTime::ZERO },
             asked: VecDeque::new(),
             feed: Channel::Down { retry_at: MonotonicTime::ZERO },
-            metadata_end: Offset::ZERO,
+            position: Position::START,
             applied: BTreeMap::new(),
             last_heard: MonotonicTime::ZERO,
             shutdown_deadline: None,
@@ -193,7 +193,7 @@ impl ControllerLink {
             // at this address would take the others for those of its own broker with this id.
             match self.lifecycle.as_ref().and_then(Lifecycle::epoch) {
                 Some(_) => {
-                    let probe = metadata_feed::probe(at.shard, self.metadata_end);
+                    let probe = metadata_feed::probe(at.shard, self.position.end);
                     at.tell_controller(connection, probe);
                 }
                 None => self.open_requests(at, connection),
@@ -326,19 +326,27 @@ impl ControllerLink {
 
     fn fetch_metadata<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
         if let Some(connection) = self.feed.up() {
-            let frame = metadata_feed::request(at.shard, self.metadata_end);
+            let frame = metadata_feed::request(at.shard, self.position.fetch_offset());
             at.tell_controller(connection, frame);
         }
     }
 
     fn metadata_fetched<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, frame: Bytes) -> bool {
-        match metadata_feed::answer(frame, self.metadata_end) {
+        match metadata_feed::answer(frame, &self.position) {
             Ok(Fed::Records(records)) => {
-                if let Some((last, _)) = records.last() {
-                    self.metadata_end = last.plus(1);
+                if let Some(records) = self.position.advance(records) {
                     let records = Arc::new(records);
                     at.shard.post_all(|| Message::Metadata(records.clone()));
                 }
+                self.fetch_metadata(at);
+                true
+            }
+            Ok(Fed::Purged) => {
+                at.env.tell(format_args!(
+                    "metadata log: offset {} is below the controller's log start; loading its snapshot",
+                    self.position.fetch_offset()
+                ));
+                self.position.reload();
                 self.fetch_metadata(at);
                 true
             }

@@ -46,8 +46,12 @@ pub enum HostError {
     /// concern this broker's replicas.
     #[error("metadata log: {0}; a newer broker understands it")]
     UnknownRecord(String),
-    /// The controllers dropped metadata records that this broker had not read yet.
-    #[error("the metadata log goes on behind records this broker has not read; restart the broker")]
+    /// The controllers' metadata log is shorter than what this broker has read, or lacks its
+    /// registration.
+    #[error(
+        "the controllers' metadata log does not continue the one that this broker has read; they \
+         may have lost their data: check their data directories, then restart the broker"
+    )]
     MetadataPurged,
     /// A log failed; the broker stops rather than acknowledge what it did not store.
     #[error(transparent)]

@@ -343,7 +343,8 @@ pub enum ToController {
 pub enum Message {
     /// Listen where shard 0 listens.
     Listen(SocketAddr),
-    /// These metadata records were committed; the first has this offset.
+    /// Committed metadata records with their offsets. If they begin below what was applied, they are
+    /// a snapshot and replace it.
     Metadata(Arc<Vec<(Offset, Record)>>),
     /// This broker's epoch, once registered.
     Registered(BrokerEpoch),

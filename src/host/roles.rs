@@ -15,7 +15,7 @@ use super::shard::{Context, Shard};
 use super::slots::Slot;
 use super::trace::Trace;
 use crate::protocol::broker::may_take_roles;
-use crate::protocol::metadata::{Record, Touched};
+use crate::protocol::metadata::{ClusterMetadata, Record, Touched};
 use crate::protocol::partition::{
     Input, LeaderEpochs, LogState, Partition, PartitionMetadata, Settings,
 };
@@ -37,20 +37,25 @@ pub(super) struct Roles {
 }
 
 impl Roles {
-    /// Applies the committed records of one answer of the metadata log. Roles follow from the state
-    /// after the last of them, and from this broker's registration on.
+    /// Applies the committed records of one metadata fetch; if they begin below the applied offset,
+    /// they are a snapshot. Roles follow from the state after the last record, and only once this
+    /// broker's registration is in it.
     pub(super) fn apply<P: ShardEnv>(
         &mut self,
         at: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         records: &[(Offset, Record)],
     ) {
-        for (offset, record) in records {
-            at.shard.deleted_topics.observe(&at.shard.metadata, record);
-            let applied = self.touched.apply(&mut at.shard.metadata, *offset, record);
-            if let Err(error) = applied {
-                return at.shard.fail(error.into());
-            }
+        let end = at.shard.metadata.end_offset();
+        let applied = match records.first() {
+            Some((first, _)) if *first < end => self.load_snapshot(at.shard, records),
+            _ => records.iter().try_for_each(|(offset, record)| {
+                at.shard.deleted_topics.observe(&at.shard.metadata, record);
+                Ok(self.touched.apply(&mut at.shard.metadata, *offset, record)?)
+            }),
+        };
+        if let Err(error) = applied {
+            return at.shard.fail(error);
         }
         let own = at.shard.config.node_id;
         if !self.has_roles && may_take_roles(&at.shard.metadata, own, at.shard.epoch) {
@@ -66,6 +71,26 @@ impl Roles {
         }
         let applied = ToController::Applied(at.shard.id, at.shard.metadata.end_offset());
         at.shard.post(ShardId::FIRST, Message::ToController(applied));
+    }
+
+    fn load_snapshot(
+        &mut self,
+        shard: &mut Shard,
+        records: &[(Offset, Record)],
+    ) -> Result<(), HostError> {
+        let mut snapshot = ClusterMetadata::default();
+        records.iter().try_for_each(|(offset, record)| snapshot.apply(*offset, record))?;
+        // Logs of topics that the snapshot lacks get deleted, so it must come from the same history.
+        let own = shard.config.node_id;
+        let registration = |metadata: &ClusterMetadata| {
+            metadata.broker(own).map(|it| (it.incarnation, it.epoch, it.registration_offset))
+        };
+        if self.has_roles && registration(&snapshot) != registration(&shard.metadata) {
+            return Err(HostError::MetadataPurged);
+        }
+        shard.deleted_topics.observe_snapshot(&shard.metadata, &snapshot);
+        self.touched.replace(&mut shard.metadata, snapshot);
+        Ok(())
     }
 
     fn take_roles<P: ShardEnv>(

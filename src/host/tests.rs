@@ -2,6 +2,7 @@
 
 mod cold_reads;
 mod kafka_parity;
+mod snapshots;
 
 use std::cell::Cell;
 use std::fmt;

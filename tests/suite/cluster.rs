@@ -46,6 +46,8 @@ pub struct Shape {
     /// 1 or 3.
     pub controllers: usize,
     pub election_timeout: Duration,
+    /// Entries of the metadata log between snapshots, if not the default.
+    pub snapshot_interval: Option<u64>,
     pub replica_lag_time_max: Duration,
     /// Whether all nodes serve metrics.
     pub metrics: bool,
@@ -72,6 +74,7 @@ impl Shape {
             session_timeout: Duration::from_secs(2),
             controllers: 1,
             election_timeout: Duration::from_secs(1),
+            snapshot_interval: None,
             replica_lag_time_max: Duration::from_secs(30),
             metrics: false,
             replication: Replication::Direct,
@@ -477,6 +480,9 @@ fn controller_config(
     let mut config = ControllerConfig::from_text(file, &text).unwrap();
     config.session_timeout = shape.session_timeout;
     config.election_timeout = shape.election_timeout;
+    if let Some(entries) = shape.snapshot_interval {
+        config.snapshot_interval_entries = entries;
+    }
     config.metrics_listen = shape.metrics.then(any_port);
     if addresses.len() > 1 {
         config.voters = (0..).map(id).zip(addresses.iter().copied()).collect();

@@ -92,6 +92,30 @@ fn a_broker_that_was_away_drops_deleted_topics_and_serves_a_recreated_one() {
     assert_eq!(values(cluster.address(3)), ["new"]);
 }
 
+#[test]
+fn a_broker_behind_the_start_of_the_metadata_log_loads_the_snapshot() {
+    let steady = Shape::steady(DurabilityMode::PageCache);
+    let mut cluster = Cluster::start(Shape { shards: 2, snapshot_interval: Some(20), ..steady });
+    create(&cluster, "t", "kept");
+    create(&cluster, "gone", "old");
+    wait("its log", || cluster.data_dir(3).join("gone-0").exists());
+    cluster.pause_broker(3, true);
+    let timeout = Duration::from_secs(60);
+    let mut client = Client::connect(&cluster.address(1).to_string(), timeout).unwrap();
+    for change in 0..100 {
+        let value = [("retention.bytes".to_owned(), (1_000_000_000 + change).to_string())];
+        client.alter_settings(Whose::Topic("t"), &value, &[]).unwrap();
+        if change == 10 {
+            command(cluster.address(1), &["topics", "--delete", "--topic", "gone"]);
+        }
+    }
+    cluster.pause_broker(3, false);
+    wait("the deleted topic's log to go", || !cluster.data_dir(3).join("gone-0").exists());
+    assert!(cluster.said_by_broker(3).contains("loading its snapshot"));
+    [1, 2].into_iter().for_each(|id| cluster.stop_broker(id));
+    assert_eq!(values(cluster.address(3)), ["kept"]);
+}
+
 /// Its registration is refused until the session of the killed process has expired.
 #[test]
 fn the_first_response_of_a_restarted_broker_knows_the_topics() {

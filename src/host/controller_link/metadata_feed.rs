@@ -1,4 +1,5 @@
-//! The metadata log as it grows: one fetch after another, each answered when there is news.
+//! Follows the metadata log with long-polled fetches, and reloads it from the controller's snapshot
+//! after falling behind its start.
 
 use bytes::Bytes;
 
@@ -16,19 +17,61 @@ const WAIT_MS: i32 = 500;
 const BYTES_MAX: i32 = 8 << 20;
 const VERSION: i16 = 17;
 
-/// What an answer says.
+/// How far this broker has read the metadata log.
+pub(super) struct Position {
+    /// Offset after the last record passed to the shards.
+    pub(super) end: Offset,
+    /// While reloading: the records from the beginning of the log so far.
+    reloaded: Option<Vec<(Offset, Record)>>,
+}
+
+impl Position {
+    pub(super) const START: Position = Position { end: Offset::ZERO, reloaded: None };
+
+    pub(super) fn fetch_offset(&self) -> Offset {
+        self.reloaded.as_deref().map_or(self.end, end_of)
+    }
+
+    /// Starts over at offset 0, where a controller serves its snapshot.
+    pub(super) fn reload(&mut self) {
+        self.reloaded = Some(Vec::new());
+    }
+
+    /// Takes fetched records and returns those for the shards. Reloaded ones are held back until they
+    /// reach `end`, so that a shard's metadata never goes back in time: a controller that took over
+    /// meanwhile may serve its log instead of a snapshot, in many responses.
+    pub(super) fn advance(
+        &mut self,
+        mut records: Vec<(Offset, Record)>,
+    ) -> Option<Vec<(Offset, Record)>> {
+        if let Some(reloaded) = &mut self.reloaded {
+            reloaded.append(&mut records);
+            records = self.reloaded.take_if(|reloaded| end_of(reloaded) >= self.end)?;
+        }
+        self.end = records.last()?.0.plus(1);
+        Some(records)
+    }
+}
+
+fn end_of(records: &[(Offset, Record)]) -> Offset {
+    records.last().map_or(Offset::ZERO, |(last, _)| last.plus(1))
+}
+
+/// The outcome of a metadata fetch.
 pub(super) enum Fed {
     /// Committed records, in order; maybe none.
     Records(Vec<(Offset, Record)>),
-    /// Whoever answers is not the active controller.
+    /// A snapshot has replaced the records at the fetch offset.
+    Purged,
+    /// The controller is not the active one.
     NotActive,
     /// The controller belongs to another cluster.
     Foreign,
-    /// Nothing that makes sense.
+    /// A malformed response, or an unexpected error.
     Nonsense,
 }
 
-/// Asks for what lies at `from` and behind it.
+/// A long-polled fetch at `from`.
 pub(super) fn request(shard: &Shard, from: Offset) -> Bytes {
     fetch(shard, from, WAIT_MS, BYTES_MAX)
 }
@@ -60,12 +103,11 @@ fn fetch(shard: &Shard, from: Offset, wait_ms: i32, bytes_max: i32) -> Bytes {
     wire::encode_fetch_request(0, &shard.client_id, VERSION, &request)
 }
 
-/// Reads the answer to a fetch at `from`.
+/// Reads the response to a fetch at `position`.
 ///
 /// # Errors
-/// This broker must not go on: it cannot know what the records say that it missed or does not
-/// understand.
-pub(super) fn answer(frame: Bytes, from: Offset) -> Result<Fed, HostError> {
+/// Fatal: a record is unknown, or the controller's log is shorter than what this broker has read.
+pub(super) fn answer(frame: Bytes, position: &Position) -> Result<Fed, HostError> {
     let response = wire::parse_response(ApiKey::Fetch, VERSION, frame);
     let Ok((_, Response::Fetch(response))) = response else { return Ok(Fed::Nonsense) };
     if response.error == ErrorCode::InconsistentClusterId {
@@ -76,12 +118,15 @@ pub(super) fn answer(frame: Bytes, from: Offset) -> Result<Fed, HostError> {
     match partition.error {
         ErrorCode::None => {}
         ErrorCode::NotLeaderOrFollower => return Ok(Fed::NotActive),
-        ErrorCode::OffsetOutOfRange => return Err(HostError::MetadataPurged),
+        ErrorCode::OffsetOutOfRange => {
+            let is_shorter = partition.high_watermark.is_some_and(|end| end < position.end);
+            return if is_shorter { Err(HostError::MetadataPurged) } else { Ok(Fed::Purged) };
+        }
         _ => return Ok(Fed::Nonsense),
     }
     let committed_end = partition.high_watermark.unwrap_or(Offset::ZERO);
     let mut records = Vec::new();
-    let Some(values) = values(&partition.records, from, committed_end) else {
+    let Some(values) = values(&partition.records, position.fetch_offset(), committed_end) else {
         return Ok(Fed::Nonsense);
     };
     for (offset, value) in values {
@@ -115,4 +160,53 @@ fn values(chunks: &[Bytes], from: Offset, until: Offset) -> Option<Vec<(Offset, 
         }
     }
     Some(values)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::{FetchPartitionResponse, FetchResponse, FetchTopicResponse, RequestHead};
+
+    /// The offsets that the shards get after a response with these.
+    fn advance(position: &mut Position, offsets: &[i64]) -> Option<Vec<i64>> {
+        let record = |&offset: &i64| (Offset(offset), Record::ClearElr { topic: None });
+        let records = position.advance(offsets.iter().map(record).collect())?;
+        Some(records.iter().map(|(offset, _)| offset.0).collect())
+    }
+
+    #[test]
+    fn reloaded_records_are_held_back_until_they_reach_the_old_end() {
+        let mut position = Position::START;
+        assert_eq!(advance(&mut position, &[0, 1, 2]), Some(vec![0, 1, 2]));
+        assert_eq!(advance(&mut position, &[]), None);
+        for _purge in 0..2 {
+            position.reload();
+            assert_eq!(position.fetch_offset(), Offset::ZERO);
+            assert_eq!(advance(&mut position, &[0, 1]), None);
+            assert_eq!((position.fetch_offset(), position.end), (Offset(2), Offset(3)));
+        }
+        assert_eq!(advance(&mut position, &[2, 3]), Some(vec![0, 1, 2, 3]));
+        assert_eq!(advance(&mut position, &[4]), Some(vec![4]));
+        assert_eq!(position.fetch_offset(), Offset(5));
+    }
+
+    #[test]
+    fn out_of_range_is_fatal_only_beyond_the_end_of_the_log() {
+        let out_of_range = |high_watermark| {
+            let partition = FetchPartitionResponse {
+                error: ErrorCode::OffsetOutOfRange,
+                high_watermark: Some(Offset(high_watermark)),
+                ..FetchPartitionResponse::empty(PartitionId(0))
+            };
+            let topic = TopicRef::by_id(TopicId::METADATA);
+            let topics = vec![FetchTopicResponse { topic, partitions: vec![partition] }];
+            let response = FetchResponse { error: ErrorCode::None, session_id: 0, topics };
+            let api = ApiKey::Fetch;
+            let head = RequestHead { api, version: VERSION, correlation_id: 0, client_id: None };
+            let frame = wire::encode_fetch_response(&head, &response).concat();
+            answer(frame.into(), &Position { end: Offset(10), reloaded: None })
+        };
+        assert!(matches!(out_of_range(50), Ok(Fed::Purged)));
+        assert!(matches!(out_of_range(9), Err(HostError::MetadataPurged)));
+    }
 }

@@ -1,5 +1,5 @@
-//! Which of a broker's replicas hear of committed records, and of what. The same for the broker, the
-//! simulation and the model, so that none of them can forget a kind of record alone.
+//! The metadata delta: which replicas committed records affect, and the inputs for their state
+//! machines. Shared by the broker, the simulator and the model checker.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,16 +10,16 @@ use super::registration::PartitionRegistration;
 use crate::protocol::partition::{Input, PartitionMetadata, Settings};
 use crate::types::{Compat, FetchPipeline, Offset, ServeFollowers, TopicId, TopicPartition};
 
-/// What applied records touch and the machines of replicas have not been told yet.
+/// Applied metadata changes that have not been passed to the replicas yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Touched {
     /// Partitions with a new state.
     pub partitions: BTreeSet<TopicPartition>,
-    /// Partitions that are no more, each with its last state.
+    /// Deleted partitions, each with its last state.
     pub removed: Vec<(TopicPartition, PartitionMetadata)>,
-    /// Whether any broker is another.
+    /// Whether any broker registration changed.
     pub brokers: bool,
-    /// Whether any topic's settings may be others.
+    /// Whether any topic's settings may have changed.
     pub settings: bool,
 }
 
@@ -38,12 +38,23 @@ impl Touched {
         metadata.apply(offset, record)
     }
 
-    /// Whether a replica's machine may have to hear of something, whichever it is.
+    /// Replaces `metadata` with a later state of the same log, and notes the differences.
+    pub(crate) fn replace(&mut self, metadata: &mut ClusterMetadata, snapshot: ClusterMetadata) {
+        (self.brokers, self.settings) = (true, true);
+        let removed = metadata.partitions().filter(|(id, _)| snapshot.partition(*id).is_none());
+        self.removed.extend(removed.map(|(id, last)| (id, last.to_partition_metadata())));
+        let changed =
+            snapshot.partitions().filter(|&(id, new)| metadata.partition(id) != Some(new));
+        self.partitions.extend(changed.map(|(id, _)| id));
+        *metadata = snapshot;
+    }
+
+    /// Whether the changes may affect every replica.
     pub fn all_replicas(&self) -> bool {
         self.brokers || self.settings
     }
 
-    /// What the machine of `id` is to be told, in order.
+    /// The inputs for the replica of `id`, in order.
     ///
     /// A partition's state and the settings it is led by are told in one input, as of the end of
     /// `metadata`: with either of them ahead of the other a leader could commit what the controller

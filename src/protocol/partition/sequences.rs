@@ -95,14 +95,31 @@ impl DeletedTopics {
     /// Call before `record` is applied to `metadata`.
     pub(crate) fn observe(&mut self, metadata: &ClusterMetadata, record: &Record) {
         let Record::RemoveTopic { id } = record else { return };
-        let Some(topic) = metadata.topic(*id) else { return };
+        if let Some(topic) = metadata.topic(*id) {
+            self.insert(&topic.name, metadata.next_producer_id());
+        }
+    }
+
+    /// Call before `snapshot` replaces `metadata`. Any producer in the snapshot may be older than the
+    /// deletions.
+    pub(crate) fn observe_snapshot(
+        &mut self,
+        metadata: &ClusterMetadata,
+        snapshot: &ClusterMetadata,
+    ) {
+        for topic in metadata.topics().filter(|topic| snapshot.topic(topic.id).is_none()) {
+            self.insert(&topic.name, snapshot.next_producer_id());
+        }
+    }
+
+    fn insert(&mut self, name: &str, first_new_id: i64) {
         if self.first_new_ids.len() >= DELETED_TOPICS_MAX
             && let Some((oldest, _)) = self.first_new_ids.iter().min_by_key(|(_, id)| **id)
         {
             self.first_new_ids.remove(&oldest.clone());
         }
-        self.latest = metadata.next_producer_id();
-        self.first_new_ids.insert(topic.name.clone(), self.latest);
+        self.latest = first_new_id;
+        self.first_new_ids.insert(name.to_owned(), first_new_id);
     }
 
     /// A new producer with a smaller id would be taken for an old one.
