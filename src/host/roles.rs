@@ -10,6 +10,7 @@ use super::env::{Log, Opened, ShardEnv};
 use super::error::HostError;
 use super::isr_watch::IsrWatch;
 use super::message::{Message, ShardId, ToController};
+use super::remote_wal::StoreEvent;
 use super::replicas::{Replica, Replicas, check};
 use super::shard::{Context, Shard};
 use super::slots::Slot;
@@ -19,7 +20,7 @@ use crate::protocol::metadata::{ClusterMetadata, Record, Touched};
 use crate::protocol::partition::{
     Input, LeaderEpochs, LogState, Partition, PartitionMetadata, Settings,
 };
-use crate::types::{Offset, PartitionId, TopicId, TopicPartition};
+use crate::types::{Offset, PartitionId, Replication, TopicId, TopicPartition};
 
 /// See the module.
 #[derive(Default)]
@@ -188,6 +189,10 @@ fn tell<P: ShardEnv>(
             replicas.before_role(slot, metadata, at.shard.config.node_id);
         }
         replicas.step(at, slot, input);
+    }
+    let may_have_changed = touched.settings || touched.partitions.contains(&id);
+    if may_have_changed && at.shard.config.replication == Replication::RemoteWalTopic {
+        at.shard.post(at.shard.id, Message::Objects(StoreEvent::RoleChanged(id)));
     }
 }
 

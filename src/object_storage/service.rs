@@ -28,6 +28,9 @@ const GET_TIMEOUT: Duration = Duration::from_millis(500);
 /// `get.attempts`.
 const GET_ATTEMPTS: u32 = 3;
 
+/// A [`Request::Get`] with this key reads nothing, and succeeds if the bucket is reachable.
+pub(crate) const BUCKET_ITSELF: &str = "";
+
 /// Who gets an answer.
 pub type Reply = Arc<dyn Fn(Answer) + Send + Sync>;
 
@@ -183,6 +186,9 @@ impl Store {
             if let Some(latency) = self.latency_of(zone) {
                 sleep(latency.get()).await;
             }
+            if key == BUCKET_ITSELF {
+                return self.check(zone).await.map(|()| Bytes::new());
+            }
             self.bucket(zone).await?.get_range(key, range).await
         };
         let late = || StoreError::Failed(format!("{key}: not read within {GET_TIMEOUT:?}"));
@@ -190,6 +196,17 @@ impl Store {
         let bytes = result.as_ref().map_or(0, Bytes::len);
         self.traffic.with(zone).received(Purpose::Get, bytes);
         result.inspect_err(|error| self.traffic.store.failed(format!("GET: {error}")))
+    }
+
+    async fn check(&self, zone: Option<&str>) -> Result<(), StoreError> {
+        self.buckets.faults.meet(zone).await?;
+        match (&self.buckets.place, zone) {
+            // `Bucket::check` would create a missing folder.
+            (StorePlace::Folder(folder), Some(zone)) if !folder.join(zone).is_dir() => {
+                Err(StoreError::Failed(format!("{}: no such folder", folder.join(zone).display())))
+            }
+            (place, _) => Bucket::check(place, zone).await,
+        }
     }
 
     fn latency_of(&self, zone: Option<&str>) -> Option<&Latency> {
@@ -251,5 +268,14 @@ mod tests {
         let [get] = &read.exchanges()[..] else { panic!("{read:?}") };
         assert_eq!((get.zone.as_deref(), get.received.bytes), (Some("a"), 5));
         assert_eq!(get.received.messages, 1 + u64::from(GET_ATTEMPTS), "failed ones cost too");
+
+        let is_reachable = || {
+            let (sender, answers) = mpsc::channel();
+            follower.ask(get(BUCKET_ITSELF, 10), Arc::new(move |it| drop(sender.send(it))));
+            matches!(answers.recv(), Ok(Answer::Got(10, Ok(_))))
+        };
+        assert!(is_reachable());
+        std::fs::remove_dir_all(folder.path().join("a")).expect("removed");
+        assert!(!is_reachable());
     }
 }

@@ -11,13 +11,14 @@ use ackmark::client::access::Access;
 use ackmark::client::traffic::traffic;
 use ackmark::driver::run::run_cell;
 use ackmark::driver::spec::{CellSpec, Retry};
+use ackmark::protocol::remote_wal::event::METADATA_TOPIC;
 use ackmark::types::{Acks, DurabilityMode, Purpose, Replication};
 use ackmark::wire::{Request, Response};
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::client::{ask, produce, wait_for};
+use crate::client::{ask, command, produce, try_command_json, wait_for};
 use crate::cluster::{Cluster, Shape, run_at, small_cell, wait, zone};
 use crate::idempotence::replace_leader;
 use crate::runs::Run;
@@ -236,6 +237,25 @@ fn after_the_loss_of_a_bucket_the_log_is_stored_again_but_for_what_the_slow_tier
         });
         assert!(logs[0] == logs[1], "the replicas differ");
     }
+}
+
+#[test]
+fn the_log_is_republished_after_all_objects_were_deleted() {
+    let mut cluster = start_steady(Replication::RemoteWalTopic);
+    let republish = "ackmark.remote.wal.republish=comprehensive";
+    let create = ["topics", "--create", "--topic", TOPIC, "--replica-assignment", "1:3:2"];
+    command(cluster.address(1), &[&create[..], &["--config", republish]].concat());
+    wait("the metadata topic, before any record", || {
+        let describe = ["topics", "--describe", "--topic", METADATA_TOPIC];
+        try_command_json(cluster.address(1), &describe).is_some()
+    });
+    let value = "x".repeat(100_000);
+    wait_for("a record", || produce(cluster.address(1), TOPIC, Acks::All, &value).ok());
+    wait("its object", || moved_bytes(&cluster, 1, "put", &zone(1)) > 0.0);
+    wait_until_all_are_deleted(&cluster);
+    cluster.order_broker(3, &format!("bucket down {}", zone(1)));
+    cluster.stop_broker(1);
+    wait("the log in the new bucket", || moved_bytes(&cluster, 3, "put", &zone(3)) > 100e3);
 }
 
 #[test]

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 
 use ackmark::client::blocking::Client;
 use ackmark::client::glance;
-use ackmark::protocol::remote_wal::event::METADATA_TOPIC;
 use ackmark::record::BatchBuilder;
 use ackmark::storage::StoredBatches;
 use ackmark::types::{
@@ -233,20 +232,8 @@ fn comprehensive_republishing_leaves_out_segments_older_than_local_retention() {
     let leader = cluster.address(1);
     (0..6).for_each(|number| assert!(append(leader, number).is_some()));
     assert!(append_at(leader, 6, i64::MAX).is_some());
-    // Objects are remembered while a replica lacks their records.
-    cluster.stop_broker(2);
-    let announced = || list_offset(leader, METADATA_TOPIC, -1).unwrap_or(0);
-    let before = announced();
-    wait("announced objects", || {
-        produce(leader, "t", Acks::All, "late").is_ok() && announced() > before + 20
-    });
     cluster.order_broker(3, &format!("bucket down {}", zone(1)));
     cluster.stop_broker(1);
-    wait_for("the new leader", || list_offset(cluster.address(3), "t", EARLIEST));
-    // It probes the bucket and then plans, a second apart and without a visible sign. A follower that
-    // catches up before that leaves no lost object to replace.
-    std::thread::sleep(std::time::Duration::from_secs(6));
-    cluster.restart_broker(2);
     wait("the recent segment", || uploaded(&cluster, 3) > 300e3);
     assert!(uploaded(&cluster, 3) < 600e3, "of 2.1 MB: {}", uploaded(&cluster, 3));
     assert_eq!(list_offset(cluster.address(3), "t", EARLIEST), Some(0), "nothing is deleted");

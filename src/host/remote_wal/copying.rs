@@ -105,6 +105,7 @@ impl<L: Log> RemoteWal<L> {
                 self.probe(at, zone, location);
             }
         }
+        self.probe_predecessors(at);
     }
 
     /// Reads on until there is enough for an object.

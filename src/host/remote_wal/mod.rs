@@ -50,6 +50,8 @@ const DIRECT_AFTER_MIN: Duration = Duration::from_millis(100);
 pub enum StoreEvent {
     /// This broker has registered.
     Registered,
+    /// The leader or the settings of this partition may have changed. Only with the metadata topic.
+    RoleChanged(TopicPartition),
     /// The leader of this partition appended a batch.
     Appended(TopicPartition, Batch<Bytes>),
     /// A follower may read these records, and accepts their locations instead.
@@ -139,6 +141,7 @@ impl<L: Log> RemoteWal<L> {
         let mut trouble = None;
         match event {
             StoreEvent::Appended(id, batch) => return self.appended(at, id, batch),
+            StoreEvent::RoleChanged(id) => return self.role_changed(at, id),
             StoreEvent::Locate(id, request, answer) => {
                 return self.serve(at, replicas, id, request, answer);
             }

@@ -49,6 +49,8 @@ pub(super) struct ObjectEvents {
     notices: Vec<Notice>,
     under_way: Option<UnderWay>,
     retry_at: Option<MonotonicTime>,
+    /// When [`ObjectEvents::create_topic`] last sent a request.
+    creation_sent: Option<MonotonicTime>,
     tickets: u64,
     batch: BatchBuilder,
 }
@@ -69,6 +71,17 @@ impl ObjectEvents {
 
     pub(super) fn add(&mut self, notices: Vec<Notice>) {
         self.notices.extend(notices);
+    }
+
+    /// Creates the topic if it is missing. Called when this broker leads a partition, so that the topic
+    /// is ready for the first object.
+    pub(super) fn create_topic<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
+        let now = at.io.now();
+        let is_pending = self.creation_sent.is_some_and(|sent| now < sent.plus(RETRY_PAUSE));
+        if !is_pending && at.shard.metadata.topic_id(METADATA_TOPIC).is_none() {
+            self.creation_sent = Some(now);
+            ask_for_partition(at);
+        }
     }
 
     /// Tells what there is to tell, unless that is under way. `epoch` is this broker's.
@@ -236,9 +249,9 @@ fn led(shard: &Shard) -> Option<TopicPartition> {
     Some(TopicPartition { topic: topic.id, partition: *partition })
 }
 
-/// The topic is created when the first object is stored; later this broker's own partition may have
-/// another leader, from a time when this one was away. Or it has none, since it joined after the topic was
-/// created: then the topic is made anew. What it told has been heard.
+/// Gets this broker a partition to lead: creates the topic, or requests a preferred election for its own
+/// partition. A broker that joined later has none, and deletes the topic, whose events have all been read,
+/// so that it is created again for all brokers.
 fn ask_for_partition<P: ShardEnv>(at: &mut Context<'_, P>) {
     let (metadata, own) = (&at.shard.metadata, at.shard.config.node_id);
     let topic = metadata.topic_id(METADATA_TOPIC).and_then(|id| metadata.topic(id));

@@ -14,20 +14,57 @@ use crate::host::replicas::Replica;
 use crate::host::shard::Context;
 use crate::measure::storage::{Counter, StorageCounters};
 use crate::object_storage::Request;
+use crate::object_storage::service::BUCKET_ITSELF;
 use crate::protocol::remote_wal::index::end_at_election;
 use crate::protocol::remote_wal::{Batch, Known, Location, Outlook};
 use crate::record;
 use crate::types::{LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 
-/// Reads that were asked for, each with its zone.
+/// Probes in flight, each with its zone.
 #[derive(Default)]
 pub(super) struct Probes {
-    asked: u64,
-    under_way: BTreeMap<u64, String>,
+    count: u64,
+    in_flight: BTreeMap<u64, (String, Probed)>,
+}
+
+#[derive(Clone, Copy)]
+enum Probed {
+    /// An indexed object, which followers may be pointed to.
+    Object,
+    /// The bucket of a previous leader.
+    Bucket,
+}
+
+impl Probes {
+    fn start(&mut self, zone: &str, probed: Probed) -> u64 {
+        let number = FIRST_PROBE + self.count;
+        self.count += 1;
+        self.in_flight.insert(number, (zone.to_owned(), probed));
+        number
+    }
 }
 
 impl<L: Log> RemoteWal<L> {
-    /// Reads a byte of what lies in another zone.
+    /// The leader or the settings of a hosted partition may have changed.
+    pub(super) fn role_changed<P: ShardEnv>(
+        &mut self,
+        at: &mut Context<'_, P>,
+        id: TopicPartition,
+    ) {
+        let metadata = &at.shard.metadata;
+        let leader = metadata.partition(id).and_then(|partition| partition.leader);
+        let (Some(leader), Some(topic)) = (leader, metadata.topic(id.topic)) else { return };
+        if leader == at.shard.config.node_id {
+            self.object_events.create_topic(at);
+        } else if !is_of_topic(at.shard, id)
+            && metadata.topic_config(&topic.name).republish.needs_topic()
+            && let Some(zone) = metadata.broker(leader).and_then(|broker| broker.rack.as_deref())
+        {
+            self.uploads.catalogue.follow(id, zone);
+        }
+    }
+
+    /// Reads a byte of an object in another zone.
     pub(super) fn probe<P: ShardEnv>(
         &mut self,
         at: &mut Context<'_, P>,
@@ -35,19 +72,38 @@ impl<L: Log> RemoteWal<L> {
         location: Location,
     ) {
         self.uploads.catalogue.reach.learn(at.io.now(), &zone, Known::Asked);
-        let number = FIRST_PROBE + self.probes.asked;
-        self.probes.asked += 1;
-        self.probes.under_way.insert(number, zone);
+        let number = self.probes.start(&zone, Probed::Object);
         let from = u64::from(location.position);
         let (zone, key) = (location.zone, location.key);
         at.env.ask_store(Request::Get { number, zone, key, range: from..from + 1 });
     }
 
-    /// The store has answered.
+    /// Checks the buckets of the leaders that this broker has replaced.
+    pub(super) fn probe_predecessors<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
+        for zone in self.uploads.catalogue.predecessors.take_checks() {
+            let (number, key) =
+                (self.probes.start(&zone, Probed::Bucket), BUCKET_ITSELF.to_owned());
+            at.env.ask_store(Request::Get { number, zone: Some(zone), key, range: 0..0 });
+        }
+    }
+
+    /// Handles the response to a probe.
     pub(super) fn probed(&mut self, now: MonotonicTime, number: u64, is_there: bool) {
-        let Some(zone) = self.probes.under_way.remove(&number) else { return };
-        let known = if is_there { Known::There } else { Known::Lost };
-        self.uploads.catalogue.reach.learn(now, &zone, known);
+        let catalogue = &mut self.uploads.catalogue;
+        match self.probes.in_flight.remove(&number) {
+            Some((zone, Probed::Object)) => {
+                catalogue.reach.learn(
+                    now,
+                    &zone,
+                    if is_there { Known::There } else { Known::Lost },
+                );
+            }
+            Some((zone, Probed::Bucket)) => {
+                catalogue.predecessors.checked(&zone, !is_there);
+                catalogue.copies.make_due();
+            }
+            None => {}
+        }
     }
 
     /// A follower lacks the records from `from` on, and no bucket has them: those that earlier leaders

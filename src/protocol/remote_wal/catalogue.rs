@@ -9,7 +9,8 @@ use super::collector::Collector;
 use super::copies::{Copies, Led};
 use super::event::{Released, Tiered, Voided};
 use super::index::{Entry, Epochs, Index, end_at_election, epoch_at};
-use super::planner::{Outlook, plan};
+use super::planner::{Outlook, after_loss, plan};
+use super::predecessors::Predecessors;
 use super::reach::{Known as Bucket, Reach};
 use crate::types::{
     BrokerEpoch, BrokerId, LeaderEpoch, MonotonicTime, Offset, Republish, TopicPartition,
@@ -122,6 +123,7 @@ pub struct Catalogue<T> {
     pub copies: Copies,
     /// What is known of other zones' buckets.
     pub reach: Reach,
+    pub(crate) predecessors: Predecessors,
 }
 
 impl<T> Default for Catalogue<T> {
@@ -133,6 +135,7 @@ impl<T> Default for Catalogue<T> {
             collector: Collector::default(),
             copies: Copies::default(),
             reach: Reach::default(),
+            predecessors: Predecessors::default(),
         }
     }
 }
@@ -184,12 +187,18 @@ impl<T> Catalogue<T> {
         self.partitions.entry(id).or_insert_with(new)
     }
 
-    /// A new leader says so: see [`Index::delete_range`].
+    /// This broker follows a leader in `zone`.
+    pub(crate) fn follow(&mut self, id: TopicPartition, zone: &str) {
+        self.partition(id);
+        self.predecessors.insert(id, zone);
+    }
+
+    /// Applies a new leader's DELETE_RANGE event: see [`Index::delete_range`].
     pub fn delete_range(&mut self, voided: &Voided) {
         self.partition(voided.partition).index.delete_range(voided.epoch, voided.from);
     }
 
-    /// A leader says so: nobody is told any more of what lies below.
+    /// Applies a leader's RELEASED event: every replica has the records below its offset.
     pub fn release(&mut self, released: &Released) {
         self.partition(released.partition).released = (released.epoch, released.below);
     }
@@ -272,9 +281,9 @@ impl<T> Catalogue<T> {
         partition.tiered.map_or(Offset::ZERO, |(_, end)| end)
     }
 
-    /// Finds what the leader of a partition, in this `zone`, is to copy. What to store again is known once
-    /// somebody has tried to read every bucket with something of it: gives one where nobody has, with
-    /// something that lies there.
+    /// Queues what the leader of a partition, in this `zone`, is to copy. Republishing is planned once the
+    /// previous leader's bucket and those of indexed objects have been checked. Returns the next of the
+    /// latter to check, with an object in it.
     pub fn find_copies(
         &mut self,
         now: MonotonicTime,
@@ -292,6 +301,15 @@ impl<T> Catalogue<T> {
             self.copies.store_in_tier(id, leader_epoch, tier_end..closed);
         }
         if self.copies.is_planned(id, leader_epoch) {
+            if !self.copies.is_republishing(id) {
+                self.predecessors.remove(id);
+            }
+            return None;
+        }
+        let end = end_at_election(epochs, leader_epoch, log.end);
+        let outlook = Outlook { log: log.start..end, epochs, tier_end, lowest_follower: end };
+        if self.predecessors.is_lost(id, zone)? {
+            self.copies.store_again(id, leader_epoch, after_loss(republish, &outlook));
             return None;
         }
         for entry in self.partitions.get(&id).into_iter().flat_map(|it| it.index.entries()) {
@@ -304,8 +322,6 @@ impl<T> Catalogue<T> {
                 None => return Some((other.to_owned(), entry.location.location.clone())),
             }
         }
-        let end = end_at_election(epochs, leader_epoch, log.end);
-        let outlook = Outlook { log: log.start..end, epochs, tier_end, lowest_follower: end };
         let again = self.plan(now, id, republish, &outlook).pop();
         self.copies.store_again(id, leader_epoch, again);
         None
@@ -364,7 +380,11 @@ impl<T> Catalogue<T> {
             forgotten.extend(partition.index.shrink(share, is_of_tier));
             // What is told of late is released already.
             let is_told_of = partition.released != NOTHING || partition.tiered.is_some();
-            role != Role::Nothing && (is_told_of || !partition.index.is_empty())
+            if role == Role::Nothing {
+                self.predecessors.remove(id);
+                return false;
+            }
+            is_told_of || !partition.index.is_empty() || self.predecessors.contains(id)
         });
         self.copies.retain(|id| self.partitions.contains_key(id));
         self.forget(now, forgotten);

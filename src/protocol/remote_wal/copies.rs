@@ -1,4 +1,4 @@
-//! What leaders copy from their logs into the store, beside what they append: one after the other.
+//! The queue of log ranges that leaders republish or copy to the slow tier, one object at a time.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::index::Epochs;
 use crate::types::{LeaderEpoch, MonotonicTime, Offset, Republish, TopicPartition};
 
-/// How often it is looked for what there is to copy.
+/// Interval between scans for ranges to copy.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 const NOTHING: Range<Offset> = Offset::ZERO..Offset::ZERO;
@@ -65,7 +65,7 @@ struct Wanted {
 #[derive(Debug, Default)]
 pub struct Copies {
     look_at: Option<MonotonicTime>,
-    /// The epochs for which it is known what is to be stored again.
+    /// The leader epochs for which republishing has been planned.
     planned: BTreeMap<TopicPartition, LeaderEpoch>,
     /// What is left.
     wanted: BTreeMap<TopicPartition, Wanted>,
@@ -85,6 +85,16 @@ impl Copies {
             }
         }
         is_due
+    }
+
+    /// Makes the next [`Copies::is_due`] true.
+    pub(crate) fn make_due(&mut self) {
+        self.look_at = None;
+    }
+
+    /// Whether some of the partition's planned republishing is left.
+    pub(super) fn is_republishing(&self, partition: TopicPartition) -> bool {
+        self.wanted.get(&partition).is_some_and(|it| !is_empty(&it.again) || !is_empty(&it.later))
     }
 
     pub(super) fn is_planned(&self, partition: TopicPartition, epoch: LeaderEpoch) -> bool {
@@ -130,7 +140,7 @@ impl Copies {
         wanted
     }
 
-    /// Forgets partitions that nobody is told of any more.
+    /// Forgets partitions that have left the catalogue.
     pub(super) fn retain(&mut self, is_known: impl Fn(&TopicPartition) -> bool) {
         self.planned.retain(|partition, _| is_known(partition));
         self.wanted.retain(|partition, _| is_known(partition));

@@ -1,12 +1,12 @@
-//! Replication through an object store (spec/remote-wal.md): what a leader's shard stores, and what
-//! it may tell followers of.
+//! Replication through an object store (spec/remote-wal.md): what a leader's shard uploads, and
+//! which objects it points followers to.
 //!
-//! In reading order: [`batcher`] (batches to objects), [`publisher`] (in which order objects become
-//! visible), [`index`] (which object may serve an offset), [`collector`] (when objects go), [`event`]
-//! (what brokers tell each other), [`reach`] (whether other zones' buckets can be read), [`planner`] (what
-//! a new leader stores again), [`copies`] (that, and what goes to the slow tier, piece by piece),
-//! [`catalogue`] (what followers may be told of), [`uploads`] (all together, and what a follower that asks
-//! is told). The store itself is `object_storage`'s.
+//! In reading order: [`batcher`] (batches to objects), [`publisher`] (the order in which objects become
+//! visible), [`index`] (which object may serve an offset), [`collector`] (deletion), [`event`] (records
+//! of the metadata topic), [`reach`] and `predecessors` (whether other zones' buckets are lost),
+//! [`planner`] (what a new leader republishes), [`copies`] (the queue of republishing and tiering),
+//! [`catalogue`] (the indexes of all partitions), [`uploads`] (the entry point). The store itself is
+//! `object_storage`'s.
 
 pub mod batcher;
 pub mod catalogue;
@@ -15,6 +15,7 @@ pub mod copies;
 pub mod event;
 pub mod index;
 pub mod planner;
+mod predecessors;
 pub mod publisher;
 pub mod reach;
 pub mod uploads;

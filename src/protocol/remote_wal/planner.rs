@@ -26,17 +26,22 @@ pub fn plan<T>(
     index: &Index<T>,
     is_lost: impl Fn(Option<&str>) -> bool,
 ) -> Vec<Range<Offset>> {
+    if republish == Republish::Minimal {
+        let lacking = outlook.lowest_follower.max(outlook.log.start)..outlook.log.end;
+        return index.missing(lacking, outlook.epochs, is_lost);
+    }
+    // Without a lost bucket followers find there what they found before.
+    let has_loss = index.entries().any(|entry| is_lost(entry.zone.as_deref()));
+    after_loss(republish, outlook).filter(|_| has_loss).into_iter().collect()
+}
+
+/// The offsets to republish after the loss of a bucket, whether or not a follower lacks them.
+pub(super) fn after_loss(republish: Republish, outlook: &Outlook<'_>) -> Option<Range<Offset>> {
     let Range { start, end } = outlook.log;
     let from = match republish {
-        Republish::None => end,
-        Republish::Minimal => {
-            let lacking = outlook.lowest_follower.max(start)..end;
-            return index.missing(lacking, outlook.epochs, is_lost);
-        }
-        // Without a lost bucket followers find there what they found before.
-        _ if !index.entries().any(|entry| is_lost(entry.zone.as_deref())) => end,
+        Republish::None | Republish::Minimal => end,
         Republish::Comprehensive => start,
         Republish::Optimized => start.max(outlook.tier_end),
     };
-    if from < end { vec![from..end] } else { Vec::new() }
+    (from < end).then_some(from..end)
 }

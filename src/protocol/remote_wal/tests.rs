@@ -680,6 +680,30 @@ fn if_a_bucket_is_lost_a_new_leader_copies_what_its_strategy_says() {
 }
 
 #[test]
+fn the_previous_leaders_bucket_is_checked_though_no_object_is_indexed() {
+    let all = Some((Purpose::Again, 0, 90));
+    for (previous, is_lost, expected) in
+        [("az2", true, all), ("az2", false, None), ("az1", true, None)]
+    {
+        let (mut uploads, id) = (uploads(1_000), partition("T0"));
+        uploads.catalogue.follow(id, previous);
+        look(&mut uploads, at(100_000_000), |_| leads(100, 100));
+        let find = |uploads: &mut Uploads<(), u64>, epoch| {
+            let led = Led { leader_epoch: LeaderEpoch(epoch), ..led(Republish::Comprehensive) };
+            assert_eq!(uploads.catalogue.find_copies(at(0), id, &led, Some("az1")), None);
+            uploads.catalogue.predecessors.take_checks().len()
+        };
+        assert_eq!(find(&mut uploads, 2), usize::from(previous != "az1"));
+        assert_eq!((find(&mut uploads, 2), copied(&mut uploads, 0)), (0, None));
+        uploads.catalogue.predecessors.checked(previous, is_lost);
+        find(&mut uploads, 2);
+        assert_eq!(copied(&mut uploads, 90), expected, "{previous} {is_lost}");
+        find(&mut uploads, 2);
+        assert_eq!((find(&mut uploads, 3), copied(&mut uploads, 0)), (0, None), "only once");
+    }
+}
+
+#[test]
 fn without_a_lost_bucket_nothing_is_stored_again() {
     let mut uploads = uploads(1_000);
     hear(&mut uploads, foreign(1, 80, 90));
