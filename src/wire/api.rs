@@ -46,7 +46,8 @@ pub(super) struct Spec {
     codec: VersionRange,
     flexible_from: i16,
     served: Served,
-    advertised_from: i16,
+    /// `None` if it is not listed in ApiVersions.
+    advertised_from: Option<i16>,
     has_plain_response_header: bool,
 }
 
@@ -64,7 +65,7 @@ impl Spec {
         flexible_from: i16,
         served: Served,
     ) -> Spec {
-        let advertised_from = codec.min;
+        let advertised_from = Some(codec.min);
         Spec {
             code,
             codec,
@@ -77,7 +78,12 @@ impl Spec {
 
     /// Listed in ApiVersions from this version on, though older ones are refused.
     pub(super) const fn advertised_from(self, advertised_from: i16) -> Spec {
-        Spec { advertised_from, ..self }
+        Spec { advertised_from: Some(advertised_from), ..self }
+    }
+
+    /// Served, but not listed in ApiVersions.
+    pub(super) const fn unlisted(self) -> Spec {
+        Spec { advertised_from: None, ..self }
     }
 
     /// Its response header never has tagged fields.
@@ -97,7 +103,7 @@ impl ApiKey {
         self.spec().code
     }
 
-    /// The versions this room can encode and decode.
+    /// The versions this module can encode and decode.
     pub fn codec_range(self) -> VersionRange {
         self.spec().codec
     }
@@ -118,10 +124,10 @@ impl ApiKey {
 
     /// The versions `listener` lists in ApiVersions.
     pub fn advertised_range(self, listener: Listener) -> Option<VersionRange> {
-        let served = self.served_range(listener)?;
+        let (served, listed_from) = (self.served_range(listener)?, self.spec().advertised_from?);
         // Only where all that can be decoded is served does a file say that more is listed.
         let is_whole = served == self.codec_range();
-        let min = if is_whole { self.spec().advertised_from } else { served.min };
+        let min = if is_whole { listed_from } else { served.min };
         Some(VersionRange { min, max: served.max })
     }
 

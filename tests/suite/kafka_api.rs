@@ -12,8 +12,11 @@ const END: &str = "<!-- end of apis -->";
 fn table() -> String {
     let mut table = "| API | key | brokers | controllers |\n|---|---|---|---|\n".to_owned();
     for &api in ApiKey::ALL {
-        let [brokers, controllers] = [Listener::Broker, Listener::Controller].map(|listener| {
-            let range = api.advertised_range(listener);
+        let ranges = [Listener::Broker, Listener::Controller].map(|it| api.advertised_range(it));
+        if ranges == [None, None] {
+            continue;
+        }
+        let [brokers, controllers] = ranges.map(|range| {
             range.map_or("–".to_owned(), |range| match range.min == range.max {
                 true => range.min.to_string(),
                 false => format!("{} to {}", range.min, range.max),

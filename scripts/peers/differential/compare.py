@@ -2,7 +2,8 @@
 
 Every scenario runs at the oldest and at the newest version of each API that docs/kafka-api.md
 lists. The test fails on a difference that the page does not list as intended, on a listed
-difference that no longer occurs, and on an API that no scenario uses.
+difference that no longer occurs, on an API that no scenario uses, and on an API key that Kafka
+knows under another name or not at all.
 """
 
 import argparse
@@ -42,6 +43,17 @@ def cluster(*command: str) -> Iterator[Nodes]:
             sys.exit(f"{' '.join(command)} ended with status {child.wait()}")
         finally:
             child.terminate()
+
+
+def misnamed_keys(schemas: dict[str, Message]) -> list[str]:
+    """The advertised API keys that mean something else to Kafka."""
+    kafka = {schema["apiKey"]: name for name, schema in schemas.items() if name.endswith("Request")}
+    rows = re.findall(r"(?m)^\| (\w+) \| (\d+) \|", PAGE.read_text("utf-8"))
+    return [
+        f"API key {key}: ackmark {api}Request, Kafka {kafka.get(int(key), 'none')}"
+        for api, key in rows
+        if kafka.get(int(key)) != api + "Request"
+    ]
 
 
 def shared_versions(schemas: dict[str, Message]) -> dict[str, list[int]]:
@@ -122,6 +134,8 @@ def main() -> None:
     )
     args = parser.parse_args()
     schemas = load_schemas(Path(args.kafka))
+    if misnamed := misnamed_keys(schemas):
+        sys.exit("\n".join(misnamed))
     with tempfile.TemporaryDirectory(dir=args.data, prefix="ackmark-peers-") as data:
         own = run_ackmark(args.ackmark, data, schemas)
         if args.recording and args.recording.exists():

@@ -177,6 +177,19 @@ fn api_versions_lists_features() {
 }
 
 #[test]
+fn key_93_is_served_to_controllers_but_not_listed() {
+    let leader = &mut Leader::of(1);
+    let request = Request::ApiVersions(ApiVersionsRequest::default());
+    let Response::ApiVersions(listed) = call(leader, 0, &request) else { panic!() };
+    assert!(listed.api_keys.iter().all(|api| api.api_key != 93));
+    let frame = controller_api::replica_logs::request(&[id(0)]).unwrap();
+    assert_eq!(frame[..4], [0, 93, 0, 0]);
+    let response = exchange(leader, ApiKey::GetReplicaLogInfo, 0, &frame);
+    let Response::GetReplicaLogInfo(response) = response else { panic!() };
+    assert_eq!(response.topics[0].1[0].error, ErrorCode::None);
+}
+
+#[test]
 fn a_broker_does_not_pass_brokers_off_as_controllers() {
     let request = Request::DescribeCluster(DescribeClusterRequest::default().with_endpoint_type(2));
     let Response::DescribeCluster(response) = call(&mut Leader::of(1), 1, &request) else {

@@ -7,7 +7,9 @@ use crate::types::{BrokerEpoch, ErrorCode, LeaderEpoch, Offset, PartitionId, Top
 pub(super) type Request = ReplicaLogInfoRequest;
 pub(super) type Response = ReplicaLogInfoResponse;
 
-pub(super) const SPEC: Spec = Spec::new(93, versions(0, 0), 0, Served::Broker);
+/// Kafka uses key 93 for another request, so clients must not find it in ApiVersions. Controllers of
+/// every release send it without looking there.
+pub(super) const SPEC: Spec = Spec::new(93, versions(0, 0), 0, Served::Broker).unlisted();
 
 /// A GetReplicaLogInfo request.
 #[derive(Clone, Debug, PartialEq, Eq)]
