@@ -47,6 +47,10 @@ impl UncleanRecovery {
         ("Manual", UncleanRecovery::Manual),
     ];
 
+    /// The names that configuration accepts: `Aggressive` is KIP-966's later name for `Proactive`.
+    pub(crate) const ACCEPTED: [(&str, UncleanRecovery); 4] =
+        [Self::ALL[0], ("Aggressive", UncleanRecovery::Proactive), Self::ALL[1], Self::ALL[2]];
+
     /// As written in configuration.
     pub fn name(self) -> &'static str {
         match self {

@@ -71,6 +71,7 @@ pub(super) enum ElectionType {
     /// The most complete log, after all replicas that may have acknowledged records respond
     LongestLogBalanced,
     /// The most complete log among replicas that respond within 5 seconds
+    #[value(alias = "longest-log-aggressive")]
     LongestLogProactive,
     /// The one named by --leader
     Designated,

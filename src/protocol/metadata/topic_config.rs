@@ -160,11 +160,11 @@ impl TopicConfig {
             }
             UNCLEAN_RECOVERY => {
                 let known = |(name, _): &&(&str, UncleanRecovery)| name.eq_ignore_ascii_case(value);
-                let found = UncleanRecovery::ALL.iter().find(known);
+                let found = UncleanRecovery::ACCEPTED.iter().find(known);
                 let (_, strategy) = found.ok_or_else(|| ConfigError::Value {
                     key: UNCLEAN_RECOVERY,
                     value: value.to_owned(),
-                    allowed: "Proactive, Balanced or Manual",
+                    allowed: "Proactive (or Aggressive), Balanced or Manual",
                 })?;
                 self.unclean_recovery = *strategy;
             }
@@ -247,12 +247,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn aggressive_is_another_name_for_proactive() {
+        for name in ["Aggressive", "aggressive"] {
+            let config = TopicConfig::unset(None, 2).with(UNCLEAN_RECOVERY, name).unwrap();
+            assert_eq!(config.unclean_recovery, UncleanRecovery::Proactive);
+        }
+    }
+
+    #[test]
     fn a_refused_value_names_key_value_and_what_is_allowed() {
         let message = |key, value| validate(key, value).unwrap_err().to_string();
         for (key, value, allowed) in [
             (HWM_GATE, "off", "kip966, legacy, maximal-isr or soft"),
             (MIN_ISR, "0", "a whole number from 1 to 2147483647"),
-            (UNCLEAN_RECOVERY, "None", "Proactive, Balanced or Manual"),
+            (UNCLEAN_RECOVERY, "None", "Proactive (or Aggressive), Balanced or Manual"),
             (UNCLEAN_ELECTION, "yes", "true or false"),
             (COMPAT, "kafka", "kip or kafka-4.2"),
             (ISR_WAIT, "maybe", "controller or none"),
