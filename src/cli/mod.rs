@@ -96,6 +96,8 @@ Administer a cluster:
   ackmark topics --bootstrap localhost:9092 --create --topic orders --partitions 3
   ackmark elect-leaders --bootstrap localhost:9092 --election-type preferred --all-topic-partitions
   ackmark brokers --bootstrap localhost:9092 --config min.insync.replicas=2
+  ackmark reassign-partitions --bootstrap localhost:9092 --topic orders --partition 0 --replicas 2,3
+  ackmark features --bootstrap localhost:9092 describe
   ackmark groups --bootstrap localhost:9092 list
   ackmark quorum --bootstrap localhost:9092 --json
 
@@ -147,7 +149,9 @@ enum Command {
     Peer(peer::PeerArguments),
     Topics(admin::TopicsArguments),
     ElectLeaders(admin::ElectLeadersArguments),
+    ReassignPartitions(admin::ReassignPartitionsArguments),
     Brokers(admin::BrokersArguments),
+    Features(admin::FeaturesArguments),
     Groups(admin::GroupsArguments),
     Quorum(admin::QuorumArguments),
     BenchController(bench_controller::BenchControllerArguments),
@@ -211,7 +215,9 @@ pub fn main() -> ExitCode {
         Command::BenchJournal(arguments) => bench_journal::run(&arguments),
         Command::Topics(arguments) => admin::run_topics(&arguments),
         Command::ElectLeaders(arguments) => admin::run_elect_leaders(&arguments),
+        Command::ReassignPartitions(arguments) => admin::run_reassign_partitions(&arguments),
         Command::Brokers(arguments) => admin::run_brokers(&arguments),
+        Command::Features(arguments) => admin::run_features(&arguments),
         Command::Groups(arguments) => admin::run_groups(&arguments),
         Command::Quorum(arguments) => admin::run_quorum(&arguments),
         Command::BenchController(arguments) => bench_controller::run(&arguments),

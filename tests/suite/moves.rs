@@ -1,4 +1,4 @@
-//! A replica moves to another broker by the requests of Kafka's own tools; disks and lists tell of it.
+//! Changes to a running cluster: reassignments, by Kafka's requests and by command, and feature levels.
 
 use std::net::SocketAddr;
 
@@ -11,8 +11,11 @@ use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, DescribeLogDirsRequest, ListPartitionReassignmentsRequest,
 };
 use kafka_protocol::protocol::StrBytes;
+use serde_json::json;
 
-use crate::client::{ask, command, committed_values, produce, try_command_json, wait_for};
+use crate::client::{
+    ackmark, ask, command, command_json, committed_values, produce, try_command_json, wait_for,
+};
 use crate::cluster::{Cluster, Shape};
 
 const TOPIC: &str = "moved";
@@ -85,4 +88,78 @@ fn a_replica_moves_with_what_it_holds() {
     wait_for("the old replica's end", || {
         stored_bytes(cluster.address(left)).is_none().then_some(())
     });
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+/// Runs a command that must end with this status and message.
+fn assert_refused(address: SocketAddr, line: &str, status: i32, message: &str) {
+    let output = ackmark(&words(&format!("{line} --bootstrap {address}")));
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(status) && errors.contains(message), "{line}: {output:?}");
+}
+
+#[test]
+fn a_command_starts_lists_and_cancels_reassignments() {
+    let mut cluster = Cluster::start(Shape::steady(DurabilityMode::PageCache));
+    let at = cluster.address(1);
+    command(at, &words("topics --create --topic moved --replica-assignment 1:2"));
+    wait_for("a record", || produce(at, TOPIC, Acks::All, "kept").ok());
+    let line = |rest: &str| format!("reassign-partitions --topic moved --partition 0 {rest}");
+    for (rest, status, message) in [
+        ("--cancel", 3, "NO_REASSIGNMENT_IN_PROGRESS"),
+        ("--replicas 1,9", 3, "INVALID_REPLICA_ASSIGNMENT"),
+        ("--replicas 1,1", 3, "INVALID_REPLICA_ASSIGNMENT"),
+        ("--replicas 1:2,2:3", 2, "one partition's broker ids"),
+        ("--list", 2, "--list"),
+    ] {
+        assert_refused(at, &line(rest), status, message);
+    }
+    let await_list = |expected: serde_json::Value| {
+        let listed = || command_json(at, &words("reassign-partitions --list"));
+        wait_for("the list", || (listed()["reassignments"] == expected).then_some(()));
+    };
+    cluster.stop_broker(3);
+    command(at, &words(&line("--replicas 3,1")));
+    await_list(json!([
+        { "topic": TOPIC, "partition": 0, "replicas": [3, 1, 2], "adding": [3], "removing": [2] }
+    ]));
+    command(at, &words(&line("--cancel")));
+    await_list(json!([]));
+    assert_eq!(cluster.partitions(1, TOPIC)[0]["replicas"], json!([1, 2]));
+
+    cluster.restart_broker(3);
+    command(at, &words(&line("--replicas 3")));
+    assert_eq!(
+        wait_for("a new leader", || committed_values(cluster.address(3), TOPIC)
+            .filter(|it| !it.is_empty())),
+        ["kept"]
+    );
+}
+
+#[test]
+fn a_command_changes_the_elr_level() {
+    const ELR: &str = "eligible.leader.replicas.version";
+    let cluster = Cluster::start(Shape::steady(DurabilityMode::PageCache));
+    let at = cluster.address(1);
+    for (line, status, message) in [
+        (format!("features upgrade --feature {ELR}=1"), 3, "an upgrade does not lower it"),
+        (format!("features upgrade --feature {ELR}=3"), 3, "must be 0 to 2"),
+        (format!("features upgrade --feature {ELR}"), 2, "must be a name and a level"),
+        (format!("features --feature {ELR}=1"), 2, "upgrade and downgrade only"),
+        ("features downgrade".to_owned(), 2, "--feature"),
+    ] {
+        assert_refused(at, &line, status, message);
+    }
+    for (action, level) in [("downgrade", 0), ("upgrade", 1), ("upgrade", 2)] {
+        command(at, &["features", action, "--feature", &format!("{ELR}={level}")]);
+        let expected =
+            json!({ "name": ELR, "level": level, "supported_min": 0, "supported_max": 2 });
+        wait_for("the level", || {
+            let described = command_json(cluster.address(2), &["features"]);
+            described["features"].as_array()?.contains(&expected).then_some(())
+        });
+    }
 }

@@ -1,10 +1,12 @@
-//! Commands for operators of a running cluster, spoken to through any of its brokers: topics,
-//! elections, brokers, consumer groups, the quorum. A table for people, `--json` for programs.
+//! Admin commands, sent to any broker of a running cluster: topics, elections, reassignments, brokers,
+//! features, consumer groups and the quorum. They print a table, or JSON with `--json`.
 
 mod brokers;
 mod elect_leaders;
+mod features;
 mod groups;
 mod quorum;
+mod reassign_partitions;
 mod settings;
 mod table;
 mod topics;
@@ -19,8 +21,10 @@ use serde::Serialize;
 
 pub use self::brokers::{BrokersArguments, run as run_brokers};
 pub use self::elect_leaders::{ElectLeadersArguments, run as run_elect_leaders};
+pub use self::features::{FeaturesArguments, run as run_features};
 pub use self::groups::{GroupsArguments, run as run_groups};
 pub use self::quorum::{QuorumArguments, run as run_quorum};
+pub use self::reassign_partitions::{ReassignPartitionsArguments, run as run_reassign_partitions};
 pub use self::topics::{TopicsArguments, run as run_topics};
 use super::access::AccessArguments;
 use super::exit::Failure;
