@@ -28,3 +28,4 @@ pub(crate) mod storage;
 pub(crate) mod store_health;
 pub mod threads;
 pub mod traffic;
+pub(crate) mod utc;

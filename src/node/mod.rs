@@ -4,14 +4,15 @@ pub mod broker;
 pub mod clean_shutdown;
 pub mod controller;
 pub mod data_directory;
+mod logging;
 
-use std::fmt;
 use std::io::{self, BufRead, Write};
 use std::net::SocketAddr;
 
 use signal_hook::consts::SIGTERM;
 use signal_hook::low_level::raise;
 
+use self::logging::warn as tell;
 pub use crate::deprecated::node::*;
 use crate::measure::threads;
 
@@ -25,12 +26,6 @@ fn announce(address: SocketAddr, metrics: Option<SocketAddr>) -> io::Result<()> 
     let mut out = io::stdout().lock();
     writeln!(out, "{line}")?;
     out.flush()
-}
-
-/// A line on standard error, for whoever looks after this node. `eprintln!` would panic once nobody
-/// reads it any more.
-fn tell(line: impl fmt::Display) {
-    let _ = writeln!(io::stderr(), "{line}");
 }
 
 /// The `version` field of a JSON file, whatever its other fields are.

@@ -343,6 +343,11 @@ impl Cluster {
         std::fs::read_to_string(self.broker_file(id).with_extension("log")).unwrap()
     }
 
+    /// What the first controller has logged since it started.
+    pub fn controller_log(&self) -> String {
+        std::fs::read_to_string(self.directory.path().join("controller-0.log")).unwrap()
+    }
+
     /// From its next start on the broker's disk can be made to fail.
     pub fn allow_disk_faults(&self, id: i32) {
         let file = self.broker_file(id);

@@ -109,6 +109,25 @@ fn a_timed_out_election_does_not_elect_a_stale_replica_later() {
     wait_until(bystander, "longest", &json!({ "leader": 1 }));
 }
 
+#[test]
+fn the_controller_logs_a_failover_with_time_and_level() {
+    let mut cluster = Cluster::start(Shape::steady(DurabilityMode::PageCache));
+    let replicas = ["1:2"; 12].join(",");
+    let create = ["topics", "--create", "--topic", "t", "--replica-assignment", &replicas];
+    command(cluster.address(1), &create);
+    cluster.stop_broker(1);
+    let log = cluster.controller_log();
+    let messages = log.lines().map(|line| {
+        let (time, message) = line.split_once("Z INFO ").expect(line);
+        assert_eq!(time.replace(char::is_numeric, "0"), "0000-00-00T00:00:00.000000");
+        message
+    });
+    let messages: Vec<&str> = messages.collect();
+    for expected in ["broker 1 is unfenced", "t-0: leader 2", "2 more leader changes"] {
+        assert!(messages.contains(&expected), "{expected}: {log}");
+    }
+}
+
 /// Cleanly stopped: 3, then 2 (so that it is in the ELR). Killed: 1, the leader. Then 3 comes back
 /// alone, 2 with the mark of another life, 1 with none.
 #[test]

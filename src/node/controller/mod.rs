@@ -12,6 +12,7 @@
 //! Off the hot path: no produced record passes here. No rule is decided here either.
 
 mod connection;
+mod decisions;
 mod describe_cluster;
 mod describe_quorum;
 mod fetch;
@@ -27,7 +28,7 @@ mod tests;
 
 use std::fmt;
 use std::future::Future;
-use std::io::{self, Write};
+use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
@@ -45,8 +46,8 @@ use self::raft::Quorum;
 pub use self::raft::{QuorumError, QuorumView, VoterView};
 pub use self::seed::{SeedError, seed};
 use self::shell::Shell;
-use super::announce;
 use super::data_directory::{self, DataDirectoryError, Owner};
+use super::{announce, logging};
 use crate::config::node::ControllerConfig;
 pub use crate::deprecated::{Workbench, WorkbenchError};
 use crate::measure::exporter;
@@ -148,11 +149,10 @@ struct Listening {
 fn say(listening: Listening, recovery: Recovery) -> io::Result<()> {
     if recovery.truncated_bytes > 0 {
         let Recovery { truncated_bytes, end_offset } = recovery;
-        writeln!(
-            io::stderr(),
+        logging::warn(format_args!(
             "metadata log: cut off {truncated_bytes} bytes of an interrupted write, \
              {end_offset} records kept"
-        )?;
+        ));
     }
     announce(listening.address, listening.metrics)
 }

@@ -20,10 +20,11 @@ use super::connection::Ask;
 use super::metrics::Stage;
 use super::raft::{Applied, Quorum, QuorumError, Voter};
 use super::replica_logs::{self, Question};
-use super::wall_clock_ms;
+use super::{decisions, wall_clock_ms};
 use crate::config::node::ControllerConfig;
 use crate::host::controller_api::{self, not_controller};
 use crate::measure::clock;
+use crate::node::logging;
 use crate::protocol::controller::{
     Controller, Input, Output, Request, RequestId, Response, Settings,
 };
@@ -170,6 +171,10 @@ impl Shell {
         if self.machine.as_ref().is_some_and(|machine| leads != Some(machine.epoch)) {
             self.active.send_replace(None);
             if let Some(machine) = self.machine.take() {
+                logging::info(format_args!(
+                    "no longer the active controller of epoch {}",
+                    machine.epoch
+                ));
                 machine.resign();
             }
         }
@@ -182,6 +187,7 @@ impl Shell {
             return;
         }
         let end = metadata.end_offset();
+        logging::info(format_args!("active controller in epoch {epoch}, at metadata offset {end}"));
         let mut outputs = Vec::new();
         let settings = self.settings.clone();
         let controller = Controller::start(settings, metadata, end, clock::now(), &mut outputs);
@@ -315,6 +321,9 @@ impl Machine {
                 Output::Append { base_offset, mut records } => {
                     let expected = self.proposed_end.plus(self.pending.len() as i64);
                     assert!(base_offset == expected, "{base_offset}");
+                    decisions::lines(self.controller.metadata(), &records)
+                        .iter()
+                        .for_each(logging::info);
                     self.pending.append(&mut records);
                     self.flush_at.get_or_insert_with(|| Instant::now() + self.linger);
                 }
