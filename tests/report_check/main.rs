@@ -184,12 +184,21 @@ fn a_keyboard_reaches_and_unfolds() {
     assert_eq!(page.evaluate(unreachable), 0, "what scrolls can be focused");
 }
 
-/// `REPORT_SHOTS=FOLDER make report-check` leaves pictures to look at.
+/// `REPORT_SHOTS=FOLDER make report-check` also stores pictures of several pages.
 #[test]
-fn pictures_on_request() {
-    let Some(folder) = std::env::var_os("REPORT_SHOTS") else { return };
-    let folder = PathBuf::from(folder);
-    fs::create_dir_all(&folder).unwrap();
+fn the_colour_scheme_changes_what_is_painted() {
+    let written = real();
+    let [light, dark] = [Scheme::Light, Scheme::Dark]
+        .map(|scheme| Page::open(&written.file, 1280, scheme).screenshots());
+    assert!(!light.is_empty() && light.len() == dark.len());
+    assert!(light.iter().zip(&dark).all(|(light, dark)| light != dark));
+    if let Some(folder) = std::env::var_os("REPORT_SHOTS") {
+        store_pictures(Path::new(&folder));
+    }
+}
+
+fn store_pictures(folder: &Path) {
+    fs::create_dir_all(folder).unwrap();
     let extra =
         std::env::var_os("REPORT_RESULT").map(|path| folder::load(Path::new(&path)).unwrap());
     let pages = [

@@ -67,7 +67,8 @@ fn a_rolling_restart_loses_and_repeats_nothing_and_waits_for_no_session() {
     };
     let workload = "name = \"t\"\n[cluster]\nsegment_bytes = \"2MiB\"\nsession_timeout = \"60s\"\n\
                     heartbeat_interval = \"100ms\"\nreplica_fetch_backoff = \"50ms\"\n\
-                    [load]\nwarmup = \"100ms\"\nduration = \"6s\"\nrepeats = 1\n\
+                    [load]\nwarmup = \"100ms\"\nduration = \"6s\"\nrepeats = 1\nidempotent = true\n\
+                    retry = \"until-acknowledged\"\n\
                     [matrix]\nrate = [\"500/s\"]\ndurability = [\"page-cache\"]\n"
         .to_owned()
         + &[stop(1, 300), stop(2, 2_100), stop(3, 3_900)].concat();
@@ -86,6 +87,5 @@ fn a_rolling_restart_loses_and_repeats_nothing_and_waits_for_no_session() {
     assert_eq!((check.lost, check.duplicated, check.duplicated_by_retries), (0, 0, 0), "{check:?}");
     assert_eq!(check.violations, [""; 0]);
     let counts = &result.cells[0].counts;
-    assert!(counts.acknowledged_records > counts.due_records / 2, "{counts:?}");
-    assert_eq!(counts.unsent_records + counts.unanswered_records, 0, "{counts:?}");
+    assert_eq!(counts.acknowledged_records, counts.due_records, "{counts:?}");
 }

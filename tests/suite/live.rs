@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -314,34 +316,40 @@ fn a_run_stopped_while_it_measures_leaves_what_it_measured() {
     assert!(cell.counts.acknowledged_records < 100_000, "it was cut short");
 }
 
-/// At the end of a run it is luck whether a signal still finds something to stop. Whatever it finds,
-/// what is stored and what the status says are the same.
 #[test]
-fn a_run_stopped_at_its_end_is_either_whole_or_marked() {
-    let at_the_floor = |run: &mut Run| drop(run.line("measuring the floor again"));
-    let at_the_write = |run: &mut Run| {
-        let folder = run.folder.path().to_owned();
-        until("a result", || results(&folder).pop());
-    };
-    // The floor lasts as long as a cell does: the first has to be there still when the signal comes.
-    type Moment<'a> = (&'a str, &'a dyn Fn(&mut Run));
-    let moments: [Moment<'_>; 2] = [("3s", &at_the_floor), ("300ms", &at_the_write)];
-    for (index, (duration, moment)) in moments.into_iter().enumerate() {
-        let load = format!("warmup = \"50ms\"\nduration = \"{duration}\"\nrepeats = 1");
-        let mut run = Run::start(&load, "127.0.0.1:0");
-        moment(&mut run);
-        // At the write it may be over already.
-        let pid = run.process.id();
-        let _ = Command::new("sh").args(["-c", &format!("kill -INT {pid} 2>/dev/null")]).status();
-        let (status, result) = run.end();
-        match status {
-            Some(0) => assert_eq!(result.status, Status::Complete),
-            Some(130) => assert!(result.is_interrupted(), "{:?}", result.status_reason),
-            other => panic!("{other:?}"),
-        }
-        assert!(index == 1 || status == Some(130), "there was a floor to stop");
-        assert!(result.cells.iter().all(|cell| cell.latency.acknowledged.count > 0));
-    }
+fn a_run_stopped_in_its_last_floor_is_marked_and_keeps_its_cells() {
+    // The floor lasts as long as a cell does: it has to be there still when the signal comes.
+    let mut run = Run::start("warmup = \"50ms\"\nduration = \"3s\"\nrepeats = 1", "127.0.0.1:0");
+    run.line("measuring the floor again");
+    run.signal("INT");
+    let (status, result) = run.end();
+    assert_eq!(status, Some(130));
+    assert!(result.is_interrupted(), "{:?}", result.status_reason);
+    assert!(result.cells.iter().all(|cell| cell.latency.acknowledged.count > 0));
+}
+
+/// Standard output is full, so the run blocks in its report until the signal has been sent.
+#[test]
+fn a_signal_while_the_result_is_written_leaves_the_run_complete() {
+    let (mut report, mut output) = UnixStream::pair().unwrap();
+    output.set_nonblocking(true).unwrap();
+    while output.write(&[b' '; 4096]).is_ok() {}
+    output.set_nonblocking(false).unwrap();
+    let folder = folder(&format!("{CLOSED}warmup = \"50ms\"\nduration = \"300ms\"\nrepeats = 1"));
+    let mut process = command(folder.path())
+        .stdin(Stdio::null())
+        .stdout(OwnedFd::from(output))
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    until("a result", || results(folder.path()).pop());
+    assert_eq!(process.try_wait().unwrap(), None);
+    signal("INT", process.id());
+    report.read_to_end(&mut Vec::new()).unwrap();
+    assert_eq!(process.wait().unwrap().code(), Some(0));
+    let result = folder::load(&results(folder.path())[0]).unwrap();
+    assert_eq!(result.status, Status::Complete);
+    assert!(result.cells.iter().all(|cell| cell.latency.acknowledged.count > 0));
 }
 
 /// Runs where a disk for results is full, with `redirect` in the shell that starts it. `None` where

@@ -4,9 +4,10 @@ use std::thread;
 use std::time::Duration;
 
 use ackmark::driver::spec::{CellSpec, Retry};
-use ackmark::types::{Acks, DurabilityMode, EngineKind, Flush};
+use ackmark::types::{Acks, DurabilityMode, EngineKind, Flush, Offset, PartitionId};
 
-use crate::cluster::{Cluster, Shape, small_cell, wait};
+use crate::client::{fetch, try_command_json, wait_for};
+use crate::cluster::{Cluster, Shape, run_at, small_cell};
 
 const MODES: [DurabilityMode; 6] = [
     DurabilityMode::PageCache,
@@ -53,47 +54,59 @@ fn partitions_spread_over_shards() {
     cluster.assert_nothing_lost(2, &spec, &outcome);
 }
 
-/// Runs a long acks=all cell with retries, and kills broker `victim` in its middle.
-fn survives_the_death_of(victim: i32, engine: EngineKind) {
+/// Runs a long acks=all cell with retries, and kills the replica at this position of the assignment
+/// once records are acknowledged. The first is the leader.
+fn survives_the_death_of(position: usize, engine: EngineKind) {
+    const TOPIC: &str = "survives";
     let mut cluster = Cluster::start(Shape { engine, ..Shape::plain(DurabilityMode::DirectDsync) });
     let spec = CellSpec {
         retry: Retry::UntilAcknowledged,
         duration: Duration::from_secs(4),
         request_timeout: Duration::from_secs(2),
-        ..small_cell("survives", Acks::All)
+        ..small_cell(TOPIC, Acks::All)
     };
-    let bootstrap = if victim == 2 { 3 } else { 2 };
-    let address = cluster.address(bootstrap);
-    let outcome = thread::scope(|scope| {
-        let running = scope.spawn(|| {
-            let stop = std::sync::atomic::AtomicBool::new(false);
-            ackmark::driver::run::run_cell(address, &spec, &stop, &mut |_| {})
+    let bootstrap = cluster.address(1);
+    let partition = |cluster: &Cluster, asked: i32| {
+        let describe = ["topics", "--describe", "--topic", TOPIC];
+        Some(
+            try_command_json(cluster.address(asked), &describe)?["topics"][0]["partitions"][0]
+                .clone(),
+        )
+    };
+    let (outcome, victim, committed) = thread::scope(|scope| {
+        let running = scope.spawn(|| run_at(bootstrap, &spec));
+        let (victim, committed) = wait_for("acknowledged records", || {
+            let partition = partition(&cluster, 1)?;
+            let leader = cluster.address(partition["leader"].as_i64()? as i32);
+            let committed = fetch(leader, TOPIC, PartitionId(0), Offset::ZERO)?.high_watermark?;
+            assert_eq!(partition["leader"], partition["replicas"][0]);
+            (committed.0 >= 100)
+                .then_some((partition["replicas"][position].as_i64()? as i32, committed))
         });
-        // With a broker dead the topic could not be created.
-        wait("the topic", || {
-            !cluster.ask(bootstrap, &["topics", "--describe"])["topics"][0].is_null()
-        });
-        thread::sleep(Duration::from_millis(1000));
         cluster.kill_broker(victim);
-        thread::sleep(Duration::from_millis(1000));
+        wait_for("a leader and an ISR without it", || {
+            let partition = partition(&cluster, victim % 3 + 1)?;
+            let has_left = !partition["isr"].as_array()?.contains(&victim.into());
+            partition["leader"].as_i64().filter(|_| has_left)
+        });
         cluster.restart_broker(victim);
-        running.join().unwrap().unwrap_or_else(|error| panic!("{error}"))
+        (running.join().unwrap(), victim, committed)
     });
     assert_eq!(outcome.counts.records_unanswered, 0, "{:?}", outcome.counts);
     assert_eq!(outcome.counts.records_acknowledged, outcome.counts.records_due);
-    cluster.assert_nothing_lost(bootstrap, &spec, &outcome);
+    assert!(outcome.counts.records_acknowledged > committed.0 as u64, "killed after the load");
+    cluster.assert_nothing_lost(victim % 3 + 1, &spec, &outcome);
     assert!(cluster.is_running(victim));
 }
 
 #[test]
 fn survives_the_death_of_any_one_broker() {
-    // The topic's leader is one of the three: one of these kills hits it, the others hit followers.
-    for victim in 1..=3 {
-        survives_the_death_of(victim, EngineKind::Uring);
+    for position in 0..3 {
+        survives_the_death_of(position, EngineKind::Uring);
     }
 }
 
 #[test]
-fn survives_the_death_of_a_broker_on_glommio() {
-    survives_the_death_of(1, EngineKind::Glommio);
+fn survives_the_death_of_the_leader_on_glommio() {
+    survives_the_death_of(0, EngineKind::Glommio);
 }

@@ -33,20 +33,18 @@ fn dropping_the_heartbeat_ends_the_watch() {
     assert!(watched.is_empty());
 }
 
-/// Does nothing unless the next test runs it in a child process.
+/// Runs itself as the process that stalls.
 #[test]
-fn child_that_stalls() {
+fn a_stalled_shard_ends_its_process_with_its_name() {
     if std::env::var_os(CHILD_MARK).is_some() {
         let _heartbeat =
             Watchdog::start(Duration::from_millis(5), 4).unwrap().watch("shard 7".into());
         thread::sleep(Duration::from_secs(600));
+        panic!("the watchdog did not end the process");
     }
-}
-
-#[test]
-fn a_stalled_shard_ends_its_process_with_its_name() {
+    let name = "engine::watchdog::tests::a_stalled_shard_ends_its_process_with_its_name";
     let child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "engine::watchdog::tests::child_that_stalls", "--nocapture"])
+        .args(["--exact", name, "--nocapture"])
         .env(CHILD_MARK, "1")
         .output()
         .unwrap();
