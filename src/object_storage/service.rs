@@ -265,9 +265,9 @@ mod tests {
         assert!(matches!(answers.recv(), Ok(Answer::Got(9, Err(_)))));
         let [put] = &written.exchanges()[..] else { panic!("{written:?}") };
         assert_eq!((put.zone.as_deref(), put.sent.messages, put.sent.bytes), (Some("a"), 1, 9));
-        let [get] = &read.exchanges()[..] else { panic!("{read:?}") };
-        assert_eq!((get.zone.as_deref(), get.received.bytes), (Some("a"), 5));
-        assert_eq!(get.received.messages, 1 + u64::from(GET_ATTEMPTS), "failed ones cost too");
+        let [got] = &read.exchanges()[..] else { panic!("{read:?}") };
+        assert_eq!((got.zone.as_deref(), got.received.bytes), (Some("a"), 5));
+        assert_eq!(got.received.messages, 1 + u64::from(GET_ATTEMPTS), "failed ones cost too");
 
         let is_reachable = || {
             let (sender, answers) = mpsc::channel();

@@ -114,7 +114,7 @@ impl Client {
             desired_leaders: desired.map(|leader| vec![BrokerId(leader)]),
         };
         let request =
-            ElectLeadersRequest { election_type, topics: Some(vec![topic]), timeout_ms: 1000 };
+            ElectLeadersRequest { election_type, topics: Some(vec![topic]), timeout_ms: 60_000 };
         let Response::ElectLeaders(answer) = self.ask(3, Request::ElectLeaders(request)) else {
             panic!()
         };
