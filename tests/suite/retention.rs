@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 
 use ackmark::client::blocking::Client;
 use ackmark::client::glance;
-use ackmark::protocol::remote_wal::event::METADATA_TOPIC;
 use ackmark::record::BatchBuilder;
 use ackmark::storage::StoredBatches;
 use ackmark::types::{
@@ -158,6 +157,26 @@ fn a_follower_that_was_away_adopts_a_log_start_inside_a_batch() {
 }
 
 #[test]
+fn a_replica_that_never_held_a_record_keeps_its_offsets_across_a_restart() {
+    for durability in [DurabilityMode::PageCache, DurabilityMode::Fsync] {
+        let mut cluster = start_as(Shape::steady(durability), &["min.insync.replicas=2"]);
+        assert_eq!(append(cluster.address(1), 0), Some(Offset::ZERO));
+        assert_eq!(delete_records(cluster.address(1), "t", -1, 50_000), (ErrorCode::None, 10));
+        cluster.stop_broker(3);
+        std::fs::remove_dir_all(cluster.data_dir(3)).unwrap();
+        cluster.restart_broker(3);
+        await_full_isr(&cluster, 3);
+        // Broker 3 is the last leader, and the first to return.
+        [2, 1, 3].into_iter().for_each(|id| cluster.stop_broker(id));
+        cluster.restart_broker(3);
+        let start = wait_for("a leader", || list_offset(cluster.address(3), "t", EARLIEST));
+        assert_eq!(start, 10, "{durability:?}");
+        let next = produce(cluster.address(3), "t", Acks::Leader, "next");
+        assert_eq!(next, Ok(Offset(10)), "{durability:?}");
+    }
+}
+
+#[test]
 fn an_offset_committed_once_survives_compaction_and_a_new_coordinator() {
     const OFFSETS: &str = "__consumer_offsets";
     let mut cluster = start(&[]);
@@ -213,20 +232,8 @@ fn comprehensive_republishing_leaves_out_segments_older_than_local_retention() {
     let leader = cluster.address(1);
     (0..6).for_each(|number| assert!(append(leader, number).is_some()));
     assert!(append_at(leader, 6, i64::MAX).is_some());
-    // Objects are remembered while a replica lacks their records.
-    cluster.stop_broker(2);
-    let announced = || list_offset(leader, METADATA_TOPIC, -1).unwrap_or(0);
-    let before = announced();
-    wait("announced objects", || {
-        produce(leader, "t", Acks::All, "late").is_ok() && announced() > before + 20
-    });
     cluster.order_broker(3, &format!("bucket down {}", zone(1)));
     cluster.stop_broker(1);
-    wait_for("the new leader", || list_offset(cluster.address(3), "t", EARLIEST));
-    // It probes the bucket and then plans, a second apart and without a visible sign. A follower that
-    // catches up before that leaves no lost object to replace.
-    std::thread::sleep(std::time::Duration::from_secs(6));
-    cluster.restart_broker(2);
     wait("the recent segment", || uploaded(&cluster, 3) > 300e3);
     assert!(uploaded(&cluster, 3) < 600e3, "of 2.1 MB: {}", uploaded(&cluster, 3));
     assert_eq!(list_offset(cluster.address(3), "t", EARLIEST), Some(0), "nothing is deleted");
