@@ -13,8 +13,8 @@ use rustix::fs::{Advice, AtFlags, OFlags, StatxAttributes, StatxFlags};
 use crate::engine::passes_page_cache;
 use crate::types::DurabilityMode;
 
-use super::StorageError;
 use super::aligned::MEMORY_ALIGNMENT_BYTES;
+use super::{StorageError, substitute};
 
 /// Assumed where the device behind a directory is unknown: what today's disks use inside.
 const PHYSICAL_BLOCK_BYTES_ASSUMED: usize = 4096;
@@ -43,6 +43,9 @@ pub(super) fn block_bytes(directory: &Path, mode: DurabilityMode) -> Result<usiz
     if !mode.is_direct() {
         return Ok(1);
     }
+    if let Some(disk) = substitute::current() {
+        return Ok(disk.block_bytes());
+    }
     // Shards may check the same directory at the same time.
     let trial = format!("direct-check-{}.tmp", uuid::Uuid::new_v4().simple());
     let direct = direct_io(&directory.join(trial))?;
@@ -70,6 +73,11 @@ pub fn direct_io(trial: &Path) -> Result<Result<DirectIo, String>, StorageError>
 
 /// Opens a segment file for reading and writing; `direct` adds O_DIRECT and verifies it.
 pub(super) fn open_segment(path: &Path, create: bool, direct: bool) -> Result<File, StorageError> {
+    let disk = substitute::current();
+    if let Some(disk) = disk.as_ref().filter(|_| create) {
+        disk.check_space().map_err(StorageError::io("open the segment", path))?;
+    }
+    let direct = direct && disk.is_none();
     let flags = if direct { OFlags::DIRECT.bits().cast_signed() } else { 0 };
     let file = OpenOptions::new()
         .read(true)
@@ -103,6 +111,9 @@ pub(super) fn sync_file_system(directory: &File) -> io::Result<()> {
     if super::tests::power::intercept_file_system_sync() {
         return Ok(());
     }
+    if let Some(disk) = substitute::current() {
+        return disk.sync_file_system();
+    }
     rustix::fs::syncfs(directory)?;
     directory.sync_all()
 }
@@ -112,7 +123,7 @@ fn sync(file: &File, call: fn(&File) -> io::Result<()>) -> io::Result<()> {
     if super::tests::power::intercept_sync(file) {
         return Ok(());
     }
-    call(file)
+    substitute::current().map_or_else(|| call(file), |disk| disk.sync(file))
 }
 
 /// Starts write-back of a range that was just written, so that the next sync has little left to

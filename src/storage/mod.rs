@@ -57,6 +57,7 @@ mod shard;
 mod stored;
 mod stored_files;
 mod submit;
+mod substitute;
 mod tail;
 mod tail_chunk;
 mod tasks;

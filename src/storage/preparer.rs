@@ -168,8 +168,7 @@ impl Preparer {
         Ok(Preparer { orders, tasks, reclaimer, urgent: Arc::default(), faults: None })
     }
 
-    /// Without threads: the test runs the jobs, in the order it likes.
-    #[cfg(test)]
+    /// Without threads: the caller runs the jobs, in the order it likes.
     pub(super) fn manual() -> (Preparer, Receiver<Arc<dyn Job>>) {
         let (tasks, jobs) = unbounded();
         let (orders, reclaimer) = (tasks.clone(), Reclaimer::default());
