@@ -26,8 +26,10 @@ const ROUND: Duration = Duration::from_secs(30);
 /// Under `--quick`, where there is one round.
 const QUICK_ROUND: Duration = Duration::from_secs(5);
 
-/// Inject random faults under acks=all in synced modes, and check for data loss
+/// Inject random faults under acks=all, and check for data loss
 ///
+/// Rounds take the durability modes, log layouts and segment preparations in turn, each with only
+/// such faults as it promises to withstand.
 /// Each round is a workload on a fresh cluster; it is printed, so that it can be run by itself.
 #[derive(Debug, Args)]
 pub struct TortureArguments {
@@ -51,7 +53,7 @@ pub struct TortureArguments {
     /// Directory for broker data
     #[arg(long, value_name = "DIR", default_value = ".")]
     data: PathBuf,
-    /// Where appends are made durable; the journal is small, so that it wraps in every round
+    /// Layout of every round; the journal is small, so that it wraps in every round
     #[arg(long, value_name = "LAYOUT", value_parser = LogLayout::ALL.map(|(name, _)| name))]
     log_layout: Option<String>,
     /// retention.bytes of the topic, such as 1MiB; segments are then 1 MiB, so that some expire
@@ -186,7 +188,15 @@ impl Campaign {
             let Some(check) = &repeat.check else { continue };
             self.violations += check.violations.len();
             self.add(check);
+            text.push_str(&format!("  promised: {}\n", check.promised.join(", ")));
             text.push_str(&format!("  {}\n", line(check)));
+            // Without the promise a loss would not be a violation, and the round would pass.
+            if !check.promised.iter().any(|promise| promise == "acknowledged") {
+                self.unfinished += 1;
+                text.push_str(&format!(
+                    "round {number} was not checked for loss: its faults exceed the guarantee\n"
+                ));
+            }
             for sentence in &check.violations {
                 text.push_str(&format!("  DATA IS WRONG: {sentence}\n"));
             }
