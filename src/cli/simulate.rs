@@ -5,7 +5,7 @@ use std::time::Instant;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 
-use crate::sim::{self, Profile, invariants};
+use crate::sim::{self, Profile, Simulation, invariants};
 
 use super::exit::{Exit, Failure};
 
@@ -14,6 +14,8 @@ const PROGRESS_SEEDS: u64 = 1000;
 
 /// Run deterministic simulations with faults, checking the replication invariants after every step;
 /// prints the seed of a failure
+///
+/// From 300 seeds on, a run also fails if it never reaches one of the profile's rare scenarios.
 #[derive(Debug, Args)]
 pub struct SimulateArguments {
     /// Number of seeds to run
@@ -34,7 +36,7 @@ pub struct SimulateArguments {
 }
 
 fn profile_names() -> PossibleValuesParser {
-    PossibleValuesParser::new(Profile::accepted().map(|(name, _)| name))
+    PossibleValuesParser::new(Simulation::all().map(Simulation::name))
 }
 
 fn property_names() -> PossibleValuesParser {
@@ -43,31 +45,31 @@ fn property_names() -> PossibleValuesParser {
 
 /// `ackmark simulate`
 pub fn run(arguments: &SimulateArguments) -> Result<Exit, Failure> {
-    let profile = Profile::accepted().find(|(name, _)| *name == arguments.profile);
-    let profile = profile.map_or(Profile::Kip966, |(_, profile)| profile);
+    let profile = Simulation::all().find(|it| it.name() == arguments.profile);
+    let profile = profile.unwrap_or(Profile::Kip966.into());
     match arguments.seed {
         Some(seed) => replay(seed, profile, arguments.only.as_deref()),
         None => run_many(arguments.first_seed, arguments.seeds, profile),
     }
 }
 
-fn replay(seed: u64, profile: Profile, only: Option<&str>) -> Result<Exit, Failure> {
-    let replay = sim::replay(seed, profile, only);
+fn replay(seed: u64, profile: Simulation, only: Option<&str>) -> Result<Exit, Failure> {
+    let replay = sim::replay_simulation(seed, profile, only);
     super::print(&replay.trace)?;
-    let stats = replay.result.map_err(|failure| Failure::failed(&failure))?;
+    let stats = replay.result.map_err(|failure| Failure::invalid(profile.describe(&failure)))?;
     super::print(&format!("seed {seed} holds: {}\n", stats))?;
     Ok(Exit::Done)
 }
 
-fn run_many(first: u64, count: u64, profile: Profile) -> Result<Exit, Failure> {
+fn run_many(first: u64, count: u64, profile: Simulation) -> Result<Exit, Failure> {
     let started = Instant::now();
     let progress = |seed: u64| {
         if (seed + 1).is_multiple_of(PROGRESS_SEEDS) {
             super::say(&format!("{} seeds …", seed + 1));
         }
     };
-    let stats = sim::run_seeds(first..first.saturating_add(count), profile, progress);
-    let stats = stats.map_err(|failure| Failure::failed(&failure))?;
+    let stats = sim::run_simulation(first..first.saturating_add(count), profile, progress);
+    let stats = stats.map_err(|failure| Failure::invalid(profile.describe(&failure)))?;
     let seconds = started.elapsed().as_secs_f64();
     super::print(&format!(
         "{}: {count} seeds hold in {seconds:.0} s, {:.0} a second: {}\n",
@@ -75,5 +77,13 @@ fn run_many(first: u64, count: u64, profile: Profile) -> Result<Exit, Failure> {
         count as f64 / seconds,
         stats,
     ))?;
-    Ok(Exit::Done)
+    let unreached = profile.unreached(count, &stats);
+    if unreached.is_empty() {
+        return Ok(Exit::Done);
+    }
+    Err(Failure::invalid(format!(
+        "none of {count} seeds reached these scenarios, so they are untested: {}; a change has \
+         probably made them rarer, so adjust the options that lead to them in src/sim",
+        unreached.join(", ")
+    )))
 }

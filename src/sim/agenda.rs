@@ -17,6 +17,7 @@ use super::queue::Queue;
 use super::random::Random;
 use crate::engine::{self, ConnectionId};
 use crate::host::{Message, ShardId};
+use crate::storage::simulated::Transfer;
 use crate::types::{BrokerId, MonotonicTime, Offset};
 
 /// Longest time a message takes between two loops of a broker.
@@ -24,7 +25,7 @@ const MAIL_DELAY_MAX: Duration = Duration::from_millis(2);
 
 /// What happens.
 #[derive(Debug)]
-pub enum Event {
+pub(crate) enum Event {
     /// A packet arrives at this end of a connection.
     Arrive(ConnectionId, Packet),
     /// A message of another shard of its broker arrives.
@@ -33,6 +34,12 @@ pub enum Event {
     Wake(Node),
     /// An operation of a loop is done.
     Done(Node, engine::Event),
+    /// An operation of a loop on a real file is executed and completes.
+    Transfer(Node, Transfer),
+    /// A background job of a process runs.
+    Job(Node, u64),
+    /// A broker's full drive has space again.
+    FreeSpace(BrokerId),
     /// A broker's process starts, if none runs.
     StartBroker(BrokerId),
     /// Whoever has this end of a connection has waited for long enough.
@@ -96,7 +103,7 @@ struct End {
 
 /// See the module.
 #[derive(Debug)]
-pub struct Agenda {
+pub(crate) struct Agenda {
     queue: Queue<Event>,
     options: NetworkOptions,
     cut: BTreeSet<(Address, Address)>,

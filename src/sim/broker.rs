@@ -11,10 +11,12 @@ use super::agenda::Node;
 use super::clients::{TOPIC_NAME, is_under_load};
 use super::disk::Disk;
 use super::io::Address;
-use super::log::SimLog;
+use super::log::ModelLog;
 use super::options::Options;
 use super::random::Random;
+use super::replica_log::SimLog;
 use super::retention::Archive;
+use super::stored::{End, Machine, StorageRun, StoredPlace};
 use crate::config::node::BrokerConfig;
 use crate::engine::Io;
 use crate::host::{self, ControllerLink, Host, HostError, Message, Opened, ShardEnv, ShardId};
@@ -25,11 +27,10 @@ use crate::protocol::metadata::{DirectoryId, IncarnationId};
 use crate::protocol::partition::Partition;
 use crate::protocol::remote_wal::event::METADATA_TOPIC;
 use crate::storage::StorageError;
-use crate::types::{BrokerEpoch, BrokerId, ClockId, DurabilityMode, TopicPartition};
+use crate::types::{BrokerEpoch, BrokerId, ClockId, MonotonicTime, Offset, TopicPartition};
 
 /// What a shard is given.
-#[derive(Debug)]
-pub struct SimPlace {
+pub(super) struct SimPlace {
     config: Arc<BrokerConfig>,
     /// Logs of this shard's partitions that are not open.
     disks: BTreeMap<TopicPartition, Disk>,
@@ -46,6 +47,8 @@ pub struct SimPlace {
     archive: Archive,
     /// Virtual time.
     pub wall_ms: i64,
+    /// Without it, logs are models.
+    pub stored: Option<StoredPlace>,
 }
 
 impl SimPlace {
@@ -62,6 +65,7 @@ impl SimPlace {
             traffic: Traffic::default(),
             archive: Archive::default(),
             wall_ms: 0,
+            stored: None,
         }
     }
 }
@@ -78,8 +82,13 @@ impl ShardEnv for SimPlace {
         &mut self,
         id: TopicPartition,
         name: &str,
-        _: &mut dyn Io,
+        io: &mut dyn Io,
     ) -> Result<Opened<SimLog>, StorageError> {
+        if let Some(stored) = &mut self.stored {
+            let log = stored.open_log(id, self.disks.get(&id).cloned().unwrap_or_default(), io)?;
+            self.disks.remove(&id);
+            return Ok(Opened::Log(SimLog::Stored(Box::new(log))));
+        }
         // Real logs are found by name.
         let is_in_the_way = |other: &&TopicPartition| {
             is_under_load(other.topic) && other.topic != id.topic && other.partition == id.partition
@@ -92,37 +101,81 @@ impl ShardEnv for SimPlace {
             });
         }
         let disk = self.disks.remove(&id).unwrap_or_default();
-        Ok(Opened::Log(SimLog::open(id, disk, &self.config.log, self.archive.clone())))
+        let log = ModelLog::open(id, disk, &self.config.log, self.archive.clone());
+        Ok(Opened::Log(SimLog::Model(Box::new(log))))
     }
 
     fn stored_logs(
         &mut self,
-        _: &dyn Fn(&str, TopicPartition) -> bool,
+        is_own: &dyn Fn(&str, TopicPartition) -> bool,
     ) -> Result<Vec<TopicPartition>, HostError> {
-        Ok(self.disks.keys().copied().collect())
+        Ok(match &mut self.stored {
+            Some(stored) => stored.scan(is_own),
+            None => self.disks.keys().copied().collect(),
+        })
     }
 
     fn delete_stored_log(&mut self, id: TopicPartition) -> Result<(), HostError> {
-        self.disks.remove(&id);
-        Ok(())
+        let disk = self.disks.remove(&id);
+        Ok(self.stored.as_mut().map_or(Ok(()), |stored| stored.remove(id, disk))?)
     }
 
-    /// The simulated metadata log has no snapshots and loses nothing that is committed.
+    /// The simulated metadata log loses nothing, so a topic is unknown only if a snapshot has replaced
+    /// its deletion. Runs with model logs have no snapshots.
     fn set_stored_log_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {
-        unreachable!("{id:?} is taken for a log of an unknown topic")
+        assert!(self.stored.is_some(), "{id:?} is taken for a log of an unknown topic");
+        self.delete_stored_log(id)
+    }
+
+    fn start_writes(
+        &mut self,
+        _: TopicPartition,
+        log: &mut SimLog,
+        io: &mut dyn Io,
+        next_operation: &mut u64,
+    ) -> Result<Option<Offset>, StorageError> {
+        match (&mut self.stored, log) {
+            (Some(stored), SimLog::Stored(log)) => stored.start_writes(log, io, next_operation),
+            (_, log) => host::Log::start_writes(log, io, next_operation),
+        }
+    }
+
+    fn commit(
+        &mut self,
+        io: &mut dyn Io,
+        ready: &mut Vec<TopicPartition>,
+    ) -> Result<(), StorageError> {
+        self.stored.as_mut().map_or(Ok(()), |stored| stored.storage.commit(io, ready))
+    }
+
+    fn begin_delete(
+        &mut self,
+        _: TopicPartition,
+        log: &mut SimLog,
+        io: &mut dyn Io,
+    ) -> Result<(), StorageError> {
+        match (&mut self.stored, log) {
+            (Some(stored), SimLog::Stored(log)) => stored.begin_delete(log, io),
+            _ => Ok(()),
+        }
     }
 
     fn close_logs(
         &mut self,
         logs: Vec<(TopicPartition, SimLog)>,
-        _: &mut dyn Io,
+        io: &mut dyn Io,
     ) -> Vec<Result<VouchedLog, StorageError>> {
+        let mut real = Vec::new();
         for (id, log) in logs {
-            let mut disk = log.into_disk();
-            disk.flush(disk.end());
+            let mut disk = log.disk().clone();
+            match log {
+                SimLog::Model(_) => disk.flush(disk.end()),
+                SimLog::Stored(log) => real.push(*log),
+            }
             self.disks.insert(id, disk);
         }
-        Vec::new() // Nobody reads the mark's list.
+        // Nobody reads the mark's list.
+        self.stored.as_mut().map_or_else(Vec::new, |stored| stored.close_logs(&mut real, io))
     }
 
     fn wall_ms(&self) -> i64 {
@@ -158,7 +211,7 @@ impl ShardEnv for SimPlace {
 }
 
 /// A broker with or without a running process.
-pub struct Broker {
+pub(super) struct Broker {
     config: Arc<BrokerConfig>,
     controller_silence_max: Duration,
     /// Logs that no process has.
@@ -173,16 +226,27 @@ pub struct Broker {
     /// Disk replacements so far.
     replacements: u32,
     early_roles: bool,
+    /// With real storage.
+    pub machine: Option<Machine>,
+    /// When its drive last stopped being full.
+    pub space_freed_at: Option<MonotonicTime>,
 }
 
 impl Broker {
     /// A broker that never ran.
-    pub fn new(id: BrokerId, options: &Options, archive: &Archive) -> Broker {
+    pub fn new(
+        id: BrokerId,
+        options: &Options,
+        storage: Option<&StorageRun>,
+        archive: &Archive,
+    ) -> Broker {
         let listen = Address::Broker(id).socket();
         let rack = options.broker.replication.has_store().then(|| format!("az{id}"));
-        let config = BrokerConfig { node_id: id, listen, rack, ..options.broker.clone() };
+        let config = Arc::new(BrokerConfig { node_id: id, listen, rack, ..options.broker.clone() });
         Broker {
-            config: Arc::new(config),
+            machine: storage.map(|run| Machine::new(config.clone(), run, archive.clone())),
+            space_freed_at: None,
+            config,
             controller_silence_max: options.controller_silence_max,
             disks: BTreeMap::new(),
             mark: None,
@@ -211,7 +275,7 @@ impl Broker {
 
     /// Whether its logs are durable only once they are synced.
     pub fn is_synced(&self) -> bool {
-        self.config.log.durability == DurabilityMode::Fsync
+        self.config.log.durability.is_synced()
     }
 
     /// A loop that runs, if its process is still the one at hand.
@@ -245,7 +309,9 @@ impl Broker {
     }
 
     /// Starts a process: it takes the mark away first. Each of its loops is then to be started.
-    pub fn start(&mut self) {
+    pub fn start(&mut self) -> Result<(), StorageError> {
+        let stored = self.machine.as_mut().map(|machine| machine.start(self.mark.is_some()));
+        let mut stored = stored.transpose()?.into_iter().flatten();
         self.starts += 1;
         let mut disks = std::mem::take(&mut self.disks);
         let mark = self.mark.take();
@@ -259,6 +325,7 @@ impl Broker {
             disks = others;
             let place = SimPlace {
                 archive: self.archive.clone(),
+                stored: stored.next(),
                 ..SimPlace::new(self.config.clone(), own)
             };
             let id = ShardId(u8::try_from(shard).unwrap_or(u8::MAX));
@@ -268,6 +335,7 @@ impl Broker {
         if self.early_roles {
             self.shards.iter_mut().for_each(Host::take_roles_early);
         }
+        Ok(())
     }
 
     fn link(&self, previous_epoch: Option<BrokerEpoch>) -> ControllerLink {
@@ -288,6 +356,7 @@ impl Broker {
     /// Gives a broker that is down an empty disk.
     pub fn replace_disk(&mut self) {
         self.disks.clear();
+        self.machine.iter_mut().for_each(Machine::erase);
         self.mark = None;
         self.replacements += 1;
     }
@@ -295,7 +364,9 @@ impl Broker {
     /// The partitions of which the running process has a log, open or not.
     pub fn stored(&self) -> impl Iterator<Item = TopicPartition> {
         let open = self.shards.iter().flat_map(Host::replicas).map(|(id, ..)| id);
-        open.chain(self.shards.iter().flat_map(|host| host.place().disks.keys().copied()))
+        let models = self.shards.iter().filter(|_| self.machine.is_none());
+        let unopened = models.flat_map(|host| host.place().disks.keys().copied());
+        open.chain(unopened).chain(self.machine.iter().flat_map(Machine::stored))
     }
 
     /// How the process wants to end by itself, if it does.
@@ -309,19 +380,26 @@ impl Broker {
         self.mark.is_some()
     }
 
-    /// Ends the process without warning. The logs keep what the operating system had.
-    pub fn kill(&mut self) {
+    /// Ends the process. Returns the number of batches that its logs lose.
+    pub fn end_process(&mut self, end: End, random: &mut Random) -> usize {
+        let was_up = self.is_up();
         for host in self.shards.drain(..) {
             let (place, logs) = host.dismantle();
             self.mark = self.mark.or(place.mark);
             self.disks.extend(place.disks);
             self.disks.extend(logs.into_iter().map(|(id, log)| (id, log.into_disk())));
         }
+        let end = if end == End::Clean && !self.has_mark() { End::Killed } else { end };
+        match &mut self.machine {
+            Some(machine) if was_up => machine.end(end, &mut self.disks),
+            None if end == End::PowerLoss => self.lose_unflushed(random),
+            _ => 0,
+        }
     }
 
     /// Power fails: of what was not flushed in each log only the first batches are left. Gives how many
     /// are lost.
-    pub fn lose_unflushed(&mut self, random: &mut Random) -> usize {
+    fn lose_unflushed(&mut self, random: &mut Random) -> usize {
         let lost = self.disks.values_mut().map(|disk| {
             let unflushed = disk.unflushed_count();
             let kept = if random.chance(300) { 0 } else { random.below(unflushed + 1) };

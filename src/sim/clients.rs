@@ -5,6 +5,7 @@
 
 mod idempotent;
 mod messages;
+mod payloads;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -13,6 +14,7 @@ use bytes::Bytes;
 
 use self::idempotent::Idempotent;
 use self::messages::{fetch_request, latest_request, produce_request};
+pub use self::payloads::{Payloads, name_of};
 use super::broker::Broker;
 use super::disk;
 use super::io::{Address, SimIo};
@@ -72,6 +74,8 @@ pub struct Clients {
     pub acknowledged: u64,
     /// Batches of idempotent producers that were acknowledged.
     pub idempotent: u64,
+    /// Record values that hold batches.
+    pub forged: u64,
 }
 
 /// The connection to a broker.
@@ -167,14 +171,15 @@ impl Clients {
             archive,
             acknowledged: 0,
             idempotent: 0,
+            forged: 0,
         }
     }
 
     /// New clients for a new topic, with the counts so far.
     pub fn start_over(&mut self, partitions: impl Iterator<Item = TopicPartition>) {
-        let Clients { records, acknowledged, idempotent, .. } = *self;
+        let Clients { records, acknowledged, idempotent, forged, .. } = *self;
         let new = Clients::new(self.options, partitions, self.archive.clone());
-        *self = Clients { records, acknowledged, idempotent, ..new };
+        *self = Clients { records, acknowledged, idempotent, forged, ..new };
     }
 
     /// Everything below this has been read from `partition`.
@@ -245,7 +250,7 @@ impl Clients {
         if self.connected(io, leader).is_none() {
             return;
         }
-        let number = self.start_batch(acks, record_count);
+        let number = self.start_batch(io.now(), partition, acks, record_count);
         let batch = self.builder.finish();
         self.send(io, leader, Sent { partition, number, acks, producer: None }, batch);
     }
@@ -418,24 +423,4 @@ impl Clients {
             || shards.all(|host| host.metadata().partition(partition).is_some());
         is_current.then_some((leader, epoch))
     }
-
-    /// Begins a batch of so many records; gives the number of the first, which names it in the whole
-    /// run.
-    fn start_batch(&mut self, acks: Acks, record_count: usize) -> u64 {
-        let number = self.records + 1;
-        self.builder.start(0);
-        for _ in 0..record_count {
-            self.records += 1;
-            let value = self.records * 2 + u64::from(acks == Acks::All);
-            self.builder.push(0, None, &value.to_be_bytes());
-        }
-        number
-    }
-}
-
-/// The name of a batch, if it was sent with `acks=all`.
-pub fn name_of(batch: &[u8]) -> Option<u64> {
-    let first = record::records(batch).ok()?.next()?.ok()?;
-    let value = u64::from_be_bytes(first.value?.try_into().ok()?);
-    (value % 2 == 1).then_some(value / 2)
 }

@@ -2,14 +2,18 @@
 //! not simulated: what is committed survives every restart, what is not is gone. Requests and answers
 //! are the frames of the controller's own shell (`host::controller_api`).
 
+mod snapshot;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
 
+use self::snapshot::Snapshot;
 use super::invariants::Cause;
 use super::io::SimIo;
+use super::stats::Stats;
 use crate::engine::{ConnectionId, Event, Io};
 use crate::host::controller_api::{self, Asked, not_controller, replica_logs};
 use crate::protocol::controller::{
@@ -30,6 +34,7 @@ pub struct Controllers {
     machine: Controller,
     log: Vec<Record>,
     committed_end: Offset,
+    snapshot: Snapshot,
     /// The voter that is active.
     active: u8,
     /// Starts of the machine: what was under way in an earlier one is gone.
@@ -97,6 +102,7 @@ impl Controllers {
             settings,
             log: Vec::new(),
             committed_end: Offset::ZERO,
+            snapshot: Snapshot::default(),
             active: 0,
             life: 0,
             served: BTreeMap::new(),
@@ -135,11 +141,7 @@ impl Controllers {
     /// whoever waits is told to look for the active controller.
     pub fn take_over(&mut self, voter: u8, out: &mut Outbox<'_>) {
         self.log.truncate(index(self.committed_end));
-        let mut metadata = ClusterMetadata::default();
-        for (offset, record) in (0..).map(Offset).zip(&self.log) {
-            let applied = metadata.apply(offset, record);
-            assert!(applied.is_ok(), "the committed metadata log does not apply: {applied:?}");
-        }
+        let metadata = self.committed_metadata();
         let (settings, end) = (self.settings.clone(), self.committed_end);
         let mut outputs = Vec::new();
         self.machine = Controller::start(settings, metadata, end, out.io.now(), &mut outputs);
@@ -151,6 +153,25 @@ impl Controllers {
         }
         self.look_at_all_parked(out);
         self.carry_out(outputs, out);
+    }
+
+    fn committed_metadata(&self) -> ClusterMetadata {
+        let mut metadata = ClusterMetadata::default();
+        for (offset, record) in (0..).map(Offset).zip(&self.log[..index(self.committed_end)]) {
+            let applied = metadata.apply(offset, record);
+            assert!(applied.is_ok(), "the committed metadata log does not apply: {applied:?}");
+        }
+        metadata
+    }
+
+    /// From now on brokers get what is committed only as a snapshot.
+    pub fn take_snapshot(&mut self) {
+        self.snapshot.take(&self.committed_metadata());
+    }
+
+    /// Counts so far.
+    pub fn stats(&self) -> Stats {
+        self.snapshot.stats.clone()
     }
 
     /// A voter's process is gone, with its connections.
@@ -252,11 +273,17 @@ impl Controllers {
         let news =
             news.map(|news| if self.splits_fetches { before_registration(news) } else { news });
         let batch = |news| wire::encode_metadata_batch(news, from, LeaderEpoch(0), 0);
+        let records = match is_active {
+            true => {
+                self.snapshot.fetch(from).unwrap_or_else(|| Ok(Vec::from_iter(news.map(batch))))
+            }
+            false => Err(ErrorCode::NotLeaderOrFollower),
+        };
         let partition = FetchPartitionResponse {
-            error: if is_active { ErrorCode::None } else { ErrorCode::NotLeaderOrFollower },
+            error: records.as_ref().err().copied().unwrap_or(ErrorCode::None),
             high_watermark: Some(self.committed_end),
             log_start_offset: Some(Offset::ZERO),
-            records: news.map(batch).into_iter().collect(),
+            records: records.unwrap_or_default(),
             ..FetchPartitionResponse::empty(asked.partition)
         };
         let topic = fetch.topics[0].topic.clone();

@@ -111,6 +111,11 @@ impl Disk {
         self.flushed_count = self.flushed_count.max(self.count_below(end));
     }
 
+    /// Only what lies below `end` is sure to survive.
+    pub(super) fn set_flushed_end(&mut self, end: Offset) {
+        self.flushed_count = self.count_below(end);
+    }
+
     /// Power fails: of the batches that are not flushed only the first `kept` are left.
     pub fn lose_unflushed(&mut self, kept: usize) {
         let kept = (self.flushed_count + kept).min(self.batches.len());

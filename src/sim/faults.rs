@@ -45,6 +45,12 @@ pub enum Fault {
     ReadError,
     /// The next AlterPartition request arrives long after its sender has lost the connection.
     LateAlterPartition,
+    /// Real storage: a broker's drive has no space for a while.
+    DiskFull,
+    /// Real storage: power fails between two syncs of the next background task.
+    PowerFailureInTask,
+    /// The controllers replace the committed metadata log by a snapshot.
+    MetadataSnapshot,
 }
 
 /// Cuts of links.

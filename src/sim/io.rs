@@ -3,12 +3,15 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::ControlFlow;
 use std::os::fd::OwnedFd;
 
 use bytes::Bytes;
 
+use super::stored::LoopFiles;
 use crate::engine::tls::Tls;
 use crate::engine::{ConnectionId, FileId, Io, OperationId, Waker, Write};
+use crate::storage::simulated::Transfer;
 use crate::types::{BrokerId, MonotonicTime};
 
 /// A node's address, whatever process runs there.
@@ -46,7 +49,7 @@ impl Address {
 
 /// What the world has to do.
 #[derive(Debug)]
-pub enum Action {
+pub(crate) enum Action {
     /// Begin a connection; this end of it has this id.
     Connect(ConnectionId, SocketAddr),
     /// Send a frame.
@@ -57,6 +60,8 @@ pub enum Action {
     Write(OperationId),
     /// A read will be done.
     Read(OperationId),
+    /// An operation on a real file will be done.
+    Transfer(Transfer),
 }
 
 /// See the module.
@@ -66,13 +71,19 @@ pub struct SimIo<'a> {
     /// Connections so far, in the whole run.
     opened: &'a mut u64,
     /// Noted, in order.
-    pub actions: Vec<Action>,
+    pub(crate) actions: Vec<Action>,
+    /// Of a loop with real logs.
+    pub(crate) files: Option<LoopFiles>,
 }
 
 impl<'a> SimIo<'a> {
     /// For a step at `now`.
     pub fn new(now: MonotonicTime, opened: &'a mut u64) -> SimIo<'a> {
-        SimIo { now, opened, actions: Vec::new() }
+        SimIo { now, opened, actions: Vec::new(), files: None }
+    }
+
+    fn loop_files(&self) -> &LoopFiles {
+        self.files.as_ref().expect("only real logs have files and background jobs")
     }
 }
 
@@ -112,22 +123,35 @@ impl Io for SimIo<'_> {
         self.actions.push(Action::Close(connection));
     }
 
-    fn register_file(&mut self, _: OwnedFd, _: bool) -> FileId {
-        unreachable!("simulated logs have no files")
+    fn register_file(&mut self, file: OwnedFd, direct: bool) -> FileId {
+        self.loop_files().files.borrow_mut().register(file, direct)
     }
 
-    fn close_file(&mut self, _: FileId) {}
+    fn close_file(&mut self, file: FileId) {
+        self.loop_files().files.borrow_mut().close(file);
+    }
 
     fn submit_write(&mut self, write: Write) -> Option<io::Result<()>> {
-        self.actions.push(Action::Write(write.operation));
+        self.actions.push(match &self.files {
+            None => Action::Write(write.operation),
+            Some(LoopFiles { files, .. }) => match files.borrow_mut().submit_write(write) {
+                ControlFlow::Break(result) => return Some(result),
+                ControlFlow::Continue(transfer) => Action::Transfer(transfer),
+            },
+        });
         None
     }
 
-    fn submit_read(&mut self, operation: OperationId, _: FileId, _: u64, _: usize) {
-        self.actions.push(Action::Read(operation));
+    fn submit_read(&mut self, operation: OperationId, file: FileId, at: u64, length: usize) {
+        self.actions.push(match &self.files {
+            None => Action::Read(operation),
+            Some(LoopFiles { files, .. }) => {
+                Action::Transfer(files.borrow_mut().submit_read(operation, file, at, length))
+            }
+        });
     }
 
     fn waker(&self) -> Waker {
-        unreachable!("a simulated node has no threads")
+        self.loop_files().waker.clone()
     }
 }

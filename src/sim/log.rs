@@ -1,4 +1,4 @@
-//! A replica's log as a simulated broker has it open: a [`Disk`] behind the operations that
+//! The model of a replica's log: a [`Disk`] behind the operations that
 //! `storage` has. Flushes and old records take their time, as operations of the event loop.
 
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ const SEGMENT_BATCHES: usize = 5;
 
 /// See the module.
 #[derive(Debug)]
-pub struct SimLog {
+pub struct ModelLog {
     disk: Disk,
     /// Counts batches where the real log counts bytes.
     config: LogConfig,
@@ -40,14 +40,14 @@ pub struct SimLog {
     archive: Archive,
 }
 
-impl SimLog {
+impl ModelLog {
     /// What a process finds on the disk. With synced logs, what it finds is synced before it counts.
     pub fn open(
         id: TopicPartition,
         mut disk: Disk,
         config: &LogConfig,
         archive: Archive,
-    ) -> SimLog {
+    ) -> ModelLog {
         if config.durability == DurabilityMode::Fsync {
             disk.flush(disk.end());
         }
@@ -61,7 +61,7 @@ impl SimLog {
         // As in the real log, the epoch that covers the start is the oldest one kept.
         let begun = contents.epochs.partition_point(|(_, first)| *first <= start);
         contents.epochs.drain(..begun.saturating_sub(1));
-        SimLog {
+        ModelLog {
             disk,
             config: *config,
             durable_offset,
@@ -108,7 +108,7 @@ impl SimLog {
     }
 }
 
-impl Log for SimLog {
+impl Log for ModelLog {
     /// What is wanted, and the cuts before.
     type DiskRead = (Wanted, u64);
 

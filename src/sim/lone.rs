@@ -40,7 +40,11 @@ pub struct Meeting {
 }
 
 /// See the module.
-pub struct LoneBroker {
+#[non_exhaustive]
+pub struct LoneBroker {}
+
+/// The broker, while it has its client.
+struct Session {
     host: Host<SimPlace>,
     now: MonotonicTime,
     opened: u64,
@@ -53,7 +57,7 @@ impl LoneBroker {
         let log = LogConfig::plain();
         let config = Arc::new(BrokerConfig { node_id: OWN, log, ..BrokerConfig::plain() });
         let place = SimPlace::new(config.clone(), Default::default());
-        let mut broker = LoneBroker {
+        let mut broker = Session {
             host: Host::new(ShardId::FIRST, config, ClockId(0), place, None),
             now: MonotonicTime(1_000_000_000),
             opened: 0,
@@ -66,7 +70,9 @@ impl LoneBroker {
         broker.take(Event::Deadline);
         broker.meeting
     }
+}
 
+impl Session {
     /// What a controller would have told it: it leads everything.
     fn lead(&mut self) {
         let mut records = vec![Record::RegisterBroker(registration())];
@@ -126,6 +132,7 @@ impl LoneBroker {
                     Action::Read(operation) => {
                         events.push_back(Event::Read { operation, result: Ok(BytesMut::new()) });
                     }
+                    Action::Transfer(_) => unreachable!("model logs have no files"),
                     Action::Connect(connection, _) => {
                         let reason = CloseReason::Orderly;
                         events.push_back(Event::Closed { connection, reason });

@@ -4,7 +4,7 @@
 //! [`invariants`] look; in the end faults stop and the cluster must heal.
 //!
 //! Rules and shell are the product's own; what is made here is what they are given: logs (`log` on
-//! `disk`), an event loop (`io`), a network (`agenda`).
+//! `disk`, or the real ones of `stored`), an event loop (`io`), a network (`agenda`).
 //!
 //! In reading order: `options`, `world`, `agenda`, `cluster`, `broker`, `controller`, `io`,
 //! `log`, `disk`, `faults`, `operator`, `clients`, `witness`, `history`, `invariants`, `overheard`.
@@ -31,8 +31,12 @@ mod options;
 mod overheard;
 mod queue;
 mod random;
+mod replica_log;
 mod retention;
+mod scenarios;
+mod simulation;
 mod stats;
+mod stored;
 mod trace;
 mod witness;
 mod world;
@@ -48,10 +52,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 pub use options::{Options, Profile};
+pub(crate) use simulation::Simulation;
 pub use stats::Stats;
 
 use invariants::Violation;
 use random::Streams;
+use stored::StorageRun;
 use trace::Trace;
 use world::World;
 
@@ -74,14 +80,7 @@ pub struct Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Failure { seed, profile, only, event, invariant, what } = self;
-        writeln!(f, "{invariant} is broken at event {event}: {what}")?;
-        write!(
-            f,
-            "replay: cargo run --release -- simulate --seed {seed} --profile {}",
-            profile.name()
-        )?;
-        only.iter().try_for_each(|only| write!(f, " --only {only}"))
+        f.write_str(&Simulation::from(self.profile).describe(self))
     }
 }
 
@@ -101,13 +100,17 @@ pub struct Replay {
 /// # Errors
 /// What the run found.
 pub fn run_seed(seed: u64, profile: Profile) -> Result<Stats, Failure> {
-    run(seed, profile, None, &mut Trace::default())
+    run(seed, profile.into(), None, &mut Trace::default())
 }
 
 /// Runs one seed and keeps its trace; with `only`, looks at that property alone.
 pub fn replay(seed: u64, profile: Profile, only: Option<&str>) -> Replay {
+    replay_simulation(seed, profile.into(), only)
+}
+
+pub(crate) fn replay_simulation(seed: u64, simulation: Simulation, only: Option<&str>) -> Replay {
     let mut trace = Trace::recording();
-    let result = run(seed, profile, only, &mut trace);
+    let result = run(seed, simulation, only, &mut trace);
     Replay { trace: trace.into_lines(), result }
 }
 
@@ -121,6 +124,14 @@ pub fn run_seeds(
     profile: Profile,
     progress: impl Fn(u64) + Sync,
 ) -> Result<Stats, Failure> {
+    run_simulation(seeds, profile.into(), progress)
+}
+
+pub(crate) fn run_simulation(
+    seeds: Range<u64>,
+    simulation: Simulation,
+    progress: impl Fn(u64) + Sync,
+) -> Result<Stats, Failure> {
     let next = AtomicU64::new(seeds.start);
     let end = AtomicU64::new(seeds.end);
     let work = || {
@@ -131,7 +142,7 @@ pub fn run_seeds(
             if seed >= end.load(Ordering::Relaxed) {
                 return Ok(total);
             }
-            match run_seed(seed, profile) {
+            match run(seed, simulation, None, &mut Trace::default()) {
                 Ok(stats) => total = total.plus(stats),
                 Err(failure) => {
                     end.fetch_min(seed, Ordering::Relaxed);
@@ -164,14 +175,14 @@ fn core_count() -> usize {
 /// what settings that promise nothing may cost.
 pub fn find(mut seeds: Range<u64>, profile: Profile, invariant: &str) -> Option<Failure> {
     seeds.find_map(|seed| {
-        let failure = run(seed, profile, Some(invariant), &mut Trace::default()).err();
+        let failure = run(seed, profile.into(), Some(invariant), &mut Trace::default()).err();
         failure.filter(|failure| failure.invariant == invariant)
     })
 }
 
 fn run(
     seed: u64,
-    profile: Profile,
+    Simulation { profile, has_storage }: Simulation,
     only: Option<&str>,
     trace: &mut Trace,
 ) -> Result<Stats, Failure> {
@@ -180,8 +191,12 @@ fn run(
         if profile == Profile::Groups {
             return groups::run(random, trace);
         }
-        let options = Options::draw(&mut random.options, profile);
-        let mut world = World::new(options, random, only, trace);
+        let mut options = Options::draw(&mut random.options, profile);
+        let storage = has_storage.then(|| StorageRun::draw(&mut random.options, &mut options));
+        if !has_storage {
+            scenarios::steer(seed, profile, &mut options);
+        }
+        let mut world = World::new(options, storage, random, only, trace);
         world.run().map(|()| world.stats())
     }));
     let outcome = outcome.unwrap_or_else(|panic| {

@@ -58,7 +58,7 @@ pub fn choose(random: &mut Random, options: &Options, metadata: &ClusterMetadata
     if metadata.feature(ELR_FEATURE) < 2 || !options.controller.unclean_recovery_manager {
         return ElectionKind::Unclean;
     }
-    match random.below(4) {
+    match if options.faults.designates { 3 } else { random.below(4) } {
         0 => ElectionKind::Unclean,
         1 => ElectionKind::LongestLogBalanced,
         2 => ElectionKind::LongestLogProactive,

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::clients::Payloads;
 use super::faults::{CHANGES, CUTS, Fault};
 use super::invariants::Promises;
 use super::io::Address;
@@ -140,6 +141,8 @@ pub struct FaultOptions {
     pub unclean_limit: usize,
     /// Brokers take roles before their own registration is applied.
     pub early_roles: bool,
+    /// An operator who has to elect leaders names them.
+    pub designates: bool,
 }
 
 impl FaultOptions {
@@ -148,7 +151,7 @@ impl FaultOptions {
         self.weights.get(&fault).is_some_and(|&weight| weight > 0)
     }
 
-    fn weigh(&mut self, faults: &[Fault], weight: usize) {
+    pub(super) fn weigh(&mut self, faults: &[Fault], weight: usize) {
         self.weights.extend(faults.iter().map(|&fault| (fault, weight)));
     }
 }
@@ -170,6 +173,8 @@ pub struct ClientOptions {
     pub retry_pause_max: Duration,
     /// How much of what they write is kept.
     pub retention: Limits,
+    /// Without them a record is only its number.
+    pub payloads: Option<Payloads>,
 }
 
 const MS: fn(u64) -> Duration = Duration::from_millis;
@@ -213,13 +218,7 @@ impl Options {
             duration: random.between(MS(3_000), MS(8_000)),
         };
         options.bend(random, profile);
-        options.promises.elr_outlives_min_isr = options.has_quirks_of(Compat::Kafka42);
-        // A leader elected uncleanly holds whatever anybody eligible held: it is the last leader
-        // (level 1), or has the best of their logs.
-        options.promises.lossless = options.broker.log.durability == DurabilityMode::Fsync
-            && (options.controller.elr_level == 1 || options.inspects_logs())
-            && options.promises.kip966
-            && !CHANGES.iter().any(|&change| options.faults.has(change));
+        options.derive_promises();
         // Last, so that what is drawn before stays as it was.
         options.clients.idempotent_producers = random.pick(&[0, 1, 3]);
         options.clients.retry_pause_max = random.between(MS(5), MS(40));
@@ -237,6 +236,17 @@ impl Options {
             options.clients.retention = Limits::draw(random);
         }
         options
+    }
+
+    /// Sets the promises that follow from the other options.
+    pub(super) fn derive_promises(&mut self) {
+        self.promises.elr_outlives_min_isr = self.has_quirks_of(Compat::Kafka42);
+        // A leader elected uncleanly holds whatever anybody eligible held: it is the last leader
+        // (level 1), or has the best of their logs.
+        self.promises.lossless = self.broker.log.durability.is_synced()
+            && (self.controller.elr_level == 1 || self.inspects_logs())
+            && self.promises.kip966
+            && !CHANGES.iter().any(|&change| self.faults.has(change));
     }
 
     /// Disks, topics, damaged logs and connections are replaced, each in some of the runs.
@@ -389,7 +399,15 @@ fn fault_options(random: &mut Random, unclean_limit: usize) -> FaultOptions {
     }
     let pause_max = random.between(MS(100), MS(900));
     let outage_max = random.between(MS(100), MS(2_000));
-    FaultOptions { weights, pause_max, level_min: 1, outage_max, unclean_limit, early_roles: false }
+    FaultOptions {
+        weights,
+        pause_max,
+        level_min: 1,
+        outage_max,
+        unclean_limit,
+        early_roles: false,
+        designates: false,
+    }
 }
 
 fn client_options(random: &mut Random) -> ClientOptions {
@@ -401,5 +419,6 @@ fn client_options(random: &mut Random) -> ClientOptions {
         idempotent_producers: 0,
         retry_pause_max: Duration::ZERO,
         retention: Limits::default(),
+        payloads: None,
     }
 }

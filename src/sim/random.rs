@@ -47,6 +47,11 @@ impl Streams {
 }
 
 impl Random {
+    /// A stream outside those of a run.
+    pub fn of(seed: u64) -> Random {
+        Random(ChaCha8Rng::seed_from_u64(seed))
+    }
+
     /// Uniform in `0..bound`; 0 for a bound of 0.
     pub fn below(&mut self, bound: usize) -> usize {
         if bound == 0 { 0 } else { self.0.random_range(0..bound) }

@@ -8,14 +8,13 @@
 //! | `log_start_follows_machine` | a log starts where its machine says, as far as it is durable |
 //! | `retention_bounds_logs` | at peace no replica has a segment that the topic's limits let go |
 
-#![allow(clippy::disallowed_types, reason = "never contended: keeps `LoneBroker` Send and Sync")]
-
+use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::rc::Rc;
 
 use super::disk::Disk;
-use super::log::SimLog;
 use super::random::Random;
+use super::replica_log::SimLog;
 use crate::host::Log;
 use crate::types::{Offset, TopicPartition};
 
@@ -38,8 +37,9 @@ impl Limits {
     }
 
     /// Whether a log that has been idle for long keeps no more than it should; without limits, all.
-    pub fn are_met(self, log: &SimLog) -> bool {
-        let segments = log.segments();
+    pub(super) fn are_met(self, log: &SimLog) -> bool {
+        let mut segments = log.segments();
+        segments.retain(|it| it.end_offset > it.base_offset.max(log.log_start_offset()));
         let without_oldest: u64 = segments.iter().skip(1).map(|segment| segment.bytes).sum();
         match (self.ms, self.bytes) {
             (Some(_), _) | (_, Some(0)) => segments.is_empty(),
@@ -51,11 +51,11 @@ impl Limits {
 
 /// Of each partition, a log with all that has expired anywhere. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct Archive(Arc<Mutex<BTreeMap<TopicPartition, Disk>>>);
+pub struct Archive(Rc<RefCell<BTreeMap<TopicPartition, Disk>>>);
 
 impl Archive {
-    fn disks(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, Disk>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn disks(&self) -> RefMut<'_, BTreeMap<TopicPartition, Disk>> {
+        self.0.borrow_mut()
     }
 
     /// What `disk` holds before `start` has expired.

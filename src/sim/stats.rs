@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use super::{Profile, Simulation};
+
 /// Counts of one run, or of many, by what they count.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stats(BTreeMap<&'static str, u64>);
@@ -11,6 +13,17 @@ impl Stats {
     /// It happened so many times more.
     pub fn add(&mut self, what: &'static str, count: u64) {
         *self.0.entry(what).or_default() += count;
+    }
+
+    /// How often it happened.
+    pub fn count(&self, what: &str) -> u64 {
+        self.0.get(what).copied().unwrap_or(0)
+    }
+
+    /// The rare scenarios that so many consecutive `seeds` of `profile` must reach, and that these
+    /// counts lack. Fewer than 300 seeds need not reach any.
+    pub fn unreached(&self, profile: Profile, seeds: u64) -> Vec<&'static str> {
+        Simulation::from(profile).unreached(seeds, self)
     }
 
     /// Both together.

@@ -16,6 +16,7 @@ use super::invariants::{
 };
 use super::io::Action;
 use super::overheard::Overheard;
+use super::scenarios;
 use super::stats::Stats;
 use crate::engine::ConnectionId;
 use crate::host::Log;
@@ -43,6 +44,9 @@ pub struct Witness<'t> {
     pub forgotten_batches: BTreeSet<u64>,
     /// Where logs were restarted.
     restarts: BTreeSet<(BrokerId, TopicPartition, Offset)>,
+    /// The epoch in which each replica led at its last step.
+    led: BTreeMap<(BrokerId, TopicPartition), LeaderEpoch>,
+    skipped_epochs: u64,
 }
 
 /// All that can make one present of a partition another.
@@ -81,6 +85,8 @@ impl<'t> Witness<'t> {
             forgot_producers: BTreeSet::new(),
             forgotten_batches: BTreeSet::new(),
             restarts: BTreeSet::new(),
+            led: BTreeMap::new(),
+            skipped_epochs: 0,
         }
     }
 
@@ -110,8 +116,9 @@ impl<'t> Witness<'t> {
             let lost = "partitions with more lost than is promised to survive";
             stats.add(lost, history.is_excused.into());
         }
-        stats.add("logs restarted behind expired records", self.restarts.len() as u64);
-        stats.add("unclean elections", self.unclean_epochs.len() as u64);
+        stats.add(scenarios::LOG_RESTARTED, self.restarts.len() as u64);
+        stats.add(scenarios::SKIPPED_EPOCH, self.skipped_epochs);
+        stats.add(scenarios::UNCLEAN_ELECTION, self.unclean_epochs.len() as u64);
         stats
     }
 
@@ -191,21 +198,28 @@ impl<'t> Witness<'t> {
         self.look_at_logs(broker)
     }
 
-    /// See [`History::commit`].
-    pub fn saw_commit(&mut self, id: TopicPartition, high_watermark: Offset, disk: &Disk) {
-        if let Some(history) = self.histories.get_mut(&id) {
+    /// See [`History::commit`]. Returns whether anything is newly committed.
+    pub fn saw_commit(&mut self, id: TopicPartition, high_watermark: Offset, disk: &Disk) -> bool {
+        self.histories.get_mut(&id).is_some_and(|history| {
+            let before = history.committed_end();
             history.commit(high_watermark, disk);
-        }
+            history.committed_end() > before
+        })
     }
 
     /// Ends of logs are as their machines have them; and new batches that a leader on this broker
     /// appended.
     fn look_at_logs(&mut self, broker: &Broker) -> Result<(), Violation> {
         for (&id, history) in &mut self.histories {
+            let led = self.led.remove(&(broker.id(), id));
             let Some((machine, log)) = broker.replica(id) else {
                 self.seen_ends.remove(&(broker.id(), id));
                 continue;
             };
+            if let Some(epoch) = machine.leader_epoch().filter(|_| machine.is_leader()) {
+                self.skipped_epochs += u64::from(led.is_some_and(|led| epoch.0 > led.0 + 1));
+                self.led.insert((broker.id(), id), epoch);
+            }
             let disk = log.disk();
             let (own, stored) = (machine.log_end_offset(), disk.end());
             expect(own == stored, "log_follows_machine", || {

@@ -54,6 +54,7 @@ mod scan;
 mod segment;
 mod segments;
 mod shard;
+pub(crate) mod simulated;
 mod stored;
 mod stored_files;
 mod submit;

@@ -13,7 +13,11 @@ fn run(profile: Profile) {
 
 fn run_first(seeds: u64, profile: Profile) {
     match sim::run_seeds(0..seeds, profile, |_| {}) {
-        Ok(stats) => report(&format!("{}, {seeds} seeds: {stats}", profile.name())),
+        Ok(stats) => {
+            report(&format!("{}, {seeds} seeds: {stats}", profile.name()));
+            let unreached = stats.unreached(profile, seeds);
+            assert!(unreached.is_empty(), "never reached: {unreached:?}");
+        }
         Err(failure) => panic!("{failure}"),
     }
 }
@@ -75,23 +79,6 @@ fn roles_taken_before_the_registration_move_the_high_watermark_back() {
 fn changes_of_settings_leave_eligible_members_behind_under_kafka() {
     let failure = sim::find(0..2000, Profile::ShippedSettings, "maximal_isr_covers_eligible");
     report(&failure.expect("no seed found the counterexample").to_string());
-}
-
-/// A broker that led epoch 1 reads in one piece that it leads epoch 3. Another one led between, and
-/// the followers cut their logs for it: what they held under epoch 1 must not count.
-#[test]
-fn a_skipped_leader_epoch_forgets_what_followers_held() {
-    sim::run_seed(9747, Profile::Kip966).unwrap_or_else(|failure| panic!("{failure}"));
-}
-
-/// What a calm cluster is given to heal must be enough for whatever a seed draws: thousands of records
-/// to be copied by fetches of 300 bytes, and an operator who names a leader after brokers have ceased
-/// to be replicas.
-#[test]
-fn a_cluster_that_can_heal_is_given_what_it_needs() {
-    for (seed, profile) in [(3358, Profile::Anything), (4211, Profile::Kip966)] {
-        sim::run_seed(seed, profile).unwrap_or_else(|failure| panic!("{failure}"));
-    }
 }
 
 /// A requested balanced recovery finds equal logs, and the one outside the ELR has since crashed.

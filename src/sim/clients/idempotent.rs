@@ -7,10 +7,11 @@ use bytes::Bytes;
 
 use super::messages::producer_id_request;
 use super::{Asked, Clients, Sent};
+use crate::engine::Io;
 use crate::sim::broker::Broker;
 use crate::sim::io::SimIo;
 use crate::sim::random::Random;
-use crate::types::{Acks, ErrorCode, ProducerEpoch, ProducerId, TopicPartition};
+use crate::types::{Acks, ErrorCode, MonotonicTime, ProducerEpoch, ProducerId, TopicPartition};
 
 /// Batches from the oldest that is not acknowledged on, as in Kafka: brokers remember no more.
 const OUTSTANDING_MAX: usize = 5;
@@ -138,7 +139,7 @@ impl Clients {
             return self.ask(io, leader, producer_id_request(), Asked::ProducerId(index));
         }
         if may_begin && random.chance(400) {
-            self.begin_sequenced(index, 1 + random.below(3));
+            self.begin_sequenced(io.now(), index, 1 + random.below(3));
         }
         let Some(Sequenced { number, bytes, .. }) = self.producers[index].again(random) else {
             return;
@@ -147,9 +148,10 @@ impl Clients {
         self.send(io, leader, sent, bytes);
     }
 
-    fn begin_sequenced(&mut self, index: usize, record_count: usize) {
+    fn begin_sequenced(&mut self, now: MonotonicTime, index: usize, record_count: usize) {
         let Some(place) = self.producers[index].begin(record_count as i32) else { return };
-        let number = self.start_batch(Acks::All, record_count);
+        let number =
+            self.start_batch(now, self.producers[index].partition, Acks::All, record_count);
         let bytes = self.builder.finish_sequenced(place.id, place.epoch, place.base_sequence);
         self.producers[index].begun(Sequenced { number, bytes, is_acknowledged: false });
     }

@@ -9,7 +9,8 @@ use crate::sim::agenda::Event;
 use crate::sim::broker::SimPlace;
 use crate::sim::invariants::Cause;
 use crate::sim::io::Address;
-use crate::sim::trace;
+use crate::sim::stored::End;
+use crate::sim::{scenarios, trace};
 use crate::types::BrokerId;
 
 impl World<'_> {
@@ -22,27 +23,43 @@ impl World<'_> {
         let Address::Broker(id) = node.address else { return Ok(()) };
         let Some(index) = self.cluster.index_of(id) else { return Ok(()) };
         let broker = &mut self.cluster.brokers[index];
+        let _mounted = broker.machine.as_ref().map(|machine| machine.drive().mount());
         let Some(host) = broker.running(node) else { return Ok(()) };
         host.place_mut().wall_ms = (self.agenda.now().0 / 1_000_000) as i64;
         let mut io = self.agenda.io();
+        io.files = host.place().stored.as_ref().map(|stored| stored.files.clone());
         act(host, &mut io);
+        let mut has_committed = false;
         // A leader may commit in the very step in which it closes its logs.
         host.on_batch_end_with(&mut io, |host| {
             for (id, machine, log) in host.replicas().filter(|(_, machine, _)| machine.is_leader())
             {
-                self.witness.saw_commit(id, machine.high_watermark(), log.disk());
+                has_committed |= self.witness.saw_commit(id, machine.high_watermark(), log.disk());
             }
         });
+        if has_committed && host.replicas().next().is_none() {
+            self.stats.add(scenarios::COMMIT_WHILE_STOPPING, 1);
+        }
         let actions = io.actions;
         let mail = std::mem::take(&mut host.place_mut().mail);
         let asked = std::mem::take(&mut host.place_mut().asked);
-        let deadline = host.deadline().filter(|_| !host.is_finished());
+        let storage = host.place().stored.as_ref().and_then(|stored| stored.storage.deadline());
+        let deadline = host.deadline().into_iter().chain(storage).min();
+        let deadline = deadline.filter(|_| !host.is_finished());
+        self.check_storage()?;
         let broker = &self.cluster.brokers[index];
+        // The log of a broker that has failed need not follow its machine. Nothing more leaves it.
+        if let (Some(_), Some(Err(HostError::Storage(error)))) = (&broker.machine, broker.end()) {
+            self.judge_storage_error(index, &format!("{error:?}"))?;
+            self.trace.detail(|| format!("broker {id} fails for lack of space"));
+            return self.end_uncleanly(index, false);
+        }
         self.witness.saw_step(broker, &actions, &self.agenda)?;
         if self.options.broker.replication.has_store() {
             self.store.saw_step(self.agenda.now(), broker, &actions, &self.agenda)?;
         }
         self.carry_out(node, actions);
+        self.schedule_background(index);
         self.agenda.post(&mut self.random.network, node, mail);
         for request in asked {
             self.trace.detail(|| trace::request(&request));
@@ -69,7 +86,7 @@ impl World<'_> {
             Some(Err(error)) => broken("log_follows_machine", format!("broker {id}: {error}")),
             Some(Ok(())) => {
                 self.trace.detail(|| format!("broker {id} stops cleanly"));
-                self.kill(index);
+                self.end_process(index, End::Clean);
                 if !self.cluster.brokers[index].has_mark() {
                     self.note_unclean_end(id);
                 }
@@ -79,11 +96,12 @@ impl World<'_> {
         }
     }
 
-    /// The process ends, and with it its connections.
-    pub(super) fn kill(&mut self, index: usize) {
+    /// The process ends, and with it its connections. Returns the number of batches lost.
+    pub(super) fn end_process(&mut self, index: usize, end: End) -> usize {
         let broker = &mut self.cluster.brokers[index];
-        broker.kill();
+        let lost_count = broker.end_process(end, &mut self.random.disk);
         self.agenda.end_process(&mut self.random.network, broker.node().address);
+        lost_count
     }
 
     /// Starts every broker that does not run.
@@ -95,12 +113,15 @@ impl World<'_> {
 
     pub(super) fn start_broker(&mut self, id: BrokerId) -> Outcome {
         let Some(index) = self.cluster.index_of(id) else { return Ok(()) };
-        let broker = &mut self.cluster.brokers[index];
-        if broker.is_up() {
+        if self.cluster.brokers[index].is_up() {
             return Ok(());
         }
         self.trace.event(self.agenda.now(), || format!("broker {id} starts"));
-        broker.start();
+        self.note_start(index);
+        let broker = &mut self.cluster.brokers[index];
+        if let Err(error) = broker.start() {
+            return self.start_failed(index, &error);
+        }
         let (first, count) = (broker.node(), broker.shards().count());
         (0..).take(count).try_for_each(|shard| {
             self.with_shard(Node { shard, ..first }, |host, io| host.start(io))

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 
+use super::disks::CALM_DELAY_MAX;
 use super::{Action, Address, Node, Outcome, World};
 use crate::engine::{CloseReason, ConnectionId, Event as NodeEvent};
 use crate::sim::agenda::{Event, Packet};
@@ -114,6 +115,11 @@ impl World<'_> {
                     let (result, completed) = (Ok(()), agenda.now().plus(delay));
                     let event = NodeEvent::Written { operation, result, completed };
                     agenda.add(delay, Event::Done(node, event));
+                }
+                Action::Transfer(transfer) => {
+                    let storage = self.storage.filter(|_| self.has_storm);
+                    let longest = storage.map_or(CALM_DELAY_MAX, |it| it.write_delay_max);
+                    agenda.add(random.disk.operation(longest), Event::Transfer(node, transfer));
                 }
                 Action::Read(operation) => {
                     let result = if self.has_storm && self.faults.fires(Fault::ReadError) {

@@ -8,6 +8,7 @@
 mod brokers;
 mod connections;
 mod controller;
+mod disks;
 mod outages;
 mod recovery;
 mod replacements;
@@ -27,7 +28,9 @@ use super::operator;
 use super::options::Options;
 use super::random::Streams;
 use super::retention::Archive;
+use super::scenarios;
 use super::stats::Stats;
+use super::stored::StorageRun;
 use super::trace::Trace;
 use super::witness::Witness;
 use crate::engine;
@@ -37,8 +40,10 @@ use crate::types::{BrokerId, MonotonicTime};
 const EVENTS_MAX: u64 = 400_000;
 
 /// See the module.
-pub struct World<'t> {
+pub(super) struct World<'t> {
     options: Options,
+    /// With real storage.
+    storage: Option<StorageRun>,
     random: Streams,
     agenda: Agenda,
     faults: Faults,
@@ -46,8 +51,9 @@ pub struct World<'t> {
     clients: Clients,
     witness: Witness<'t>,
     store: store::Buckets,
-    /// Faults and load.
     has_storm: bool,
+    has_load: bool,
+    has_reassigned: bool,
     stats: Stats,
     trace: &'t mut Trace,
 }
@@ -58,15 +64,17 @@ impl<'t> World<'t> {
     /// A cluster that starts now; with `only`, no other property is looked at.
     pub fn new(
         options: Options,
+        storage: Option<StorageRun>,
         random: Streams,
         only: Option<&'t str>,
         trace: &'t mut Trace,
     ) -> World<'t> {
         trace.event(MonotonicTime::ZERO, || format!("{options:?}"));
+        storage.iter().for_each(|storage| trace.detail(|| format!("{storage:?}")));
         let archive = Archive::default();
         let brokers = (1..)
             .take(options.broker_count)
-            .map(|id| Broker::new(BrokerId(id), &options, &archive));
+            .map(|id| Broker::new(BrokerId(id), &options, storage.as_ref(), &archive));
         let brokers = brokers.collect();
         let partitions = || operator::partitions(&options);
         World {
@@ -83,6 +91,9 @@ impl<'t> World<'t> {
             witness: Witness::new(partitions(), options.promises, only),
             store: store::Buckets::default(),
             has_storm: false,
+            has_load: false,
+            has_reassigned: false,
+            storage,
             stats: Stats::default(),
             trace,
             options,
@@ -100,7 +111,12 @@ impl<'t> World<'t> {
             stats.add("objects with an earlier leader's batches", self.store.stored_again);
             stats.add("objects in the slow tier", self.store.tiered());
         }
-        stats.plus(self.witness.stats())
+        if self.storage.is_some() {
+            stats.add(scenarios::FORGED_PAYLOAD, self.clients.forged);
+        }
+        let machines = self.cluster.brokers.iter().filter_map(|broker| broker.machine.as_ref());
+        let stats = machines.fold(stats, |stats, machine| stats.plus(machine.stats()));
+        stats.plus(self.witness.stats()).plus(self.cluster.controllers.stats())
     }
 
     /// The whole run: start, faults under load, then calm in which everything must heal.
@@ -121,16 +137,15 @@ impl<'t> World<'t> {
             let ids = world.witness.partitions();
             brokers.all(|broker| ids.iter().all(|&id| broker.replica(id).is_some()))
         })?;
-        self.has_storm = true;
+        (self.has_storm, self.has_load) = (true, true);
         self.agenda.add(Duration::ZERO, Event::Fault);
         let consumers = self.witness.partitions().into_iter().map(Call::Consume);
         for call in [Call::Produce, Call::Retry].into_iter().chain(consumers) {
             self.agenda.add(Duration::ZERO, Event::Client(call));
         }
-        let end = self.agenda.now().plus(self.options.duration);
-        while self.agenda.now() < end {
-            self.next_event()?;
-        }
+        self.comes_to(self.options.duration, |_| false)?;
+        self.has_load = false;
+        self.comes_to(self.storage.map_or(Duration::ZERO, |storage| storage.idle), |_| false)?;
         self.recover()
     }
 
@@ -170,7 +185,8 @@ impl<'t> World<'t> {
         expect(self.trace.events() <= EVENTS_MAX, "run_ends", || {
             format!("{EVENTS_MAX} events by {} ms", self.agenda.now().0 / 1_000_000)
         })?;
-        self.handle(event)
+        let handled = self.handle(event);
+        self.check_storage().and(handled)
     }
 
     fn handle(&mut self, event: Event) -> Outcome {
@@ -191,6 +207,12 @@ impl<'t> World<'t> {
                 self.trace.event(self.agenda.now(), || format!("{node}: {event:?}"));
                 self.tell(node, event)
             }
+            Event::Transfer(node, transfer) => self.complete(node, transfer),
+            Event::Job(node, number) => self.run_job(node, number),
+            Event::FreeSpace(id) => {
+                self.free_space(id);
+                Ok(())
+            }
             Event::StartBroker(id) => self.start_broker(id),
             Event::GiveUp(end) => {
                 self.agenda.give_up(&mut self.random.network, end);
@@ -208,7 +230,7 @@ impl<'t> World<'t> {
     }
 
     fn call(&mut self, call: Call) -> Outcome {
-        let calls = (call, self.has_storm);
+        let calls = (call, self.has_load);
         let pause = self
             .with_clients(|clients, io, random, brokers| clients.act(io, random, brokers, calls));
         pause.into_iter().for_each(|pause| self.agenda.add(pause, Event::Client(call)));

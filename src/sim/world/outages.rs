@@ -9,6 +9,7 @@ use crate::sim::faults::Fault;
 use crate::sim::invariants::Cause;
 use crate::sim::io::Address;
 use crate::sim::options::VOTERS;
+use crate::sim::stored::End;
 use crate::types::BrokerId;
 
 impl World<'_> {
@@ -20,9 +21,8 @@ impl World<'_> {
     /// The process ends without the mark; with a power failure some of what was not flushed goes.
     pub(super) fn end_uncleanly(&mut self, index: usize, power_fails: bool) -> Outcome {
         let id = self.cluster.brokers[index].id();
-        self.kill(index);
-        let (broker, random) = (&mut self.cluster.brokers[index], &mut self.random.disk);
-        let lost_count = if power_fails { broker.lose_unflushed(random) } else { 0 };
+        let end = if power_fails { End::PowerLoss } else { End::Killed };
+        let lost_count = self.end_process(index, end);
         self.trace.event(self.agenda.now(), || {
             format!("broker {id} ends uncleanly and loses {lost_count} batches")
         });
@@ -90,7 +90,17 @@ impl World<'_> {
             Fault::Reassignment => self.reassign(index),
             Fault::DiskReplacement => self.replace_disk(index),
             Fault::TopicRecreation => self.recreate_topic(),
-            Fault::ReadError | Fault::LateAlterPartition => {
+            Fault::DiskFull => {
+                self.fill_disk(index);
+                Ok(())
+            }
+            Fault::MetadataSnapshot => {
+                self.trace
+                    .event(self.agenda.now(), || "the controllers take a snapshot".to_owned());
+                self.cluster.controllers.take_snapshot();
+                Ok(())
+            }
+            Fault::ReadError | Fault::LateAlterPartition | Fault::PowerFailureInTask => {
                 self.faults.arm(fault);
                 Ok(())
             }
@@ -104,6 +114,7 @@ impl World<'_> {
         let chosen = self.cluster.brokers.iter().cycle().skip(first).take(replica_count);
         let target: Vec<BrokerId> = chosen.map(Broker::id).collect();
         self.trace.event(self.agenda.now(), || format!("the operator reassigns to {target:?}"));
+        self.has_reassigned = true;
         for id in self.witness.partitions() {
             self.administer(operator::reassign(id.partition, target.clone()))?;
         }

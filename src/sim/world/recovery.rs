@@ -6,6 +6,8 @@
 use std::time::Duration;
 
 use super::{Outcome, Violation, World, expect, not_in_time, operator};
+use crate::protocol::controller::ElectionKind;
+use crate::sim::scenarios;
 use crate::types::{Acks, TopicPartition};
 
 /// Time the cluster has to heal by itself: sessions expire, brokers register, followers catch up.
@@ -29,12 +31,18 @@ impl World<'_> {
         self.agenda.calm(&mut self.random.network);
         self.clients.calm();
         self.trace.event(self.agenda.now(), || "faults and load stop".to_owned());
+        for index in 0..self.cluster.brokers.len() {
+            self.free_space(self.cluster.brokers[index].id());
+        }
         self.start_brokers();
         if !self.heals()? {
             self.elect_uncleanly_where_leaderless()?;
             if !self.heals()? {
                 return not_in_time("heals", &self.cluster);
             }
+        }
+        if self.storage.is_some() {
+            self.restart_cleanly()?;
         }
         self.finish_retries()?;
         self.write_everywhere()?;
@@ -52,11 +60,13 @@ impl World<'_> {
         })
     }
 
-    fn heals(&mut self) -> Result<bool, Violation> {
+    pub(super) fn heals(&mut self) -> Result<bool, Violation> {
         let mut lacking = i64::MAX;
         while self.cluster.lacking_count() < lacking {
+            let is_extended = lacking < i64::MAX;
             lacking = self.cluster.lacking_count();
             if self.comes_to(HEAL_WITHIN, |world| world.cluster.is_healed())? {
+                self.stats.add(scenarios::LONG_HEALING, is_extended.into());
                 return Ok(true);
             }
         }
@@ -81,6 +91,8 @@ impl World<'_> {
         let random = &mut self.random.faults;
         let kind = operator::choose(random, &self.options, self.cluster.metadata());
         self.trace.event(self.agenda.now(), || format!("the operator elects leaders: {kind:?}"));
+        let is_reached = self.has_reassigned && matches!(kind, ElectionKind::Designated(_));
+        self.stats.add(scenarios::DESIGNATED_AFTER_REASSIGNMENT, is_reached.into());
         self.administer(operator::elect(kind))
     }
 
@@ -91,6 +103,9 @@ impl World<'_> {
     /// Source: KIP-98 ("Idempotent Producer Guarantees").
     fn finish_retries(&mut self) -> Outcome {
         self.run_until("retries_succeed", RETRY_WITHIN, |world| !world.clients.is_retrying())?;
+        let is_expired = |(_, batch): &(_, u64)| self.witness.forgotten_batches.contains(batch);
+        let expired_count = self.clients.given_up().filter(is_expired).count();
+        self.stats.add(scenarios::EXPIRED_RETRY_REFUSED, expired_count as u64);
         let bereaved = self.clients.given_up().find(|&(id, batch)| {
             self.witness.is_promised(id)
                 && !self.witness.forgot_producers.contains(&id)

@@ -5,6 +5,8 @@ use std::time::Duration;
 use super::{Address, Broker, Call, Cause, Event, Outcome, World, operator};
 use crate::protocol::controller::{Request, TopicSelector};
 use crate::sim::clients::{TOPIC_NAME, successor};
+use crate::sim::scenarios;
+use crate::sim::stored::End;
 use crate::types::{BrokerId, TopicPartition};
 
 impl World<'_> {
@@ -14,10 +16,10 @@ impl World<'_> {
         if !self.faults.allows_unclean(self.cluster.metadata(), id) {
             return Ok(());
         }
-        self.kill(index);
+        self.end_process(index, End::Killed);
         self.cluster.brokers[index].replace_disk();
         self.trace.event(self.agenda.now(), || format!("broker {id} gets an empty disk"));
-        self.stats.add("disks replaced", 1);
+        self.stats.add(scenarios::DISK_REPLACED, 1);
         self.witness.saw_disk_loss();
         self.note_unclean_end(id);
         self.start_later(id);
@@ -47,7 +49,7 @@ impl World<'_> {
         let partitions =
             || operator::partitions(&self.options).map(|id| TopicPartition { topic, ..id });
         self.stats = self.witness.start_over(partitions()).plus(std::mem::take(&mut self.stats));
-        self.stats.add("topics recreated", 1);
+        self.stats.add(scenarios::TOPIC_RECREATED, 1);
         self.agenda.reset(Address::Client);
         self.clients.start_over(partitions());
         for id in partitions() {

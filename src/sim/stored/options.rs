@@ -1,0 +1,96 @@
+//! What a run with real storage draws in addition. Sizes are so small that a few dozen batches roll
+//! segments and wrap the journal.
+
+use std::time::Duration;
+
+use crate::config::defaults;
+use crate::config::node::LogConfig;
+use crate::sim::clients::Payloads;
+use crate::sim::faults::Fault;
+use crate::sim::options::Options;
+use crate::sim::random::Random;
+use crate::sim::retention::Limits;
+use crate::types::{DurabilityMode, Flush, LogLayout, Preparation};
+
+const MS: fn(u64) -> Duration = Duration::from_millis;
+
+/// Holds three records of [`Payloads::bytes_max`].
+const MESSAGE_BYTES_MAX: usize = 4096;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StorageRun {
+    /// Of the drives' own random streams.
+    pub(crate) seed: u64,
+    /// Alignment of direct writes.
+    pub(crate) block_bytes: usize,
+    /// Longest time of a write or a sync, while there are faults.
+    pub(crate) write_delay_max: Duration,
+    /// Longest time until a background task runs, while there are faults.
+    pub(crate) job_delay_max: Duration,
+    /// Faults go on for this long after the load has ended.
+    pub(crate) idle: Duration,
+}
+
+impl StorageRun {
+    /// Also adapts `options` to real logs.
+    pub(crate) fn draw(random: &mut Random, options: &mut Options) -> StorageRun {
+        use DurabilityMode::{Direct, DirectDsync, DirectFsync, Fsync, PageCache, PageCacheFlush};
+        let interval = random.between(MS(5), MS(100));
+        let flush = PageCacheFlush(Flush { messages: random.pick(&[20, u64::MAX]), interval });
+        // The modes with the most states come up most often.
+        let modes = [PageCache, flush, flush, Fsync, Direct, Direct, DirectFsync, DirectDsync];
+        let durability = random.pick(&modes);
+        let block_bytes = random.pick(&[512, 512, 512, 4096]);
+        let broker = &mut options.broker;
+        broker.log = LogConfig {
+            durability,
+            commit_route: random.pick(defaults::commit_routes(durability)),
+            commit_pipeline_depth: random.pick(&[1, 1, 3]),
+            segment_bytes: random.pick(&[1, 2]) * (8 << 10).max(4 * block_bytes as u64),
+            memory_bytes: random.pick(&[1, 1, 1 << 20]),
+            message_bytes_max: MESSAGE_BYTES_MAX,
+        };
+        broker.storage.layout = random.pick(&LogLayout::ALL).1;
+        if durability == Direct && random.chance(500) {
+            broker.storage.layout = LogLayout::Segments;
+        }
+        let any = random.pick(&Preparation::ALL).1;
+        broker.storage.preparation = random.pick(&[None, Some(any)]);
+        broker.storage.journal_bytes = random.pick(&[48 << 10, 128 << 10]);
+
+        let recycles = broker.storage.segment_preparation(durability) == Preparation::Recycle;
+        let by_size = Limits { bytes: Some(2 * broker.log.segment_bytes), ms: None };
+        let by_age = Limits { bytes: None, ms: Some(random.pick(&[0, 700])) };
+        let none = if recycles { by_size } else { Limits::default() };
+        options.clients.retention = random.pick(&[none, by_size, by_age]);
+        options.clients.produce_pause_max = random.between(MS(10), MS(40));
+        options.clients.payloads =
+            Some(Payloads { bytes_max: 1200, forged_per_mille: random.pick(&[0, 500, 1000]) });
+        options.broker_count = options.broker_count.min(4);
+        options.partition_count = options.partition_count.min(2);
+        options.duration = random.between(MS(2_000), MS(4_000));
+
+        let faults = &mut options.faults;
+        faults.weigh(&[Fault::MetadataSnapshot], random.pick(&[0, 0, 3]));
+        faults.weigh(&[Fault::TopicRecreation], random.pick(&[0, 0, 1, 3]));
+        // Level 0 does not promise to survive an unclean end, which a full disk causes too.
+        if faults.level_min > 0 {
+            faults.weigh(&[Fault::DiskFull], random.pick(&[0, 0, 1, 2]));
+            faults.weigh(&[Fault::Kill, Fault::PowerFailure], random.pick(&[1, 2, 4]));
+            faults.weigh(&[Fault::PowerFailureInTask], random.pick(&[0, 2]));
+            faults.weigh(&[Fault::DiskReplacement], random.pick(&[0, 1, 3]));
+        }
+        faults.pause_max = faults.pause_max.min(MS(500));
+        faults.outage_max = faults.outage_max.min(MS(1_000));
+        options.derive_promises();
+        // No append waits for the sync of `flush.ms`, so the cluster goes on while it is slow.
+        let slow = if durability == flush { 400 } else { 40 };
+        StorageRun {
+            seed: random.below(usize::MAX) as u64,
+            block_bytes,
+            write_delay_max: MS(random.pick(&[6, slow, slow])),
+            job_delay_max: MS(random.pick(&[1, 5, 40])),
+            idle: MS(random.pick(&[0, 2_500])),
+        }
+    }
+}

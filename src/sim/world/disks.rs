@@ -1,0 +1,177 @@
+//! Real storage in the world: when transfers complete and background jobs run, and a full drive.
+
+use std::io;
+use std::time::Duration;
+
+use super::{Address, Event, Node, Outcome, World, broken, not_in_time};
+use crate::engine::Event as NodeEvent;
+use crate::host::Message;
+use crate::sim::faults::Fault;
+use crate::sim::scenarios;
+use crate::sim::stored::Machine;
+use crate::storage::simulated::{Completion, Transfer};
+use crate::storage::{ShardStorage, StorageError};
+use crate::types::BrokerId;
+
+/// Longest time of a disk operation once the faults have ended.
+pub(super) const CALM_DELAY_MAX: Duration = Duration::from_millis(2);
+/// A call that found the drive full has been reported to its shard by then.
+const REPORT_WITHIN: Duration = Duration::from_millis(100);
+/// Time a broker has to stop cleanly.
+const STOP_WITHIN: Duration = Duration::from_secs(6);
+/// A background task makes few more syncs than this.
+const TASK_SYNCS_MAX: usize = 4;
+
+impl World<'_> {
+    /// The broker and its machine, if the process of `node` still runs.
+    fn machine(&mut self, node: Node) -> Option<(usize, &mut Machine)> {
+        let Address::Broker(id) = node.address else { return None };
+        let index = self.cluster.index_of(id)?;
+        let broker = &mut self.cluster.brokers[index];
+        let is_current = broker.is_up() && broker.node().life == node.life;
+        Some((index, broker.machine.as_mut().filter(|_| is_current)?))
+    }
+
+    /// Schedules the jobs and wake-ups that a step or a job of a broker has asked for.
+    pub(super) fn schedule_background(&mut self, index: usize) {
+        let node = self.cluster.brokers[index].node();
+        let Some((_, machine)) = self.machine(node) else { return };
+        let jobs = machine.take_new_jobs();
+        let woken: Vec<bool> = machine.loops.iter().map(|files| files.take_wake()).collect();
+        for (shard, _) in (0..).zip(woken).filter(|(_, is_woken)| *is_woken) {
+            self.agenda.add(Duration::ZERO, Event::Done(Node { shard, ..node }, NodeEvent::Woken));
+        }
+        let storage = self.storage.filter(|_| self.has_storm);
+        let longest = storage.map_or(CALM_DELAY_MAX, |storage| storage.job_delay_max);
+        for number in jobs {
+            self.agenda.add(self.random.disk.operation(longest), Event::Job(node, number));
+        }
+    }
+
+    pub(super) fn run_job(&mut self, node: Node, number: u64) -> Outcome {
+        let Some((index, _)) = self.machine(node) else { return Ok(()) };
+        self.trace.event(self.agenda.now(), || format!("{node}: background job {number}"));
+        let broker = self.cluster.brokers[index].id();
+        let power_fails = self.has_storm
+            && self.faults.fires(Fault::PowerFailureInTask)
+            && self.faults.allows_unclean(self.cluster.metadata(), broker);
+        let syncs = power_fails.then(|| self.random.disk.below(TASK_SYNCS_MAX));
+        if let Some((_, machine)) = self.machine(node) {
+            syncs.into_iter().for_each(|syncs| machine.drive().interrupt_after(syncs));
+            machine.run_job(number);
+        }
+        if power_fails {
+            return self.end_uncleanly(index, true);
+        }
+        self.schedule_background(index);
+        Ok(())
+    }
+
+    pub(super) fn complete(&mut self, node: Node, transfer: Transfer) -> Outcome {
+        let Some((_, machine)) = self.machine(node) else { return Ok(()) };
+        let files = &machine.loops[usize::from(node.shard)].files;
+        let Some(completion) = files.borrow_mut().complete(transfer) else { return Ok(()) };
+        let completed = self.agenda.now();
+        match completion {
+            Completion::Written(operation, result) => {
+                self.trace
+                    .event(completed, || format!("{node}: {operation:?} written: {result:?}"));
+                if !ShardStorage::owns(operation) {
+                    return self.tell(node, NodeEvent::Written { operation, result, completed });
+                }
+                self.with_shard(node, |host, _| {
+                    if let Some(stored) = &mut host.place_mut().stored {
+                        stored.storage.written(operation, result);
+                    }
+                })
+            }
+            Completion::Read(operation, mut result) => {
+                if self.has_storm && self.faults.fires(Fault::ReadError) {
+                    self.stats.add("failed disk reads", 1);
+                    result = Err(io::Error::from_raw_os_error(libc::EIO));
+                }
+                let length = result.as_ref().map(|bytes| bytes.len());
+                self.trace.event(completed, || format!("{node}: {operation:?} read: {length:?}"));
+                self.tell(node, NodeEvent::Read { operation, result })
+            }
+        }
+    }
+
+    pub(super) fn fill_disk(&mut self, index: usize) {
+        let broker = &self.cluster.brokers[index];
+        if let Some(machine) = broker.machine.as_ref().filter(|it| !it.drive().is_full()) {
+            let id = broker.id();
+            self.trace.event(self.agenda.now(), || format!("the disk of broker {id} is full"));
+            machine.drive().set_full(true);
+            self.agenda.add(self.faults.outage(&mut self.random.faults), Event::FreeSpace(id));
+        }
+    }
+
+    pub(super) fn free_space(&mut self, id: BrokerId) {
+        let Some(index) = self.cluster.index_of(id) else { return };
+        let broker = &mut self.cluster.brokers[index];
+        if let Some(machine) = broker.machine.as_ref().filter(|it| it.drive().is_full()) {
+            self.trace.event(self.agenda.now(), || format!("the disk of broker {id} has space"));
+            machine.drive().set_full(false);
+            broker.space_freed_at = Some(self.agenda.now());
+        }
+    }
+
+    /// A broker may end, or fail to start, for lack of space; for no other error of its storage.
+    pub(super) fn judge_storage_error(&self, index: usize, error: &str) -> Outcome {
+        let broker = &self.cluster.brokers[index];
+        let what = || format!("broker {}: {error}", broker.id());
+        let is_full = broker.machine.as_ref().is_some_and(|machine| machine.drive().is_full());
+        let lacks_space = ["StorageFull", "No space left"].iter().any(|it| error.contains(it));
+        let since = broker.space_freed_at.map(|at| self.agenda.now().since(at));
+        match lacks_space {
+            true if is_full || since.is_some_and(|since| since <= REPORT_WITHIN) => Ok(()),
+            true => broken("passed_errors_are_forgotten", what()),
+            false => broken("log_follows_machine", what()),
+        }
+    }
+
+    pub(super) fn note_start(&mut self, index: usize) {
+        if let Some(machine) = &self.cluster.brokers[index].machine {
+            self.stats.add(scenarios::START_ON_FULL_DISK, machine.drive().is_full().into());
+        }
+    }
+
+    pub(super) fn start_failed(&mut self, index: usize, error: &StorageError) -> Outcome {
+        self.trace.detail(|| "its storage does not open".to_owned());
+        self.judge_storage_error(index, &format!("{error:?}"))?;
+        let id = self.cluster.brokers[index].id();
+        self.stats.add("starts that failed on a full disk", 1);
+        self.start_later(id);
+        Ok(())
+    }
+
+    /// What the checks of real logs have found since the last event.
+    pub(super) fn check_storage(&self) -> Outcome {
+        for broker in &self.cluster.brokers {
+            if let Some(found) = broker.machine.as_ref().and_then(Machine::take_violation) {
+                return broken(found.invariant, format!("broker {}: {}", broker.id(), found.what));
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops and starts the brokers of a healed cluster in turn, so that every run compares all files
+    /// with what the logs were given.
+    pub(super) fn restart_cleanly(&mut self) -> Outcome {
+        for index in 0..self.cluster.brokers.len() {
+            let node = self.cluster.brokers[index].node();
+            self.trace.event(self.agenda.now(), || format!("{} is asked to stop", node.address));
+            self.with_shard(node, |host, io| host.on_message(io, Message::Stop))?;
+            self.run_until("stops_cleanly", STOP_WITHIN, |world| {
+                let broker = &world.cluster.brokers[index];
+                !broker.is_up() || broker.node() != node
+            })?;
+            self.start_brokers();
+            if !self.heals()? {
+                return not_in_time("heals", &self.cluster);
+            }
+        }
+        Ok(())
+    }
+}
