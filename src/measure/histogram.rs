@@ -8,7 +8,10 @@
 //! creation (about 270 KiB, touched only where samples fall) instead of grown by the one slow
 //! sample that most needs an undisturbed measurement.
 
-use std::io::{self, Read as _};
+mod counts;
+mod hgrm;
+
+use std::io::Read as _;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -19,6 +22,7 @@ use hdrhistogram::serialization::{
     DeserializeError, Deserializer, Serializer, V2DeflateSerializeError, V2DeflateSerializer,
 };
 
+use self::counts::Counts;
 use crate::types::MonotonicTime;
 
 /// Decimal digits a bucket resolves: values within 0.1 % of each other may share one.
@@ -105,7 +109,7 @@ pub enum HistogramError {
 /// `count` includes `overflow_count` and never a clock anomaly.
 #[derive(Clone, Debug)]
 pub struct LatencyHistogram {
-    counts: Histogram<u64>,
+    counts: Counts,
     event_count: u64,
     overflow_count: u64,
     clock_anomaly_count: u64,
@@ -121,10 +125,8 @@ impl LatencyHistogram {
 
     /// An empty histogram with its whole range laid out.
     pub fn new() -> LatencyHistogram {
-        let counts = Histogram::new_with_bounds(1, Self::TRACKED_MAX_NS, SIGNIFICANT_DIGITS)
-            .expect("the bounds are constants that HdrHistogram accepts");
         LatencyHistogram {
-            counts,
+            counts: Counts::new(),
             event_count: 0,
             overflow_count: 0,
             clock_anomaly_count: 0,
@@ -188,7 +190,8 @@ impl LatencyHistogram {
         if n == 0 {
             return;
         }
-        if value_ns > Self::TRACKED_MAX_NS || self.counts.record_n(value_ns, n).is_err() {
+        if value_ns > Self::TRACKED_MAX_NS || self.counts.dense_mut().record_n(value_ns, n).is_err()
+        {
             self.overflow_count += n;
         }
         self.min_ns = self.min_ns.min(value_ns);
@@ -268,7 +271,7 @@ impl LatencyHistogram {
         }
         let mut ranks = quantiles.iter().map(|quantile| self.rank(*quantile)).peekable();
         let mut seen = 0;
-        for bucket in self.counts.iter_recorded() {
+        for bucket in self.counts.dense().iter_recorded() {
             seen += bucket.count_at_value();
             while ranks.next_if(|rank| seen >= *rank).is_some() {
                 values.push(bucket.value_iterated_to().clamp(self.min_ns, self.max_ns));
@@ -287,11 +290,9 @@ impl LatencyHistogram {
     /// Every bucket with samples, lowest first: the largest value it stands for, and how many. Samples
     /// above the tracked range come last, at [`LatencyHistogram::TRACKED_MAX_NS`].
     pub fn buckets(&self) -> Vec<(u64, u64)> {
-        let tracked = self.counts.iter_recorded();
-        let tracked = tracked.map(|bucket| (bucket.value_iterated_to(), bucket.count_at_value()));
         let above =
             (self.overflow_count > 0).then_some((Self::TRACKED_MAX_NS, self.overflow_count));
-        tracked.chain(above).collect()
+        self.counts.buckets().into_iter().chain(above).collect()
     }
 
     /// The percentile's value, or `None` where the sample is too small for it.
@@ -316,7 +317,7 @@ impl LatencyHistogram {
 
     /// Adds the samples of `other`: the result is the histogram of both samples pooled.
     pub fn merge(&mut self, other: &LatencyHistogram) {
-        self.counts.add(&other.counts).expect("both have the same bounds");
+        self.counts.dense_mut().add(&*other.counts.dense()).expect("both have the same bounds");
         self.event_count += other.event_count;
         self.overflow_count += other.overflow_count;
         self.clock_anomaly_count += other.clock_anomaly_count;
@@ -325,9 +326,14 @@ impl LatencyHistogram {
         self.sum_ns += other.sum_ns;
     }
 
+    /// Frees the memory of the empty buckets, until the next sample.
+    pub(crate) fn pack(&mut self) {
+        self.counts = Counts::Packed(self.counts.buckets());
+    }
+
     /// Forgets all samples and keeps the memory.
     pub fn clear(&mut self) {
-        self.counts.clear();
+        self.counts.dense_mut().clear();
         self.event_count = 0;
         self.overflow_count = 0;
         self.clock_anomaly_count = 0;
@@ -341,7 +347,7 @@ impl LatencyHistogram {
     pub fn to_base64(&self) -> String {
         let mut bytes = Vec::new();
         let outcome: Result<usize, V2DeflateSerializeError> =
-            V2DeflateSerializer::new().serialize(&self.counts, &mut bytes);
+            V2DeflateSerializer::new().serialize(&self.counts.dense(), &mut bytes);
         outcome.expect("writing to memory does not fail");
         BASE64.encode(bytes)
     }
@@ -366,53 +372,6 @@ impl LatencyHistogram {
             histogram.record_n_ns(value_ns, bucket.count_at_value());
         }
         Ok(histogram)
-    }
-
-    /// Writes the percentile distribution as HdrHistogram's `.hgrm` text (spec/measurement.md
-    /// 2.3), values in microseconds. Without samples it has no rows and says so.
-    ///
-    /// Errors: those of `out`.
-    pub fn write_hgrm(&self, out: &mut dyn io::Write) -> io::Result<()> {
-        writeln!(
-            out,
-            "{:>12} {:>14} {:>10} {:>14}\n",
-            "Value", "Percentile", "TotalCount", "1/(1-Percentile)"
-        )?;
-        if self.is_empty() {
-            return writeln!(out, "#[No samples]");
-        }
-        self.write_hgrm_rows(out)?;
-        let mean_us = self.mean_ns().unwrap_or_default() / 1e3;
-        let deviation_us = self.counts.stdev() / 1e3;
-        writeln!(out, "#[Mean    = {mean_us:12.3}, StdDeviation   = {deviation_us:12.3}]")?;
-        let max_us = self.max_ns as f64 / 1e3;
-        writeln!(out, "#[Max     = {max_us:12.3}, Total count    = {:12}]", self.count())?;
-        let sub_buckets = self.counts.distinct_values() / (usize::from(self.counts.buckets()) + 1);
-        writeln!(
-            out,
-            "#[Buckets = {:12}, SubBuckets     = {:12}]",
-            self.counts.buckets(),
-            2 * sub_buckets
-        )?;
-        if self.overflow_count > 0 {
-            writeln!(out, "#[Overflow = {} samples above one hour]", self.overflow_count)?;
-        }
-        Ok(())
-    }
-
-    fn write_hgrm_rows(&self, out: &mut dyn io::Write) -> io::Result<()> {
-        let mut total = 0;
-        for row in self.counts.iter_quantiles(HGRM_TICKS_PER_HALF_DISTANCE) {
-            total += row.count_since_last_iteration();
-            let value_us = row.value_iterated_to().min(self.max_ns) as f64 / 1e3;
-            let quantile = row.quantile_iterated_to();
-            write!(out, "{value_us:12.3} {quantile:2.12} {total:10}")?;
-            if quantile < 1.0 {
-                write!(out, " {:14.2}", 1.0 / (1.0 - quantile))?;
-            }
-            writeln!(out)?;
-        }
-        Ok(())
     }
 }
 

@@ -261,6 +261,11 @@ impl StageHistograms {
         }
     }
 
+    /// As [`LatencyHistogram::pack`].
+    pub(crate) fn pack(&mut self) {
+        self.stages.iter_mut().chain([&mut self.sum]).for_each(LatencyHistogram::pack);
+    }
+
     /// Counts the records of one batch that were due at `dues` and sent at `sent`: each has a
     /// [`Stage::ScheduleLag`] of its own, and shares the other stages of `gaps`.
     pub fn record(&mut self, gaps: Result<Gaps, NoGaps>, dues: &Dues, sent: MonotonicTime) {
