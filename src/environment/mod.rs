@@ -6,6 +6,8 @@
 //! [`DeviceCounters`] (read before and after a run), [`Floors`] (the bound a report sets its
 //! latencies against), [`probe`](mod@probe) and [`fio`] (the directory's own speed).
 
+mod aligned_bytes;
+pub(crate) mod bare_writer;
 pub mod contamination;
 pub mod cpu;
 pub(crate) mod demand;
@@ -15,6 +17,7 @@ pub mod filesystem;
 pub mod fio;
 pub mod floor;
 pub mod flushes;
+pub(crate) mod interference;
 pub mod kernel;
 pub mod limits;
 pub(crate) mod monitor;

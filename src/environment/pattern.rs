@@ -12,51 +12,11 @@ use std::time::Duration;
 use crate::measure::clock;
 use crate::types::{DurabilityMode, Preparation};
 
+pub(super) use super::aligned_bytes::AlignedBytes;
 use super::system_calls;
-
-/// Where every buffer begins: no device or file system in use asks for more.
-const MEMORY_ALIGN_BYTES: usize = 4096;
 
 /// Pieces in which files are filled with zeros.
 const FILL_BYTES: usize = 1 << 20;
-
-/// A buffer whose first byte lies on a [`MEMORY_ALIGN_BYTES`] boundary.
-#[derive(Debug)]
-pub(super) struct AlignedBytes {
-    memory: Vec<u8>,
-    start: usize,
-    length: usize,
-}
-
-impl AlignedBytes {
-    pub(super) fn zeroed(length: usize) -> AlignedBytes {
-        let memory = vec![0; length + MEMORY_ALIGN_BYTES];
-        let address = memory.as_ptr() as usize;
-        let start = address.next_multiple_of(MEMORY_ALIGN_BYTES) - address;
-        AlignedBytes { memory, start, length }
-    }
-
-    /// Bytes no device can compress or find twice (M35): a xorshift sequence from `seed`.
-    pub(super) fn random(length: usize, seed: u64) -> AlignedBytes {
-        let mut bytes = AlignedBytes::zeroed(length);
-        let mut state = seed | 1;
-        for byte in bytes.as_mut_slice() {
-            state ^= state << 13;
-            state ^= state >> 7;
-            state ^= state << 17;
-            *byte = (state >> 24) as u8;
-        }
-        bytes
-    }
-
-    pub(super) fn as_slice(&self) -> &[u8] {
-        &self.memory[self.start..self.start + self.length]
-    }
-
-    pub(super) fn as_mut_slice(&mut self) -> &mut [u8] {
-        &mut self.memory[self.start..self.start + self.length]
-    }
-}
 
 /// What to write, and where.
 #[derive(Clone, Debug)]
@@ -134,12 +94,8 @@ impl PatternFile {
     pub(super) fn write_next(&mut self) -> io::Result<WriteTime> {
         let position = self.position - self.position % self.block_bytes;
         self.position = (self.position + self.step_bytes) % self.pattern.file_bytes;
-        let data = self.data.as_slice();
         let started = clock::now();
-        match self.pattern.mode {
-            DurabilityMode::DirectDsync => system_calls::write_dsync(&self.file, data, position)?,
-            _ => self.file.write_all_at(data, position)?,
-        }
+        self.write_at(self.pattern.write_bytes, position)?;
         let written = clock::now();
         let write = written.since(started);
         if !syncs_apart(self.pattern.mode) {
@@ -147,6 +103,26 @@ impl PatternFile {
         }
         self.file.sync_data()?;
         Ok(WriteTime { write, sync: clock::now().since(written) })
+    }
+
+    /// Appends `length` bytes, in pieces of at most the pattern's write size, and waits until its
+    /// mode's promise holds.
+    pub(super) fn append(&mut self, length: u64) -> io::Result<()> {
+        let end = self.position + length;
+        while self.position < end {
+            let piece = (end - self.position).min(self.pattern.write_bytes as u64);
+            self.write_at(piece as usize, self.position)?;
+            self.position += piece;
+        }
+        if syncs_apart(self.pattern.mode) { self.file.sync_data() } else { Ok(()) }
+    }
+
+    fn write_at(&self, length: usize, position: u64) -> io::Result<()> {
+        let data = &self.data.as_slice()[..length];
+        match self.pattern.mode {
+            DurabilityMode::DirectDsync => system_calls::write_dsync(&self.file, data, position),
+            _ => self.file.write_all_at(data, position),
+        }
     }
 
     /// Length of one write.
