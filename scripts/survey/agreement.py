@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Check that three surveys in a row keep their budget and agree within their stated ranges.
 
-The second and third use the rates of the first. Two figures agree if their ranges overlap.
-Exit status: 0 if all figures agree and no survey took more than its budget plus 10 %, else 1.
+The second and third use the rates of the first. Exit status: 0 if 85 % of each survey's figures lie
+in the others' ranges, the median range of its four headline ratios spans at most 1.6x, and it took at
+most its budget plus 10 %; else 1.
 """
 
 import argparse
@@ -10,9 +11,17 @@ import json
 import subprocess
 import sys
 import time
-from itertools import combinations
 from pathlib import Path
+from statistics import median
 from typing import NamedTuple
+
+INSIDE_MIN = 0.85
+SPAN_MAX = 1.6
+HEADLINES = [
+    f"p50_ratio / {mode} / {load}, acks=all"
+    for load in ("light", "half")
+    for mode in ("fsync", "O_DIRECT")
+]
 
 
 class Figure(NamedTuple):
@@ -38,23 +47,27 @@ def figures(survey: Path) -> dict[str, Figure]:
 
 
 def agree(surveys: list[Path]) -> bool:
-    pairs = [
-        (name, one[name], other[name])
-        for one, other in combinations(map(figures, surveys), 2)
-        for name in sorted(one.keys() & other.keys())
-    ]
-    if not pairs:
-        print("no figure has a range in two surveys: raise the budget")
-        return False
-    apart = [(name, a, b) for name, a, b in pairs if a.low > b.high or b.low > a.high]
-    for name, a, b in apart:
-        print(f"DISAGREE {name}: {a} and {b}")
-    held = sum(
-        (a.low <= b.median <= a.high) + (b.low <= a.median <= b.high) for _, a, b in pairs
-    )
-    print(f"{len(pairs) - len(apart)} of {len(pairs)} pairs of figures agree")
-    print(f"{held / len(pairs) / 2:.0%} of medians are within another survey's range")
-    return not apart
+    each = [figures(survey) for survey in surveys]
+    passed = len(each) > 1
+    for survey, own in zip(surveys, each, strict=True):
+        inside = [
+            other[name].low <= figure.median <= other[name].high
+            for other in each
+            for name, figure in own.items()
+            if other is not own and name in other
+        ]
+        spans = [own[name].high / own[name].low for name in HEADLINES if name in own]
+        if not inside:
+            print(f"{survey}: no figure has a range in two surveys; raise the budget")
+            return False
+        share = sum(inside) / len(inside)
+        print(f"{survey}: {share:.0%} of {len(inside)} figures lie in the others' ranges")
+        passed &= share >= INSIDE_MIN
+        if spans:
+            print("  headline ratios:", ", ".join(str(own[name]) for name in HEADLINES if name in own))
+            print(f"  median of upper / lower bound: {median(spans):.2f}")
+            passed &= median(spans) <= SPAN_MAX
+    return passed
 
 
 def measure(command: list[str], out: Path) -> tuple[list[Path], bool]:

@@ -61,6 +61,11 @@ def limited_group(case: str, data: Path) -> Iterator[Path]:
         group.rmdir()
 
 
+def in_group(group: Path) -> list[str]:
+    """The prefix of a command that is to run in the group."""
+    return ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', str(group)]
+
+
 def move(pid: int, group: Path) -> None:
     (group / "cgroup.procs").write_text(str(pid))
 
@@ -89,7 +94,7 @@ def check(case: str, ackmark: str, data: Path, budget: str) -> bool:
         options = ["--only", "throughput", "--budget", budget, "--out", out]
         command = [ackmark, "survey", str(data), *options]
         if case != "broker":
-            command = ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', str(group), *command]
+            command = [*in_group(group), *command]
         started = time.monotonic()
         with subprocess.Popen(command, stdout=subprocess.DEVNULL) as survey:
             placed: set[int] = set()

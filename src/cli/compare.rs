@@ -10,13 +10,16 @@ use crate::compare::report::{self, Options};
 use crate::compare::text;
 use crate::results::folder;
 use crate::results::schema::RunResult;
+use crate::survey;
+use crate::survey::stored::{Survey, is_survey};
 
 use super::exit::{Exit, Failure};
 use super::share;
 
 /// Compare two results: the ratio of each percentile with its confidence interval
 ///
-/// Noise is estimated from the repeats of each run; use five or more.
+/// Noise is estimated from the repeats of each run; use five or more. Two surveys (results/survey/TIME)
+/// are shown side by side, also of different drives or hosts.
 #[derive(Debug, Args)]
 pub struct CompareArguments {
     /// Baseline: a result folder (results/NAME/TIME) or result.json file
@@ -58,6 +61,9 @@ fn kind_parser() -> impl TypedValueParser<Value = Kind> {
 
 /// `ackmark compare`
 pub fn run(arguments: &CompareArguments) -> Result<Exit, Failure> {
+    if is_survey(&arguments.base) || is_survey(&arguments.new) {
+        return compare_surveys(arguments);
+    }
     let base = load(&arguments.base)?;
     let new = load(&arguments.new)?;
     let common = &arguments.common;
@@ -69,6 +75,19 @@ pub fn run(arguments: &CompareArguments) -> Result<Exit, Failure> {
     match common.json {
         true => print_json(&report)?,
         false => super::print(&text::report(&report))?,
+    }
+    Ok(Exit::Done)
+}
+
+/// Surveys of different hosts are what people compare, so nothing stands against it.
+fn compare_surveys(
+    CompareArguments { base, new, common }: &CompareArguments,
+) -> Result<Exit, Failure> {
+    let load = |path: &Path| Survey::load(path).map_err(|error| Failure::usage(&error));
+    let comparison = survey::compare::compare(&load(base)?, &load(new)?, common.same_within);
+    match common.json {
+        true => print_json(&comparison)?,
+        false => super::print(&comparison.text())?,
     }
     Ok(Exit::Done)
 }

@@ -14,7 +14,7 @@ use crate::results::folder::{self, WriteError};
 use crate::results::schema::RunResult;
 use crate::results::{omb, percentiles};
 use crate::survey::stored::{Survey, is_survey};
-use crate::survey::{questions, render};
+use crate::survey::{page, questions, render};
 
 use super::exit::{Exit, Failure};
 
@@ -81,7 +81,7 @@ fn report_survey(path: &Path, html: Option<&Path>) -> Result<Exit, Failure> {
     let survey = Survey::load(path).map_err(|error| Failure::usage(&error))?;
     let summary = questions::answer(&survey);
     if let Some(file) = html {
-        return deliver(file, &render::page(&survey, &summary));
+        return deliver(file, &page::render(&survey, &summary));
     }
     let mut parts = vec![render::screen(&summary), render::details(&summary)];
     parts.extend(survey.results.iter().map(on_terminal));

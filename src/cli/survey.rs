@@ -1,16 +1,20 @@
 //! `ackmark survey`: what this machine does, on one screen and one page.
 
+mod flags;
+
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
 
+use self::flags::{NeedFlags, TuningFlags};
 use super::exit::{Exit, Failure};
 use super::{print, run, say, signals};
 use crate::config::units::{duration_from_str, show_duration};
 use crate::results::{folder, time};
 use crate::scenario::reason::with_sources;
+use crate::survey::need;
 use crate::survey::run::{Outcome, Request, SurveyError};
 use crate::survey::schedule::Step;
 use crate::survey::stored::{self, Record};
@@ -35,6 +39,10 @@ pub struct SurveyArguments {
     /// Spend the budget on these measurements only, separated by commas
     #[arg(long, value_name = "NAMES", value_delimiter = ',', ignore_case = true)]
     only: Vec<Step>,
+    #[command(flatten)]
+    need: NeedFlags,
+    #[command(flatten)]
+    tuning: TuningFlags,
 }
 
 fn budget(text: &str) -> Result<Duration, String> {
@@ -65,29 +73,40 @@ pub fn run(arguments: &SurveyArguments) -> Result<Exit, Failure> {
         survey.save(&std::env::temp_dir().join("ackmark-results"), &time, &summary, &workloads)
     });
     let page = saved.map_err(|error| Failure::failed(&error))?.join(stored::PAGE_FILE);
-    say(&format!("Method, percentiles and stages: {}", page.display()));
+    say(&format!("Pictures, method and stages: {}", page.display()));
     printed?;
     let violations: Vec<String> = survey.results.iter().flat_map(run::violations).collect();
     violations.iter().for_each(|sentence| say(&format!("data is wrong: {sentence}")));
+    let verdict = summary.verdict.map(|it| it.outcome);
     match error {
         _ if !violations.is_empty() => Ok(Exit::DataWrong),
         _ if is_interrupted => Ok(Exit::Interrupted),
         Some(error) => Err(Failure::failed(&error)),
-        None if is_saved && survey.results.iter().all(run::is_valid) => Ok(Exit::Done),
+        None if !is_saved => Ok(Exit::Invalid),
+        // Records that fail under the needed load are part of the verdict.
+        None if verdict == Some(need::Outcome::Fails) => Ok(Exit::Short),
+        None if verdict == Some(need::Outcome::Inconclusive) => Ok(Exit::Inconclusive),
+        None if verdict.is_some() || survey.results.iter().all(run::is_valid) => Ok(Exit::Done),
         None => Ok(Exit::Invalid),
     }
 }
 
 fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
-    let SurveyArguments { directories, budget, rates_from, only, .. } = arguments;
+    let SurveyArguments { directories, budget, rates_from, only, need, tuning, .. } = arguments;
     let earlier =
         rates_from.as_ref().map(|path| Record::load(path).map(|it| (path.clone(), it.plan)));
+    let need = need.need()?;
     Ok(Request {
         directories: directories.clone(),
         budget: *budget,
-        steps: if only.is_empty() { Step::within(*budget) } else { only.clone() },
+        steps: match (&need, only.is_empty()) {
+            (Some(_), _) => Step::OF_NEED.into(),
+            (None, true) => Step::within(*budget),
+            (None, false) => only.clone(),
+        },
         earlier: earlier.transpose().map_err(|error| Failure::usage(&error))?,
         executable: run::executable()?,
+        options: tuning.options(need),
     })
 }
 
@@ -103,7 +122,10 @@ fn nothing_measured(budget: Duration, is_interrupted: bool) -> Failure {
 fn failure(error: SurveyError) -> Failure {
     match error {
         SurveyError::Run(error) => run::failure(error),
-        SurveyError::Directory(_) | SurveyError::Workload(_) => Failure::usage(&error),
+        SurveyError::Directory(_)
+        | SurveyError::Workload(_)
+        | SurveyError::NoDirect(..)
+        | SurveyError::Wear(..) => Failure::usage(&error),
         SurveyError::Probe(_) | SurveyError::Delete(..) => Failure::failed(&error),
     }
 }

@@ -11,14 +11,22 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::evidence::Evidence;
 use super::measured::Measured;
 use super::schema::{Cell, RunResult, Status};
-use super::warnings::OVERLOADED;
+use super::warnings::{ACHIEVED_SHARE_MIN, OVERLOADED};
 use crate::config::workload::Workload;
+
+/// What a stall of a few milliseconds makes differ in a short repeat. The stall is in the latencies
+/// either way; the cell is marked only if one slice in [`SLICES_PER_MARK`] is.
+const TRANSIENT: [&str; 4] = ["rate", "mode", "driver", "followers"];
+const SLICES_PER_MARK: usize = 3;
+const SLICE_MAX: Duration = Duration::from_secs(1);
 
 /// One factor or setting of a cell, as asked for and as observed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -190,6 +198,16 @@ pub(crate) fn apply(
     }
 }
 
+/// Whether a load is carried of which this share is achieved. Otherwise it is an overload.
+pub(crate) fn keeps_up(achieved_share: f64) -> bool {
+    achieved_share >= ACHIEVED_SHARE_MIN
+}
+
+/// Whether its repeats are so short that one stall of the host marks a repeat as a whole.
+fn is_sliced(workload: &Workload) -> bool {
+    workload.load.duration <= SLICE_MAX
+}
+
 fn observations(
     workload: &Workload,
     cell: &Cell,
@@ -202,7 +220,15 @@ fn observations(
         let found = complete.map(|(measured, evidence)| {
             rule.apply(&Context { key, asked: &asked, workload, cell, measured, evidence })
         });
-        found.max_by_key(|observation| observation.verdict)
+        let mut found = Vec::from_iter(found);
+        found.sort_by_key(|observation| observation.verdict);
+        if is_sliced(workload) && TRANSIENT.contains(&key) {
+            let marked = found.iter().filter(|it| it.verdict == Verdict::Differs).count();
+            if marked * SLICES_PER_MARK < found.len() {
+                found.retain(|it| it.verdict != Verdict::Differs);
+            }
+        }
+        found.pop()
     };
     table::asked(workload, &cell.factors).into_iter().filter_map(worst).collect()
 }

@@ -1,35 +1,35 @@
 //! One block of a run: a system, its cells one after the other, its end.
 
-mod storage;
-
+mod cluster;
 mod driving;
 pub(super) mod machine;
+pub(super) mod slices;
+mod storage;
 
-use std::fs;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::Duration;
 
 use crate::client::clocks::clocks;
 use crate::client::traffic::traffic;
 use crate::config::cells::{Block, Cell};
-use crate::config::workload::{Fault, GroupExperiment, Pacing};
+use crate::config::workload::Pacing;
 use crate::driver::error::DriverError;
 use crate::driver::spec::CellSpec;
-use crate::environment::{DeviceCounters, HostSample, ProcessUse, drop_cached, write_back};
+use crate::environment::{DeviceCounters, HostSample, ProcessUse};
+use crate::measure::clock;
 use crate::measure::clocks::Clocks;
 use crate::measure::histogram::PERCENTILES;
 use crate::results::clocks::Link;
 use crate::results::measured::Measured;
 use crate::results::{described, schema};
 use crate::system::System;
-use crate::system::embedded::{Cluster, ClusterError, Plan};
-use crate::system::layout::mirrored;
+use crate::system::embedded::{Cluster, ClusterError};
 use crate::system::rest::Rest;
-use crate::types::{DurabilityMode, SystemKind};
+use crate::types::DurabilityMode;
 
 use self::machine::Watch;
+use self::slices::Slices;
 use super::audit;
 use super::book::Book;
 use super::cell::{self, CellObservations};
@@ -37,24 +37,17 @@ use super::cpu_use::CpuUse;
 use super::deployment::Deployment;
 use super::evidence::{Baseline, remote_placement};
 use super::faulted::Driven;
-use super::isr_events::IsrEvents;
 use super::links;
 use super::progress::Progress;
 use super::reason::with_sources;
 use super::replica_log::Logs;
 use super::run::{RunError, Settings};
 use super::saturation;
-use super::space;
 use super::steady::Judge;
-use super::subject::{Premises, UnfitError};
 use super::traffic::flows;
 
-/// What a loop disk holds beside the planned bytes: its file system's own, and recovery's segments.
-const LOOP_DISK_SPARE_BYTES: u64 = 256 << 20;
 /// How long each broker may take to tell what it has exchanged; hosts can be busy.
 const TRAFFIC_TIMEOUT: Duration = Duration::from_secs(5);
-/// A virtual disk may stall for up to 0.3 s, twice in the four seconds after it was told what is free.
-const REMOVAL_REST: Duration = Duration::from_secs(5);
 
 /// A run on its way.
 pub(super) struct Run<'a> {
@@ -67,6 +60,8 @@ pub(super) struct Run<'a> {
     pub(super) rest: Rest,
     /// Folders of clusters that are over.
     pub(super) over: Vec<PathBuf>,
+    /// Set if the run is one repeat of a session.
+    pub(super) slices: Option<&'a mut Slices>,
 }
 
 impl<'a> Run<'a> {
@@ -77,129 +72,21 @@ impl<'a> Run<'a> {
         progress: &'a mut Progress,
         book: &'a mut Book,
     ) -> Run<'a> {
-        Run { settings, deployment, stop, progress, book, rest: Rest::default(), over: Vec::new() }
+        Run {
+            settings,
+            deployment,
+            stop,
+            progress,
+            book,
+            rest: Rest::default(),
+            over: Vec::new(),
+            slices: None,
+        }
     }
 
     /// Whether it was told to stop.
     pub(super) fn is_stopped(&self) -> bool {
         self.stop.load(Ordering::Relaxed)
-    }
-
-    /// Runs a block, the `index`th of round `repeat`.
-    pub(super) fn block(
-        &mut self,
-        block: &Block,
-        index: usize,
-        repeat: usize,
-    ) -> Result<(), RunError> {
-        let (premises, folder) = match self.deployment {
-            Deployment::External(external) => {
-                let system = System::External(external.clone());
-                return Cells::new(self, system, repeat, false).run(block).1;
-            }
-            Deployment::Managed { premises, folder, .. } => (premises, folder),
-        };
-        let name = format!("repeat-{repeat}-block-{index}");
-        let what = match block.system {
-            SystemKind::Ackmark => format!("{}, {}", block.durability, block.engine.name()),
-            SystemKind::Kafka => "Apache Kafka".to_owned(),
-        };
-        self.progress.note(&format!("starting {name} ({what})"));
-        let plan = self.plan(premises, folder.join(name), block);
-        let rested = match block.system {
-            SystemKind::Ackmark => None,
-            SystemKind::Kafka => self.rest.take()?,
-        };
-        let is_warm = rested.is_some();
-        // What there is not is told before each cell.
-        let _ = self.make_room(2 * self.settings.workload.planned_bytes());
-        let load = &self.settings.workload.load;
-        let drains = if load.backlog_bytes > 0 { load.backlog_subscriptions } else { 0 };
-        // A driver thread counts as two cores: its producer's and its consumer's.
-        let driver_threads =
-            load.threads + (load.subscriptions.saturating_sub(1) + drains).div_ceil(2);
-        let cluster = rested.map_or_else(|| Cluster::start_beside(&plan, driver_threads), Ok)?;
-        let _confined = cluster.confine_driver()?;
-        let files_folder = cluster.folder().to_owned();
-        let system = System::Embedded(cluster);
-        let measure = |hosts| links::between(hosts, system.bootstrap(), plan.settings.brokers);
-        let between = plan.hosts.map(measure).transpose()?.unwrap_or_default();
-        let cells = Cells { between, ..Cells::new(self, system, repeat, is_warm) };
-        let (system, outcome) = cells.run(block);
-        let system = match system {
-            System::Embedded(cluster) if outcome.is_ok() && self.comes_again(block, repeat) => {
-                self.rest.put(cluster);
-                return Ok(());
-            }
-            system => system,
-        };
-        let mut complaints = system.stop();
-        let collected = plan.hosts.map(|hosts| hosts.collect(&plan.folder, plan.settings.brokers));
-        complaints.extend(collected.into_iter().flatten());
-        let files = Cluster::events_files(&plan);
-        let mut events = IsrEvents::read(files.iter().map(PathBuf::as_path), &self.book.clocks);
-        complaints.append(&mut events.complaints);
-        for cell in &block.cells {
-            let told = events.take(&cell::topic(cell, repeat));
-            self.book.add_events(cell, repeat, told);
-        }
-        for complaint in complaints {
-            self.book.warnings.push(format!("{what}: {complaint}"));
-        }
-        if outcome.is_ok() {
-            // The next has the same memory to begin with: pages that were never used cost a virtual machine more.
-            let more = plan.settings.more_data_dirs.iter().map(|it| mirrored(&files_folder, it));
-            for folder in more.chain([files_folder.clone()]) {
-                let _ = write_back(&folder).and_then(|()| drop_cached(&folder));
-                self.over.push(folder);
-            }
-        }
-        outcome
-    }
-
-    /// Sees to room for `bytes`. What clusters that are over have left goes only if it is in the way, or with
-    /// the run's folder: the disk would stall over it in the middle of the next cell.
-    fn make_room(&mut self, bytes: u64) -> Result<(), UnfitError> {
-        let Deployment::Managed { premises, hosts: None, .. } = self.deployment else {
-            return Ok(());
-        };
-        let workload = &self.settings.workload;
-        if !self.over.is_empty() && space::require(premises, workload, bytes).is_err() {
-            for folder in self.over.drain(..) {
-                let _ = fs::remove_dir_all(folder);
-            }
-            self.book.devices.write_back();
-            thread::sleep(REMOVAL_REST);
-        }
-        Ok(space::require(premises, workload, bytes)?)
-    }
-
-    /// Whether the next round goes on with the cluster of `block`: Kafka's, if nothing broke it.
-    fn comes_again(&self, block: &Block, repeat: usize) -> bool {
-        let workload = &self.settings.workload;
-        let is_last = repeat + 1 == workload.load.repeats || self.is_stopped();
-        block.system == SystemKind::Kafka && workload.faults.is_empty() && !is_last
-    }
-
-    fn plan(&self, premises: &'a Premises, folder: PathBuf, block: &Block) -> Plan<'a> {
-        let workload = &self.settings.workload;
-        let loses_page_cache = workload.faults.iter().any(Fault::is_page_cache_loss);
-        let loop_disk_bytes = workload.planned_bytes() + LOOP_DISK_SPARE_BYTES;
-        Plan {
-            executable: &premises.executable,
-            folder,
-            settings: &workload.cluster,
-            engine: block.engine,
-            durability: block.durability,
-            variant: block.cluster,
-            relayed: workload.faults.iter().any(Fault::is_of_network),
-            fault_control: workload.faults.iter().any(|fault| fault.kind.is_ordered()),
-            reconciles: workload.group.as_ref().is_some_and(GroupExperiment::reconciles),
-            loop_disk_bytes: loses_page_cache.then_some(loop_disk_bytes),
-            metrics: premises.metrics,
-            kafka: premises.kafka.as_ref().filter(|_| block.system == SystemKind::Kafka),
-            hosts: self.deployment.hosts(),
-        }
     }
 }
 
@@ -235,6 +122,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         let outcome = self
             .create_idle(block.cluster.idle_partitions)
             .and_then(|()| self.level(block))
+            .and_then(|()| self.warm_up(block))
             .and_then(|()| block.cells.iter().try_for_each(|planned| self.run_next(planned)));
         (self.system, outcome)
     }
@@ -343,14 +231,27 @@ impl<'a, 'b> Cells<'a, 'b> {
         let spec = CellSpec { warmup: judge.warmup, duration: judge.window, ..spec };
         let (recording, samplers) = self.run.book.devices.record().map_err(RunError::Thread)?;
         self.watch = Some(Watch { judge, recording: recording.clone() });
+        let (host, flushers) = (self.run.watch_host()?, self.start_flushers()?);
         let driven = self.drive_cell(&spec, planned.group);
+        let written_back = flushers.map(|flushers| {
+            drop(flushers);
+            self.settle();
+            clock::now()
+        });
         drop(samplers);
+        let mut contamination = HostSample::sample().since(&before.0).to_json();
+        if let Some(host) = host {
+            host.finish(&mut contamination);
+        }
         let watch = self.watch.take();
         let Driven { mut outcome, load, events, failovers, group, readers } = match driven {
             Ok(driven) => driven,
             Err(RunError::Driver(DriverError::Stopped)) => return Ok(None),
             Err(error) => return Err(error),
         };
+        if let (Some(at), Some(slices)) = (written_back, &mut self.run.slices) {
+            slices.write_backs.push(at.since(outcome.measured_from.plus(spec.duration)));
+        }
         let seen_after =
             clocks(&access, self.system.bootstrap(), TRAFFIC_TIMEOUT).unwrap_or_default();
         let exchanged = exchanged.zip(traffic(&access, self.system.bootstrap(), TRAFFIC_TIMEOUT));
@@ -363,7 +264,7 @@ impl<'a, 'b> Cells<'a, 'b> {
             nodes: self.system.seen().map(|it| self.nodes(it, &used)).unwrap_or_default(),
             power_loss_doubt: recording.power_loss_doubt(workload, planned, needed),
             device: sent.map_or_else(|| "unknown".into(), |sent| sent.to_json()),
-            contamination: HostSample::sample().since(&before.0).to_json(),
+            contamination,
             events,
             failovers,
             check: None,

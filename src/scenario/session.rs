@@ -3,15 +3,19 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
-use crate::config::workload::Workload;
+use crate::config::cells::{Block, Cell};
+use crate::config::workload::{Arrival, Pacing, Workload};
 use crate::environment::Environment;
 use crate::measure::clock::BothClocks;
 use crate::results::measured::Measured;
 use crate::results::schema::RunResult;
+use crate::types::DurabilityMode;
 
 use super::block::Run;
+pub(crate) use super::block::slices::Method;
+use super::block::slices::Slices;
 use super::book::{Book, Origin};
 use super::deployment::Deployment;
 use super::floors::RunFloors;
@@ -22,6 +26,8 @@ use super::subject::{Premises, RunFolder, Subject};
 
 /// Dropping it removes its data.
 pub(crate) struct Session {
+    /// First, so that its clusters end before their folders are removed.
+    slices: Slices,
     settings: Settings,
     premises: Premises,
     folder: RunFolder,
@@ -33,14 +39,25 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub(crate) fn open(workload: Workload, premises: Premises) -> Result<Session, RunError> {
+    /// Checks that `workload` can run here and has room, without starting anything.
+    pub(crate) fn check(workload: &Workload, premises: &Premises) -> Result<(), RunError> {
+        Ok(premises.check(workload)?)
+    }
+
+    pub(crate) fn open(
+        workload: Workload,
+        premises: Premises,
+        method: Method,
+    ) -> Result<Session, RunError> {
         let run_id = uuid::Uuid::new_v4().to_string();
         let directory = &premises.data_dir;
         let folder = RunFolder::create(directory, &run_id)
             .map_err(|source| RunError::DataDirectory { directory: directory.clone(), source })?;
         premises.check(&workload)?;
-        let book = Book::new(&workload);
+        let mut book = Book::new(&workload);
+        book.samples_threads = method.samples_threads;
         Ok(Session {
+            slices: Slices { method, ..Slices::default() },
             environment: Environment::capture(directory),
             settings: Settings { workload, subject: Subject::Embedded(premises.clone()), run_id },
             premises,
@@ -50,11 +67,6 @@ impl Session {
             clocks: BothClocks::read(),
             repeats: 0,
         })
-    }
-
-    /// Also records how busy the busiest thread of each process is.
-    pub(crate) fn sample_threads(&mut self) {
-        self.book.samples_threads = true;
     }
 
     /// Measures every cell once more, on the main thread. A repeat that `stop` cuts short is
@@ -86,31 +98,74 @@ impl Session {
     fn run_blocks(&mut self, stop: &AtomicBool) -> Result<(), RunError> {
         self.settings.workload.load.repeats = self.repeats + 1;
         let Some(round) = self.settings.workload.rounds().pop() else { return Ok(()) };
+        self.run(&round.blocks, stop)
+    }
+
+    fn run(&mut self, blocks: &[Block], stop: &AtomicBool) -> Result<(), RunError> {
+        let repeat = self.repeats;
+        let outcome = self.with_run(stop, |run| {
+            if repeat == 0 {
+                super::devices::attach(run)?;
+            }
+            for (index, block) in blocks.iter().enumerate() {
+                if !run.is_stopped() {
+                    run.block(block, index, repeat)?;
+                }
+            }
+            Ok(())
+        });
+        self.book.repeats.iter_mut().filter_map(|cell| cell.last_mut()).for_each(pack);
+        outcome
+    }
+
+    fn with_run<T>(&mut self, stop: &AtomicBool, act: impl FnOnce(&mut Run<'_>) -> T) -> T {
         let mut progress = Progress::new(crossbeam::channel::unbounded().0, false);
         let deployment = Deployment::Managed {
             premises: &self.premises,
             folder: self.folder.path(),
             hosts: None,
         };
-        let mut run = Run::new(&self.settings, deployment, stop, &mut progress, &mut self.book);
-        if round.repeat == 0 {
-            super::devices::attach(&mut run)?;
-        }
-        for (index, block) in round.blocks.iter().enumerate() {
-            if !run.is_stopped() {
-                run.block(block, index, round.repeat)?;
-            }
-        }
-        Ok(())
+        let run = Run::new(&self.settings, deployment, stop, &mut progress, &mut self.book);
+        act(&mut Run { slices: Some(&mut self.slices), ..run })
     }
 
-    /// The highest rate of each cell so far, in records per second.
-    pub(crate) fn best_rates(&self) -> impl Iterator<Item = f64> {
-        let cells = self.book.repeats.iter();
-        cells.filter_map(|cell| cell.iter().map(|it| it.achieved_per_s).reduce(f64::max))
+    /// Measures the first cell of `mode` at another rate, and returns that instead of keeping it.
+    /// A session has either trials or repeats.
+    pub(crate) fn trial(
+        &mut self,
+        mode: DurabilityMode,
+        rate_per_s: u64,
+        stop: &AtomicBool,
+    ) -> Result<Option<Measured>, RunError> {
+        let blocks = self.settings.workload.rounds().into_iter().flat_map(|it| it.blocks);
+        let Some(mut block) = { blocks }.find(|it| it.durability == mode) else { return Ok(None) };
+        block.cells.truncate(1);
+        block.cells[0].pacing = Pacing::Open { rate_per_s, arrival: Arrival::Uniform };
+        let index = block.cells[0].index;
+        self.run(&[block], stop)?;
+        self.repeats += 1;
+        Ok(self.book.repeats[index].pop().filter(|it| it.cut_short.is_none()))
     }
 
-    /// Its folder in each data directory. Their contents may be deleted between repeats.
+    /// Stops the clusters that were kept. The next repeat starts new ones.
+    pub(crate) fn stop_clusters(&mut self) {
+        let standing = std::mem::take(&mut self.slices.standing);
+        self.with_run(&AtomicBool::new(false), |run| {
+            standing.into_iter().for_each(|cluster| run.stop_cluster(cluster, None));
+        });
+    }
+
+    /// Each cell with its repeats so far.
+    pub(crate) fn cells(&self) -> impl Iterator<Item = (Cell, &[Measured])> {
+        self.settings.workload.cells().into_iter().zip(self.book.repeats.iter().map(Vec::as_slice))
+    }
+
+    /// Under [`Method::writes_back`]: how long after its load each cell was on disk.
+    pub(crate) fn write_backs(&self) -> &[Duration] {
+        &self.slices.write_backs
+    }
+
+    /// Its folder in each data directory. Their contents may be deleted while no cluster runs.
     pub(crate) fn folders(&self) -> impl Iterator<Item = PathBuf> {
         let name = self.folder.path().file_name().unwrap_or_default();
         let others = self.settings.workload.cluster.more_data_dirs.iter();
@@ -119,6 +174,7 @@ impl Session {
 
     /// `None` if nothing was measured.
     pub(crate) fn finish(mut self) -> Option<RunResult> {
+        self.stop_clusters();
         if self.book.is_empty() {
             return None;
         }
@@ -133,4 +189,15 @@ impl Session {
         };
         Some(self.book.result(&origin, &self.environment, &RunFloors::default(), false))
     }
+}
+
+/// A session keeps hundreds of repeats, each with a score of histograms.
+fn pack(it: &mut Measured) {
+    it.stages.pack();
+    it.acknowledged.pack();
+    it.committed.pack();
+    it.consumed.pack();
+    it.acknowledged_service.pack();
+    it.schedule_lag.pack();
+    it.failed.pack();
 }

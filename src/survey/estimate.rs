@@ -1,7 +1,7 @@
 //! A figure from its rounds: the median, and the range in which another survey's median is expected.
 //!
-//! The range is a 95 % prediction interval for that median, widened to include the rounds
-//! themselves. The second part keeps it from shrinking to nothing on a machine that drifts.
+//! The range is a 95 % prediction interval for that median. Rounds that resemble their neighbours
+//! count as fewer, so that it does not shrink to nothing on a machine that drifts.
 
 use std::f64::consts::PI;
 
@@ -12,6 +12,10 @@ use crate::types::median::median;
 
 /// Fewer rounds give no range.
 pub(super) const ROUNDS_MIN: usize = 3;
+/// A figure whose range is wider than this factor is not shown.
+pub(super) const SPAN_MAX: f64 = 3.0;
+/// So many correlated rounds count as one, at most.
+const CORRELATED_MAX: f64 = 4.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(super) struct Estimate {
@@ -30,38 +34,55 @@ impl Estimate {
         Some(Estimate::signed(&logs)?.map(f64::exp))
     }
 
-    /// Of a difference. `None` unless more than half of the rounds have a value: rounds lack one
-    /// for a reason, so the rest would be a biased sample.
-    pub(super) fn signed(rounds: &[Option<f64>]) -> Option<Estimate> {
-        let mut values: Vec<f64> =
+    /// `None` unless more than half of the rounds have a value: rounds lack one for a reason, so
+    /// the rest would be a biased sample.
+    fn signed(rounds: &[Option<f64>]) -> Option<Estimate> {
+        let values: Vec<f64> =
             rounds.iter().flatten().copied().filter(|value| value.is_finite()).collect();
-        values.sort_by(f64::total_cmp);
         let median = median(values.iter().copied()).filter(|_| 2 * values.len() > rounds.len())?;
-        Some(Estimate { median, range: range(&values, median), rounds: values.len() })
+        let range = reach(&values, median).map(|reach| (median - reach, median + reach));
+        Some(Estimate { median, range, rounds: values.len() })
     }
 
-    fn map(self, change: impl Fn(f64) -> f64) -> Estimate {
+    pub(super) fn map(self, change: impl Fn(f64) -> f64) -> Estimate {
         let range = self.range.map(|(low, high)| (change(low), change(high)));
         Estimate { median: change(self.median), range, ..self }
     }
+
+    /// The ratio to an independent figure.
+    pub(super) fn over(self, other: Estimate) -> Estimate {
+        let median = self.median / other.median;
+        let range = self.range.zip(other.range).map(|(own, theirs)| {
+            let both = |a: f64, b: f64| (a / self.median).ln().hypot((b / other.median).ln()).exp();
+            (median / both(own.0, theirs.1), median * both(own.1, theirs.0))
+        });
+        Estimate { median, range, rounds: self.rounds.min(other.rounds) }
+    }
+
+    pub(super) fn is_too_noisy(&self) -> bool {
+        self.range.is_some_and(|(low, high)| high > SPAN_MAX * low)
+    }
 }
 
-fn range(sorted: &[f64], middle: f64) -> Option<(f64, f64)> {
-    if sorted.len() < ROUNDS_MIN {
+/// Half the width of the range. `values` are in the order of time.
+fn reach(values: &[f64], middle: f64) -> Option<f64> {
+    if values.len() < ROUNDS_MIN {
         return None;
     }
-    let n = sorted.len() as f64;
-    let mean = sorted.iter().sum::<f64>() / n;
-    let deviation = (sorted.iter().map(|it| (it - mean).powi(2)).sum::<f64>() / (n - 1.0)).sqrt();
-    // One stalled round must not widen the other side of the range. Three median absolute
-    // deviations are two standard deviations of normal noise.
-    let spread = deviation.min(3.0 * median(sorted.iter().map(|it| (it - middle).abs()))?);
+    // One stalled round must not widen the range, so deviations are clipped. Four median absolute
+    // deviations are 2.7 standard deviations of normal noise.
+    let clip = 4.0 * median(values.iter().map(|it| (it - middle).abs()))?;
+    let mut deviations = Vec::from_iter(values.iter().map(|it| (it - middle).clamp(-clip, clip)));
+    let n = values.len() as f64;
+    let mean = deviations.iter().sum::<f64>() / n;
+    deviations.iter_mut().for_each(|it| *it -= mean);
+    let squares: f64 = deviations.iter().map(|it| it * it).sum();
+    let neighbours: f64 = deviations.windows(2).map(|pair| pair[0] * pair[1]).sum();
+    let correlation = (neighbours / squares).max(0.0);
+    let correlated = ((1.0 + correlation) / (1.0 - correlation)).min(CORRELATED_MAX);
+    let t = StudentsT::new(0.0, 1.0, n - 1.0).ok()?.inverse_cdf(0.975);
     // Each of the two medians has a variance of pi / 2n times that of a round.
-    let reach =
-        StudentsT::new(0.0, 1.0, n - 1.0).ok()?.inverse_cdf(0.975) * spread * (PI / n).sqrt();
-    let trimmed = sorted.len() / 10;
-    let (lowest, highest) = (sorted[trimmed], sorted[sorted.len() - 1 - trimmed]);
-    Some((lowest.min(middle - reach), highest.max(middle + reach)))
+    Some(t * (squares / (n - 1.0) * PI * correlated / n).sqrt())
 }
 
 /// Combines two figures round by round, so that what affected both cancels.

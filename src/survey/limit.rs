@@ -8,6 +8,8 @@ const SATURATED: f64 = 0.8;
 const DISK_BOUND: f64 = 0.65;
 /// Followers wait for the disk if syncs take this share of their fetch cycle.
 const SYNC_BOUND: f64 = 0.6;
+/// Write-back has fallen behind if it takes this share of the time after the load has ended.
+const WRITE_BACK_BOUND: f64 = 0.25;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Limit {
@@ -34,6 +36,8 @@ pub(super) struct Evidence {
     pub(super) is_synced: bool,
     /// Acknowledged bytes over what the disk writes alone.
     pub(super) of_disk: Option<f64>,
+    /// Of the page cache: the share of the time that went to write-back after the load had ended.
+    pub(super) writing_back: Option<f64>,
     /// Share of the time that the busiest thread ran or waited for a CPU.
     pub(super) broker_thread: Option<f64>,
     pub(super) driver_thread: Option<f64>,
@@ -62,6 +66,7 @@ impl Evidence {
         Evidence {
             is_synced: cell.factors.durability != "page-cache",
             of_disk,
+            writing_back: None,
             broker_thread: over("broker", "busiest_thread_runnable", f64::max),
             driver_thread: over("driver", "busiest_thread_runnable", f64::max),
             broker_cpus: share("broker"),
@@ -72,7 +77,7 @@ impl Evidence {
 
     pub(super) fn limit(&self) -> Limit {
         let reaches = |share: Option<f64>, bound| share.is_some_and(|share| share >= bound);
-        if !self.is_synced && reaches(self.of_disk, 1.0) {
+        if reaches(self.writing_back, WRITE_BACK_BOUND) {
             return Limit::Disk;
         }
         let all_cpus = self.broker_cpus.zip(self.driver_cpus).map(|(a, b)| a + b);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 pub(super) const REPLICAS: u32 = 3;
+/// Rates in a plan count records of this size.
 pub(super) const RECORD_BYTES: f64 = 1024.0;
 /// Per replica. Below it, windows are smaller and timeouts longer.
 const SLOW_DISK_BYTES_PER_S: f64 = 25e6;
@@ -14,8 +15,10 @@ const SHARD_BYTES_PER_S: f64 = 1e9;
 /// as long as the cell.
 const WRITE_BACK_FACTOR: f64 = 4.0;
 const LIGHT_PER_S: u32 = 2_000;
-/// The followers of one partition must catch up between outages, and the audit reads every record.
-const ISR_PER_S_MAX: u32 = 150_000;
+/// Segments that each log is to fill in a burst.
+const SEGMENTS_PER_BURST: f64 = 3.0;
+const SEGMENT_MIB_MAX: u16 = 64;
+const SLICE_MS_MIN: u16 = 200;
 
 /// What a plan depends on.
 #[derive(Clone, Copy, Debug)]
@@ -31,6 +34,13 @@ pub(super) struct Host {
     pub(super) disk_bytes_per_s: f64,
 }
 
+/// What the user chose instead of the plan's own sizes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Sizes {
+    pub(crate) shards: Option<u8>,
+    pub(crate) driver_threads: Option<u8>,
+}
+
 /// Everything that the workloads are generated from. Surveys with equal plans can be compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Plan {
@@ -38,40 +48,74 @@ pub(crate) struct Plan {
     pub(super) driver_threads: u8,
     pub(super) pin: bool,
     pub(super) slow_disk: bool,
-    /// Measured time of a cell in one round.
+    /// Measured time of a burst.
     pub(super) cell_ms: u16,
+    /// Measured time of a slice of latency.
+    #[serde(default = "slice_ms_min")]
+    pub(super) slice_ms: u16,
+    /// Of the bursts.
+    #[serde(default = "segment_mib_max")]
+    pub(super) segment_mib: u16,
     /// The most that is offered to the page cache; `None` for full windows.
     pub(super) page_cache_per_s: Option<u32>,
     /// Half the throughput of the slowest mode, once that is measured.
     pub(super) half_per_s: Option<u32>,
 }
 
+fn slice_ms_min() -> u16 {
+    SLICE_MS_MIN
+}
+
+fn segment_mib_max() -> u16 {
+    SEGMENT_MIB_MAX
+}
+
+impl Host {
+    /// What brokers of so many shards can copy into the page cache.
+    fn absorbed(&self, shards: u8) -> f64 {
+        SHARD_BYTES_PER_S * f64::from(shards).min(self.cpus / 6.0)
+    }
+
+    /// A guess at a mode's throughput in bytes per second, before it is measured.
+    pub(super) fn peak(&self, shards: u8) -> f64 {
+        self.absorbed(shards).min(self.disk_bytes_per_s)
+    }
+}
+
 impl Plan {
-    pub(super) fn new(host: &Host, budget: Duration) -> Plan {
+    pub(super) fn new(host: &Host, budget: Duration, sizes: Sizes) -> Plan {
         let cores = host.cores.min(host.cpus as u32).max(1);
-        // Half the cores go to shards and a quarter to producers and consumers. The rest is for the
-        // controller, sync threads and the kernel.
-        let shards = u64::from(cores / 6).min(host.memory_bytes >> 31).clamp(1, 16) as u8;
-        let absorbed = SHARD_BYTES_PER_S * f64::from(shards).min(host.cpus / 6.0);
+        // A driver thread takes two cores with its consumer, and two are for the controller and the
+        // kernel. The shards get the rest.
+        let threads = sizes.driver_threads.map_or((cores / 7).clamp(1, 32), u32::from);
+        let spare = cores.saturating_sub(2 + 2 * threads) / REPLICAS;
+        let own_shards = u64::from(spare).min(host.memory_bytes >> 31).clamp(1, 32) as u8;
+        let shards = sizes.shards.unwrap_or(own_shards);
         let has_room_for = host.free_bytes as f64 / (3.0 * f64::from(REPLICAS));
         let bearable = (WRITE_BACK_FACTOR * host.disk_bytes_per_s)
             .min(has_room_for.max(host.disk_bytes_per_s));
         let fitting_s = host.free_bytes as f64 / (4.0 * f64::from(REPLICAS) * bearable);
-        let cell_s = (budget.as_secs_f64() / 300.0).min(fitting_s).clamp(0.3, 3.0);
+        let minutes = budget.as_secs_f64() / 60.0;
+        let cell_s = (minutes / 10.0).clamp(1.0, 5.0).min(fitting_s).max(0.3);
+        let per_log = host.peak(shards) * cell_s / f64::from(REPLICAS * u32::from(shards));
+        let segment_mib = ((per_log / SEGMENTS_PER_BURST) as u64 >> 20).max(2);
         Plan {
             shards,
-            driver_threads: (cores / 8).clamp(1, u32::from(shards)) as u8,
-            pin: cores >= 8 && cores == host.cores,
+            driver_threads: sizes.driver_threads.unwrap_or((threads as u8).min(shards)),
+            pin: cores >= 8 && cores == host.cores && u32::from(shards) <= spare,
             slow_disk: host.disk_bytes_per_s < SLOW_DISK_BYTES_PER_S,
             cell_ms: (cell_s * 10.0).round() as u16 * 100,
-            page_cache_per_s: (absorbed > bearable).then(|| two_digits(bearable / RECORD_BYTES)),
+            slice_ms: SLICE_MS_MIN * (minutes / 12.0).clamp(1.0, 5.0) as u16,
+            segment_mib: 1 << segment_mib.min(SEGMENT_MIB_MAX.into()).ilog2(),
+            page_cache_per_s: (host.absorbed(shards) > bearable)
+                .then(|| two_digits(bearable / RECORD_BYTES)),
             half_per_s: None,
         }
     }
 
     /// Fixes the rates, unless an earlier survey did.
-    pub(super) fn calibrate(&mut self, slowest_per_s: f64) {
-        self.half_per_s.get_or_insert(two_digits(slowest_per_s / 2.0));
+    pub(super) fn calibrate(&mut self, slowest_bytes_per_s: f64) {
+        self.half_per_s.get_or_insert(two_digits(slowest_bytes_per_s / RECORD_BYTES / 2.0));
     }
 
     /// Every shard leads one.
@@ -83,32 +127,19 @@ impl Plan {
         self.half_per_s.unwrap_or(LIGHT_PER_S)
     }
 
-    pub(super) fn light_rate(&self) -> u32 {
-        (self.half_rate() / 5).clamp(1, LIGHT_PER_S)
+    /// Three quarters of the slowest mode's throughput.
+    pub(super) fn heavy_rate(&self) -> u32 {
+        two_digits(1.5 * f64::from(self.half_rate()))
     }
 
-    /// One leader's share of the half load.
-    pub(super) fn isr_rate(&self) -> u32 {
-        two_digits(f64::from(self.half_rate() / REPLICAS)).min(ISR_PER_S_MAX)
+    pub(super) fn light_rate(&self) -> u32 {
+        (self.half_rate() / 5).clamp(1, LIGHT_PER_S)
     }
 
     /// Nearly every record is a batch of its own there.
     pub(super) fn partitions_rate(&self) -> u32 {
         self.light_rate() * u32::from(self.shards)
     }
-
-    pub(super) fn outage(&self) -> Outage {
-        let scale = if self.slow_disk { 2 } else { 1 };
-        Outage { lag_ms: 80 * scale, away_ms: 200 * scale, period_ms: 500 * scale }
-    }
-}
-
-/// The followers' absence. A leader drops a follower within 1.5 times the lag limit.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Outage {
-    pub(super) lag_ms: u16,
-    pub(super) away_ms: u16,
-    pub(super) period_ms: u16,
 }
 
 /// Rounded down to two significant digits; at least 1.

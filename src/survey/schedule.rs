@@ -1,31 +1,61 @@
-//! Decides which step runs next, from the time that is left and what steps took before.
+//! Decides which step runs next, from the time and the bytes that steps have taken so far.
 //!
-//! Cells keep their length on every host; a slow host gets fewer rounds. Each round starts at
-//! another step, so that drift and the after-effects of a step do not always hit the same figures.
+//! In every round each step has a turn, in which it is repeated until it has had its share of the
+//! time. So each figure samples the whole survey, and a larger budget gives more of everything. A
+//! round goes from the heaviest load to the lightest, which is the most easily disturbed.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::workloads::Part;
 
 /// From this budget on, a survey includes many partitions and steady state.
 pub(super) const LARGE_BUDGET: Duration = Duration::from_secs(600);
+const ROUND_S: f64 = 36.0;
+/// The most repeats that a workload may have.
+const UNITS_MAX: u32 = 1_000;
 
-/// Workloads that are measured back to back, so that their repeats can be paired.
+/// Workloads that are measured back to back, so that their repeats can be paired. In running order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub(crate) enum Step {
     Throughput,
-    Light,
+    #[value(skip)]
+    Need,
+    #[value(skip)]
+    Search,
+    #[value(skip)]
+    Rebuild,
+    Partitions,
+    Heavy,
     Half,
     Isr,
-    Partitions,
+    /// Part of `isr`.
+    #[value(skip)]
+    IsrControls,
+    Light,
     Steady,
 }
 
+/// Of one repeat of a step, or of all so far.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct Cost {
+    pub(super) seconds: f64,
+    pub(super) bytes: f64,
+}
+
+impl Cost {
+    pub(super) fn plus(self, other: Cost) -> Cost {
+        Cost { seconds: self.seconds + other.seconds, bytes: self.bytes + other.bytes }
+    }
+}
+
 impl Step {
+    /// The steps of a survey with a need.
+    pub(crate) const OF_NEED: [Step; 4] =
+        [Step::Throughput, Step::Need, Step::Search, Step::Rebuild];
+
     /// The steps of a survey that names none.
     pub(crate) fn within(budget: Duration) -> Vec<Step> {
-        let mut steps = vec![Step::Throughput, Step::Light, Step::Half, Step::Isr];
+        let mut steps = vec![Step::Throughput, Step::Heavy, Step::Half, Step::Isr, Step::Light];
         if budget >= LARGE_BUDGET {
             steps.extend([Step::Partitions, Step::Steady]);
         }
@@ -35,10 +65,15 @@ impl Step {
     pub(super) fn parts(self) -> &'static [Part] {
         match self {
             Step::Throughput => &[Part::PeakSynced, Part::PeakCached],
-            Step::Light => &[Part::Light],
-            Step::Half => &[Part::Half],
-            Step::Isr => &[Part::Gate, Part::NoWait],
+            Step::Need => &[Part::Need],
+            Step::Search => &[Part::Search],
+            Step::Rebuild => &[Part::Rebuild],
             Step::Partitions => &[Part::Partitions],
+            Step::Heavy => &[Part::Heavy],
+            Step::Half => &[Part::Half],
+            Step::Isr => &[Part::Gate],
+            Step::IsrControls => &[Part::NoGate, Part::NoWait],
+            Step::Light => &[Part::Light],
             Step::Steady => &[Part::Steady],
         }
     }
@@ -46,67 +81,208 @@ impl Step {
     pub(super) fn label(self) -> &'static str {
         match self {
             Step::Throughput => "throughput",
-            Step::Light => "latency at light load",
+            Step::Need => "the needed load",
+            Step::Search => "the highest rate within the limit",
+            Step::Rebuild => "rebuilding a replica",
+            Step::Partitions => "many partitions",
+            Step::Heavy => "latency at heavy load",
             Step::Half => "latency at half load",
             Step::Isr => "followers leaving and returning",
-            Step::Partitions => "many partitions",
+            Step::IsrControls => "the same without the gate, and without the wait",
+            Step::Light => "latency at light load",
             Step::Steady => "steady state",
         }
+    }
+
+    /// Whether its load follows from the measured throughput.
+    pub(super) fn needs_rates(self) -> bool {
+        !matches!(self, Step::Throughput | Step::Steady)
+    }
+
+    /// Its weight in the time of a round, and the repeats that it gets whatever its share.
+    fn claim(self) -> (f64, u32) {
+        match self {
+            Step::Throughput => (20.0, 1),
+            Step::Need => (30.0, super::need::SLICES_MIN as u32),
+            Step::Search => (30.0, 0),
+            Step::Rebuild => (22.0, 0),
+            Step::Partitions => (14.0, 1),
+            Step::Heavy => (5.0, 0),
+            Step::Half | Step::Light => (30.0, 1),
+            Step::Isr => (10.0, 1),
+            Step::IsrControls => (5.0, 0),
+            Step::Steady => (0.0, 0),
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Account {
+    step: Step,
+    /// Of the time.
+    share: f64,
+    units_min: u32,
+    units: u32,
+    spent: Cost,
+    /// Of one repeat, until there has been one.
+    guess: Cost,
+}
+
+impl Account {
+    fn unit(&self) -> Cost {
+        let units = f64::from(self.units);
+        match self.units {
+            0 => self.guess,
+            _ => Cost { seconds: self.spent.seconds / units, bytes: self.spent.bytes / units },
+        }
+    }
+
+    fn wanted_bytes(&self, seconds: f64) -> f64 {
+        let unit = self.unit();
+        unit.bytes * (self.share * seconds / unit.seconds).max(self.units_min.into())
     }
 }
 
 /// The rounds of a survey. [`Step::Steady`] is not part of them: it runs once, afterwards.
 #[derive(Debug)]
 pub(super) struct Schedule {
-    steps: Vec<Step>,
-    queue: VecDeque<Step>,
+    accounts: Vec<Account>,
+    allowed: Cost,
+    round_s: f64,
     /// From 1.
     round: usize,
-    shortest: BTreeMap<Step, Duration>,
+    turn: usize,
 }
 
 impl Schedule {
     /// Unless `has_rates`, throughput comes first even if it is not among `steps`; twice where the
-    /// budget allows, so that one stall does not set the rates.
-    pub(super) fn new(steps: &[Step], has_rates: bool, budget: Duration) -> Schedule {
-        let mut steps: Vec<Step> = steps.iter().copied().filter(|it| *it != Step::Steady).collect();
-        steps.sort();
-        steps.dedup();
-        let mut queue = VecDeque::from(steps.clone());
-        if !has_rates && steps.iter().any(|step| *step != Step::Throughput) {
-            queue.retain(|step| *step != Step::Throughput);
-            let pilots = if budget >= Duration::from_secs(120) { 2 } else { 1 };
-            (0..pilots).for_each(|_| queue.push_front(Step::Throughput));
+    /// time allows, so that one stall does not set the rates.
+    pub(super) fn new(
+        steps: &[Step],
+        has_rates: bool,
+        allowed: Cost,
+        guess: impl Fn(Step) -> Cost,
+    ) -> Schedule {
+        let mut all = Vec::from_iter(steps.iter().copied().filter(|it| *it != Step::Steady));
+        all.extend(steps.contains(&Step::Isr).then_some(Step::IsrControls));
+        let is_pilot = !has_rates && all.iter().any(|step| step.needs_rates());
+        all.extend(is_pilot.then_some(Step::Throughput));
+        all.sort();
+        all.dedup();
+        let weight = |step: Step| match step {
+            Step::Throughput if !steps.contains(&step) => 0.0,
+            _ => step.claim().0,
+        };
+        let total: f64 = all.iter().map(|step| weight(*step)).sum();
+        let account = |step: Step| Account {
+            step,
+            share: weight(step) / total,
+            units_min: match step {
+                Step::Throughput if is_pilot && allowed.seconds >= 120.0 => 2,
+                _ => step.claim().1,
+            },
+            units: 0,
+            spent: Cost::default(),
+            guess: guess(step),
+        };
+        let round_s = allowed.seconds / (allowed.seconds / ROUND_S).round().clamp(2.0, 20.0);
+        Schedule {
+            accounts: all.into_iter().map(account).collect(),
+            allowed,
+            round_s,
+            round: 1,
+            turn: 0,
         }
-        Schedule { steps, queue, round: 1, shortest: BTreeMap::new() }
     }
 
-    /// The next step that can end within `left`, and its round. One that has never run is tried.
+    /// The next step that can end within `left`, and its round.
     pub(super) fn next(&mut self, left: Duration) -> Option<(usize, Step)> {
-        for _ in 0..self.queue.len() + self.steps.len() {
-            if self.queue.is_empty() {
-                self.queue.extend(&self.steps);
-                self.queue.rotate_left(self.round % self.steps.len());
-                self.round += 1;
+        let level = self.level();
+        let written: f64 = self.accounts.iter().map(|it| it.spent.bytes).sum();
+        let bytes_left = self.allowed.bytes - written;
+        let fits = |it: &Account| {
+            let unit = it.unit();
+            let is_owed = it.units < it.units_min;
+            let has_share = it.share > 0.0 && it.spent.bytes + unit.bytes <= level;
+            (is_owed || has_share)
+                && it.units < UNITS_MAX
+                && unit.seconds <= left.as_secs_f64()
+                && unit.bytes <= bytes_left
+        };
+        self.accounts.iter().find(|it| fits(it))?;
+        loop {
+            let it = &self.accounts[self.turn];
+            let due_s = it.share * self.round_s * self.round as f64;
+            let is_due =
+                it.units < it.units_min || it.spent.seconds + it.unit().seconds / 2.0 <= due_s;
+            if is_due && fits(it) {
+                return Some((self.round, it.step));
             }
-            let step = self.queue.pop_front()?;
-            if self.shortest.get(&step).copied().unwrap_or(Duration::from_secs(1)) <= left {
-                return Some((self.round, step));
-            }
+            self.turn = (self.turn + 1) % self.accounts.len();
+            self.round += usize::from(self.turn == 0);
         }
-        None
     }
 
-    pub(super) fn record(&mut self, step: Step, took: Duration) {
-        self.shortest.entry(step).and_modify(|known| *known = took.min(*known)).or_insert(took);
+    pub(super) fn record(&mut self, step: Step, cost: Cost) {
+        for it in self.accounts.iter_mut().filter(|it| it.step == step) {
+            it.units += 1;
+            it.spent = it.spent.plus(cost);
+        }
+    }
+
+    /// Drops a step that has nothing left to measure.
+    pub(super) fn end(&mut self, step: Step) {
+        for it in self.accounts.iter_mut().filter(|it| it.step == step) {
+            (it.share, it.units_min) = (0.0, 0);
+        }
+    }
+
+    pub(super) fn revise(&mut self, guess: impl Fn(Step) -> Cost) {
+        self.accounts.iter_mut().for_each(|it| it.guess = guess(it.step));
+    }
+
+    pub(super) fn steps(&self) -> impl Iterator<Item = Step> {
+        self.accounts.iter().map(|it| it.step)
+    }
+
+    pub(super) fn is_short_of_bytes(&self) -> bool {
+        self.level().is_finite()
+    }
+
+    /// What all rounds will write.
+    pub(super) fn expected_bytes(&self) -> f64 {
+        let wanted = self.accounts.iter().map(|it| it.wanted_bytes(self.allowed.seconds));
+        wanted.sum::<f64>().min(self.allowed.bytes)
+    }
+
+    /// What they write if every step runs as seldom as it can.
+    pub(super) fn least_bytes(&self) -> f64 {
+        self.accounts.iter().map(|it| it.wanted_bytes(0.0)).sum()
+    }
+
+    /// The most that one step may write. Those that write little keep all they want, and the others
+    /// divide the rest equally.
+    fn level(&self) -> f64 {
+        let mut wanted =
+            Vec::from_iter(self.accounts.iter().map(|it| it.wanted_bytes(self.allowed.seconds)));
+        wanted.sort_by(f64::total_cmp);
+        let mut left = self.allowed.bytes;
+        for (index, bytes) in wanted.iter().enumerate() {
+            let equal = left / (wanted.len() - index) as f64;
+            if *bytes > equal {
+                return equal;
+            }
+            left -= bytes;
+        }
+        f64::INFINITY
     }
 }
 
-/// The part of `budget` that is kept for steady state.
-pub(super) fn steady_time(steps: &[Step], budget: Duration) -> Duration {
+/// The share of the time, and at most of the bytes, that is kept for steady state.
+pub(super) fn steady_share(steps: &[Step]) -> f64 {
     match steps.iter().filter(|step| **step == Step::Steady).count() {
-        0 => Duration::ZERO,
-        count if count == steps.len() => budget,
-        _ => budget * 3 / 10,
+        0 => 0.0,
+        count if count == steps.len() => 1.0,
+        _ => 0.3,
     }
 }

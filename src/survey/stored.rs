@@ -1,13 +1,17 @@
 //! A survey on disk. `OUT/survey/TIME` holds `survey.json`, the page and the workload files; the
 //! results are ordinary ones in `OUT/WORKLOAD/TIME`.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use super::plan::Plan;
-use super::render;
+use super::need::Need;
+use super::outage::{Outage, Timeline};
+use super::page;
+use super::plan::{Plan, RECORD_BYTES};
+use super::slices::Slice;
 use super::summary::Summary;
 use super::workloads::Part;
 use crate::results::folder::{self, LoadError, WriteError};
@@ -17,8 +21,8 @@ use crate::results::schema::{Cell, RunResult};
 pub(crate) const NAME: &str = "survey";
 pub(crate) const PAGE_FILE: &str = "survey.html";
 const RECORD_FILE: &str = "survey.json";
-const RECORD_BYTES_MAX: u64 = 4 << 20;
-pub(super) const VERSION: u32 = 1;
+const RECORD_BYTES_MAX: u64 = 64 << 20;
+const VERSION: u32 = 1;
 
 /// What a survey knows beyond its results.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -34,6 +38,27 @@ pub(crate) struct Record {
     pub(super) notes: Vec<String>,
     /// Result folders, relative to the survey's.
     pub(super) results: Vec<String>,
+    /// Keys of `[cluster]` that the user set.
+    #[serde(default)]
+    pub(super) settings: BTreeMap<String, String>,
+    #[serde(default)]
+    pub(super) need: Option<Need>,
+    #[serde(default)]
+    pub(super) outage: Option<Outage>,
+    #[serde(default)]
+    pub(super) timeline: Option<Timeline>,
+    /// How long after its load each burst into the page cache was on disk.
+    #[serde(default)]
+    pub(super) write_back_s: Vec<f64>,
+    /// The bare writer's slices, by the name of the workload that it ran beside.
+    #[serde(default)]
+    pub(super) bare: BTreeMap<String, Vec<Slice>>,
+    /// Of the search for the highest rate.
+    #[serde(default)]
+    pub(super) trials: Vec<Slice>,
+    /// By all replicas and probes.
+    #[serde(default)]
+    pub(super) written_bytes: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -64,6 +89,43 @@ fn record_file(path: &Path) -> PathBuf {
 }
 
 impl Record {
+    pub(super) fn new(started_at: String, budget_s: f64, plan: Plan) -> Record {
+        Record {
+            survey_version: VERSION,
+            started_at,
+            budget_s,
+            plan,
+            devices: 1,
+            disk_bytes_per_s: Vec::new(),
+            notes: Vec::new(),
+            results: Vec::new(),
+            settings: BTreeMap::new(),
+            need: None,
+            outage: None,
+            timeline: None,
+            write_back_s: Vec::new(),
+            bare: BTreeMap::new(),
+            trials: Vec::new(),
+            written_bytes: None,
+        }
+    }
+
+    pub(super) fn record_bytes(&self) -> u32 {
+        self.need.as_ref().map_or(RECORD_BYTES as u32, |need| need.record_bytes)
+    }
+
+    pub(super) fn megabytes(&self, records: f64) -> f64 {
+        records * f64::from(self.record_bytes()) / 1e6
+    }
+
+    pub(super) fn partitions(&self) -> u32 {
+        self.need.as_ref().and_then(|need| need.partitions).unwrap_or(self.plan.partitions())
+    }
+
+    pub(super) fn outage(&self) -> Outage {
+        self.outage.unwrap_or_else(|| Outage::implied(&self.plan))
+    }
+
     pub(crate) fn load(path: &Path) -> Result<Record, ReadError> {
         let file = record_file(path);
         let opened = fs::File::open(&file).map_err(|error| ReadError::Io(file.clone(), error))?;
@@ -114,7 +176,7 @@ impl Survey {
         for (name, text) in workloads {
             write(&format!("{name}.toml"), Ok(text.clone()))?;
         }
-        write(PAGE_FILE, Ok(render::page(self, summary)))?;
+        write(PAGE_FILE, Ok(page::render(self, summary)))?;
         let json = serde_json::to_string_pretty(&Document { record: &self.record, summary });
         write(RECORD_FILE, json.map_err(io::Error::other))?;
         Ok(own)

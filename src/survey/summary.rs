@@ -4,6 +4,9 @@
 use serde::Serialize;
 
 use super::estimate::Estimate;
+use super::need::{Need, Outcome};
+
+pub(super) const TOO_NOISY: &str = "too noisy";
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Summary {
@@ -15,13 +18,48 @@ pub(crate) struct Summary {
     pub(super) cautions: Vec<String>,
     /// The runs' own warnings, for the page.
     pub(super) warnings: Vec<String>,
+    /// The last lines: the verdict in a sentence, or how to get one.
+    pub(super) conclusion: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) verdict: Option<Verdict>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Verdict {
+    pub(super) need: Need,
+    /// The worst among the modes that the need names.
+    pub(crate) outcome: Outcome,
+    pub(super) modes: Vec<ModeVerdict>,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct ModeVerdict {
+    pub(super) durability: String,
+    pub(super) outcome: Outcome,
+    pub(super) reason: String,
+    pub(super) p99_ms: Option<Estimate>,
+    /// The highest rate that was within the limit, and the lowest above it that was not.
+    pub(super) highest_bytes_per_s: Option<f64>,
+    pub(super) exceeded_at_bytes_per_s: Option<f64>,
+    /// Whether the search ended before it had narrowed the two down.
+    pub(super) is_search_unfinished: bool,
+    pub(super) limited_by: Option<String>,
+    /// Null if no rebuild was measured.
+    pub(super) during_rebuild: Option<Rebuilt>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(super) struct Rebuilt {
+    pub(super) outcome: Outcome,
+    pub(super) p99_ms: Option<f64>,
+    /// Null unless every rebuild ended.
+    pub(super) took_s: Option<f64>,
 }
 
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Section {
     pub(super) question: &'static str,
     pub(super) answers: Vec<String>,
-    /// The screen shows only the first.
     pub(super) tables: Vec<Table>,
     pub(super) method: String,
 }
@@ -33,6 +71,8 @@ pub(super) struct Table {
     pub(super) title: String,
     pub(super) columns: Vec<&'static str>,
     pub(super) rows: Vec<Row>,
+    /// The others are on the page and in `ackmark report`.
+    pub(super) on_screen: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -41,30 +81,63 @@ pub(super) struct Row {
     pub(super) entries: Vec<Entry>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 #[serde(untagged)]
 pub(super) enum Entry {
-    Figure(Estimate),
+    Figure(Figure),
     Text(String),
     Missing,
 }
 
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(super) struct Figure {
+    #[serde(flatten)]
+    estimate: Estimate,
+    too_noisy: bool,
+    /// Whether its cell ran otherwise than its label says.
+    marked: bool,
+}
+
+impl From<Option<Estimate>> for Entry {
+    fn from(estimate: Option<Estimate>) -> Entry {
+        let figure = |estimate: Estimate| Figure {
+            estimate,
+            too_noisy: estimate.is_too_noisy(),
+            marked: false,
+        };
+        estimate.map(figure).map_or(Entry::Missing, Entry::Figure)
+    }
+}
+
 impl Entry {
     pub(super) fn of(rounds: &[Option<f64>]) -> Entry {
-        Estimate::of(rounds).map_or(Entry::Missing, Entry::Figure)
+        Estimate::of(rounds).into()
+    }
+
+    pub(super) fn marked_if(self, marked: bool) -> Entry {
+        match self {
+            Entry::Figure(figure) => Entry::Figure(Figure { marked, ..figure }),
+            other => other,
+        }
+    }
+
+    pub(super) fn is_marked(&self) -> bool {
+        matches!(self, Entry::Figure(figure) if figure.marked)
     }
 
     pub(super) fn estimate(&self) -> Option<Estimate> {
         match self {
-            Entry::Figure(estimate) => Some(*estimate),
+            Entry::Figure(figure) => Some(figure.estimate),
             Entry::Text(_) | Entry::Missing => None,
         }
     }
 
     /// The value, and its range or nothing.
     pub(super) fn texts(&self) -> (String, String) {
+        let mark = if self.is_marked() { "*" } else { "" };
         match self {
-            Entry::Figure(estimate) => (number(estimate.median), range(estimate)),
+            Entry::Figure(it) if it.too_noisy => (format!("{TOO_NOISY}{mark}"), String::new()),
+            Entry::Figure(it) => (number(it.estimate.median) + mark, range(&it.estimate)),
             Entry::Text(text) => (text.clone(), String::new()),
             Entry::Missing => ("n/a".to_owned(), String::new()),
         }
@@ -73,12 +146,14 @@ impl Entry {
 
 /// `1.2 ms (0.9-1.6)`, for a `unit` of `" ms"`.
 pub(super) fn quantity(estimate: &Estimate, unit: &str) -> String {
-    format!("{}{unit} {}", number(estimate.median), range(estimate))
+    match estimate.is_too_noisy() {
+        true => TOO_NOISY.to_owned(),
+        false => format!("{}{unit} {}", number(estimate.median), range(estimate)),
+    }
 }
 
 fn range(estimate: &Estimate) -> String {
     match estimate.range {
-        Some((low, high)) if low < 0.0 => format!("({} to {})", number(low), number(high)),
         Some((low, high)) => format!("({}-{})", number(low), number(high)),
         None => "(?)".to_owned(),
     }

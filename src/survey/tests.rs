@@ -1,3 +1,5 @@
+mod verdict;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -7,18 +9,25 @@ use rand_chacha::ChaCha8Rng;
 use rand_distr::StandardNormal;
 use serde_json::json;
 
+use super::compare::compare;
 use super::estimate::Estimate;
 use super::limit::{Evidence, Limit};
-use super::plan::{Host, Plan};
-use super::schedule::{LARGE_BUDGET, Schedule, Step};
-use super::stored::{Record, Survey, VERSION};
-use super::workloads::{Part, Site};
-use super::{questions, render};
+use super::need::Need;
+use super::plan::{Host, Plan, Sizes};
+use super::schedule::{Cost, LARGE_BUDGET, Schedule, Step};
+use super::slices::kept;
+use super::stored::{Record, Survey};
+use super::workloads::{MODES, Part, Site};
+use super::{page, questions, render};
 use crate::config::workload::Workload;
 use crate::results::folder;
 use crate::results::schema::{Cell, ErrorCount};
 
 const BUDGET: Duration = Duration::from_secs(180);
+
+fn plan(host: &Host, budget: Duration) -> Plan {
+    Plan::new(host, budget, Sizes::default())
+}
 
 fn host(cores: u32, disk_bytes_per_s: f64) -> Host {
     Host {
@@ -31,61 +40,112 @@ fn host(cores: u32, disk_bytes_per_s: f64) -> Host {
 }
 
 #[test]
-fn the_plan_follows_cores_quota_memory_and_disk() {
-    let size = |host| {
-        let plan = Plan::new(&host, BUDGET);
-        (plan.shards, plan.driver_threads, plan.pin)
-    };
+fn the_plan_follows_cores_quota_memory_disk_and_flags() {
+    let size = |plan: Plan| (plan.shards, plan.driver_threads, plan.pin);
     let large = host(64, 3e9);
-    assert_eq!(size(host(2, 2e8)), (1, 1, false));
-    assert_eq!(size(large), (10, 8, true));
-    assert_eq!(size(Host { cpus: 12.0, ..large }), (2, 1, false));
-    assert_eq!(size(Host { memory_bytes: 4 << 30, ..large }), (2, 2, true));
-    assert_eq!(Plan::new(&large, BUDGET).page_cache_per_s, None);
-    assert_eq!(Plan::new(&host(64, 1e8), BUDGET).page_cache_per_s, Some(390_000));
-    assert_eq!(Plan::new(&Host { free_bytes: 1 << 30, ..large }, LARGE_BUDGET).cell_ms, 300);
+    assert_eq!(size(plan(&host(2, 2e8), BUDGET)), (1, 1, false));
+    assert_eq!(size(plan(&host(32, 7e9), BUDGET)), (7, 4, true));
+    assert_eq!(size(plan(&large, BUDGET)), (14, 9, true));
+    assert_eq!(size(plan(&Host { cpus: 12.0, ..large }, BUDGET)), (2, 1, false));
+    assert_eq!(size(plan(&Host { memory_bytes: 4 << 30, ..large }, BUDGET)), (2, 2, true));
+    let chosen = Sizes { shards: Some(30), driver_threads: Some(2) };
+    assert_eq!(size(Plan::new(&large, BUDGET, chosen)), (30, 2, false));
+    assert_eq!(plan(&large, BUDGET).page_cache_per_s, None);
+    assert_eq!(plan(&host(64, 1e8), BUDGET).page_cache_per_s, Some(390_000));
+    assert_eq!(plan(&Host { free_bytes: 1 << 30, ..large }, LARGE_BUDGET).cell_ms, 300);
+    assert_eq!(plan(&host(2, 2e8), BUDGET).segment_mib, 16);
 }
 
 #[test]
 fn every_plan_gives_valid_workloads_and_keeps_its_first_rates() {
     for (cores, disk, budget_s) in [(1, 1e3, 10), (8, 2e8, 180), (24, 1e7, 600), (192, 1e10, 7_200)]
     {
-        let mut plan = Plan::new(&host(cores, disk), Duration::from_secs(budget_s));
-        plan.calibrate(disk / 1024.0);
+        let mut plan = plan(&host(cores, disk), Duration::from_secs(budget_s));
+        plan.calibrate(disk);
         let first = plan;
         plan.calibrate(12_345.0);
         assert_eq!(plan, first);
-        let site = Site { direct: cores > 1, free_bytes: 1 << 36, steady_s: budget_s / 2 };
-        for part in Step::within(LARGE_BUDGET).into_iter().flat_map(Step::parts) {
-            let text = part.toml(&plan, &site, 3);
-            let workload = Workload::from_text(Path::new("survey"), &text);
-            let cluster = workload.unwrap_or_else(|error| panic!("{error}\n{text}")).cluster;
-            assert_eq!((cluster.replication_factor, cluster.min_isr), (3, 2));
+        let site = Site { modes: MODES.into(), free_bytes: 1 << 36, steady_s: budget_s / 2 };
+        let settings = [("commit_delay".to_owned(), "5ms".to_owned())].into();
+        let usual = Record { settings, ..Record::new(String::new(), budget_s as f64, plan) };
+        let need = Need { partitions: Some(500), record_bytes: 512 << 10, ..verdict::need(5.0) };
+        let needed = Record { need: Some(need), ..usual.clone() };
+        let usual_steps = [Step::within(LARGE_BUDGET), vec![Step::IsrControls]].concat();
+        for (record, steps) in [(usual, usual_steps), (needed, Step::OF_NEED.into())] {
+            for part in steps.into_iter().flat_map(Step::parts) {
+                let text = part.toml(&record, &site, 3);
+                let workload = Workload::from_text(Path::new("survey"), &text);
+                let workload = workload.unwrap_or_else(|error| panic!("{error}\n{text}"));
+                assert_eq!((workload.cluster.replication_factor, workload.cluster.min_isr), (3, 2));
+                assert_eq!(workload.matrix.commit_delays, [Duration::from_millis(5)]);
+                let is_light =
+                    matches!(part, Part::Light | Part::Gate | Part::NoGate | Part::NoWait);
+                let shards = if is_light { 1 } else { plan.shards.into() };
+                assert_eq!(workload.matrix.shards, [shards], "{text}");
+            }
         }
     }
 }
 
-#[test]
-fn rounds_fill_the_budget_evenly_on_fast_and_slow_hosts() {
-    for cost in [1, 7, 33].map(Duration::from_secs) {
-        let mut schedule = Schedule::new(&Step::within(BUDGET), false, BUDGET);
-        let (mut left, mut counts) = (BUDGET, BTreeMap::<Step, u32>::new());
-        while let Some((_, step)) = schedule.next(left) {
-            left = left.checked_sub(cost).expect("the step fits");
-            schedule.record(step, cost);
-            *counts.entry(step).or_default() += 1;
-        }
-        assert!(left < cost);
-        assert!(counts.values().all(|count| count.abs_diff(counts[&Step::Isr]) <= 2), "{counts:?}");
+/// Repeats of each step, and what they cost together.
+fn scheduled(allowed: Cost, cost: impl Fn(Step) -> Cost) -> (BTreeMap<Step, u32>, Cost) {
+    let mut schedule = Schedule::new(&Step::within(BUDGET), false, allowed, &cost);
+    let (mut spent, mut counts) = (Cost::default(), BTreeMap::<Step, u32>::new());
+    while let Some((_, step)) =
+        schedule.next(Duration::from_secs_f64(allowed.seconds - spent.seconds))
+    {
+        spent = spent.plus(cost(step));
+        schedule.record(step, cost(step));
+        *counts.entry(step).or_default() += 1;
     }
+    (counts, spent)
+}
+
+#[test]
+fn rounds_fill_the_budget_and_a_larger_one_gives_more_of_every_step() {
+    for seconds in [1.0, 2.5, 7.0] {
+        let run = |budget_s| {
+            scheduled(Cost { seconds: budget_s, bytes: 1e12 }, |_| Cost { seconds, bytes: 1.0 })
+        };
+        let [(short, spent), (long, _)] = [180.0, 420.0].map(run);
+        assert!(180.0 - spent.seconds < seconds);
+        assert_eq!(short.len(), 6, "{short:?}");
+        assert!(short[&Step::Light].abs_diff(short[&Step::Half]) <= 2, "{short:?}");
+        assert!(short.iter().all(|(step, count)| long[step] > *count), "{short:?} {long:?}");
+    }
+}
+
+#[test]
+fn a_cap_on_writes_takes_rounds_from_the_steps_that_write_most() {
+    let cost = |step| Cost { seconds: 2.0, bytes: if step == Step::Half { 100.0 } else { 1.0 } };
+    let [(free, _), (capped, spent)] =
+        [1e12, 700.0].map(|bytes| scheduled(Cost { seconds: 180.0, bytes }, cost));
+    assert!(spent.bytes <= 700.0 && spent.seconds > 178.0, "{spent:?}");
+    assert_eq!(capped[&Step::Half], 6);
+    assert!(capped[&Step::Light] > free[&Step::Light], "{capped:?}");
 }
 
 #[test]
 fn throughput_is_measured_first_unless_the_rates_are_known() {
-    let first = |step, has_rates| Schedule::new(&[step], has_rates, BUDGET).next(BUDGET);
+    let first = |step, has_rates| {
+        let cost = |_| Cost { seconds: 1.0, bytes: 1.0 };
+        Schedule::new(&[step], has_rates, Cost { seconds: 180.0, bytes: 1e9 }, cost).next(BUDGET)
+    };
     assert_eq!(first(Step::Isr, false), Some((1, Step::Throughput)));
     assert_eq!(first(Step::Isr, true), Some((1, Step::Isr)));
     assert_eq!(first(Step::Steady, false), None);
+}
+
+#[test]
+fn disturbed_slices_are_set_aside_unless_too_few_would_be_left() {
+    let keep = |stolen: &[f64], is_flat_out| {
+        let seen = Vec::from_iter(stolen.iter().map(|it| json!({"steal_percent": it})));
+        Vec::from_iter(kept(seen.iter(), is_flat_out).into_iter().map(u8::from))
+    };
+    assert_eq!(keep(&[0.0, 40.0, 9.0, 2.0, 11.0], false), [1, 0, 1, 1, 0]);
+    assert_eq!(keep(&[20.0, 40.0, 30.0, 2.0, 50.0], false), [1, 0, 1, 1, 0]);
+    assert_eq!(keep(&[20.0, 40.0], false), [1, 1]);
+    assert_eq!(keep(&[0.0, 40.0, 9.0, 2.0], true), [1; 4]);
 }
 
 #[test]
@@ -109,11 +169,20 @@ fn the_range_holds_the_next_surveys_median() {
 }
 
 #[test]
-fn few_rounds_give_no_range_and_a_stall_widens_one_side() {
+fn few_rounds_give_no_range_and_more_narrow_it() {
     assert_eq!(Estimate::of(&[Some(1.0), Some(1.1)]).expect("values").range, None);
     assert_eq!(Estimate::of(&[Some(1.0), None, None]), None);
-    let stalled = Estimate::of(&[1.0, 1.02, 0.98, 1.01, 300.0].map(Some)).expect("values");
-    assert!(stalled.range.is_some_and(|(low, high)| low > 0.9 && high > 299.0), "{stalled:?}");
+    let span = |values: &[f64], rounds| {
+        let rounds = Vec::from_iter(values.iter().copied().map(Some).cycle().take(rounds));
+        Estimate::of(&rounds)
+            .and_then(|it| it.range)
+            .map(|(low, high)| high / low)
+            .expect("a range")
+    };
+    let stalled = [1.0, 1.2, 0.9, 300.0, 1.1];
+    assert!(span(&stalled, 80) < span(&stalled, 20) && span(&stalled, 20) < 1.6);
+    let drifting = [0.9, 0.9, 1.0, 1.0, 1.1, 1.1, 1.2, 1.2];
+    assert!(span(&drifting, 8) > span(&[0.9, 1.2, 1.0, 1.1], 8));
 }
 
 #[test]
@@ -125,7 +194,7 @@ fn the_limit_follows_the_evidence() {
         (true, [0.20, 0.2, 0.9, 0.08, 0.02, 0.90], Limit::Driver),
         (true, [0.50, 0.7, 0.9, 0.65, 0.25, 0.70], Limit::BrokerCpu),
         (true, [0.30, 0.3, 0.2, 0.20, 0.10, 0.20], Limit::Unclear),
-        (false, [2.0, 0.9, 0.5, 0.70, 0.20, 0.30], Limit::Disk),
+        (false, [1.0, 0.9, 0.5, 0.70, 0.20, 0.30], Limit::BrokerCpu),
         (false, [0.3, 0.3, 0.2, 0.20, 0.10, 0.90], Limit::Unclear),
     ] {
         let [of_disk, broker_thread, driver_thread, broker_cpus, driver_cpus, syncing] =
@@ -133,6 +202,7 @@ fn the_limit_follows_the_evidence() {
         let evidence = Evidence {
             is_synced,
             of_disk,
+            writing_back: None,
             broker_thread,
             driver_thread,
             broker_cpus,
@@ -141,6 +211,9 @@ fn the_limit_follows_the_evidence() {
         };
         assert_eq!(evidence.limit(), limit, "{evidence:?}");
     }
+    let behind =
+        Evidence { writing_back: Some(0.4), broker_thread: Some(0.9), ..Evidence::default() };
+    assert_eq!(behind.limit(), Limit::Disk);
     assert_eq!(Evidence::default().limit(), Limit::Unclear);
 }
 
@@ -150,14 +223,9 @@ fn survey(part: Part, change: impl FnOnce(&mut Vec<Cell>)) -> Survey {
     result.workload.name = part.name().to_owned();
     change(&mut result.cells);
     let record = Record {
-        survey_version: VERSION,
-        started_at: result.started_at.clone(),
-        budget_s: 180.0,
-        plan: Plan::new(&host(2, 2e8), BUDGET),
-        devices: 1,
         disk_bytes_per_s: vec![2e8; 2],
         notes: vec!["<script>".to_owned()],
-        results: Vec::new(),
+        ..Record::new(result.started_at.clone(), 180.0, plan(&host(2, 2e8), BUDGET))
     };
     Survey { record, results: vec![result] }
 }
@@ -179,8 +247,8 @@ fn a_stored_survey_gives_the_same_answers_and_says_what_is_missing() {
     let saved = survey.save(out.path(), "t", &summary, &[]).expect("room");
     let loaded = Survey::load(&saved).expect("a survey");
     assert_eq!(render::screen(&questions::answer(&loaded)), render::screen(&summary));
-    assert_says(&loaded, &["2.6x (?) with O_DIRECT", "too small to tell", "cost? Not measured"]);
-    assert!(!render::page(&loaded, &summary).contains("<script>"));
+    assert_says(&loaded, &["O_DIRECT p50 2.6x (?)", "too small to tell", "cost? Not measured"]);
+    assert!(!page::render(&loaded, &summary).contains("<script>"));
 }
 
 fn peak(part: Part, cell: usize, per_s: f64) -> Survey {
@@ -206,11 +274,61 @@ fn a_quota_on_the_driver_alone_is_not_blamed_on_the_brokers() {
 }
 
 #[test]
-fn the_page_cache_sustains_no_more_than_the_disk() {
+fn the_page_caches_throughput_includes_its_write_back() {
     let mut survey = peak(Part::PeakCached, 1, 1e6);
-    assert_says(&survey, &["writes 600 MB/s", "takes 1024 MB/s", "200 (?) 100 (?) disk in 2 of 2"]);
-    survey.results.extend(peak(Part::PeakSynced, 3, 25e4).results);
-    assert_says(&survey, &["page cache 256 (?)"]);
+    assert_says(&survey, &["does not include its write-back", "page cache 1024 (?)"]);
+    survey.record.write_back_s = vec![3.0 * survey.results[0].cells[0].repeats[0].measured_s; 2];
+    assert_says(&survey, &["takes 1024 MB/s", "256 (?) 128 (?) disk in 2 of 2", "burst credits"]);
+}
+
+/// Twelve slices of each cell; `change` gets the number of each.
+fn sliced(change: impl Fn(usize, &mut crate::results::schema::Repeat)) -> Survey {
+    survey(Part::Light, |cells| {
+        for cell in cells {
+            cell.repeats = vec![cell.repeats[0].clone(); 12];
+            for (index, repeat) in cell.repeats.iter_mut().enumerate() {
+                repeat.contamination = json!({});
+                change(index, repeat);
+            }
+        }
+    })
+}
+
+fn slow_down(repeat: &mut crate::results::schema::Repeat, factor: u64) {
+    repeat.acknowledged.percentiles_ns.values_mut().for_each(|ns| *ns *= factor);
+}
+
+#[test]
+fn the_screen_names_what_disturbed_and_leaves_those_slices_out() {
+    let calm = render::screen(&questions::answer(&sliced(|_, _| {})));
+    let mut survey = sliced(|index, repeat| {
+        if index >= 5 {
+            slow_down(repeat, 50);
+            repeat.contamination = json!({"other_cpu_percent": 90, "other_cpu_process": "make"});
+        }
+    });
+    survey.results[0].cells[1].warnings.push("nvme0n1 throttled or overheated".to_owned());
+    assert_says(
+        &survey,
+        &["28 of 48 slices were set aside", "in 28 (mostly `make`)", "overheated"],
+    );
+    let figures = |screen: &str| screen.split("\n!").next().map(str::to_owned);
+    assert_eq!(figures(&render::screen(&questions::answer(&survey))), figures(&calm));
+}
+
+#[test]
+fn a_range_wider_than_three_reads_too_noisy() {
+    let survey = sliced(|index, repeat| slow_down(repeat, 1 << index));
+    assert_says(&survey, &["O_DIRECT p50 too noisy", "wider than 3x, because the slices differ"]);
+}
+
+#[test]
+fn two_surveys_are_compared_figure_by_figure() {
+    let [base, new] = [1, 2].map(|factor| sliced(|_, repeat| slow_down(repeat, factor)));
+    let text = compare(&base, &new, 0.03).text();
+    let line = |start| text.lines().find(|line| line.starts_with(start)).expect("a line");
+    assert!(line("O_DIRECT, acks=all: light, p50").ends_with("2.0x HIGHER"), "{text}");
+    assert!(line("O_DIRECT, acks=all: light, p99").ends_with("1.0x"), "{text}");
 }
 
 /// Makes `cell` one round with two outages, in each of which the watermark stalls for `stall_ms`.
@@ -222,7 +340,12 @@ fn with_outages(mut cell: Cell, gate: &str, stall_ms: u64) -> Cell {
             "event": kind, "reason": reason, "records": 1, "held_record_ns": 1,
             "since_ns": since_ns, "until_ns": since_ns + stall_ms * 1_000_000})
     };
+    let at = |ms: u64| (1 << 33) + (stall_ms + ms) * 1_000_000;
     let events = [
+        json!({"repeat": 0, "topic": "t", "partition": 0, "broker": 1, "leader_epoch": 0,
+            "event": "change", "change": "expand", "members": [2], "isr_before": 1, "isr_after": 2,
+            "min_isr": 2, "detected_ns": at(0), "submitted_ns": at(0), "sent_ns": at(1),
+            "settled_ns": at(3), "outcome": "committed", "high_watermark_moved_ns": at(4)}),
         event("stall", "lagging_member", 0),
         event("stall", "new_leader", 1 << 31),
         event("stall", "under_min_isr", 1 << 32),
@@ -244,11 +367,22 @@ fn with_outages(mut cell: Cell, gate: &str, stall_ms: u64) -> Cell {
 }
 
 #[test]
-fn the_gate_costs_the_difference_of_the_stalls_per_outage() {
-    let survey = survey(Part::Gate, |cells| {
-        let both =
-            |it: Cell| [with_outages(it.clone(), "kip966", 210), with_outages(it, "legacy", 90)];
-        *cells = cells.drain(..).flat_map(both).collect();
-    });
-    assert_says(&survey, &["extra 120 ms", "fsync, KIP-966 210 (?)", "37 (?) fsync, no wait n/a"]);
+fn the_gates_headline_does_not_depend_on_the_outage() {
+    for stall_ms in [210, 420] {
+        let survey = survey(Part::Gate, |cells| {
+            let both = |it: Cell| {
+                [with_outages(it.clone(), "kip966", stall_ms), with_outages(it, "legacy", 90)]
+            };
+            *cells = cells.drain(..).flat_map(both).collect();
+        });
+        assert_says(
+            &survey,
+            &["the rules add 4.0 ms", "commit is 50 %", "fsync 4.0 (?) 3.0 (?) 2.0"],
+        );
+        let details = render::details(&questions::answer(&survey));
+        let details = details.split_whitespace().collect::<Vec<_>>().join(" ");
+        for phrase in [&format!("fsync, KIP-966 {stall_ms} (?)"), "37 (?) fsync, no wait n/a"] {
+            assert!(details.contains(phrase), "{phrase}\n{details}");
+        }
+    }
 }

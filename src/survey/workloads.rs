@@ -1,10 +1,41 @@
 //! The workloads of a survey, as files that `ackmark run` accepts.
 
-use super::plan::{Outage, Plan, REPLICAS};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
+use super::need::Need;
+use super::outage::{LEAD_MS, Outage};
+use super::plan::{Plan, RECORD_BYTES, REPLICAS};
+use super::stored::Record;
+use crate::scenario::session::Method;
+use crate::types::DurabilityMode;
+
+/// The modes that every survey compares.
 pub(super) const MODES: [&str; 3] = ["page-cache", "fsync", "direct-dsync"];
+/// Those that a need may name.
+pub(crate) const ALL_MODES: [DurabilityMode; 5] = [
+    DurabilityMode::PageCache,
+    DurabilityMode::Fsync,
+    DurabilityMode::Direct,
+    DurabilityMode::DirectFsync,
+    DurabilityMode::DirectDsync,
+];
+/// The keys of `[cluster]` that a user may set. No answer's wording depends on them.
+pub(crate) const SETTABLE: [&str; 10] = [
+    "commit_delay",
+    "commit_pipeline_depth",
+    "commit_route",
+    "controllers",
+    "engine",
+    "fetch_pipeline",
+    "idle",
+    "log_layout",
+    "metadata_append_linger",
+    "serve_followers",
+];
 pub(super) const MANY_PARTITIONS: u32 = 300;
-const SEGMENT_MIB: u64 = 64;
+/// Above light load. Without it, requests of one record would use up the CPUs.
+pub(super) const LINGER: Duration = Duration::from_millis(1);
 
 /// One workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -13,17 +44,23 @@ pub(super) enum Part {
     PeakCached,
     Light,
     Half,
+    Heavy,
     Gate,
+    NoGate,
     NoWait,
     Partitions,
     Steady,
+    Need,
+    /// As `Need`, at other rates. It has no result of its own.
+    Search,
+    Rebuild,
 }
 
-/// What a workload depends on besides the plan. None of it is taken from an earlier survey.
-#[derive(Clone, Copy, Debug)]
+/// What a workload depends on besides the record. None of it is taken from an earlier survey.
+#[derive(Clone, Debug)]
 pub(super) struct Site {
-    /// Whether all data directories support O_DIRECT.
-    pub(super) direct: bool,
+    /// The page cache first.
+    pub(super) modes: Vec<&'static str>,
     pub(super) free_bytes: u64,
     pub(super) steady_s: u64,
 }
@@ -35,66 +72,112 @@ impl Part {
             Part::PeakCached => "survey-peak-cached",
             Part::Light => "survey-light",
             Part::Half => "survey-half",
+            Part::Heavy => "survey-heavy",
             Part::Gate => "survey-gate",
+            Part::NoGate => "survey-no-gate",
             Part::NoWait => "survey-no-wait",
             Part::Partitions => "survey-partitions",
             Part::Steady => "survey-steady",
+            Part::Need => "survey-need",
+            Part::Search => "survey-search",
+            Part::Rebuild => "survey-rebuild",
         }
     }
 
-    pub(super) fn toml(self, plan: &Plan, site: &Site, repeats: usize) -> String {
-        let modes = &MODES[..if site.direct { 3 } else { 2 }];
-        let mut file = File::new(plan);
-        match self {
-            Part::PeakSynced => file.flat_out(plan, &modes[1..], None),
-            Part::PeakCached => file.flat_out(plan, &modes[..1], plan.page_cache_per_s),
-            Part::Light => file.paced(modes, plan.light_rate(), 256),
-            Part::Half => file.paced(modes, plan.half_rate(), 5),
-            Part::Gate => file.outages(plan, "hwm_gate = [\"kip966\", \"legacy\"]"),
-            Part::NoWait => file.outages(plan, "isr_wait = [\"none\"]"),
-            Part::Partitions => file.many_partitions(plan),
-            Part::Steady => file.steady(plan, site),
+    pub(super) fn method(self) -> Method {
+        Method {
+            keeps_clusters: matches!(
+                self,
+                Part::Light | Part::Half | Part::Heavy | Part::Need | Part::Search
+            ),
+            samples_threads: matches!(self, Part::PeakSynced | Part::PeakCached),
+            writes_back: self == Part::PeakCached,
         }
-        let File { cluster, load, matrix, faults, partitions, warmup_ms, duration } = file;
+    }
+
+    pub(super) fn toml(self, record: &Record, site: &Site, repeats: usize) -> String {
+        let (plan, modes) = (&record.plan, &site.modes[..]);
+        let mut file = File::new(record);
+        match (self, &record.need) {
+            (Part::PeakSynced, _) => file.burst(record, &modes[1..], None),
+            (Part::PeakCached, _) => file.burst(record, &modes[..1], plan.page_cache_per_s),
+            (Part::Light, _) => file.light(plan, modes, "[1, \"all\"]"),
+            (Part::Half, _) => file.loaded(plan, modes, plan.half_rate(), "[1, \"all\"]"),
+            (Part::Heavy, _) => file.loaded(plan, modes, plan.heavy_rate(), "\"all\""),
+            (Part::Gate, _) => file.outages(record, "hwm_gate = [\"kip966\"]", 2),
+            (Part::NoGate, _) => file.outages(record, "hwm_gate = [\"legacy\"]", 1),
+            (Part::NoWait, _) => file.outages(record, "isr_wait = [\"none\"]", 1),
+            (Part::Partitions, _) => file.many_partitions(plan),
+            (Part::Steady, _) => file.steady(plan, site),
+            (Part::Need | Part::Search, Some(need)) => file.need(record, need, modes),
+            (Part::Rebuild, Some(need)) => file.rebuild(record, need, modes),
+            (Part::Need | Part::Search | Part::Rebuild, None) => {}
+        }
+        let File { mut cluster, load, matrix, faults, partitions, threads, warmup_ms, duration } =
+            file;
+        cluster.extend(record.settings.iter().map(|(key, value)| (key.as_str(), value.clone())));
+        let line = |(key, value): (&str, String)| format!("{key} = {}\n", toml::Value::from(value));
         format!(
             "name = \"{}\"\n\n\
-             [cluster]\nshards = {}\npin = {}\n{cluster}\n\
+             [cluster]\n{}\n\
              [load]\nrepeats = {repeats}\nthreads = {}\nwarmup = \"{warmup_ms}ms\"\n\
              duration = \"{duration}\"\n{load}\n\
-             [matrix]\npartitions = {partitions:?}\n{matrix}{faults}",
+             [matrix]\npartitions = {partitions:?}\nrecord_bytes = [{}]\n{matrix}{faults}",
             self.name(),
-            plan.shards,
-            plan.pin,
-            u32::from(plan.driver_threads).min(partitions[0]),
+            cluster.into_iter().map(line).collect::<String>(),
+            u32::from(threads).min(partitions[0]),
+            record.record_bytes(),
         )
     }
 }
 
-/// Lines of each table, and the values that every workload sets.
+/// The contents of each table, and the values that every workload sets.
 #[derive(Default)]
-struct File {
-    cluster: String,
+struct File<'a> {
+    cluster: BTreeMap<&'a str, String>,
     load: String,
     matrix: String,
     faults: String,
     partitions: Vec<u32>,
+    threads: u8,
     warmup_ms: u16,
     duration: String,
 }
 
-impl File {
-    fn new(plan: &Plan) -> File {
-        File {
-            partitions: vec![plan.partitions()],
-            warmup_ms: plan.cell_ms / 6,
-            duration: format!("{}ms", plan.cell_ms),
+impl<'a> File<'a> {
+    fn new(record: &Record) -> File<'a> {
+        let plan = &record.plan;
+        let mut file = File {
+            partitions: vec![record.partitions()],
+            threads: plan.driver_threads,
             ..File::default()
-        }
+        };
+        file.set("shards", plan.shards);
+        file.set("pin", plan.pin);
+        file.lasts(plan.slice_ms / 5, plan.slice_ms);
+        file
     }
 
-    fn flat_out(&mut self, plan: &Plan, modes: &[&str], cap_per_s: Option<u32>) {
-        let cell_ms = plan.cell_ms.max(600);
-        (self.warmup_ms, self.duration) = (cell_ms / 4, format!("{cell_ms}ms"));
+    fn set(&mut self, key: &'a str, value: impl ToString) {
+        self.cluster.insert(key, value.to_string());
+    }
+
+    fn lasts(&mut self, warmup_ms: u16, duration_ms: u16) {
+        // A partition's files are created by its first append.
+        let is_many = self.partitions.iter().any(|count| *count >= 100);
+        self.warmup_ms = if is_many { duration_ms.min(1_000) } else { warmup_ms };
+        self.duration = format!("{duration_ms}ms");
+    }
+
+    fn burst(&mut self, record: &Record, modes: &[&str], cap_per_s: Option<u32>) {
+        let plan = &record.plan;
+        self.lasts(plan.cell_ms / 6, plan.cell_ms);
+        self.set("segment_bytes", format!("{}MiB", plan.segment_mib));
+        let scale = RECORD_BYTES / f64::from(record.record_bytes());
+        self.flat_out(plan, modes, cap_per_s.map(|rate| (f64::from(rate) * scale).ceil() as u64));
+    }
+
+    fn flat_out(&mut self, plan: &Plan, modes: &[&str], cap_per_s: Option<u64>) {
         let window = if plan.slow_disk { 4 } else { 32 };
         self.load += &format!("batch_bytes = \"64KiB\"\nin_flight_max = {window}\n");
         self.matrix += &format!("durability = {modes:?}\n");
@@ -107,37 +190,51 @@ impl File {
         }
     }
 
-    /// Without linger, batches grow only while the window is full.
-    fn paced(&mut self, modes: &[&str], rate: u32, window: u32) {
-        self.load += &format!("batch_bytes = \"512KiB\"\nin_flight_max = {window}\n");
-        self.matrix += &format!("durability = {modes:?}\nrate = [{rate}]\nacks = [1, \"all\"]\n");
+    /// The window is large enough for no send to wait for a response.
+    fn paced(&mut self, modes: &[&str], rate: u64, acks: &str, linger: Duration) {
+        // Several clusters stand at once, and each touches its memory as it starts.
+        self.set("memory_bytes_max", "64MiB");
+        self.load += "batch_bytes = \"512KiB\"\nin_flight_max = 256\n";
+        self.load += &format!("linger = \"{}us\"\n", linger.as_micros());
+        self.matrix += &format!("durability = {modes:?}\nrate = [{rate}]\nacks = {acks}\n");
+    }
+
+    /// On one shard, whatever the host: spread over many, each request would find its shard asleep.
+    fn light(&mut self, plan: &Plan, modes: &[&str], acks: &str) {
+        self.paced(modes, plan.light_rate().into(), acks, Duration::ZERO);
+        self.set("shards", 1);
+        self.set("memory_bytes_max", "16MiB");
+        (self.partitions, self.threads) = (vec![REPLICAS], 1);
+    }
+
+    fn loaded(&mut self, plan: &Plan, modes: &[&str], rate: u32, acks: &str) {
+        self.paced(modes, rate.into(), acks, LINGER);
+        self.lasts(plan.slice_ms / 4, plan.slice_ms);
     }
 
     /// Both followers of one partition are paused, which closes the gate. A cut link would route
     /// all traffic through the relay.
-    fn outages(&mut self, plan: &Plan, rule: &str) {
-        let Outage { lag_ms, away_ms, period_ms } = plan.outage();
-        self.paced(&MODES[..2], plan.isr_rate(), 5);
+    fn outages(&mut self, record: &Record, rule: &str, count: u16) {
+        let Outage { lag_ms, away_ms, period_ms } = record.outage();
+        self.light(&record.plan, &MODES[..2], "[1, \"all\"]");
         self.partitions = vec![1];
-        self.duration = format!("{}ms", (plan.cell_ms / period_ms).max(1) * period_ms);
-        self.warmup_ms = 100;
-        self.cluster += &format!("replica_lag_time_max = \"{lag_ms}ms\"\n");
-        self.cluster += "replica_fetch_wait_max = \"20ms\"\nreplica_fetch_backoff = \"20ms\"\n";
+        self.lasts(40, count * period_ms);
+        self.set("replica_lag_time_max", format!("{lag_ms}ms"));
+        self.set("replica_fetch_wait_max", "20ms");
+        self.set("replica_fetch_backoff", "20ms");
         self.load += "retry = \"until-acknowledged\"\n";
         self.matrix += &format!("{rule}\n");
         self.faults = format!(
-            "\n[[fault]]\nkind = \"pause\"\ntarget = \"follower\"\nat = \"20ms\"\n\
+            "\n[[fault]]\nkind = \"pause\"\ntarget = \"follower\"\nat = \"{LEAD_MS}ms\"\n\
              every = \"{period_ms}ms\"\nfor = \"{away_ms}ms\"\n"
         )
         .repeat(2);
     }
 
     fn many_partitions(&mut self, plan: &Plan) {
-        let cell_ms = plan.cell_ms.max(1_000);
-        // A partition's files are created by its first append.
-        (self.warmup_ms, self.duration) = (cell_ms, format!("{cell_ms}ms"));
         self.partitions.push(MANY_PARTITIONS);
-        self.cluster += "journal_bytes = \"64MiB\"\n";
+        self.lasts(0, plan.cell_ms.max(1_000));
+        self.set("journal_bytes", "64MiB");
         self.load += "in_flight_max = 5\nconnections = 4\n";
         self.matrix += "durability = [\"fsync\"]\nlog_layout = [\"segments\", \"journal\"]\n";
         self.matrix += &format!("rate = [{}]\n", plan.partitions_rate());
@@ -145,11 +242,33 @@ impl File {
 
     fn steady(&mut self, plan: &Plan, site: &Site) {
         self.flat_out(plan, &["fsync"], None);
-        let room_mib = (site.free_bytes >> 22) / u64::from(REPLICAS * plan.partitions()).max(1);
-        let retained_mib = (room_mib / SEGMENT_MIB).clamp(1, 2) * SEGMENT_MIB;
-        self.cluster += &format!("retention_bytes = \"{retained_mib}MiB\"\n");
-        self.duration = "steady".to_owned();
+        // A quarter of the free space. Beside what it retains, a log has three segments.
+        let room_mib = (site.free_bytes >> 22) / u64::from(REPLICAS * plan.partitions());
+        let segment_mib = 1 << (room_mib / 5).clamp(2, 64).ilog2();
+        self.set("segment_bytes", format!("{segment_mib}MiB"));
+        self.set("retention_bytes", format!("{}MiB", 2 * segment_mib));
+        (self.warmup_ms, self.duration) = (250, "steady".to_owned());
         self.load += &format!("duration_max = \"{}s\"\n", site.steady_s);
         self.load += &format!("steady_round = \"{}s\"\n", (site.steady_s / 10).clamp(1, 60));
+    }
+
+    fn need(&mut self, record: &Record, need: &Need, modes: &[&str]) {
+        self.paced(modes, need.records_per_s(), &format!("{:?}", need.acks), need.linger());
+        let slice_ms = (record.budget_s * 1e3 / 180.0).clamp(500.0, 10_000.0) as u16;
+        self.lasts(slice_ms / 5, slice_ms);
+    }
+
+    /// The broker is away for longer than its session, so the outage is over when it starts again.
+    fn rebuild(&mut self, record: &Record, need: &Need, modes: &[&str]) {
+        self.need(record, need, modes);
+        self.lasts(500, (record.budget_s * 1e3 / 36.0).clamp(4_000.0, 60_000.0) as u16);
+        self.set("session_timeout", "1s");
+        self.set("heartbeat_interval", "100ms");
+        self.set("replica_fetch_backoff", "50ms");
+        let at_ms = (record.budget_s * 1e3 / 360.0).clamp(200.0, 20_000.0) as u16;
+        self.faults = format!(
+            "\n[[fault]]\nkind = \"replace-disk\"\ntarget = \"follower\"\nat = \"{at_ms}ms\"\n\
+             for = \"1400ms\"\n"
+        );
     }
 }

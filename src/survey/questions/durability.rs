@@ -1,75 +1,172 @@
-//! What fsync and O_DIRECT add to an acknowledgement.
+//! What fsync and O_DIRECT add to an acknowledgement, and how much of it a bare writer pays too.
 
-use super::{Rounds, find, mode_label, percentile_ms, rate_text, rounds};
-use crate::survey::estimate::{Estimate, paired};
+use super::{Rounds, counted, find, is_marked, mode_label, rate_text};
+use crate::survey::estimate::Estimate;
+use crate::survey::pool::Pool;
+use crate::survey::slices::{Slice, undisturbed};
 use crate::survey::stored::Survey;
-use crate::survey::summary::{Entry, Row, Section, Table, quantity};
+use crate::survey::summary::{Entry, Row, Section, Table, number, quantity};
 use crate::survey::workloads::{MODES, Part};
 
-/// A workload and its `acks`.
-type Load = (Part, &'static str);
-
-const COLUMNS: [(&str, Load); 4] = [
-    ("light, acks=1", (Part::Light, "1")),
-    ("light, acks=all", (Part::Light, "all")),
-    ("half, acks=1", (Part::Half, "1")),
-    ("half, acks=all", (Part::Half, "all")),
+pub(in crate::survey) const LOADS: [(&str, Part); 2] =
+    [("light", Part::Light), ("half", Part::Half)];
+pub(in crate::survey) const ALL: Writer = Writer::Acks("all");
+const ONE: Writer = Writer::Acks("1");
+const BY_ACKS: [(&str, Part, Writer); 4] = [
+    ("light, acks=1", Part::Light, ONE),
+    ("light, acks=all", Part::Light, ALL),
+    ("half, acks=1", Part::Half, ONE),
+    ("half, acks=all", Part::Half, ALL),
 ];
 
 const METHOD: &str = "Latency runs from the time a record was due to its acknowledgement. acks=1 \
     waits for the leader, acks=all for every in-sync replica. The page cache does not survive a \
-    power loss; fsync and O_DIRECT (mode direct-dsync) wait for the device. Half load is half of \
-    what the slowest mode carried when the rates were chosen, and is the same for all modes. Ratios \
-    are taken within each round. A p99 needs 1,000 batches in a round; n/a means that the budget \
-    was too small for that.";
+    power loss; fsync and O_DIRECT (mode direct-dsync) wait for the device. Light load runs on one \
+    shard, a request for each record. Half and heavy load are a half and three quarters of what the \
+    slowest mode carried when the rates were chosen; their batches linger for 1 ms, which is part \
+    of every latency. The bare writer is a thread for each replica and shard that appends and syncs \
+    whatever is due, at the same pace and linger, with no broker or network; a record counts once \
+    all three replicas have it. A p50 is the median of the slices' medians. A p99 is that of all \
+    their records together, and needs 1,000 batches.";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::survey) enum Writer {
+    Acks(&'static str),
+    Bare,
+}
+
+/// The undisturbed slices of one load, mode and writer.
+pub(in crate::survey) struct Series {
+    pub(in crate::survey) slices: Vec<Slice>,
+    is_marked: bool,
+}
+
+impl Series {
+    pub(in crate::survey) fn of(survey: &Survey, part: Part, mode: &str, writer: Writer) -> Series {
+        let (all, is_marked) = match writer {
+            Writer::Acks(acks) => {
+                let cell = find(survey, part, |it| it.durability == mode && it.acks == acks);
+                (Slice::all(cell), is_marked(cell))
+            }
+            Writer::Bare => {
+                let bare = survey.record.bare.get(part.name()).into_iter().flatten();
+                (bare.filter(|it| it.durability == mode).cloned().map(Some).collect(), false)
+            }
+        };
+        Series::new(&all, is_marked)
+    }
+
+    pub(super) fn new(all: &[Option<Slice>], is_marked: bool) -> Series {
+        Series { slices: undisturbed(all).into_iter().flatten().cloned().collect(), is_marked }
+    }
+
+    pub(in crate::survey) fn p50(&self) -> Option<Estimate> {
+        Estimate::of(&self.slices.iter().map(Slice::p50_ms).collect::<Rounds>())
+    }
+
+    pub(in crate::survey) fn p99(&self) -> Option<Estimate> {
+        Pool::of(&self.slices).estimate(0.99)
+    }
+
+    pub(super) fn entry(&self, figure: Percentile) -> Entry {
+        Entry::from(figure(self)).marked_if(self.is_marked)
+    }
+}
+
+impl From<Vec<Slice>> for Series {
+    fn from(slices: Vec<Slice>) -> Series {
+        Series { slices, is_marked: false }
+    }
+}
+
+pub(super) type Percentile = fn(&Series) -> Option<Estimate>;
 
 pub(super) fn section(survey: &Survey) -> Section {
-    let latency = |mode: &str, (part, acks): Load, percentile: &str| {
-        let cell = find(survey, part, |it| it.durability == mode && it.acks == acks);
-        rounds(cell, |repeat| percentile_ms(&repeat.acknowledged, percentile))
-    };
-    let ratio = |mode: &str, load: Load| {
-        paired(&latency(mode, load, "p50"), &latency(MODES[0], load, "p50"), |a, b| a / b)
+    let series = |part, mode: &str, writer| Series::of(survey, part, mode, writer);
+    let ratio = |part, mode: &str, writer, figure: Percentile| {
+        let [own, cached] = [mode, MODES[0]].map(|mode| series(part, mode, writer));
+        let ratio = figure(&own).zip(figure(&cached)).map(|(own, cached)| own.over(cached));
+        Entry::from(ratio).marked_if(own.is_marked || cached.is_marked)
     };
     let answer = |(name, part): (&str, Part)| {
         let clause = |mode: &&str| {
-            let ratio = Estimate::of(&ratio(mode, (part, "all")))?;
-            Some(format!("{} with {}", quantity(&ratio, "x"), mode_label(mode)))
+            let p50 = quantity(&ratio(part, mode, ALL, Series::p50).estimate()?, "x");
+            let p99 = ratio(part, mode, ALL, Series::p99).estimate();
+            let p99 = p99.map(|it| format!(", p99 {}", quantity(&it, "x"))).unwrap_or_default();
+            Some(format!("{} p50 {p50}{p99}", mode_label(mode)))
         };
-        let clauses: Vec<String> = MODES[1..].iter().filter_map(clause).collect();
-        (!clauses.is_empty())
-            .then(|| format!("{name} load: acks=all latency is {}.", clauses.join(", ")))
+        let clauses = Vec::from_iter(MODES[1..].iter().filter_map(clause));
+        (!clauses.is_empty()).then(|| format!("acks=all, {name} load: {}.", clauses.join("; ")))
     };
-    let plan = &survey.record.plan;
-    let (light, half) = (rate_text(plan.light_rate()), rate_text(plan.half_rate()));
-    let title = format!("Median latency in ms at light load ({light}) and at half load ({half})");
+    let by_acks = |id, title: &str, modes: &[&str], of: &dyn Fn(Part, &str, Writer) -> Entry| {
+        let row = |mode: &&str| Row {
+            label: mode_label(mode).to_owned(),
+            entries: BY_ACKS.map(|(_, part, writer)| of(part, mode, writer)).into(),
+        };
+        let columns = BY_ACKS.map(|(name, ..)| name).into();
+        let rows = modes.iter().map(row).collect();
+        Table { id, title: title.to_owned(), columns, rows, on_screen: false }
+    };
     Section {
         question: "What do fsync and O_DIRECT cost against the page cache?",
-        answers: [("Light", Part::Light), ("Half", Part::Half)]
-            .into_iter()
-            .filter_map(answer)
-            .collect(),
+        answers: LOADS.into_iter().filter_map(answer).chain(share(survey)).collect(),
         tables: vec![
-            table("p50_ms", &title, &MODES, |mode, load| latency(mode, load, "p50")),
-            table("p50_ratio", "The same as a multiple of the page cache's", &MODES[1..], ratio),
-            table("p99_ms", "99th percentile in ms", &MODES, |mode, load| {
-                latency(mode, load, "p99")
+            by_acks("p50_ms", "Median latency in ms", &MODES, &|part, mode, writer| {
+                series(part, mode, writer).entry(Series::p50)
             }),
+            by_acks(
+                "p50_ratio",
+                "Median latency as a multiple of the page cache's",
+                &MODES[1..],
+                &|part, mode, writer| ratio(part, mode, writer, Series::p50),
+            ),
+            by_acks("p99_ms", "99th percentile in ms", &MODES, &|part, mode, writer| {
+                series(part, mode, writer).entry(Series::p99)
+            }),
+            latencies(survey),
         ],
         method: METHOD.to_owned(),
     }
 }
 
-fn table(
-    id: &'static str,
-    title: &str,
-    modes: &[&str],
-    of: impl Fn(&str, Load) -> Rounds,
-) -> Table {
-    let row = |mode: &&str| Row {
-        label: mode_label(mode).to_owned(),
-        entries: COLUMNS.map(|(_, load)| Entry::of(&of(mode, load))).into(),
+/// Whose latency it is.
+fn share(survey: &Survey) -> Option<String> {
+    let p50 = |writer| Series::of(survey, Part::Light, MODES[1], writer).p50();
+    let [all, bare] = [p50(ALL)?, p50(Writer::Bare)?];
+    (!all.is_too_noisy() && !bare.is_too_noisy() && bare.median < all.median).then(|| {
+        format!(
+            "Of fsync's {} ms at light load, the disk and host take {} ms and replication adds {} ms.",
+            number(all.median),
+            number(bare.median),
+            number(all.median - bare.median),
+        )
+    })
+}
+
+fn latencies(survey: &Survey) -> Table {
+    let row = |mode: &str, writer: Writer| {
+        let entries = LOADS.into_iter().flat_map(|(_, part)| {
+            let series = Series::of(survey, part, mode, writer);
+            [series.entry(Series::p50), series.entry(Series::p99)]
+        });
+        let label = match writer {
+            Writer::Acks(acks) => format!("{}, acks={acks}", mode_label(mode)),
+            Writer::Bare => format!("{}, bare writer", mode_label(mode)),
+        };
+        Row { label, entries: entries.collect() }
     };
-    let columns = COLUMNS.map(|(name, _)| name).into();
-    Table { id, title: title.to_owned(), columns, rows: modes.iter().map(row).collect() }
+    let rows = MODES.iter().flat_map(|mode| [ONE, ALL, Writer::Bare].map(|it| row(mode, it)));
+    let has_figure = |row: &Row| row.entries.iter().any(|it| it.estimate().is_some());
+    let [light, half] = LOADS.map(|(_, part)| rate_text(survey, part));
+    let slices = LOADS.iter().filter_map(|(_, part)| survey.cells(*part).first());
+    let slices = counted(slices.map(|cell| cell.repeats.len()).min().unwrap_or(0), "slice");
+    Table {
+        id: "latency_ms",
+        title: format!(
+            "Latency in ms at light ({light}) and half load ({half}), from {slices} each"
+        ),
+        columns: vec!["light, p50", "light, p99", "half, p50", "half, p99"],
+        rows: rows.filter(has_figure).collect(),
+        on_screen: true,
+    }
 }

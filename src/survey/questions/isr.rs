@@ -1,20 +1,36 @@
 //! What the min-ISR gate and the wait for the controller cost while followers leave and return.
 
-use super::{Rounds, find, mode_label, rate_text, rounds};
+use super::{Rounds, counted_repeats, find, mode_label, rate_text, rounds};
 use crate::measure::isr::{IsrEvent, IsrEventKind, IsrInterval, StallReason};
-use crate::results::schema::{Cell, Repeat};
-use crate::survey::estimate::{Estimate, paired};
-use crate::survey::plan::Outage;
+use crate::results::schema::{Cell, Factors, Repeat};
+use crate::survey::outage::Outage;
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Entry, Row, Section, Table, quantity};
 use crate::survey::workloads::{MODES, Part};
 use crate::types::median::median;
 
-/// Label, workload and `hwm_gate`.
-type Rule = (&'static str, Part, &'static str);
-const KIP: Rule = ("KIP-966", Part::Gate, "kip966");
-const NO_GATE: Rule = ("no gate", Part::Gate, "legacy");
-const NO_WAIT: Rule = ("no wait", Part::NoWait, "kip966");
+/// Label, `hwm_gate` and `isr_wait`.
+type Rule = (&'static str, &'static str, &'static str);
+const KIP: Rule = ("KIP-966", "kip966", "controller");
+const NO_GATE: Rule = ("no gate", "legacy", "controller");
+const NO_WAIT: Rule = ("no wait", "kip966", "none");
+
+/// The expansion that ends an outage, from the fetch with which the follower had caught up.
+#[derive(Clone, Copy)]
+struct Rejoin {
+    visible_ms: f64,
+    accepted_ms: f64,
+    commit_ms: f64,
+}
+
+type OfRejoin = fn(Rejoin) -> f64;
+
+const REJOIN: [(&str, OfRejoin); 4] = [
+    ("acks=1 visible", |it| it.visible_ms),
+    ("acks=all accepted", |it| it.accepted_ms),
+    ("controller commit", |it| it.commit_ms),
+    ("its share, %", |it| 100.0 * it.commit_ms / it.visible_ms),
+];
 
 /// One figure of a round.
 type Figure = fn(&Cell, &Repeat) -> Option<f64>;
@@ -37,30 +53,37 @@ const DETAILS: [Column; 4] = [
     ("acks=all latency, worst", "all", |_, it| Some(it.acknowledged.max_ns? as f64 / 1e6)),
 ];
 
+const MEANWHILE: &str = "While both followers are away, acks=all writes are refused, and acks=1 \
+    writes are acknowledged but hidden from consumers; that lasts as long as the outage, which we chose.";
+
 pub(super) fn section(survey: &Survey) -> Section {
-    let plan = &survey.record.plan;
-    let Outage { lag_ms, away_ms, period_ms } = plan.outage();
-    let by_mode = |subject: &str, estimate: &dyn Fn(&str) -> Option<Estimate>| {
-        let [cached, synced] =
-            [estimate(MODES[0])?, estimate(MODES[1])?].map(|it| quantity(&it, " ms"));
-        Some(format!("{subject} {cached}; with fsync {synced}."))
+    let Outage { lag_ms, away_ms, period_ms } = survey.record.outage();
+    let rejoins = MODES[..2].iter().map(|mode| Row {
+        label: mode_label(mode).to_owned(),
+        entries: REJOIN.map(|(_, figure)| Entry::of(&rejoins(survey, mode, figure))).into(),
+    });
+    let rejoin = Table {
+        id: "rejoin_ms",
+        title: "From the fetch with which a follower has caught up, in ms".to_owned(),
+        columns: REJOIN.map(|(name, _)| name).into(),
+        rows: rejoins.collect(),
+        on_screen: true,
     };
-    let answers = [
-        by_mode("The gate stalls consumers for an extra", &|mode| {
-            let [with, without] = [KIP, NO_GATE].map(|rule| figure(survey, mode, rule, STALL));
-            Estimate::signed(&paired(&with, &without, |a, b| a - b))
-        }),
-        by_mode("The controller commits an ISR change in", &|mode| {
-            Estimate::of(&figure(survey, mode, KIP, COMMIT))
-        }),
-    ];
+    let headline = || {
+        let [visible, .., share] = &rejoin.rows[0].entries[..] else { return None };
+        Some(format!(
+            "Once a follower has caught up, the rules add {}; the controller's commit is {} of it.",
+            quantity(&visible.estimate()?, " ms"),
+            quantity(&share.estimate()?, " %"),
+        ))
+    };
     let title = format!(
         "Both followers stop for {away_ms} of every {period_ms} ms, under {}; stall and refusals per outage, mean latencies, in ms",
-        rate_text(plan.isr_rate())
+        rate_text(survey, Part::Gate)
     );
     Section {
         question: "What do the min-ISR gate and the wait for the controller cost?",
-        answers: answers.into_iter().flatten().collect(),
+        answers: headline().map(|it| vec![MEANWHILE.to_owned(), it]).unwrap_or_default(),
         tables: vec![
             table(survey, "outage", title, &MEANS),
             table(
@@ -69,20 +92,42 @@ pub(super) fn section(survey: &Survey) -> Section {
                 "The controller and the worst record, in ms".into(),
                 &DETAILS,
             ),
+            rejoin,
         ],
         method: format!(
             "Consumers read up to the high watermark. Under KIP-966 it stands still while fewer \
              than two replicas are in sync (the gate), and a change of the in-sync replicas (ISR) \
-             counts only once the controller has committed it (the wait). \"No gate\" is Kafka \
-             before 3.7; \"no wait\" can lose data and is a control. The load is on one partition. \
-             Its leader drops a follower that is {lag_ms} ms behind; until then the watermark \
-             stalls under every rule. Cost of the gate = stall per outage with it - stall without \
-             it, so it grows with the outage. Visible: from a record's due time until a consumer \
-             has it. Refused: NOT_ENOUGH_REPLICAS errors per outage with acks=all; they are \
-             retried, and latency includes that. With fsync the controller's disk is busy with \
-             data, unless a fourth directory gives it its own; with the page cache it is nearly idle."
+             counts only once the controller has committed it (the wait). The headline is timed by \
+             the leader, for each outage, from the fetch with which a follower has caught up until \
+             the high watermark moves; it does not depend on the length of the outage. Stalls and \
+             mean latencies do. \"No gate\" is Kafka before 3.7; \"no wait\" can lose data and is a \
+             control. The load is light and on one partition. Its leader drops a follower that is \
+             {lag_ms} ms behind; until then the watermark stalls under every rule. Visible: from a \
+             record's due time until a consumer has it. Refused: NOT_ENOUGH_REPLICAS errors per \
+             outage with acks=all; they are retried, and latency includes that. With fsync the \
+             controller's disk also syncs data, unless a fourth directory gives it its own."
         ),
     }
+}
+
+/// One value for each outage under KIP-966's rules.
+fn rejoins(survey: &Survey, mode: &str, figure: OfRejoin) -> Rounds {
+    let cells = survey.cells(Part::Gate).iter();
+    let cells = cells.filter(|it| it.factors.durability == mode && it.factors.hwm_gate == KIP.1);
+    let repeats = cells.flat_map(|cell| counted_repeats(cell).map(move |(_, it)| (cell, it)));
+    let mut events = Vec::from_iter(repeats.filter_map(|(cell, it)| events(cell, it)).flatten());
+    events.sort_by_key(|event| event.ended_ns());
+    let rejoin = |event: &IsrEvent| {
+        let intervals = event.intervals();
+        let ms =
+            |wanted| intervals.iter().find(|(it, _)| *it == wanted).map(|it| it.1 as f64 / 1e6);
+        Some(Rejoin {
+            visible_ms: ms(IsrInterval::ExpandStall)?,
+            accepted_ms: ms(IsrInterval::ExpandWait)?,
+            commit_ms: ms(IsrInterval::AlterCommit)?,
+        })
+    };
+    events.into_iter().filter_map(rejoin).map(|it| Some(figure(it))).collect()
 }
 
 fn table(survey: &Survey, id: &'static str, title: String, columns: &[Column]) -> Table {
@@ -91,15 +136,19 @@ fn table(survey: &Survey, id: &'static str, title: String, columns: &[Column]) -
         entries: columns.iter().map(|it| Entry::of(&figure(survey, mode, rule, *it))).collect(),
     };
     let rows = MODES[..2].iter().flat_map(|mode| [KIP, NO_GATE, NO_WAIT].map(|it| row(mode, it)));
-    Table { id, title, columns: columns.iter().map(|it| it.0).collect(), rows: rows.collect() }
+    let columns = columns.iter().map(|it| it.0).collect();
+    Table { id, title, columns, rows: rows.collect(), on_screen: false }
 }
 
 /// Rounds in which the ISR never fell below its minimum have no value.
-fn figure(survey: &Survey, mode: &str, (_, part, gate): Rule, (_, acks, of): Column) -> Rounds {
-    let cell =
-        find(survey, part, |it| it.durability == mode && it.hwm_gate == gate && it.acks == acks);
+fn figure(survey: &Survey, mode: &str, (_, gate, wait): Rule, (_, acks, of): Column) -> Rounds {
+    let is_it = |it: &Factors| {
+        it.durability == mode && it.hwm_gate == gate && it.isr_wait == wait && it.acks == acks
+    };
+    let parts = [Part::Gate, Part::NoGate, Part::NoWait];
+    let cell = parts.into_iter().find_map(|part| find(survey, part, is_it));
     let is_under = |event: &&IsrEvent| matches!(event.kind, IsrEventKind::UnderMinIsr { .. });
-    rounds(cell, |repeat| {
+    rounds(cell, |_, repeat| {
         events(cell?, repeat)?.into_iter().find(is_under)?;
         of(cell?, repeat)
     })

@@ -1,37 +1,40 @@
-//! Answers the four questions from stored results alone.
+//! Answers a survey's questions from stored results alone.
 
-mod durability;
+mod cautions;
+pub(super) mod durability;
 mod isr;
 mod scale;
 mod throughput;
+pub(super) mod verdict;
 
 use std::collections::BTreeSet;
 
-use super::estimate::{Estimate, ROUNDS_MIN};
-use super::plan::RECORD_BYTES;
+use super::estimate::ROUNDS_MIN;
+use super::slices::kept;
 use super::stored::Survey;
 use super::summary::{Section, Summary, number};
 use super::workloads::Part;
+use crate::config::units::show_size;
 use crate::report::origin;
-use crate::results::schema::{Cell, Factors, Latency, Repeat, Status};
+use crate::results::schema::{Cell, Factors, Repeat, Status};
 
 /// A figure in each round.
 type Rounds = Vec<Option<f64>>;
 
-/// A paced cell that achieves less of its rate is overloaded.
-const ACHIEVED_MIN: f64 = 0.9;
-/// Beginnings of the run warnings that belong on the screen.
-const CAUTIONS: [&str; 3] = ["oversubscribed", "virtual machine", "debug build"];
+const NO_NEED: &str = "For a verdict on your own load: ackmark survey DIR --need 50MB/s --p99 10ms";
 
 pub(crate) fn answer(survey: &Survey) -> Summary {
-    let plan = &survey.record.plan;
-    let mut sections = vec![
-        durability::section(survey),
-        throughput::section(survey),
-        isr::section(survey),
-        scale::section(survey),
-    ];
-    for section in &mut sections {
+    let verdict = survey.record.need.as_ref().map(|need| verdict::of(survey, need));
+    let mut sections = match &verdict {
+        Some(verdict) => vec![verdict::section(survey, verdict), throughput::section(survey)],
+        None => vec![
+            durability::section(survey),
+            throughput::section(survey),
+            isr::section(survey),
+            scale::section(survey),
+        ],
+    };
+    for section in &mut sections[usize::from(verdict.is_some())..] {
         section.tables.retain(|table| {
             table.rows.iter().flat_map(|row| &row.entries).any(|it| it.estimate().is_some())
         });
@@ -41,91 +44,78 @@ pub(crate) fn answer(survey: &Survey) -> Summary {
             *section = Section { question: section.question, answers, ..Section::default() };
         }
     }
-    let warnings: BTreeSet<&String> = survey.results.iter().flat_map(|it| &it.warnings).collect();
-    let (urgent, warnings): (Vec<String>, _) = warnings
-        .into_iter()
-        .cloned()
-        .partition(|warning| CAUTIONS.iter().any(|start| warning.starts_with(start)));
+    let (cautions, warnings) = cautions::of(survey, &sections);
     Summary {
         host: survey.results.first().map(origin::host).unwrap_or_default(),
-        setup: format!(
-            "3 brokers of {}{}, {} partitions, 3 replicas, min ISR 2, {}, 1 KiB records",
-            counted(plan.shards.into(), "shard"),
-            if plan.pin { " (pinned)" } else { "" },
-            plan.partitions(),
-            counted(plan.driver_threads.into(), "driver thread"),
-        ),
+        setup: setup(survey),
         uncertainty: uncertainty(survey),
         sections,
-        cautions: [survey.record.notes.clone(), doubts(survey), urgent].concat(),
+        cautions,
         warnings,
+        conclusion: verdict.as_ref().map_or(NO_NEED.to_owned(), verdict::conclusion),
+        verdict,
     }
+}
+
+fn setup(survey: &Survey) -> String {
+    let (record, plan) = (&survey.record, &survey.record.plan);
+    let settings = record.settings.iter().map(|(key, value)| format!(", {key} = {value}"));
+    format!(
+        "3 brokers of {}{}, {}, 3 replicas, min ISR 2, {}, {} records{}",
+        counted(plan.shards.into(), "shard"),
+        if plan.pin { " (pinned)" } else { "" },
+        counted(record.partitions() as usize, "partition"),
+        counted(plan.driver_threads.into(), "driver thread"),
+        show_size(record.record_bytes().into()),
+        settings.collect::<String>(),
+    )
 }
 
 fn uncertainty(survey: &Survey) -> String {
     let repeated = survey.results.iter().filter(|it| it.workload.name != Part::Steady.name());
     let counts: BTreeSet<usize> =
         repeated.flat_map(|it| &it.cells).map(|cell| cell.repeats.len()).collect();
-    let Some((&fewest, &most)) = counts.first().zip(counts.last()) else { return String::new() };
-    let from = if fewest < most { format!("{fewest} to ") } else { String::new() };
-    let mut text = format!("Medians of {from}{}.", counted(most, "round"));
-    if most >= ROUNDS_MIN {
-        text += " In brackets: the range in which to expect another survey's figure.";
+    let mut sentences = Vec::new();
+    if counts.last().is_some_and(|most| *most >= ROUNDS_MIN) {
+        sentences.push("In brackets: the range in which to expect another survey's figure.");
     }
-    if fewest < ROUNDS_MIN {
-        text += " (?): the budget was too small to tell the uncertainty.";
+    if counts.first().is_some_and(|fewest| *fewest < ROUNDS_MIN) {
+        sentences.push("(?): the budget was too small to tell the uncertainty.");
     }
-    text
-}
-
-/// Cells whose figures do not mean what their labels say.
-fn doubts(survey: &Survey) -> Vec<String> {
-    let mut doubts = Vec::new();
-    let mut cells = survey.results.iter().flat_map(|result| &result.cells);
-    if let Some(doubt) = cells.find_map(|cell| cell.power_loss_doubt.as_ref()) {
-        doubts.push(format!("syncs are not shown to survive power loss: {doubt}"));
-    }
-    for result in &survey.results {
-        let name = &result.workload.name;
-        doubts.extend(result.status_reason.iter().map(|why| format!("{name} is partial: {why}")));
-    }
-    for part in [Part::Light, Part::Half, Part::Gate, Part::NoWait, Part::Partitions] {
-        let is_overloaded = |cell: &&Cell| {
-            let share = rounds(Some(cell), |it| Some(it.achieved_per_s / cell.rate.asked_per_s?));
-            Estimate::of(&share).is_some_and(|share| share.median < ACHIEVED_MIN)
-        };
-        let names: Vec<&str> =
-            survey.cells(part).iter().filter(is_overloaded).map(|it| it.name.as_str()).collect();
-        if !names.is_empty() {
-            let (part, names) = (part.name(), names.join(", "));
-            doubts.push(format!("overloaded, so latency grows with time, in {part}: {names}"));
-        }
-    }
-    doubts
+    sentences.join(" ")
 }
 
 fn find(survey: &Survey, part: Part, is_it: impl Fn(&Factors) -> bool) -> Option<&Cell> {
     survey.cells(part).iter().find(|cell| is_it(&cell.factors))
 }
 
-fn rounds(cell: Option<&Cell>, figure: impl Fn(&Repeat) -> Option<f64>) -> Rounds {
-    let repeats = cell.into_iter().flat_map(|cell| &cell.repeats);
-    repeats.map(|it| figure(it).filter(|_| it.status == Status::Complete)).collect()
+fn is_flat_out(cell: &Cell) -> bool {
+    cell.factors.load_mode == "max"
 }
 
-fn percentile_ms(latency: &Latency, name: &str) -> Option<f64> {
-    latency.percentiles_ns.get(name).map(|ns| *ns as f64 / 1e6)
+/// The undisturbed repeats, with their positions.
+fn counted_repeats(cell: &Cell) -> impl Iterator<Item = (usize, &Repeat)> {
+    let kept = kept(cell.repeats.iter().map(|it| &it.contamination), is_flat_out(cell));
+    cell.repeats.iter().enumerate().filter(move |(index, _)| kept[*index])
 }
 
-fn megabytes(records: f64) -> f64 {
-    records * RECORD_BYTES / 1e6
+/// A figure of each undisturbed repeat; none where it did not run to its end.
+fn rounds(cell: Option<&Cell>, figure: impl Fn(usize, &Repeat) -> Option<f64>) -> Rounds {
+    let repeats = cell.into_iter().flat_map(counted_repeats);
+    repeats.map(|(at, it)| figure(at, it).filter(|_| it.status == Status::Complete)).collect()
 }
 
-fn rate_text(records_per_s: u32) -> String {
-    format!("{} MB/s", number(megabytes(records_per_s.into())))
+fn is_marked(cell: Option<&Cell>) -> bool {
+    cell.is_some_and(|cell| !cell.marks().is_empty())
 }
 
-fn mode_label(mode: &str) -> &str {
+/// The rate that was asked of the cells of `part`.
+fn rate_text(survey: &Survey, part: Part) -> String {
+    let rate = survey.cells(part).first().and_then(|cell| cell.rate.asked_per_s);
+    rate.map_or("not run".to_owned(), |it| format!("{} MB/s", number(survey.record.megabytes(it))))
+}
+
+pub(super) fn mode_label(mode: &str) -> &str {
     match mode {
         "page-cache" => "page cache",
         "direct-dsync" => "O_DIRECT",

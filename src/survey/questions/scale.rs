@@ -1,11 +1,14 @@
 //! Many partitions under both log layouts, and throughput over a long run.
 
-use super::{Rounds, find, megabytes, percentile_ms, rate_text, rounds};
+use super::durability::{Percentile, Series};
+use super::{Rounds, find, is_marked, rate_text};
 use crate::results::schema::Interval;
 use crate::survey::estimate::Estimate;
+use crate::survey::plan::REPLICAS;
 use crate::survey::schedule::LARGE_BUDGET;
+use crate::survey::slices::Slice;
 use crate::survey::stored::Survey;
-use crate::survey::summary::{Entry, Row, Section, Table, quantity};
+use crate::survey::summary::{Row, Section, Table, number, quantity};
 use crate::survey::workloads::{MANY_PARTITIONS, Part};
 
 const QUESTION: &str = "What changes with many partitions, and in steady state?";
@@ -23,14 +26,18 @@ pub(super) fn section(survey: &Survey) -> Section {
             format!("Not measured: needs --budget {minutes}m, or --only partitions,steady.");
         return Section { question: QUESTION, answers: vec![answer], ..Section::default() };
     }
-    let entry = |partitions: u32, (layout, percentile): (&str, &str)| {
+    let entry = |partitions: u32, (layout, percentile): (&str, Percentile)| {
         let cell = find(survey, Part::Partitions, |it| {
             it.partitions == partitions && it.log_layout == layout
         });
-        Entry::of(&rounds(cell, |repeat| percentile_ms(&repeat.acknowledged, percentile)))
+        Series::new(&Slice::all(cell), is_marked(cell)).entry(percentile)
     };
-    let figures =
-        [("segments", "p50"), ("journal", "p50"), ("segments", "p99"), ("journal", "p99")];
+    let figures: [(&str, Percentile); 4] = [
+        ("segments", Series::p50),
+        ("journal", Series::p50),
+        ("segments", Series::p99),
+        ("journal", Series::p99),
+    ];
     let row = |partitions: u32| Row {
         label: format!("{partitions} partitions"),
         entries: figures.map(|figure| entry(partitions, figure)).into(),
@@ -39,10 +46,11 @@ pub(super) fn section(survey: &Survey) -> Section {
         id: "partitions_ms",
         title: format!(
             "Latency in ms with fsync and acks=all at {}",
-            rate_text(plan.partitions_rate())
+            rate_text(survey, Part::Partitions)
         ),
         columns: vec!["segments, median", "journal, median", "segments, p99", "journal, p99"],
         rows: [plan.partitions(), MANY_PARTITIONS].map(row).into(),
+        on_screen: true,
     };
     let answers = steady.unwrap_or_else(|| vec!["Steady state was not measured.".to_owned()]);
     Section { question: QUESTION, answers, tables: vec![table], method: METHOD.to_owned() }
@@ -57,14 +65,20 @@ fn steady(survey: &Survey) -> Option<Vec<String>> {
         let from = seconds.checked_sub(back * tenth)?;
         let within = |it: &&Interval| (from..from + tenth).contains(&it.second);
         let records: f64 = repeat.intervals.iter().filter(within).map(|it| it.records as f64).sum();
-        Some(megabytes(records / tenth as f64))
+        Some(survey.record.megabytes(records / tenth as f64))
     };
     let rate = quantity(&Estimate::of(&(1..=5).map(rate).collect::<Rounds>())?, " MB/s");
     let state = cell.steady_state.as_ref()?;
     let verdict = match state.state.as_str() {
         "steady" => "That is a steady state.".to_owned(),
-        _ => format!("The budget was too small for a steady state: {}.", state.reasons.join("; ")),
+        _ => format!("That is still a burst: {}.", state.reasons.join("; ")),
     };
     let seconds = seconds + cell.warmup_s().unwrap_or(0.0) as u64;
-    Some(vec![format!("At the end of {seconds} s flat out, fsync carries {rate}."), verdict])
+    let written = cell.storage.as_ref().and_then(|it| it.counts.get("payload_bytes")).copied();
+    let written = written.unwrap_or(cell.counts.acknowledged_value_bytes * u64::from(REPLICAS));
+    let written = number(written as f64 / 1e9);
+    Some(vec![
+        format!("After {seconds} s flat out and {written} GB, fsync carries {rate}."),
+        verdict,
+    ])
 }

@@ -1,59 +1,103 @@
-//! What each mode sustains, against the disk alone, and what limits it.
+//! What each mode carries in a burst, against the disk alone, and what limits it.
 
-use super::{Rounds, counted, megabytes, mode_label, rate_text, rounds};
-use crate::results::schema::{Cell, Status};
+use super::{Rounds, counted, counted_repeats, find, mode_label, rounds};
+use crate::results::schema::{Cell, Repeat, Status};
 use crate::survey::estimate::{Estimate, paired};
-use crate::survey::limit::{Evidence, tally};
-use crate::survey::plan::REPLICAS;
+use crate::survey::limit::{Evidence, Limit, tally};
+use crate::survey::plan::{RECORD_BYTES, REPLICAS};
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Entry, Row, Section, Table, number, quantity};
 use crate::survey::workloads::{MODES, Part};
 
+/// The page cache's intake is worth a sentence from this multiple of its throughput on.
+const INTAKE_NOTED: f64 = 1.2;
+
+const BURST: &str = "These are bursts. They cannot rule out an SLC cache, or a cloud volume's burst \
+    credits, which can last over 30 minutes.";
 const METHOD: &str = "MB/s counts each record's value once; the disks write it three times. The \
-    disk's own figure is from six sequential writers of 1 MiB blocks, flush included, in the same \
-    round; where the disk's speed varies, a mode can exceed it. The page cache must write \
-    everything back eventually, so its figure is capped at the most that the disk wrote in that \
-    round. A thread is busy while it runs or waits for a CPU. The brokers or the driver (the load \
-    generator) are the limit if one of their threads is 80 % busy; if both are, or all CPUs, \
-    whichever uses more CPU time. Otherwise the disk is, if the rate reaches 65 % of its figure or \
-    syncs take 60 % of a follower's fetch cycle. Bursts do not exhaust a drive's write cache: see \
-    question 4.";
+    disk's own figure is from six sequential O_DIRECT writers of 1 MiB blocks, flush included, in \
+    the same round; where the disk's speed varies, a mode can exceed it. Segments are small enough \
+    for a burst to roll them. The page cache is written back all along, and its time includes the \
+    write-back that is left at the end; the disk is its limit if that is a quarter of the time. A \
+    thread is busy while it runs or waits for a CPU. The brokers or the driver (the load generator) \
+    are the limit if one of their threads is 80 % busy; if both are, or all CPUs, whichever uses \
+    more CPU time. Otherwise the disk is, if the rate reaches 65 % of its figure or syncs take 60 % \
+    of a follower's fetch cycle.";
+
+/// One mode flat out.
+pub(super) struct Burst<'a> {
+    cell: &'a Cell,
+    /// With its write-back, where that was timed.
+    pub(super) megabytes_per_s: Option<Estimate>,
+    percent_of_disk: Option<Estimate>,
+    evidence: Vec<Evidence>,
+}
+
+impl<'a> Burst<'a> {
+    pub(super) fn of(survey: &'a Survey, mode: &str) -> Option<Burst<'a>> {
+        let record = &survey.record;
+        let part = if mode == MODES[0] { Part::PeakCached } else { Part::PeakSynced };
+        let cell = find(survey, part, |it| it.durability == mode)?;
+        let writing_back = |index: usize, repeat: &Repeat| {
+            let left_s = record.write_back_s.get(index).filter(|_| part == Part::PeakCached)?;
+            Some(left_s / (left_s + repeat.measured_s + cell.warmup_s().unwrap_or(0.0)))
+        };
+        let rate = |index: usize, repeat: &Repeat| {
+            record.megabytes(repeat.achieved_per_s)
+                * (1.0 - writing_back(index, repeat).unwrap_or(0.0))
+        };
+        let disk = |index: usize| record.disk_bytes_per_s.get(index).map(|bytes| bytes / 1e6);
+        // Not the quota: it is the driver's, and shows as waiting time of the threads that it holds back.
+        let cpus = survey.results.first()?.environment["cpu"]["allowed_count"].as_f64();
+        let evidence = |(index, repeat): (usize, &Repeat)| Evidence {
+            writing_back: writing_back(index, repeat),
+            ..Evidence::of(cell, repeat, cpus, disk(index).map(|disk| rate(index, repeat) / disk))
+        };
+        let complete = counted_repeats(cell).filter(|(_, it)| it.status == Status::Complete);
+        let rates = rounds(Some(cell), |index, repeat| Some(rate(index, repeat)));
+        let disks = rounds(Some(cell), |index, _| disk(index));
+        Some(Burst {
+            cell,
+            megabytes_per_s: Estimate::of(&rates),
+            percent_of_disk: Estimate::of(&paired(&rates, &disks, |a, b| 100.0 * a / b)),
+            evidence: complete.map(evidence).collect(),
+        })
+    }
+
+    /// In most rounds.
+    pub(super) fn limit(&self) -> Option<Limit> {
+        tally(&self.evidence).first().map(|(limit, _)| *limit)
+    }
+}
 
 pub(super) fn section(survey: &Survey) -> Section {
+    let question = "How many MB/s does each mode carry, and what limits it?";
+    let cells = survey.cells(Part::PeakCached).iter().chain(survey.cells(Part::PeakSynced));
+    let bursts = Vec::from_iter(cells.filter_map(|it| Burst::of(survey, &it.factors.durability)));
     let disk: Rounds = survey.record.disk_bytes_per_s.iter().map(|it| Some(it / 1e6)).collect();
     let mut answers = Vec::from_iter(Estimate::of(&disk).map(|each| {
-        let all = number(each.median * f64::from(REPLICAS));
         let each = quantity(&each, " MB/s");
         match survey.record.devices {
-            1 => format!("The disk alone writes {all} MB/s. Three replicas share it: {each} each."),
+            1 => format!("Three replicas share the disk. Alone, it writes {each} for each."),
             2 => format!("Two replicas share a disk. Alone, the disks write {each} per replica."),
             _ => format!("Each replica has its own disk. Alone, the slowest writes {each}."),
         }
     }));
-    let (mut rows, mut evidence_rows) = (Vec::new(), Vec::new());
-    for cell in survey.cells(Part::PeakCached).iter().chain(survey.cells(Part::PeakSynced)) {
-        let acknowledged = rounds(Some(cell), |repeat| Some(megabytes(repeat.achieved_per_s)));
-        let evidence = evidence(survey, cell, &paired(&acknowledged, &disk, |a, b| a / b));
-        let mut sustained = acknowledged.clone();
-        if cell.factors.durability == MODES[0] {
-            let written = most_written(survey, &disk);
-            sustained = paired(&acknowledged, &written, f64::min);
-            answers.extend(burst(survey, &acknowledged, &written));
-        }
-        let label = mode_label(&cell.factors.durability).to_owned();
-        let percent = paired(&sustained, &disk, |a, b| 100.0 * a / b);
-        let entries = vec![Entry::of(&sustained), Entry::of(&percent), limits(&evidence)];
-        evidence_rows.push(Row { label: label.clone(), entries: shares(&evidence) });
-        rows.push(Row { label, entries });
-    }
-    let first = survey.cells(Part::PeakSynced).first().and_then(|cell| cell.repeats.first());
-    let seconds = first.map_or(0.0, |repeat| repeat.measured_s);
+    answers.extend(bursts.iter().filter_map(|burst| intake(survey, burst)));
+    answers.extend(bursts.first().map(|_| BURST.to_owned()));
+    let rows = |entries: fn(&Burst<'_>) -> Vec<Entry>| {
+        let label = |it: &Burst<'_>| mode_label(&it.cell.factors.durability).to_owned();
+        bursts.iter().map(|it| Row { label: label(it), entries: entries(it) }).collect()
+    };
     let tables = vec![
         Table {
             id: "throughput",
-            title: format!("Flat out with acks=all, in bursts of {seconds:.1} s"),
+            title: title(&bursts),
             columns: vec!["MB/s", "% of the disk's", "limited by"],
-            rows,
+            rows: rows(|it| {
+                vec![it.megabytes_per_s.into(), it.percent_of_disk.into(), limits(&it.evidence)]
+            }),
+            on_screen: true,
         },
         Table {
             id: "evidence_percent",
@@ -65,35 +109,46 @@ pub(super) fn section(survey: &Survey) -> Section {
                 "all CPUs: driver",
                 "followers writing, all rounds",
             ],
-            rows: evidence_rows,
+            rows: rows(|it| shares(&it.evidence)),
+            on_screen: false,
         },
     ];
-    let question = "How many MB/s does each mode sustain, and what limits it?";
     Section { question, answers, tables, method: METHOD.to_owned() }
 }
 
-/// The highest rate at which the disk was seen to write in each round, alone or in a synced mode.
-fn most_written(survey: &Survey, alone: &[Option<f64>]) -> Rounds {
-    survey.cells(Part::PeakSynced).iter().fold(alone.to_vec(), |most, cell| {
-        paired(&most, &rounds(Some(cell), |it| Some(megabytes(it.achieved_per_s))), f64::max)
-    })
+/// The length of a burst, and the least that one wrote and rolled.
+fn title(bursts: &[Burst<'_>]) -> String {
+    let least = |of: fn(&Cell) -> f64| {
+        let each = bursts.iter().map(|it| of(it.cell) / it.cell.repeats.len() as f64);
+        number(each.reduce(f64::min).unwrap_or(0.0))
+    };
+    format!(
+        "Flat out with acks=all for {} s, which wrote at least {} GB and rolled each log {} times",
+        least(|cell| cell.repeats.iter().map(|it| it.measured_s).sum()),
+        least(|cell| cell.counts.acknowledged_value_bytes as f64 * f64::from(REPLICAS) / 1e9),
+        least(|cell| {
+            let rolls = cell.storage.as_ref().and_then(|it| it.counts.get("rolls"));
+            rolls.map_or(0.0, |it| *it as f64 / f64::from(REPLICAS * cell.factors.partitions))
+        }),
+    )
 }
 
-fn burst(survey: &Survey, acknowledged: &[Option<f64>], disk: &[Option<f64>]) -> Option<String> {
-    let (burst, disk) = (Estimate::of(acknowledged)?, Estimate::of(disk)?);
-    let offered = survey.record.plan.page_cache_per_s.map(rate_text);
-    let offered = offered.map(|rate| format!(" of {rate} offered")).unwrap_or_default();
-    (burst.median > disk.median).then(|| {
-        format!("Until it is full, the page cache takes {}{offered}.", quantity(&burst, " MB/s"))
+/// What the page cache takes while it has room.
+fn intake(survey: &Survey, burst: &Burst<'_>) -> Option<String> {
+    let record = &survey.record;
+    if burst.cell.factors.durability != MODES[0] {
+        return None;
+    }
+    if record.write_back_s.is_empty() {
+        return Some("The page cache's figure does not include its write-back.".to_owned());
+    }
+    let intake = rounds(Some(burst.cell), |_, it| Some(record.megabytes(it.achieved_per_s)));
+    let intake = Estimate::of(&intake)?;
+    let offered = record.plan.page_cache_per_s.map(|it| f64::from(it) * RECORD_BYTES / 1e6);
+    let offered = offered.map(|it| format!(" of {} MB/s offered", number(it))).unwrap_or_default();
+    (intake.median > INTAKE_NOTED * burst.megabytes_per_s?.median).then(|| {
+        format!("Until it is full, the page cache takes {}{offered}.", quantity(&intake, " MB/s"))
     })
-}
-
-fn evidence(survey: &Survey, cell: &Cell, of_disk: &[Option<f64>]) -> Vec<Evidence> {
-    // Not the quota: it is the driver's, and shows as waiting time of the threads that it holds back.
-    let cpus =
-        survey.results.first().and_then(|it| it.environment["cpu"]["allowed_count"].as_f64());
-    let rounds = cell.repeats.iter().zip(of_disk).filter(|(it, _)| it.status == Status::Complete);
-    rounds.map(|(repeat, of_disk)| Evidence::of(cell, repeat, cpus, *of_disk)).collect()
 }
 
 /// `disk in 4 of 6 rounds, broker CPU in 2`

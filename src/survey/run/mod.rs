@@ -1,9 +1,10 @@
 //! Measures a survey: rounds until the budget is spent, then the long run if there is one.
 
+mod cost;
 mod disks;
+mod steps;
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -11,14 +12,16 @@ use std::time::{Duration, Instant, SystemTime};
 use std::{io, thread};
 
 use self::disks::Disks;
-use super::plan::{Host, Plan, REPLICAS};
-use super::schedule::{Schedule, Step, steady_time};
-use super::stored::{Record, Survey, VERSION};
+use self::steps::Steps;
+use super::need::Need;
+use super::outage::Outage;
+use super::plan::{Host, Plan, REPLICAS, Sizes};
+use super::schedule::{Cost, Schedule, Step, steady_share};
+use super::stored::{Record, Survey};
 use super::summary::number;
-use super::workloads::{Part, Site};
+use super::workloads::{ALL_MODES, MODES, Site};
 use crate::config::ConfigError;
 use crate::config::units::show_duration;
-use crate::config::workload::Workload;
 use crate::environment::Environment;
 use crate::environment::cpu::topology::allowed_cores;
 use crate::environment::limits::Limit;
@@ -27,15 +30,17 @@ use crate::measure::threads;
 use crate::results::time;
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::RunError;
-use crate::scenario::session::Session;
-use crate::scenario::subject::Premises;
 
-const PROBE_LENGTH: Duration = Duration::from_millis(400);
+/// For each device. A 1 TB drive is rated for some 2,400 times as much.
+const WRITE_BYTES_MAX: f64 = 250e9;
 const WATCH_INTERVAL: Duration = Duration::from_millis(20);
-/// For stopping a cluster and storing the results.
-const WIND_DOWN: Duration = Duration::from_millis(500);
+/// For stopping the clusters and storing the results.
+const WIND_DOWN: Duration = Duration::from_millis(1_200);
 /// Of the long run's time, for starting, warming up and deleting.
 const STEADY_OVERHEAD_S: u64 = 5;
+const STEADY_S_MIN: u64 = 5;
+/// An announcement that was off by this factor is corrected.
+const CORRECTED_FROM: f64 = 1.5;
 
 /// What was asked for.
 #[derive(Debug)]
@@ -47,6 +52,19 @@ pub(crate) struct Request {
     /// An earlier survey's path and plan.
     pub(crate) earlier: Option<(PathBuf, Plan)>,
     pub(crate) executable: PathBuf,
+    pub(crate) options: Options,
+}
+
+/// What a request may leave to the survey.
+#[derive(Debug, Default)]
+pub(crate) struct Options {
+    pub(crate) need: Option<Need>,
+    pub(crate) sizes: Sizes,
+    pub(crate) write_bytes_max: Option<u64>,
+    /// How long the followers are paused, at least.
+    pub(crate) outage: Duration,
+    /// Keys of `[cluster]`.
+    pub(crate) settings: BTreeMap<String, String>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -57,6 +75,10 @@ pub(crate) enum SurveyError {
     Workload(#[from] ConfigError),
     #[error(transparent)]
     Run(#[from] RunError),
+    #[error("--durability {0}: {1}")]
+    NoDirect(String, String),
+    #[error("--max-write: {} GB is too little for this disk; the least is about {} GB", number(.0 / 1e9), number(1.1 * .1 / 1e9))]
+    Wear(f64, f64),
     #[error("cannot write to the data directories")]
     Probe(#[source] io::Error),
     #[error("cannot delete {}", .0.display())]
@@ -76,10 +98,8 @@ struct Runner<'a> {
     interrupt: &'a AtomicBool,
     say: &'a dyn Fn(&str),
     started: Instant,
-    disks: Disks,
-    site: Site,
-    record: Record,
-    sessions: BTreeMap<Part, Session>,
+    write_bytes_max: f64,
+    steps: Steps<'a>,
 }
 
 /// Call it on the main thread, which the nodes do not outlive. `say` gets lines of progress.
@@ -89,43 +109,55 @@ pub(crate) fn run(
     say: &dyn Fn(&str),
 ) -> Result<Outcome, SurveyError> {
     let (started, started_at) = (Instant::now(), time::rfc3339(SystemTime::now()));
-    let disks = Disks::open(&request.directories)?;
-    let host = host(&request.directories[0], &disks)?;
-    let steady_s = steady_time(&request.steps, request.budget).as_secs();
-    let site = Site {
-        direct: disks.no_direct.is_none(),
-        free_bytes: host.free_bytes,
-        steady_s: (steady_s * 19 / 20).saturating_sub(STEADY_OVERHEAD_S).max(5),
-    };
-    let plan = request.earlier.as_ref().map_or_else(|| Plan::new(&host, request.budget), |it| it.1);
-    let most = host.disk_bytes_per_s * f64::from(REPLICAS) * request.budget.as_secs_f64();
-    say(&format!(
-        "This takes {} and writes up to about {} GB, which is deleted as it goes. Ctrl-C ends it early.",
-        show_duration(request.budget),
-        number(most / 1e9),
-    ));
+    let Request { budget, options, .. } = request;
+    let mut disks = Disks::open(&request.directories)?;
+    let modes = modes(options.need.as_ref(), &disks)?;
+    let host = host(&request.directories[0], &mut disks)?;
+    let own_plan = || Plan::new(&host, *budget, options.sizes);
+    let plan = request.earlier.as_ref().map_or_else(own_plan, |it| it.1);
+    let no_direct = disks.no_direct.iter().map(|why| format!("O_DIRECT was not measured: {why}"));
     let record = Record {
-        survey_version: VERSION,
-        started_at,
-        budget_s: request.budget.as_secs_f64(),
-        plan,
         devices: disks.device_count(),
         disk_bytes_per_s: vec![host.disk_bytes_per_s],
-        notes: disks
-            .no_direct
-            .iter()
-            .map(|why| format!("O_DIRECT was not measured: {why}"))
-            .collect(),
-        results: Vec::new(),
+        notes: no_direct.collect(),
+        settings: options.settings.clone(),
+        need: options.need.clone(),
+        outage: Some(Outage::new(&plan, options.outage)),
+        ..Record::new(started_at, budget.as_secs_f64(), plan)
     };
-    let sessions = BTreeMap::new();
-    let mut runner = Runner { request, interrupt, say, started, disks, site, record, sessions };
-    let measured = runner.measure();
-    let error = measured.and(runner.delete()).err();
-    Ok(runner.finish(error))
+    let own_max = WRITE_BYTES_MAX * record.devices as f64;
+    let write_bytes_max = options.write_bytes_max.map_or(own_max, |bytes| bytes as f64);
+    let site = Site { modes, free_bytes: host.free_bytes, steady_s: STEADY_S_MIN };
+    let steps = Steps::new(request, disks, site, record, host.peak(plan.shards));
+    let mut runner = Runner { request, interrupt, say, started, write_bytes_max, steps };
+    let schedule = runner.prepare()?;
+    let measured = runner.measure(schedule);
+    let error = measured.and(runner.steps.delete()).err();
+    let notes = &mut runner.steps.record.notes;
+    notes.extend(error.iter().map(|it| format!("ended early: {}", with_sources(it))));
+    if interrupt.load(Ordering::Relaxed) {
+        notes.push("interrupted: only finished rounds are included".to_owned());
+    }
+    let (survey, workloads) = runner.steps.finish();
+    Ok(Outcome { survey, workloads, error })
 }
 
-fn host(directory: &Path, disks: &Disks) -> Result<Host, SurveyError> {
+/// The usual modes that these disks have, and those that the need names.
+fn modes(need: Option<&Need>, disks: &Disks) -> Result<Vec<&'static str>, SurveyError> {
+    let mut modes = Vec::new();
+    for mode in ALL_MODES {
+        let name = mode.name();
+        let is_named = need.is_some_and(|need| need.durability.iter().any(|it| it == name));
+        match disks.no_direct.as_ref().filter(|_| mode.is_direct()) {
+            Some(why) if is_named => return Err(SurveyError::NoDirect(name.into(), why.clone())),
+            None if is_named || MODES.contains(&name) => modes.push(name),
+            _ => {}
+        }
+    }
+    Ok(modes)
+}
+
+fn host(directory: &Path, disks: &mut Disks) -> Result<Host, SurveyError> {
     let environment = Environment::capture(directory);
     let limit = match environment.limits.cgroup_memory {
         Some(Limit::At(bytes)) => bytes,
@@ -136,32 +168,98 @@ fn host(directory: &Path, disks: &Disks) -> Result<Host, SurveyError> {
         cpus: environment.effective_cpus().unwrap_or(1.0),
         memory_bytes: environment.kernel.memory_bytes.unwrap_or(u64::MAX).min(limit),
         free_bytes: disks.free_bytes(),
-        disk_bytes_per_s: disks.probe(PROBE_LENGTH)?,
+        disk_bytes_per_s: disks.probe()?,
     })
 }
 
 impl Runner<'_> {
-    fn measure(&mut self) -> Result<(), SurveyError> {
+    /// Checks that every step fits the disks and the cap on writes, and announces the survey.
+    fn prepare(&mut self) -> Result<Schedule, SurveyError> {
         let Request { steps, budget, .. } = self.request;
-        let steady = steady_time(steps, *budget);
-        let end = *budget - steady;
-        let mut schedule = Schedule::new(steps, self.record.plan.half_per_s.is_some(), *budget);
-        let mut deleted_in = 1;
-        while let Some((round, step)) = schedule.next(self.left(end)) {
-            // Deleting can stall a disk afterwards, so it happens once a round if there is room.
-            if round > deleted_in || self.disks.free_bytes() < self.site.free_bytes / 3 * 2 {
-                self.delete()?;
-                deleted_in = round;
-            }
-            self.announce(&format!("round {round}: {}", step.label()));
-            let started = Instant::now();
-            if !self.step_within(step, self.left(end))? {
-                break;
-            }
-            schedule.record(step, started.elapsed());
+        self.steps.site.steady_s = self.steady_s(steady_share(steps) * self.write_bytes_max);
+        let allowed = Cost {
+            seconds: (1.0 - steady_share(steps)) * budget.as_secs_f64(),
+            bytes: self.write_bytes_max - self.steps.disks.written_bytes - self.steady_bytes(),
+        };
+        let has_rates = self.steps.record.plan.half_per_s.is_some();
+        let schedule = Schedule::new(steps, has_rates, allowed, |step| self.steps.guess(step));
+        let steady = steps.iter().copied().filter(|step| *step == Step::Steady);
+        schedule.steps().chain(steady).try_for_each(|step| self.steps.check(step))?;
+        if schedule.least_bytes() > allowed.bytes {
+            let least = self.write_bytes_max - allowed.bytes + schedule.least_bytes();
+            return Err(SurveyError::Wear(self.write_bytes_max, least));
         }
-        if !steady.is_zero() && !self.interrupt.load(Ordering::Relaxed) {
-            self.delete()?;
+        (self.say)(&format!(
+            "This takes {} and writes about {} GB (--max-write: {} GB), which is deleted again. \
+             Ctrl-C ends it early.",
+            show_duration(*budget),
+            number(self.expected_bytes(&schedule) / 1e9),
+            number(self.write_bytes_max / 1e9),
+        ));
+        Ok(schedule)
+    }
+
+    /// The length of the long run if it may write so much.
+    fn steady_s(&self, bytes: f64) -> u64 {
+        let share_s = steady_share(&self.request.steps) * self.request.budget.as_secs_f64();
+        let worn_s = bytes / (f64::from(REPLICAS) * self.steps.peak_bytes_per_s());
+        let timed_s = ((0.95 * share_s) as u64).saturating_sub(STEADY_OVERHEAD_S);
+        timed_s.min(worn_s as u64).max(STEADY_S_MIN)
+    }
+
+    fn steady_bytes(&self) -> f64 {
+        let per_s = f64::from(REPLICAS) * self.steps.peak_bytes_per_s();
+        let is_planned = self.request.steps.contains(&Step::Steady);
+        if is_planned { self.steps.site.steady_s as f64 * per_s } else { 0.0 }
+    }
+
+    fn expected_bytes(&self, schedule: &Schedule) -> f64 {
+        (schedule.expected_bytes() + self.steady_bytes()).min(self.write_bytes_max)
+    }
+
+    fn measure(&mut self, mut schedule: Schedule) -> Result<(), SurveyError> {
+        let Request { steps, budget, .. } = self.request;
+        let end = budget.mul_f64(1.0 - steady_share(steps));
+        let mut announced_bytes = Some(self.expected_bytes(&schedule));
+        let mut turn = None;
+        while let Some((round, step)) = schedule.next(self.left(end)) {
+            if step != Step::Throughput
+                && let Some(announced) = announced_bytes.take()
+            {
+                self.steps.calibrate();
+                schedule.revise(|step| self.steps.guess(step));
+                let expected = self.expected_bytes(&schedule);
+                if (expected / announced).max(announced / expected) > CORRECTED_FROM {
+                    let expected = number(expected / 1e9);
+                    (self.say)(&format!("At the measured rates it writes about {expected} GB."));
+                }
+                continue;
+            }
+            let (started, written) = (Instant::now(), self.steps.written_bytes());
+            if turn.replace((round, step)) != Some((round, step)) {
+                self.steps.stop_clusters();
+                self.announce(&format!("round {round}: {}", step.label()));
+            }
+            // Deleting can stall a disk for seconds, so it waits until space is short.
+            if self.steps.disks.free_bytes() < self.steps.site.free_bytes / 2 {
+                self.steps.delete()?;
+            }
+            match self.step_within(step, self.left(end))? {
+                None => break,
+                Some(false) => schedule.end(step),
+                Some(true) => {
+                    let bytes = self.steps.written_bytes() - written;
+                    schedule.record(step, Cost { seconds: started.elapsed().as_secs_f64(), bytes });
+                }
+            }
+        }
+        if schedule.is_short_of_bytes() {
+            self.steps.record.notes.push("--max-write left some figures fewer rounds".to_owned());
+        }
+        if steps.contains(&Step::Steady) && !self.interrupt.load(Ordering::Relaxed) {
+            self.steps.delete()?;
+            self.steps.site.steady_s =
+                self.steady_s(self.write_bytes_max - self.steps.written_bytes());
             self.announce(Step::Steady.label());
             self.step_within(Step::Steady, budget.saturating_sub(self.started.elapsed()))?;
         }
@@ -170,13 +268,7 @@ impl Runner<'_> {
 
     /// The time for measuring if everything is to be cleaned up by `end`.
     fn left(&self, end: Duration) -> Duration {
-        let deletion = match self.disks.deletion_time {
-            // Thousands of small files can take longer to delete than to write.
-            Duration::ZERO if self.request.steps.contains(&Step::Partitions) => end / 2,
-            Duration::ZERO => end / 10,
-            known => known,
-        };
-        end.saturating_sub(self.started.elapsed() + deletion + WIND_DOWN)
+        end.saturating_sub(self.started.elapsed() + self.steps.deletion_time() + WIND_DOWN)
     }
 
     fn announce(&self, what: &str) {
@@ -184,11 +276,12 @@ impl Runner<'_> {
         (self.say)(&format!("[{}:{:02} left] {what}", left / 60, left % 60));
     }
 
-    /// Whether the step ended before `time` was up or the user interrupted.
-    fn step_within(&mut self, step: Step, time: Duration) -> Result<bool, SurveyError> {
-        let (stop, interrupt) = (&AtomicBool::new(false), self.interrupt);
+    /// Whether the step had anything to measure; `None` if `time` was up or the user interrupted.
+    fn step_within(&mut self, step: Step, time: Duration) -> Result<Option<bool>, SurveyError> {
+        let interrupt = self.interrupt;
+        let stop = &AtomicBool::new(interrupt.load(Ordering::Relaxed));
         let deadline = Instant::now() + time;
-        thread::scope(|scope| {
+        let has_measured = thread::scope(|scope| {
             let (_running, ended) = mpsc::channel::<()>();
             let watch = move || {
                 while ended.recv_timeout(WATCH_INTERVAL) == Err(RecvTimeoutError::Timeout) {
@@ -198,72 +291,8 @@ impl Runner<'_> {
                 }
             };
             threads::start_in(scope, "budget", watch).map_err(RunError::Thread)?;
-            self.step(step, stop)
+            self.steps.repeat(step, stop)
         })?;
-        Ok(!stop.load(Ordering::Relaxed))
+        Ok((!stop.load(Ordering::Relaxed)).then_some(has_measured))
     }
-
-    fn step(&mut self, step: Step, stop: &AtomicBool) -> Result<(), SurveyError> {
-        if step != Step::Throughput {
-            self.calibrate();
-        } else if self.sessions.contains_key(&Part::PeakSynced) {
-            // The first round has the probe that sized the plan.
-            self.record.disk_bytes_per_s.push(self.disks.probe(PROBE_LENGTH)?);
-        }
-        for &part in step.parts().iter().take_while(|_| !stop.load(Ordering::Relaxed)) {
-            let session = match self.sessions.entry(part) {
-                Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(new) => {
-                    new.insert(open(self.request, &part.toml(&self.record.plan, &self.site, 1))?)
-                }
-            };
-            if step == Step::Throughput {
-                session.sample_threads();
-            }
-            session.repeat(stop)?;
-        }
-        Ok(())
-    }
-
-    fn calibrate(&mut self) {
-        let peaks = Step::Throughput.parts().iter().filter_map(|part| self.sessions.get(part));
-        if let Some(slowest) = peaks.flat_map(Session::best_rates).reduce(f64::min) {
-            self.record.plan.calibrate(slowest);
-        }
-    }
-
-    fn delete(&mut self) -> Result<(), SurveyError> {
-        self.disks.delete(self.sessions.values().flat_map(Session::folders))
-    }
-
-    fn finish(mut self, error: Option<SurveyError>) -> Outcome {
-        self.calibrate();
-        let Runner { mut record, site, sessions, interrupt, .. } = self;
-        record.notes.extend(error.iter().map(|it| format!("ended early: {}", with_sources(it))));
-        if interrupt.load(Ordering::Relaxed) {
-            record.notes.push("interrupted: only finished rounds are included".to_owned());
-        }
-        let finished = sessions.into_iter().filter_map(|(part, session)| {
-            let result = session.finish()?;
-            let repeats = result.cells.iter().map(|cell| cell.repeats.len()).max()?;
-            Some((result, (part.name(), part.toml(&record.plan, &site, repeats))))
-        });
-        let (results, workloads) = finished.unzip();
-        Outcome { survey: Survey { record, results }, workloads, error }
-    }
-}
-
-fn open(request: &Request, toml: &str) -> Result<Session, SurveyError> {
-    let origin = request.earlier.as_ref().map_or(Path::new("survey"), |(path, _)| path);
-    let mut workload = Workload::from_text(origin, toml)?;
-    workload.cluster.more_data_dirs = request.directories[1..].to_vec();
-    let premises = Premises {
-        data_dir: request.directories[0].clone(),
-        executable: request.executable.clone(),
-        floors: false,
-        metrics: None,
-        kafka: None,
-        hosts: None,
-    };
-    Ok(Session::open(workload, premises)?)
 }

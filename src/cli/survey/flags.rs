@@ -1,0 +1,177 @@
+//! The flags of `ackmark survey` that state a need, and those that override its own choices.
+
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::PossibleValuesParser;
+
+use crate::cli::exit::Failure;
+use crate::config::units::{self, Scalar, duration_from_str};
+use crate::survey::need::Need;
+use crate::survey::outage::AWAY_MIN;
+use crate::survey::plan::Sizes;
+use crate::survey::run::Options;
+use crate::survey::workloads::{ALL_MODES, SETTABLE};
+use crate::types::DurabilityMode;
+
+/// Below it, a slice has too few records for a percentile.
+const RECORDS_PER_S_MIN: f64 = 10.0;
+/// Well within the brokers' session timeout.
+const AWAY_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Verdict on one load")]
+pub(super) struct NeedFlags {
+    /// Spend the budget on this load, such as 50MB/s or 20k/s (records), and say whether each mode
+    /// carries it. Exit status 1 if --durability fails, 5 if that is inconclusive
+    #[arg(long, value_name = "RATE", value_parser = rate, conflicts_with_all = ["only", "outage"])]
+    need: Option<Rate>,
+    /// The highest p99 latency at which the load counts as carried
+    #[arg(long, value_name = "TIME", value_parser = p99, requires = "need")]
+    p99: Option<Duration>,
+    /// The modes that decide the exit status, separated by commas
+    #[arg(long, value_name = "MODES", value_delimiter = ',', default_value = "fsync")]
+    #[arg(ignore_case = true, requires = "need")]
+    #[arg(value_parser = PossibleValuesParser::new(ALL_MODES.map(DurabilityMode::name)))]
+    durability: Vec<String>,
+    /// Partitions that the load is spread over [default: one for each shard]
+    #[arg(long, value_name = "N", requires = "need")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    partitions: Option<u32>,
+    /// Size of a record's value, 32B to 512KiB
+    #[arg(long, visible_alias = "record-size", value_name = "SIZE", default_value = "1KiB")]
+    #[arg(value_parser = record_bytes, requires = "need")]
+    record_bytes: u32,
+    /// What producers wait for: 1 or all
+    #[arg(long, default_value = "all", value_parser = acks, requires = "need")]
+    #[arg(allow_negative_numbers = true)]
+    acks: String,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Sizes and limits")]
+pub(super) struct TuningFlags {
+    /// The most that all replicas together may write [default: 250GB for each device]
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    max_write: Option<u64>,
+    /// Event loops of each broker, except at light load [default: by the cores]
+    #[arg(long, value_name = "N", conflicts_with = "rates_from")]
+    #[arg(value_parser = clap::value_parser!(u8).range(1..))]
+    shards: Option<u8>,
+    /// Producer threads of the load generator [default: by the cores]
+    #[arg(long, value_name = "N", conflicts_with = "rates_from")]
+    #[arg(value_parser = clap::value_parser!(u8).range(1..))]
+    driver_threads: Option<u8>,
+    /// How long the followers are paused, 200ms to 5s [default: 200ms]
+    #[arg(long, value_name = "TIME", value_parser = outage)]
+    outage: Option<Duration>,
+    /// Set a key of the workloads' cluster table, such as commit_delay=5ms or controllers=3
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    set: Vec<(String, String)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Rate {
+    Bytes(u64),
+    Records(u64),
+}
+
+impl NeedFlags {
+    pub(super) fn need(&self) -> Result<Option<Need>, Failure> {
+        let record_bytes = f64::from(self.record_bytes);
+        let bytes_per_s = match self.need {
+            None => return Ok(None),
+            Some(Rate::Bytes(bytes)) => bytes as f64,
+            Some(Rate::Records(records)) => records as f64 * record_bytes,
+        };
+        let records_per_s = bytes_per_s / record_bytes;
+        if !(RECORDS_PER_S_MIN..=units::RATE_MAX as f64).contains(&records_per_s) {
+            return Err(Failure::unusable(format!(
+                "--need: that is {records_per_s:.0} records/s of {record_bytes} B: must be 10/s to 1G/s"
+            )));
+        }
+        Ok(Some(Need {
+            bytes_per_s,
+            p99_ms: self.p99.map(|limit| limit.as_micros() as f64 / 1e3),
+            partitions: self.partitions,
+            record_bytes: self.record_bytes,
+            acks: self.acks.clone(),
+            durability: self.durability.iter().map(|mode| mode.to_ascii_lowercase()).collect(),
+        }))
+    }
+}
+
+impl TuningFlags {
+    pub(super) fn options(&self, need: Option<Need>) -> Options {
+        Options {
+            need,
+            sizes: Sizes { shards: self.shards, driver_threads: self.driver_threads },
+            write_bytes_max: self.max_write,
+            outage: self.outage.unwrap_or_default(),
+            settings: self.set.iter().cloned().collect(),
+        }
+    }
+}
+
+fn scalar(text: &str) -> Scalar {
+    Scalar::Text(text.to_owned())
+}
+
+fn size(text: &str) -> Result<u64, String> {
+    units::size(&scalar(text))
+}
+
+/// A bare number could mean either, and a small b is a bit.
+fn rate(text: &str) -> Result<Rate, String> {
+    let amount = text.trim().strip_suffix("/s");
+    let rate = match amount.unwrap_or(text).trim() {
+        bytes if bytes.ends_with('B') => size(bytes).map(Rate::Bytes).ok(),
+        _ => amount.and_then(|_| units::rate(&scalar(text)).map(Rate::Records).ok()),
+    };
+    rate.ok_or_else(|| "must be bytes or records per second, such as 50MB/s or 20k/s".to_owned())
+}
+
+fn p99(text: &str) -> Result<Duration, String> {
+    let limit = duration_from_str(text)?;
+    // The driver waits 5 s for the last responses.
+    let allowed = Duration::from_micros(10)..=Duration::from_secs(4);
+    allowed.contains(&limit).then_some(limit).ok_or_else(|| "must be 10us to 4s".to_owned())
+}
+
+fn record_bytes(text: &str) -> Result<u32, String> {
+    units::size_in(32..=512 << 10)(&scalar(text)).map(|bytes| bytes as u32)
+}
+
+fn acks(text: &str) -> Result<String, String> {
+    let choice = units::choice(&[("1", "1"), ("all", "all"), ("-1", "all")])(&scalar(text));
+    choice.map(str::to_owned)
+}
+
+fn outage(text: &str) -> Result<Duration, String> {
+    let away = duration_from_str(text)?;
+    (AWAY_MIN..=AWAY_MAX).contains(&away).then_some(away).ok_or("must be 200ms to 5s".to_owned())
+}
+
+fn setting(text: &str) -> Result<(String, String), String> {
+    let (key, value) = text.split_once('=').ok_or("must be KEY=VALUE")?;
+    let key = key.trim().trim_start_matches("cluster.");
+    match SETTABLE.contains(&key) {
+        true => Ok((key.to_owned(), value.trim().trim_matches('"').to_owned())),
+        false => Err(format!("the key must be one of {}", SETTABLE.join(", "))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rate_is_bytes_or_records_and_never_guessed() {
+        assert_eq!(rate("50MB/s"), Ok(Rate::Bytes(50_000_000)));
+        assert_eq!(rate("1.5 GiB"), Ok(Rate::Bytes(3 << 29)));
+        assert_eq!(rate("20k/s"), Ok(Rate::Records(20_000)));
+        for text in ["50", "50M", "400Mb/s", "50MB/min", "-1MB/s", ""] {
+            assert!(rate(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! The load that a user needs: whether a mode carries it, and the search for the most it carries.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::estimate::Estimate;
+use super::pool::Pool;
+use super::slices::{Slice, undisturbed};
+use super::workloads::LINGER;
+use crate::results::observed::keeps_up;
+
+/// No load holds on fewer.
+pub(super) const SLICES_MIN: usize = 4;
+/// Up to this rate every record is a request of its own.
+const UNBATCHED_PER_S_MAX: u64 = 2_000;
+/// Between two rates of the search.
+const RUNG_FACTOR: f64 = 1.25;
+/// The search goes down to about a fifteenth of the need, or of the throughput.
+const RUNGS_BELOW: i32 = 12;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Need {
+    /// Of record values, each counted once.
+    pub(crate) bytes_per_s: f64,
+    pub(crate) p99_ms: Option<f64>,
+    pub(crate) partitions: Option<u32>,
+    pub(crate) record_bytes: u32,
+    pub(crate) acks: String,
+    /// The modes that decide the exit status.
+    pub(crate) durability: Vec<String>,
+}
+
+/// From best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Outcome {
+    Holds,
+    Inconclusive,
+    Fails,
+}
+
+impl Outcome {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Outcome::Holds => "holds",
+            Outcome::Inconclusive => "inconclusive",
+            Outcome::Fails => "fails",
+        }
+    }
+
+    /// By the whole range of `figure`, which `is_good` must order.
+    pub(super) fn of(figure: Option<Estimate>, is_good: impl Fn(f64) -> bool) -> Outcome {
+        match figure.and_then(|it| it.range).map(|(low, high)| (is_good(low), is_good(high))) {
+            Some((true, true)) => Outcome::Holds,
+            Some((false, false)) => Outcome::Fails,
+            _ => Outcome::Inconclusive,
+        }
+    }
+}
+
+/// What the slices of one mode and rate show.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Finding {
+    pub(super) outcome: Outcome,
+    pub(super) p99_ms: Option<Estimate>,
+    pub(super) achieved_share: Option<Estimate>,
+}
+
+impl Need {
+    pub(super) fn records_per_s(&self) -> u64 {
+        ((self.bytes_per_s / f64::from(self.record_bytes)).round() as u64).max(1)
+    }
+
+    /// At most a tenth of the limit.
+    pub(super) fn linger(&self) -> Duration {
+        let most = self.p99_ms.map_or(LINGER, |ms| Duration::from_secs_f64(ms / 1e4).min(LINGER));
+        if self.records_per_s() > UNBATCHED_PER_S_MAX { most } else { Duration::ZERO }
+    }
+
+    pub(super) fn allows(&self, p99_ms: f64) -> bool {
+        self.p99_ms.is_none_or(|limit| p99_ms <= limit)
+    }
+
+    /// By the undisturbed slices. A load that fails with the disturbed ones does not hold: the
+    /// disturbance may be of its own making.
+    pub(super) fn judge(&self, slices: &[Option<Slice>]) -> Finding {
+        let kept = self.judge_all(&Vec::from_iter(undisturbed(slices).into_iter().flatten()));
+        let all = self.judge_all(&Vec::from_iter(slices.iter().flatten()));
+        match (kept.outcome, all.outcome) {
+            (Outcome::Holds, Outcome::Fails) => Finding { outcome: Outcome::Inconclusive, ..all },
+            _ => kept,
+        }
+    }
+
+    fn judge_all(&self, slices: &[&Slice]) -> Finding {
+        let p99_ms = Pool::of(slices.iter().copied()).estimate(0.99);
+        let achieved_share = achieved_share(slices);
+        let rate = match achieved_share {
+            // A stall at either end of a slice moves its share both ways.
+            Some(share) if keeps_up(share.median) => Outcome::Holds,
+            share => Outcome::of(share, keeps_up),
+        };
+        let latency = match self.p99_ms {
+            Some(_) => Outcome::of(p99_ms, |ms| self.allows(ms)),
+            None => Outcome::Holds,
+        };
+        let least = if slices.len() < SLICES_MIN { Outcome::Inconclusive } else { Outcome::Holds };
+        Finding { outcome: rate.max(latency).max(least), p99_ms, achieved_share }
+    }
+
+    fn rate(&self, rung: i32) -> u64 {
+        ((self.records_per_s() as f64 * RUNG_FACTOR.powi(rung)).round() as u64).max(1)
+    }
+
+    fn rung(&self, rate_per_s: f64) -> f64 {
+        (rate_per_s / self.records_per_s() as f64).log(RUNG_FACTOR)
+    }
+}
+
+fn achieved_share(slices: &[&Slice]) -> Option<Estimate> {
+    Estimate::of(&Vec::from_iter(slices.iter().map(|it| Some(it.achieved_per_s / it.rate_per_s))))
+}
+
+/// The slices of one mode by rate, on rungs above and below the need, which is rung 0.
+///
+/// The search bisects between the highest rung that passed and the next that did not. Once they are
+/// neighbours it measures them in turn, so that a lucky or unlucky slice is outweighed.
+pub(super) struct Ladder<'a> {
+    need: &'a Need,
+    rungs: BTreeMap<i32, Rung>,
+    /// Just beyond the rungs that are searched.
+    floor: i32,
+    ceiling: i32,
+}
+
+pub(super) struct Rung {
+    pub(super) rate_per_s: f64,
+    /// The undisturbed ones.
+    pub(super) slices: Vec<Slice>,
+    pub(super) keeps_up: bool,
+    passes: bool,
+    /// Disturbed ones too.
+    trials: usize,
+}
+
+impl<'a> Ladder<'a> {
+    /// No rate above `peak_per_s` is tried.
+    pub(super) fn new(need: &'a Need, slices: Vec<Slice>, peak_per_s: f64) -> Ladder<'a> {
+        let mut by_rung: BTreeMap<i32, Vec<Option<Slice>>> = BTreeMap::new();
+        for slice in slices {
+            by_rung
+                .entry(need.rung(slice.rate_per_s).round() as i32)
+                .or_default()
+                .push(Some(slice));
+        }
+        let rung = |(number, all): (i32, Vec<Option<Slice>>)| {
+            let kept = Vec::from_iter(undisturbed(&all).into_iter().flatten());
+            let keeps_up = achieved_share(&kept).is_some_and(|share| keeps_up(share.median));
+            let p99_ms = Pool::of(kept.iter().copied()).quantile_ms(0.99);
+            let rung = Rung {
+                rate_per_s: need.rate(number) as f64,
+                slices: kept.into_iter().cloned().collect(),
+                keeps_up,
+                passes: keeps_up && p99_ms.is_some_and(|ms| need.allows(ms)),
+                trials: all.len(),
+            };
+            (number, rung)
+        };
+        let rungs: BTreeMap<i32, Rung> = by_rung.into_iter().map(rung).collect();
+        let top = need.rung(peak_per_s.max(1.0)).floor() as i32;
+        // The need has the most slices, so its side decides.
+        let (floor, ceiling) = match rungs.get(&0).is_some_and(|it| it.passes) && top >= 0 {
+            true => (-1, top + 1),
+            false => (top.min(0) - RUNGS_BELOW - 1, top.min(0) + 1),
+        };
+        Ladder { need, rungs, floor, ceiling }
+    }
+
+    /// The highest rung that passed, and the next one above it that was tried.
+    fn bracket(&self) -> (i32, i32) {
+        let mut searched = self.rungs.range(self.floor + 1..self.ceiling);
+        let low = searched.clone().rfind(|(_, it)| it.passes).map_or(self.floor, |(at, _)| *at);
+        (low, searched.find(|(at, _)| **at > low).map_or(self.ceiling, |(at, _)| *at))
+    }
+
+    /// The rate to try next; `None` if only the need itself is left.
+    pub(super) fn next_per_s(&self) -> Option<u64> {
+        let (low, high) = self.bracket();
+        if high - low > 1 {
+            return Some(self.need.rate(low.midpoint(high)));
+        }
+        let ends = [high, low].into_iter().filter(|at| ![0, self.floor, self.ceiling].contains(at));
+        let fewest = ends.min_by_key(|at| self.rungs.get(at).map_or(0, |it| it.trials))?;
+        Some(self.need.rate(fewest))
+    }
+
+    /// The highest rate that passed and the lowest above it that did not.
+    pub(super) fn found(&self) -> (Option<&Rung>, Option<&Rung>) {
+        let (low, high) = self.bracket();
+        (self.rungs.get(&low).filter(|it| it.passes), self.rungs.get(&high).filter(|it| !it.passes))
+    }
+
+    /// Whether no rung is left between what passed and what did not.
+    pub(super) fn is_settled(&self) -> bool {
+        let (low, high) = self.bracket();
+        high - low <= 1
+    }
+
+    pub(super) fn rungs(&self) -> impl Iterator<Item = &Rung> {
+        self.rungs.values()
+    }
+}

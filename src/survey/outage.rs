@@ -1,0 +1,103 @@
+//! The outage that a survey injects, and the course of one for the page.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::plan::{Plan, REPLICAS};
+use crate::measure::around::Span;
+use crate::measure::isr::{IsrEventKind, IsrOutcome};
+use crate::results::measured::Measured;
+
+/// The shortest pause. A leader drops a follower within 1.5 times the lag limit.
+pub(crate) const AWAY_MIN: Duration = Duration::from_millis(200);
+/// From the start of the measured part to the first pause.
+pub(super) const LEAD_MS: u16 = 30;
+const POINTS: u64 = 150;
+
+/// The followers' absence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Outage {
+    pub(super) lag_ms: u16,
+    pub(super) away_ms: u16,
+    pub(super) period_ms: u16,
+}
+
+impl Outage {
+    pub(super) fn new(plan: &Plan, away: Duration) -> Outage {
+        let scale = if plan.slow_disk { 2 } else { 1 };
+        let away_ms = away.max(AWAY_MIN * u32::from(scale)).as_millis() as u16;
+        Outage { lag_ms: 80 * scale, away_ms, period_ms: away_ms + 120 * scale }
+    }
+
+    /// Of a survey that did not store its own.
+    pub(super) fn implied(plan: &Plan) -> Outage {
+        let outage = Outage::new(plan, AWAY_MIN);
+        Outage { period_ms: outage.away_ms * 5 / 2, ..outage }
+    }
+}
+
+/// The first outage of one repeat under `acks=1`. Times are in ms from the start of the load.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Timeline {
+    pub(super) paused_ms: f64,
+    pub(super) resumed_ms: f64,
+    /// When the leader learned of each size of the ISR.
+    pub(super) isr_sizes: Vec<(f64, usize)>,
+    pub(super) points: Vec<Point>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Point {
+    pub(super) at_ms: f64,
+    /// Records so far.
+    pub(super) acknowledged: u64,
+    pub(super) committed: u64,
+    /// The longest waits of the records that were due since the previous point.
+    pub(super) acknowledged_after_ms: Option<f64>,
+    pub(super) committed_after_ms: Option<f64>,
+}
+
+impl Timeline {
+    pub(super) fn of(measured: &Measured, outage: Outage) -> Option<Timeline> {
+        let zero_ns = measured.measured_from_ns?;
+        let pause = measured.events.iter().find(|event| event.kind == "pause")?;
+        let step_ns = u64::from(outage.period_ms) * 1_000_000 / POINTS;
+        let end_ns = zero_ns + POINTS * step_ns;
+        let ms = |ns: u64| ns.saturating_sub(zero_ns) as f64 / 1e6;
+        let sizes = measured.isr_events.iter().filter_map(|event| match event.kind {
+            IsrEventKind::Change {
+                isr_after,
+                settled_ns: Some(at_ns),
+                outcome: IsrOutcome::Committed,
+                ..
+            } if at_ns < end_ns => Some((ms(at_ns), isr_after)),
+            _ => None,
+        });
+        let point = |at_ns: u64| {
+            let count = |spans: &[Span]| {
+                let done = spans.iter().filter(|span| span.until.0 <= at_ns);
+                done.map(|span| u64::from(span.dues.records())).sum()
+            };
+            let wait_ms = |spans: &[Span]| {
+                let due = at_ns.saturating_sub(step_ns)..at_ns;
+                let spans = spans.iter().filter(|span| due.contains(&span.dues.oldest().0));
+                let longest = spans.map(|span| span.until.since(span.dues.oldest())).max()?;
+                Some(longest.as_micros() as f64 / 1e3)
+            };
+            Point {
+                at_ms: ms(at_ns),
+                acknowledged: count(&measured.spans.acknowledged),
+                committed: count(&measured.spans.committed),
+                acknowledged_after_ms: wait_ms(&measured.spans.acknowledged),
+                committed_after_ms: wait_ms(&measured.spans.committed),
+            }
+        };
+        Some(Timeline {
+            paused_ms: pause.at_us as f64 / 1e3,
+            resumed_ms: pause.until_us? as f64 / 1e3,
+            isr_sizes: [(0.0, REPLICAS as usize)].into_iter().chain(sizes).collect(),
+            points: (0..=POINTS).map(|step| point(zero_ns + step * step_ns)).collect(),
+        })
+    }
+}

@@ -1,0 +1,81 @@
+//! Percentiles of the records of many slices together, with their ranges.
+//!
+//! A tail comes from a few stalls, and a stall falls into one slice. So the range is found by
+//! resampling whole slices.
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::estimate::{Estimate, ROUNDS_MIN};
+use super::slices::Slice;
+use crate::measure::histogram::LatencyHistogram;
+
+const RESAMPLES: usize = 400;
+/// A percentile needs so many batches beyond it.
+const BEYOND_MIN: f64 = 10.0;
+/// Stands for a record that was never acknowledged: the driver waits at least so long for one.
+const MISSING_NS: u64 = 5_000_000_000;
+
+pub(super) struct Pool {
+    /// Latency, slice and records, the slowest first.
+    buckets: Vec<(u64, usize, u64)>,
+    /// Records by slice.
+    totals: Vec<u64>,
+    batches: u64,
+}
+
+impl Pool {
+    pub(super) fn of<'a>(slices: impl IntoIterator<Item = &'a Slice>) -> Pool {
+        let mut pool = Pool { buckets: Vec::new(), totals: Vec::new(), batches: 0 };
+        for (index, slice) in slices.into_iter().enumerate() {
+            let stored = slice.latency.histogram_v2_deflate_base64.as_deref();
+            let histogram = stored.and_then(|text| LatencyHistogram::from_base64(text).ok());
+            let mut buckets = histogram.map(|it| it.buckets()).unwrap_or_default();
+            buckets.push((MISSING_NS, slice.missing_records));
+            pool.totals.push(buckets.iter().map(|(_, records)| records).sum());
+            pool.buckets.extend(buckets.into_iter().map(|(ns, records)| (ns, index, records)));
+            pool.batches += slice.latency.events() + slice.missing_records;
+        }
+        pool.buckets.sort_unstable_by(|a, b| b.cmp(a));
+        pool
+    }
+
+    /// Whether there are batches enough to name the quantile.
+    pub(super) fn supports(&self, quantile: f64) -> bool {
+        (1.0 - quantile) * self.batches as f64 >= BEYOND_MIN - 1e-6
+    }
+
+    pub(super) fn quantile_ms(&self, quantile: f64) -> Option<f64> {
+        self.weighted_ms(quantile, &vec![1; self.totals.len()])
+    }
+
+    /// With each slice counted so many times.
+    fn weighted_ms(&self, quantile: f64, weights: &[u64]) -> Option<f64> {
+        let all: u64 = self.totals.iter().zip(weights).map(|(total, weight)| total * weight).sum();
+        let allowed = ((1.0 - quantile) * all as f64 + 1e-6) as u64;
+        let mut slower = 0;
+        let (ns, ..) = self.buckets.iter().find(|(_, slice, records)| {
+            slower += records * weights[*slice];
+            slower > allowed
+        })?;
+        Some(*ns as f64 / 1e6)
+    }
+
+    /// In ms. As in [`Estimate::of`], the range is for another survey's figure.
+    pub(super) fn estimate(&self, quantile: f64) -> Option<Estimate> {
+        let median = self.quantile_ms(quantile).filter(|_| self.supports(quantile))?;
+        let rounds = self.totals.len();
+        let mut random = ChaCha8Rng::seed_from_u64(rounds as u64);
+        let mut resample = |_| {
+            // Half as many slices have twice the variance: that of this survey and of the other.
+            let mut weights = vec![0; rounds];
+            (0..rounds.div_ceil(2)).for_each(|_| weights[random.random_range(0..rounds)] += 1);
+            self.weighted_ms(quantile, &weights).unwrap_or(median)
+        };
+        let mut all = Vec::from_iter((0..RESAMPLES).map(&mut resample));
+        all.sort_by(f64::total_cmp);
+        let (low, high) = (all[RESAMPLES / 40], all[RESAMPLES - 1 - RESAMPLES / 40]);
+        let range = (rounds >= ROUNDS_MIN).then_some((low.min(median), high.max(median)));
+        Some(Estimate { median, range, rounds })
+    }
+}

@@ -1,0 +1,153 @@
+//! A slice of a paced load, and the rule by which disturbed ones are set aside.
+//!
+//! The rule looks only at what was seen of the host meanwhile, never at the slice's latency.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::results::measured::{Measured, latency};
+use crate::results::schema::{Cell, Counts, Latency, Repeat, Status};
+
+/// One slice in so many is kept even if all were disturbed, and at least so many slices.
+const KEPT_MIN: usize = 3;
+
+/// What a slice can be disturbed by.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Cause {
+    /// In a repeat's `contamination`.
+    pub(super) key: &'static str,
+    pub(super) limit: f64,
+    /// The key that names the process.
+    pub(super) culprit: Option<&'static str>,
+    pub(super) words: &'static str,
+    /// A load that uses all CPUs can bring the others about itself.
+    is_foreign: bool,
+}
+
+pub(super) const CAUSES: [Cause; 5] = [
+    Cause {
+        key: "other_cpu_percent",
+        limit: 10.0,
+        culprit: Some("other_cpu_process"),
+        words: "other processes used over 10 % of the CPUs",
+        is_foreign: true,
+    },
+    Cause {
+        key: "other_write_bytes_per_s",
+        limit: 10e6,
+        culprit: Some("other_write_process"),
+        words: "other processes wrote over 10 MB/s to the disk",
+        is_foreign: true,
+    },
+    Cause {
+        key: "steal_percent",
+        limit: 10.0,
+        culprit: None,
+        words: "over 10 % of CPU time was stolen by the hypervisor",
+        is_foreign: false,
+    },
+    Cause {
+        key: "cgroup_throttled_us",
+        limit: 1_000.0,
+        culprit: None,
+        words: "the control group's CPU quota throttled the processes",
+        is_foreign: false,
+    },
+    Cause {
+        key: "timer_late_us",
+        limit: 20_000.0,
+        culprit: None,
+        words: "a timer was over 20 ms late",
+        is_foreign: false,
+    },
+];
+
+/// A repeat of a cell, a run of the bare writer, or a trial of the search.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Slice {
+    pub(super) durability: String,
+    pub(super) rate_per_s: f64,
+    pub(super) achieved_per_s: f64,
+    /// Due and never acknowledged.
+    pub(super) missing_records: u64,
+    pub(super) latency: Latency,
+    /// The stage in which the records around its p99 spent most time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) slowest_stage: Option<String>,
+    pub(super) contamination: Value,
+}
+
+impl Slice {
+    /// The repeats of a paced cell; `None` for one that did not run to its end.
+    pub(super) fn all(cell: Option<&Cell>) -> Vec<Option<Slice>> {
+        let Some(cell) = cell else { return Vec::new() };
+        let tail = cell.stage_bands.iter().find(|band| band.percentile == "p99");
+        let slowest = tail.and_then(|band| band.mean_ns.iter().max_by_key(|(_, ns)| **ns));
+        let slice = |repeat: &Repeat| Slice {
+            durability: cell.factors.durability.clone(),
+            rate_per_s: cell.rate.asked_per_s.unwrap_or(0.0),
+            achieved_per_s: repeat.achieved_per_s,
+            missing_records: missing(&repeat.counts),
+            latency: repeat.acknowledged.clone(),
+            slowest_stage: slowest.map(|(name, _)| name.clone()),
+            contamination: repeat.contamination.clone(),
+        };
+        cell.repeats.iter().map(|it| (it.status == Status::Complete).then(|| slice(it))).collect()
+    }
+
+    pub(super) fn of(durability: &str, rate_per_s: u64, measured: &Measured) -> Slice {
+        let tail = measured.stages.composition.band(0.985, 0.995).map(|band| band.mean_ns);
+        let slowest = tail.into_iter().flatten().max_by(|a, b| a.1.total_cmp(&b.1));
+        Slice {
+            durability: durability.to_owned(),
+            rate_per_s: rate_per_s as f64,
+            achieved_per_s: measured.achieved_per_s,
+            missing_records: missing(&measured.counts),
+            latency: latency(&measured.acknowledged),
+            slowest_stage: slowest.map(|(stage, _)| stage.name().to_owned()),
+            contamination: measured.contamination.clone(),
+        }
+    }
+
+    pub(super) fn p50_ms(&self) -> Option<f64> {
+        self.latency.percentiles_ns.get("p50").map(|ns| *ns as f64 / 1e6)
+    }
+}
+
+fn missing(counts: &Counts) -> u64 {
+    counts.failed_records + counts.unanswered_records + counts.unsent_records
+}
+
+impl Cause {
+    /// As a multiple of its limit.
+    pub(super) fn level(&self, contamination: &Value) -> f64 {
+        contamination[self.key].as_f64().unwrap_or(0.0) / self.limit
+    }
+
+    pub(super) fn applies(&self, is_flat_out: bool) -> bool {
+        self.is_foreign || !is_flat_out
+    }
+}
+
+/// Above 1, a slice is disturbed.
+pub(super) fn disturbance(contamination: &Value, is_flat_out: bool) -> f64 {
+    let causes = CAUSES.iter().filter(|cause| cause.applies(is_flat_out));
+    causes.map(|cause| cause.level(contamination)).fold(0.0, f64::max)
+}
+
+/// Which of a cell's slices count: the undisturbed ones or, if those are too few, the least
+/// disturbed.
+pub(super) fn kept<'a>(all: impl Iterator<Item = &'a Value>, is_flat_out: bool) -> Vec<bool> {
+    let levels = Vec::from_iter(all.map(|it| disturbance(it, is_flat_out)));
+    let mut sorted = levels.clone();
+    sorted.sort_by(f64::total_cmp);
+    let fewest = (levels.len() / KEPT_MIN).max(KEPT_MIN);
+    let limit = sorted.get(fewest - 1).map_or(f64::INFINITY, |level| level.max(1.0));
+    levels.iter().map(|level| *level <= limit).collect()
+}
+
+/// The slices that count, in their places, so that those of one round can be paired.
+pub(super) fn undisturbed(slices: &[Option<Slice>]) -> Vec<Option<&Slice>> {
+    let mut kept = kept(slices.iter().flatten().map(|it| &it.contamination), false).into_iter();
+    slices.iter().map(|slice| slice.as_ref().filter(|_| kept.next() == Some(true))).collect()
+}
