@@ -50,17 +50,16 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use self::exit::Failure;
 use crate::config::files::expand_home;
+use crate::types::commit::version;
 
 /// Measures what durability costs an acknowledged write: page cache, fsync and O_DIRECT under
 /// Kafka's replication rules.
 #[derive(Debug, Parser)]
-#[command(name = "ackmark", version = VERSION, max_term_width = 100, after_help = AFTER_HELP)]
+#[command(name = "ackmark", version = version(), max_term_width = 100, after_help = AFTER_HELP)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
 }
-
-const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("ACKMARK_COMMIT"), ")");
 
 const AFTER_HELP: &str = "\
 Run a benchmark:
@@ -96,6 +95,8 @@ Administer a cluster:
   ackmark topics --bootstrap localhost:9092 --create --topic orders --partitions 3
   ackmark elect-leaders --bootstrap localhost:9092 --election-type preferred --all-topic-partitions
   ackmark brokers --bootstrap localhost:9092 --config min.insync.replicas=2
+  ackmark reassign-partitions --bootstrap localhost:9092 --topic orders --partition 0 --replicas 2,3
+  ackmark features --bootstrap localhost:9092 describe
   ackmark groups --bootstrap localhost:9092 list
   ackmark quorum --bootstrap localhost:9092 --json
 
@@ -147,7 +148,9 @@ enum Command {
     Peer(peer::PeerArguments),
     Topics(admin::TopicsArguments),
     ElectLeaders(admin::ElectLeadersArguments),
+    ReassignPartitions(admin::ReassignPartitionsArguments),
     Brokers(admin::BrokersArguments),
+    Features(admin::FeaturesArguments),
     Groups(admin::GroupsArguments),
     Quorum(admin::QuorumArguments),
     BenchController(bench_controller::BenchControllerArguments),
@@ -211,7 +214,9 @@ pub fn main() -> ExitCode {
         Command::BenchJournal(arguments) => bench_journal::run(&arguments),
         Command::Topics(arguments) => admin::run_topics(&arguments),
         Command::ElectLeaders(arguments) => admin::run_elect_leaders(&arguments),
+        Command::ReassignPartitions(arguments) => admin::run_reassign_partitions(&arguments),
         Command::Brokers(arguments) => admin::run_brokers(&arguments),
+        Command::Features(arguments) => admin::run_features(&arguments),
         Command::Groups(arguments) => admin::run_groups(&arguments),
         Command::Quorum(arguments) => admin::run_quorum(&arguments),
         Command::BenchController(arguments) => bench_controller::run(&arguments),
