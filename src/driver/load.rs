@@ -225,7 +225,10 @@ impl PartitionLoad {
             *closes_ns = Some(oldest_ns);
             return;
         }
-        let full_ns = next.ahead_ns(closing_record, lingered_ns.min(self.end_ns));
+        // The record that would overflow the last batch closes it too: the end of a cell is no pause.
+        let limit_ns =
+            if self.closes_on_overflow { lingered_ns } else { lingered_ns.min(self.end_ns) };
+        let full_ns = next.ahead_ns(closing_record, limit_ns);
         *closes_ns = Some(full_ns.unwrap_or(lingered_ns));
     }
 }
