@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
 # Runs all tests, then lists the skipped ones. A test skips by printing a line that starts with
 # SKIPPED. If EXPECTED_SKIPS names a file of regular expressions, a skip that matches none fails.
+# Arguments go to `cargo test`: scripts/test.sh --test suite faults::
 set -euo pipefail
+cd "$(dirname "$0")/.."
 
 read -ra cargo <<<"${CARGO:-cargo}"
 skips=$(mktemp)
@@ -24,11 +26,8 @@ collect_skips() {
 # Uncaptured output would bypass the list.
 unset RUST_TEST_NOCAPTURE
 status=0
-{
-    "${cargo[@]}" test --lib --bins --test hot_path --test strangers --test model -- --show-output &&
-        # One at a time: each of these tests starts more processes than there are CPUs.
-        "${cargo[@]}" test --test suite -- --show-output --test-threads=1
-} | collect_skips || status=$?
+runner="target.'cfg(all())'.runner = 'scripts/test_runner.sh'"
+"${cargo[@]}" test --config "$runner" --no-fail-fast "$@" -- --show-output | collect_skips || status=$?
 
 sort -u -o "$skips" "$skips"
 echo "skipped: $(wc -l <"$skips")"
