@@ -1,5 +1,5 @@
 # ackmark: what durability costs an acknowledged write.
-# The comment above a target is its help text: `make help`.
+# The comment above a target is its help text, and `##` starts a group: `make help`.
 
 # Where brokers keep their data during a run: DATA=/mnt/nvme make run
 DATA ?= .
@@ -41,17 +41,15 @@ KAFKA ?= target/kafka
 CARGO ?= cargo
 ACKMARK = target/release/ackmark
 API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
+WEED = target/seaweedfs/bin/weed
+MEASURE = ACKMARK=$(ACKMARK) scripts/results/measure.py --data "$(DATA)" --kafka "$(KAFKA)" --weed "$(WEED)" $(if $(QUICK),--quick)
+# Read by src/main.rs. Sources unpacked inside another repository must not take its commit.
+STAMP = ACKMARK_GIT_DESCRIBE="$$(test -e .git && git describe --always --dirty --exclude='*' --abbrev=12)"
 
 .DEFAULT_GOAL := help
-.PHONY: help run survey-agreement survey-limits quick test check report-check fix bench bench-floor bench-journal bench-controller bench-driver soak-driver bench-engines throughput \
-	test-nvme test-drive compat lint-scripts bench-backlog bench-storage \
-	sim model model-check experiments group-experiments ci-demo gate-calibration histogram-check probe kafka peer test-peers compare-kafka deploy-check clean build
 
-# list the targets
-help:
-	@awk '/^# / { text = substr($$0, 3) } \
-	      /^[a-z0-9-]+:/ && text { sub(":.*", ""); printf "  make %-14s %s\n", $$0, text } \
-	      !/^#/ { text = "" }' $(MAKEFILE_LIST)
+## Start here
+.PHONY: run quick build test-quick test help
 
 # store the default workload's result (under two minutes), then survey this machine: BUDGET=3m
 run: build
@@ -59,79 +57,112 @@ run: build
 	$(ACKMARK) run --data "$(DATA)" --out "$(OUT)"
 	$(ACKMARK) survey "$(DATA)" --budget "$(BUDGET)" --out "$(OUT)"
 
-# check that three surveys in a row keep their budget and agree
-survey-agreement: build
-	scripts/survey/agreement.py --ackmark $(ACKMARK) --data "$(DATA)" --out "$(OUT)" --budget "$(BUDGET)"
-
-# check that a survey names a throttled disk, a starved broker and a starved driver; needs root
-survey-limits: build
-	scripts/survey/limits.py --ackmark $(ACKMARK) --data "$(DATA)"
-
-# the default workload's cells, about a second each
+# run the default workload's cells, about a second each
 quick: build
 	$(ACKMARK) run --quick --data "$(DATA)" --out "$(OUT)"
+
+# build target/release/ackmark
+build:
+	$(STAMP) $(CARGO) build --release
+
+# check format, module rules and unit tests, before each commit
+test-quick:
+	$(CARGO) fmt --check
+	@# These tests use only std, so they need not wait for the library.
+	mkdir -p target
+	rustc --edition 2024 --test tests/suite/architecture.rs -o target/architecture
+	target/architecture --quiet
+	$(CARGO) test --lib --config profile.dev.package.ackmark.opt-level=0 -- --quiet
 
 # run all tests and list the skipped ones; EXPECTED_SKIPS=FILE fails on a skip that FILE does not list
 test:
 	CARGO="$(CARGO)" scripts/test.sh
 
-# check device detection on emulated NVMe under real kernels; needs Debian and qemu-system-x86
-test-nvme: build
-	python3 -B scripts/nvme/check.py $(ACKMARK) $(KERNELS) --parts $(PARTS)
+# list the targets
+help:
+	@awk '/^## / { printf "%s%s\n", gap, substr($$0, 4); gap = "\n" } \
+	      /^# / { text = substr($$0, 3) } \
+	      /^[a-z0-9-]+:/ && text { sub(":.*", ""); printf "  make %-18s %s\n", $$0, text } \
+	      !/^#/ { text = "" }' $(MAKEFILE_LIST)
 
-# run `ackmark drive` against three releases of Apache Kafka with mutual TLS; needs Maven
-test-drive: build
-	for version in 2.7.2 3.9.1 4.4.0; do ACKMARK=$(ACKMARK) scripts/drive_check.sh $$version || exit; done
+## Measure this machine
+.PHONY: probe throughput compare-kafka kafka peer ci-demo
 
-# check the library's public API against every release; docs/upgrading.md
-compat:
-	python3 -m unittest discover --start-directory scripts/compat
-	@# Cargo skips rustdoc if the HTML index is up to date.
-	rm -f "$(API_JSON)" "$(API_JSON:.json=/index.html)"
-	RUSTDOC="$(CURDIR)/scripts/compat/rustdoc_json.sh" $(CARGO) rustdoc --lib
-	scripts/compat/rust_api.py "$(API_JSON)"
+# show what this machine and directory are, and the directory's own speed
+probe: build
+	$(ACKMARK) probe "$(DATA)"
 
-# run ruff, mypy and shellcheck on the scripts
-lint-scripts:
-	scripts/lint_scripts.sh
+# fill every window: bytes per second over all replicas, and the memory it takes
+throughput: build
+	$(ACKMARK) run fixtures/workloads/throughput.toml --data "$(DATA)" --out "$(OUT)"
 
-# hold docs/deploy/kubernetes.yaml against the schemas that Kubernetes publishes
-deploy-check:
-	scripts/deploy_check.sh
+# measure ackmark and Apache Kafka in turns on this disk into results/vs-kafka; QUICK=1 for a look
+compare-kafka: build kafka
+	ACKMARK=$(ACKMARK) KAFKA="$(KAFKA)" DATA="$(DATA)" QUICK=$(QUICK) scripts/compare_kafka.sh $(COMPARE)
 
-# simulate clusters under seeded faults and check the replication rules: SEEDS=10000 make sim
-sim: build
-	$(ACKMARK) simulate --seeds $(SEEDS)
-	$(ACKMARK) simulate --seeds $(SEEDS) --profile anything
-	$(ACKMARK) simulate --seeds $(SEEDS) --profile groups
-	$(ACKMARK) simulate --seeds $(SEEDS) --profile remote-wal
+# fetch the newest Apache Kafka 4 with Maven, into KAFKA
+kafka: $(KAFKA)/fetched
 
-# search the exhaustive model in wider bounds than `make test` has time for
-model:
-	MODEL=wide $(CARGO) test --release --test model exhaustive::kip966
+$(KAFKA)/fetched: scripts/kafka/pom.xml
+	@command -v mvn >/dev/null || { echo "make kafka needs Maven and Java 17: apt-get install maven" >&2; exit 1; }
+	rm -rf "$(KAFKA)"
+	mvn --quiet --batch-mode --file scripts/kafka/pom.xml dependency:copy-dependencies "-DoutputDirectory=$(abspath $(KAFKA))"
+	touch "$@"
 
-# check format, lints and documentation; changes nothing
-check:
-	$(CARGO) fmt --check
-	$(CARGO) clippy --all-targets -- -D warnings
-	$(CARGO) clippy --test report_check -- -D warnings
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --no-deps --document-private-items
+# run a real Apache Kafka cluster, a controller and three brokers, until Ctrl-C; nothing of it stays
+peer: build kafka
+	$(ACKMARK) peer --data "$(DATA)" --kafka "$(KAFKA)"
 
-# read the HTML report back in headless Chromium: numbers, speed, widths, colours
-report-check:
-	@command -v "$(CHROMIUM)" >/dev/null || { echo "report-check needs Chromium: apt-get install chromium, or make report-check CHROMIUM=/path/to/it" >&2; exit 1; }
-	CHROMIUM="$(CHROMIUM)" $(CARGO) test --test report_check -- --nocapture --test-threads=1
+# go through a CI job on a small workload: baseline, run, gate, trend, exports
+ci-demo: build
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/ci_demo.sh
 
-# format, and apply what clippy can apply
-fix:
-	$(CARGO) clippy --fix --allow-dirty --all-targets
-	$(CARGO) fmt
+## Experiments
+.PHONY: experiments group-experiments experiment-s3 model-check results results-plan doc-tables
+
+# run all experiments of docs/experiments.md into results/experiments; QUICK=1 for a look
+experiments: build
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$(EXPERIMENTS))
+
+# run the experiments on consumer groups: about 35 minutes; QUICK=1 for a look
+group-experiments: build
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$(GROUP_EXPERIMENTS))
+
+experiment-%: build
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$*)
+
+# run the remote WAL on SeaweedFS, an S3 server started on loopback; needs micromamba
+experiment-s3: build $(WEED)
+	$(MEASURE) s3
+
+target/seaweedfs/bin/weed:
+	@command -v micromamba >/dev/null || { echo "installing SeaweedFS needs micromamba; or set WEED=/path/to/weed" >&2; exit 1; }
+	micromamba create --yes --prefix "$(CURDIR)/target/seaweedfs" --override-channels --channel conda-forge seaweedfs=4.18
+
+# predict CPU time at other settings from measured ones, and see how wrong that is (two minutes)
+model-check: experiment-model
+	$(ACKMARK) model $(if $(QUICK),target/quick-experiments,results/experiments)/model --at rate=1M/s --at partitions=100000
+
+# measure and publish the experiments in about two hours; resumes; ONLY="NAME..." or storage, QUICK=1
+results: build kafka $(WEED)
+	$(MEASURE) $(ONLY)
+
+# list what `make results` measures, with estimated times
+results-plan:
+	@$(MEASURE) --list $(ONLY)
+
+# generate the tables of the docs from the published results
+doc-tables: build
+	ACKMARK=$(ACKMARK) scripts/results/doc_tables.py --write
+
+## Component benchmarks
+.PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-engines soak-driver
 
 # time the hot code alone: batch and CRC, append, high watermark, fetch from memory
 bench:
 	$(CARGO) bench
 
-# set the log writer against fio on the same file pattern; needs fio
+# compare the log writer with fio on the same file pattern; needs fio
 bench-floor: build
 	$(ACKMARK) bench-floor --data "$(DATA)"
 
@@ -148,7 +179,7 @@ bench-journal: build
 	ACKMARK="$(abspath $(ACKMARK))" DATA="$(abspath $(DATA))" $(CARGO) bench \
 		--manifest-path benches/raft_engine/Cargo.toml --target-dir target/raft-engine
 
-# set the controller path against a sync and a round trip alone
+# compare the controller path with a bare sync and round trip
 bench-controller: build
 	$(ACKMARK) bench-controller --data "$(DATA)"
 
@@ -156,95 +187,108 @@ bench-controller: build
 bench-driver: build
 	$(ACKMARK) bench-driver
 
-# check the driver's memory and schedule lag over 30 minutes at 50k records/s
-soak-driver: build
-	scripts/soak_driver.py --ackmark $(ACKMARK) --data "$(DATA)"
-
 # compare the uring and glommio engines
 bench-engines: build
 	$(ACKMARK) run fixtures/workloads/engines.toml --data "$(DATA)" --out "$(OUT)"
 
-# fill every window: bytes per second over all replicas, and the memory it takes
-throughput: build
-	$(ACKMARK) run fixtures/workloads/throughput.toml --data "$(DATA)" --out "$(OUT)"
+# check the driver's memory and schedule lag over 30 minutes at 50k records/s
+soak-driver: build
+	scripts/soak_driver.py --ackmark $(ACKMARK) --data "$(DATA)"
+
+## Lints and packaging
+.PHONY: check fix lint-scripts compat check-features deploy-check dist install-check clean
+
+# check format, lints and documentation; changes nothing
+check:
+	$(CARGO) fmt --check
+	$(CARGO) clippy --all-targets -- -D warnings
+	$(CARGO) clippy --test report_check -- -D warnings
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --no-deps --document-private-items
+
+# format, and apply what clippy can apply
+fix:
+	$(CARGO) clippy --fix --allow-dirty --all-targets
+	$(CARGO) fmt
+
+# run ruff, mypy and shellcheck on the scripts
+lint-scripts:
+	scripts/lint_scripts.sh
+
+# check the library's public API against every release; docs/upgrading.md
+compat:
+	python3 -m unittest discover --start-directory scripts/compat
+	@# Cargo skips rustdoc if the HTML index is up to date.
+	rm -f "$(API_JSON)" "$(API_JSON:.json=/index.html)"
+	RUSTDOC="$(CURDIR)/scripts/compat/rustdoc_json.sh" $(CARGO) rustdoc --lib
+	scripts/compat/rust_api.py "$(API_JSON)"
+
+# check that the program compiles without its optional features
+check-features:
+	$(CARGO) check --no-default-features
+
+# validate docs/deploy/kubernetes.yaml against Kubernetes' schemas
+deploy-check:
+	scripts/deploy_check.sh
+
+# pack the program, manual pages and completions into target/dist
+dist: build
+	$(STAMP) CARGO="$(CARGO)" scripts/dist.sh
+
+# install from the archive, a package and a git URL, and run a survey with each; BUDGET=SECONDS
+install-check:
+	CARGO="$(CARGO)" DATA="$(DATA)" scripts/install_check.sh
+
+# remove what was built; results stay
+clean:
+	$(CARGO) clean
+
+## Long tests
+.PHONY: sim model torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits gate-calibration
+
+# simulate clusters under seeded faults and check the replication rules: SEEDS=10000 make sim
+sim: build
+	$(ACKMARK) simulate --seeds $(SEEDS)
+	$(ACKMARK) simulate --seeds $(SEEDS) --profile anything
+	$(ACKMARK) simulate --seeds $(SEEDS) --profile groups
+	$(ACKMARK) simulate --seeds $(SEEDS) --profile remote-wal
+
+# search the exhaustive model in wider bounds than `make test` has time for
+model:
+	MODEL=wide $(CARGO) test --release --test model exhaustive::kip966
 
 # random faults for ten minutes: nothing acknowledged may be lost; SEED=n
 torture: build
 	$(ACKMARK) torture --minutes 10 --seed $(SEED) --data "$(DATA)"
 
-# run all experiments of docs/experiments.md into results/experiments; QUICK=1 for a look
-experiments: build
-	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$(EXPERIMENTS))
-
-# run the experiments on consumer groups: about 35 minutes; QUICK=1 for a look
-group-experiments: build
-	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$(GROUP_EXPERIMENTS))
-
-experiment-%: build
-	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$*)
-
-.PHONY: results results-plan doc-tables experiment-s3
-WEED = target/seaweedfs/bin/weed
-MEASURE = ACKMARK=$(ACKMARK) scripts/results/measure.py --data "$(DATA)" --kafka "$(KAFKA)" --weed "$(WEED)" $(if $(QUICK),--quick)
-
-# measure and publish the experiments in about two hours; resumes; ONLY="NAME..." or storage, QUICK=1
-results: build kafka $(WEED)
-	$(MEASURE) $(ONLY)
-
-# list what `make results` measures, with estimated times
-results-plan:
-	@$(MEASURE) --list $(ONLY)
-
-# generate the tables of the docs from the published results
-doc-tables: build
-	ACKMARK=$(ACKMARK) scripts/results/doc_tables.py --write
-
-# run the remote WAL on SeaweedFS, an S3 server started on loopback; needs micromamba
-experiment-s3: build $(WEED)
-	$(MEASURE) s3
-
-target/seaweedfs/bin/weed:
-	@command -v micromamba >/dev/null || { echo "installing SeaweedFS needs micromamba; or set WEED=/path/to/weed" >&2; exit 1; }
-	micromamba create --yes --prefix "$(CURDIR)/target/seaweedfs" --override-channels --channel conda-forge seaweedfs=4.18
-
-# predict CPU time at other settings from measured ones, and see how wrong that is (two minutes)
-model-check: experiment-model
-	$(ACKMARK) model $(if $(QUICK),target/quick-experiments,results/experiments)/model --at rate=1M/s --at partitions=100000
-
-# fetch the newest Apache Kafka 4 with Maven, into KAFKA
-kafka: $(KAFKA)/fetched
-
-$(KAFKA)/fetched: scripts/kafka/pom.xml
-	@command -v mvn >/dev/null || { echo "make kafka needs Maven and Java 17: apt-get install maven" >&2; exit 1; }
-	rm -rf "$(KAFKA)"
-	mvn --quiet --batch-mode --file scripts/kafka/pom.xml dependency:copy-dependencies "-DoutputDirectory=$(abspath $(KAFKA))"
-	touch "$@"
-
-# run a real Apache Kafka cluster, a controller and three brokers, until Ctrl-C; nothing of it stays
-peer: build kafka
-	$(ACKMARK) peer --data "$(DATA)" --kafka "$(KAFKA)"
-
-# try seven clients that others wrote on these brokers and on Apache Kafka; docs/compatibility.md
+# run third-party clients against these brokers and Apache Kafka; docs/compatibility.md
 test-peers: build kafka
 	ACKMARK=$(ACKMARK) KAFKA="$(KAFKA)" DATA="$(DATA)" scripts/peers/run.sh
 	ACKMARK=$(ACKMARK) KAFKA="$(KAFKA)" DATA="$(DATA)" QUICK=1 scripts/compare_kafka.sh latency
 
-# measure ackmark and Apache Kafka in turns on this disk into results/vs-kafka; QUICK=1 for a look
-compare-kafka: build kafka
-	ACKMARK=$(ACKMARK) KAFKA="$(KAFKA)" DATA="$(DATA)" QUICK=$(QUICK) scripts/compare_kafka.sh $(COMPARE)
+# run `ackmark drive` against three releases of Apache Kafka with mutual TLS; needs Maven
+test-drive: build
+	for version in 2.7.2 3.9.1 4.4.0; do ACKMARK=$(ACKMARK) scripts/drive_check.sh $$version || exit; done
 
-# show what this machine and directory are, and the directory's own speed
-probe: build
-	$(ACKMARK) probe "$(DATA)"
+# check device detection on emulated NVMe under real kernels; needs Debian and qemu-system-x86
+test-nvme: build
+	python3 -B scripts/nvme/check.py $(ACKMARK) $(KERNELS) --parts $(PARTS)
 
-.PHONY: install-check
-# install from a package and from a git URL, and run a survey with each; BUDGET=SECONDS
-install-check:
-	CARGO="$(CARGO)" DATA="$(DATA)" scripts/install_check.sh
+# read the HTML report back in headless Chromium: numbers, speed, widths, colours
+report-check:
+	@command -v "$(CHROMIUM)" >/dev/null || { echo "report-check needs Chromium: apt-get install chromium, or make report-check CHROMIUM=/path/to/it" >&2; exit 1; }
+	CHROMIUM="$(CHROMIUM)" $(CARGO) test --test report_check -- --nocapture --test-threads=1
 
-# go through a CI job on a small workload: baseline, run, gate, trend, exports
-ci-demo: build
-	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/ci_demo.sh
+# open the histograms with HdrHistogram's Python package (installs it below target/)
+histogram-check: build
+	ACKMARK=$(ACKMARK) scripts/histogram_check.sh
+
+# check that three surveys in a row keep their budget and agree
+survey-agreement: build
+	scripts/survey/agreement.py --ackmark $(ACKMARK) --data "$(DATA)" --out "$(OUT)" --budget "$(BUDGET)"
+
+# check that a survey names a throttled disk, a starved broker and a starved driver; needs root
+survey-limits: build
+	scripts/survey/limits.py --ackmark $(ACKMARK) --data "$(DATA)"
 
 # show how often the gate is wrong: 40 pairs of equals, 20 with one side slowed down (20 minutes)
 gate-calibration: build
@@ -252,14 +296,3 @@ gate-calibration: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/gate_calibration.sh aa 40 target/gate-calibration.csv
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/gate_calibration.sh slow 20 target/gate-calibration.csv
 	scripts/gate_calibration.sh summary target/gate-calibration.csv
-
-# open the histograms with HdrHistogram's Python package (installs it below target/)
-histogram-check: build
-	ACKMARK=$(ACKMARK) scripts/histogram_check.sh
-
-# remove what was built; results stay
-clean:
-	$(CARGO) clean
-
-build:
-	$(CARGO) build --release

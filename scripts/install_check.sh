@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs ackmark as a user would and runs it in an empty folder: install_check.sh [package] [git]
+# Installs ackmark as a user would and runs it in an empty folder: install_check.sh [package] [git] [dist]
 # From the environment: CARGO_TARGET_DIR (reused for both builds), DATA (the disk), URL (this
 # repository's HEAD by default), BUDGET (of the survey, in seconds; 0 skips it).
 set -euo pipefail
@@ -31,6 +31,14 @@ install_package() {
     "$cargo" install --locked --path "$work"/ackmark-* --root "$work/package"
 }
 
+install_dist() {
+    make dist
+    mkdir "$work/dist"
+    local version
+    read -r _ version _ < <("$CARGO_TARGET_DIR/release/ackmark" --version)
+    tar -xzf "$CARGO_TARGET_DIR/dist/ackmark-$version-"*.tar.gz --strip-components=1 -C "$work/dist"
+}
+
 use() (
     ackmark=$work/$1/bin/ackmark
     mkdir "$empty/$1"
@@ -48,12 +56,13 @@ use() (
         --set isr_wait=controller
 )
 
-(($#)) || set -- package git
+(($#)) || set -- dist package git
 for source in "$@"; do
     case $source in
     package) install_package ;;
     git) "$cargo" install --locked --git "$url" --root "$work/git" ;;
-    *) fail "$source: must be package or git" ;;
+    dist) install_dist ;;
+    *) fail "$source: must be package, git or dist" ;;
     esac
     use "$source"
 done
