@@ -271,10 +271,10 @@ impl LatencyHistogram {
         }
         let mut ranks = quantiles.iter().map(|quantile| self.rank(*quantile)).peekable();
         let mut seen = 0;
-        for bucket in self.counts.dense().iter_recorded() {
-            seen += bucket.count_at_value();
+        for (value_ns, count) in self.counts.iter() {
+            seen += count;
             while ranks.next_if(|rank| seen >= *rank).is_some() {
-                values.push(bucket.value_iterated_to().clamp(self.min_ns, self.max_ns));
+                values.push(value_ns.clamp(self.min_ns, self.max_ns));
             }
         }
         values.extend(ranks.map(|_| self.max_ns));
@@ -292,7 +292,7 @@ impl LatencyHistogram {
     pub fn buckets(&self) -> Vec<(u64, u64)> {
         let above =
             (self.overflow_count > 0).then_some((Self::TRACKED_MAX_NS, self.overflow_count));
-        self.counts.buckets().into_iter().chain(above).collect()
+        self.counts.iter().chain(above).collect()
     }
 
     /// The percentile's value, or `None` where the sample is too small for it.
@@ -317,7 +317,7 @@ impl LatencyHistogram {
 
     /// Adds the samples of `other`: the result is the histogram of both samples pooled.
     pub fn merge(&mut self, other: &LatencyHistogram) {
-        self.counts.dense_mut().add(&*other.counts.dense()).expect("both have the same bounds");
+        self.counts.add(&other.counts);
         self.event_count += other.event_count;
         self.overflow_count += other.overflow_count;
         self.clock_anomaly_count += other.clock_anomaly_count;
@@ -328,7 +328,7 @@ impl LatencyHistogram {
 
     /// Frees the memory of the empty buckets, until the next sample.
     pub(crate) fn pack(&mut self) {
-        self.counts = Counts::Packed(self.counts.buckets());
+        self.counts = Counts::Packed(self.counts.iter().collect());
     }
 
     /// Forgets all samples and keeps the memory.

@@ -22,10 +22,12 @@ use super::schema::{Cell, RunResult, Status};
 use super::warnings::{ACHIEVED_SHARE_MIN, OVERLOADED};
 use crate::config::workload::Workload;
 
-/// What a stall of a few milliseconds makes differ in a short repeat. The stall is in the latencies
-/// either way; the cell is marked only if one slice in [`SLICES_PER_MARK`] is.
-const TRANSIENT: [&str; 4] = ["rate", "mode", "driver", "followers"];
-const SLICES_PER_MARK: usize = 3;
+/// What a stall of a few milliseconds makes differ in a short repeat, and the share of the repeats
+/// that must differ for a mark. The stall is in the latencies either way. Up to half of the repeats
+/// end behind their rate by chance, whereas under overload nearly all do.
+const TRANSIENT: [(&str, f64); 4] =
+    [("rate", 0.75), ("followers", 0.75), ("mode", 0.3), ("driver", 0.3)];
+const SLICES_MIN: usize = 4;
 const SLICE_MAX: Duration = Duration::from_secs(1);
 
 /// One factor or setting of a cell, as asked for and as observed.
@@ -205,7 +207,7 @@ pub(crate) fn keeps_up(achieved_share: f64) -> bool {
 
 /// Whether its repeats are so short that one stall of the host marks a repeat as a whole.
 fn is_sliced(workload: &Workload) -> bool {
-    workload.load.duration <= SLICE_MAX
+    workload.load.duration <= SLICE_MAX && workload.load.repeats >= SLICES_MIN
 }
 
 fn observations(
@@ -222,9 +224,9 @@ fn observations(
         });
         let mut found = Vec::from_iter(found);
         found.sort_by_key(|observation| observation.verdict);
-        if is_sliced(workload) && TRANSIENT.contains(&key) {
+        if let Some((_, share)) = TRANSIENT.iter().find(|it| is_sliced(workload) && it.0 == key) {
             let marked = found.iter().filter(|it| it.verdict == Verdict::Differs).count();
-            if marked * SLICES_PER_MARK < found.len() {
+            if (marked as f64) < share * found.len() as f64 {
                 found.retain(|it| it.verdict != Verdict::Differs);
             }
         }

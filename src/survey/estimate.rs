@@ -1,9 +1,9 @@
-//! A figure from its rounds: the median, and the range in which another survey's median is expected.
+//! A figure from its rounds, and the range in which another survey's figure is expected.
 //!
-//! The range is a 95 % prediction interval for that median. Rounds that resemble their neighbours
-//! count as fewer, so that it does not shrink to nothing on a machine that drifts.
-
-use std::f64::consts::PI;
+//! The figure is Huber's mean: far rounds count as if they were nearer, so that a stall moves it as
+//! little as it would a median, while it is nearly as precise as a mean. The range is a 95 %
+//! prediction interval. Rounds that resemble their neighbours count as fewer, so that it does not
+//! shrink to nothing on a machine that drifts.
 
 use serde::Serialize;
 use statrs::distribution::{ContinuousCDF, StudentsT};
@@ -16,9 +16,13 @@ pub(super) const ROUNDS_MIN: usize = 3;
 pub(super) const SPAN_MAX: f64 = 3.0;
 /// So many correlated rounds count as one, at most.
 const CORRELATED_MAX: f64 = 4.0;
+/// Median absolute deviations; 2.4 standard deviations of normal noise.
+const CLIPPED_FROM_MADS: f64 = 3.5;
+const ITERATIONS: usize = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(super) struct Estimate {
+    /// The typical value.
     pub(super) median: f64,
     pub(super) range: Option<(f64, f64)>,
     pub(super) rounds: usize,
@@ -39,8 +43,8 @@ impl Estimate {
     fn signed(rounds: &[Option<f64>]) -> Option<Estimate> {
         let values: Vec<f64> =
             rounds.iter().flatten().copied().filter(|value| value.is_finite()).collect();
-        let median = median(values.iter().copied()).filter(|_| 2 * values.len() > rounds.len())?;
-        let range = reach(&values, median).map(|reach| (median - reach, median + reach));
+        let (median, reach) = huber(&values).filter(|_| 2 * values.len() > rounds.len())?;
+        let range = reach.map(|reach| (median - reach, median + reach));
         Some(Estimate { median, range, rounds: values.len() })
     }
 
@@ -64,25 +68,27 @@ impl Estimate {
     }
 }
 
-/// Half the width of the range. `values` are in the order of time.
-fn reach(values: &[f64], middle: f64) -> Option<f64> {
-    if values.len() < ROUNDS_MIN {
-        return None;
-    }
-    // One stalled round must not widen the range, so deviations are clipped. Four median absolute
-    // deviations are 2.7 standard deviations of normal noise.
-    let clip = 4.0 * median(values.iter().map(|it| (it - middle).abs()))?;
-    let mut deviations = Vec::from_iter(values.iter().map(|it| (it - middle).clamp(-clip, clip)));
+/// Huber's mean, and half the width of its range. `values` are in the order of time.
+fn huber(values: &[f64]) -> Option<(f64, Option<f64>)> {
     let n = values.len() as f64;
-    let mean = deviations.iter().sum::<f64>() / n;
-    deviations.iter_mut().for_each(|it| *it -= mean);
-    let squares: f64 = deviations.iter().map(|it| it * it).sum();
-    let neighbours: f64 = deviations.windows(2).map(|pair| pair[0] * pair[1]).sum();
-    let correlation = (neighbours / squares).max(0.0);
+    let mut middle = median(values.iter().copied())?;
+    let clip = CLIPPED_FROM_MADS * median(values.iter().map(|it| (it - middle).abs()))?;
+    let clipped = |middle: f64| values.iter().map(move |it| (it - middle).clamp(-clip, clip));
+    for _ in 0..ITERATIONS {
+        middle += clipped(middle).sum::<f64>() / n;
+    }
+    if values.len() < ROUNDS_MIN {
+        return Some((middle, None));
+    }
+    let squares: f64 = clipped(middle).map(|it| it * it).sum();
+    let neighbours: f64 = clipped(middle).zip(clipped(middle).skip(1)).map(|(a, b)| a * b).sum();
+    // Less what independent rounds show by chance.
+    let correlation = (neighbours / squares - 0.5 / n.sqrt()).max(0.0);
     let correlated = ((1.0 + correlation) / (1.0 - correlation)).min(CORRELATED_MAX);
+    let near = values.iter().filter(|it| (*it - middle).abs() <= clip).count().max(1) as f64 / n;
     let t = StudentsT::new(0.0, 1.0, n - 1.0).ok()?.inverse_cdf(0.975);
-    // Each of the two medians has a variance of pi / 2n times that of a round.
-    Some(t * (squares / (n - 1.0) * PI * correlated / n).sqrt())
+    // Twice the variance: that of this survey and of the other.
+    Some((middle, Some(t * (2.0 * correlated * squares / (n - 1.0) / n).sqrt() / near)))
 }
 
 /// Combines two figures round by round, so that what affected both cancels.

@@ -13,6 +13,8 @@ use crate::results::observed::keeps_up;
 
 /// No load holds on fewer.
 pub(super) const SLICES_MIN: usize = 4;
+/// A load holds if the range of its achieved share lies above this, and reaches that of keeping up.
+const SHARE_SURE_MIN: f64 = 0.9;
 /// Up to this rate every record is a request of its own.
 const UNBATCHED_PER_S_MAX: u64 = 2_000;
 /// Between two rates of the search.
@@ -97,10 +99,11 @@ impl Need {
     fn judge_all(&self, slices: &[&Slice]) -> Finding {
         let p99_ms = Pool::of(slices.iter().copied()).estimate(0.99);
         let achieved_share = achieved_share(slices);
-        let rate = match achieved_share {
+        let rate = match achieved_share.and_then(|it| Some((it.median, it.range?))) {
+            Some((_, (_, high))) if !keeps_up(high) => Outcome::Fails,
             // A stall at either end of a slice moves its share both ways.
-            Some(share) if keeps_up(share.median) => Outcome::Holds,
-            share => Outcome::of(share, keeps_up),
+            Some((share, (low, _))) if keeps_up(share) || low >= SHARE_SURE_MIN => Outcome::Holds,
+            _ => Outcome::Inconclusive,
         };
         let latency = match self.p99_ms {
             Some(_) => Outcome::of(p99_ms, |ms| self.allows(ms)),

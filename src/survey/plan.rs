@@ -16,9 +16,12 @@ const SHARD_BYTES_PER_S: f64 = 1e9;
 const WRITE_BACK_FACTOR: f64 = 4.0;
 const LIGHT_PER_S: u32 = 2_000;
 /// Segments that each log is to fill in a burst.
-const SEGMENTS_PER_BURST: f64 = 3.0;
+const SEGMENTS_PER_BURST: f64 = 4.0;
 const SEGMENT_MIB_MAX: u16 = 64;
-const SLICE_MS_MIN: u16 = 200;
+/// Slices differ from each other far more than their halves do, so many short ones say most.
+const SLICE_MS_MIN: u16 = 100;
+/// Of the lesser of what the CPUs and the disk can do alone.
+const PEAK_SHARE: f64 = 0.7;
 
 /// What a plan depends on.
 #[derive(Clone, Copy, Debug)]
@@ -78,7 +81,7 @@ impl Host {
 
     /// A guess at a mode's throughput in bytes per second, before it is measured.
     pub(super) fn peak(&self, shards: u8) -> f64 {
-        self.absorbed(shards).min(self.disk_bytes_per_s)
+        PEAK_SHARE * self.absorbed(shards).min(self.disk_bytes_per_s)
     }
 }
 
@@ -99,13 +102,15 @@ impl Plan {
         let cell_s = (minutes / 10.0).clamp(1.0, 5.0).min(fitting_s).max(0.3);
         let per_log = host.peak(shards) * cell_s / f64::from(REPLICAS * u32::from(shards));
         let segment_mib = ((per_log / SEGMENTS_PER_BURST) as u64 >> 20).max(2);
+        let slow_disk = host.disk_bytes_per_s < SLOW_DISK_BYTES_PER_S;
         Plan {
             shards,
             driver_threads: sizes.driver_threads.unwrap_or((threads as u8).min(shards)),
             pin: cores >= 8 && cores == host.cores && u32::from(shards) <= spare,
-            slow_disk: host.disk_bytes_per_s < SLOW_DISK_BYTES_PER_S,
+            slow_disk,
             cell_ms: (cell_s * 10.0).round() as u16 * 100,
-            slice_ms: SLICE_MS_MIN * (minutes / 12.0).clamp(1.0, 5.0) as u16,
+            slice_ms: SLICE_MS_MIN
+                * (minutes / 10.0).clamp(if slow_disk { 3.0 } else { 1.0 }, 10.0) as u16,
             segment_mib: 1 << segment_mib.min(SEGMENT_MIB_MAX.into()).ilog2(),
             page_cache_per_s: (host.absorbed(shards) > bearable)
                 .then(|| two_digits(bearable / RECORD_BYTES)),

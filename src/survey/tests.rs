@@ -53,7 +53,7 @@ fn the_plan_follows_cores_quota_memory_disk_and_flags() {
     assert_eq!(plan(&large, BUDGET).page_cache_per_s, None);
     assert_eq!(plan(&host(64, 1e8), BUDGET).page_cache_per_s, Some(390_000));
     assert_eq!(plan(&Host { free_bytes: 1 << 30, ..large }, LARGE_BUDGET).cell_ms, 300);
-    assert_eq!(plan(&host(2, 2e8), BUDGET).segment_mib, 16);
+    assert_eq!(plan(&host(2, 2e8), BUDGET).segment_mib, 8);
 }
 
 #[test]
@@ -375,10 +375,7 @@ fn the_gates_headline_does_not_depend_on_the_outage() {
             };
             *cells = cells.drain(..).flat_map(both).collect();
         });
-        assert_says(
-            &survey,
-            &["the rules add 4.0 ms", "commit is 50 %", "fsync 4.0 (?) 3.0 (?) 2.0"],
-        );
+        assert_says(&survey, &["caught up: 4.0 ms", "share: 50 %", "fsync 4.0 (?) 3.0 (?) 2.0"]);
         let details = render::details(&questions::answer(&survey));
         let details = details.split_whitespace().collect::<Vec<_>>().join(" ");
         for phrase in [&format!("fsync, KIP-966 {stall_ms} (?)"), "37 (?) fsync, no wait n/a"] {

@@ -154,7 +154,7 @@ impl<'a> File<'a> {
         };
         file.set("shards", plan.shards);
         file.set("pin", plan.pin);
-        file.lasts(plan.slice_ms / 5, plan.slice_ms);
+        file.lasts(plan.slice_ms / 4, plan.slice_ms);
         file
     }
 
@@ -209,7 +209,7 @@ impl<'a> File<'a> {
 
     fn loaded(&mut self, plan: &Plan, modes: &[&str], rate: u32, acks: &str) {
         self.paced(modes, rate.into(), acks, LINGER);
-        self.lasts(plan.slice_ms / 4, plan.slice_ms);
+        self.lasts(plan.slice_ms * 2 / 5, plan.slice_ms);
     }
 
     /// Both followers of one partition are paused, which closes the gate. A cut link would route

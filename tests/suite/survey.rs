@@ -25,6 +25,7 @@ fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
     directories.iter().for_each(|directory| fs::create_dir(directory).unwrap());
     let mut process = Command::new(env!("CARGO_BIN_EXE_ackmark"))
         .args(["survey", "a", "b", "--only", "throughput,half", "--rates-from", "."])
+        .args(["--budget", "1m"])
         .current_dir(root)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -39,7 +40,7 @@ fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
     }
     let output = process.wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(130), "{said:?}");
-    assert!(said[0].starts_with("This takes 3m and writes"), "{said:?}");
+    assert!(said[0].starts_with("This takes 1m and writes"), "{said:?}");
     assert!(directories.iter().all(|directory| fs::read_dir(directory).unwrap().count() == 0));
 
     let stored = |name: &str| {
@@ -75,6 +76,11 @@ fn bad_arguments_are_refused_before_anything_is_measured() {
         ([root, "--budget", "2s"], "must be 10s to 2h"),
         ([root, "--only", "disk"], "throughput, light"),
         ([root, "--rates-from", root], "survey.json"),
+        ([root, "--need", "50"], "such as 50MB/s"),
+        ([root, "--p99", "5ms"], "--need"),
+        ([root, "--set", "min_isr=1"], "commit_delay"),
+        ([root, "--set", "commit_delay=soon"], "commit_delay"),
+        ([root, "--max-write", "1MB"], "the least is about"),
         ([root, root, &absent], "absent: cannot make a folder"),
     ] {
         let output = ackmark(&[&["survey", "--out", root], &arguments[..]].concat());

@@ -45,13 +45,22 @@ impl Counts {
     }
 
     /// The largest value of each bucket with samples, ascending, and its count.
-    pub(super) fn buckets(&self) -> Vec<(u64, u64)> {
-        match self {
-            Counts::Dense(dense) => {
-                let recorded = dense.iter_recorded();
-                recorded.map(|it| (it.value_iterated_to(), it.count_at_value())).collect()
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, u64)> {
+        let (dense, packed) = match self {
+            Counts::Dense(dense) => (Some(dense.iter_recorded()), &[][..]),
+            Counts::Packed(buckets) => (None, &buckets[..]),
+        };
+        let dense = dense.into_iter().flatten();
+        dense.map(|it| (it.value_iterated_to(), it.count_at_value())).chain(packed.iter().copied())
+    }
+
+    pub(super) fn add(&mut self, other: &Counts) {
+        let own = self.dense_mut();
+        match other {
+            Counts::Dense(dense) => own.add(dense).expect("both have the same bounds"),
+            Counts::Packed(buckets) => {
+                buckets.iter().for_each(|(value_ns, n)| own.saturating_record_n(*value_ns, *n));
             }
-            Counts::Packed(buckets) => buckets.clone(),
         }
     }
 }

@@ -135,8 +135,13 @@ fn of_cells(survey: &Survey) -> Vec<String> {
         [cell] => format!("{part} ({cell})"),
         _ => format!("{part} ({} cells)", cells.len()),
     };
-    let caution = |(example, parts): (&str, BTreeMap<&str, Vec<String>>)| {
-        format!("{}: {example}", Vec::from_iter(parts.into_iter().map(whose)).join(", "))
-    };
-    kinds.into_values().map(caution).collect()
+    let mut by_cells: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (example, parts) in kinds.into_values() {
+        let cells = Vec::from_iter(parts.into_iter().map(whose)).join(", ");
+        by_cells.entry(cells).or_default().push(example);
+    }
+    by_cells
+        .into_iter()
+        .map(|(cells, examples)| format!("{cells}: {}", examples.join("; ")))
+        .collect()
 }

@@ -26,7 +26,7 @@ const METHOD: &str = "Latency runs from the time a record was due to its acknowl
     slowest mode carried when the rates were chosen; their batches linger for 1 ms, which is part \
     of every latency. The bare writer is a thread for each replica and shard that appends and syncs \
     whatever is due, at the same pace and linger, with no broker or network; a record counts once \
-    all three replicas have it. A p50 is the median of the slices' medians. A p99 is that of all \
+    all three replicas have it. A p50 is a robust mean of the slices' medians. A p99 is that of all \
     their records together, and needs 1,000 batches.";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 use super::{Rounds, counted_repeats, find, mode_label, rate_text, rounds};
 use crate::measure::isr::{IsrEvent, IsrEventKind, IsrInterval, StallReason};
 use crate::results::schema::{Cell, Factors, Repeat};
+use crate::survey::estimate::Estimate;
 use crate::survey::outage::Outage;
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Entry, Row, Section, Table, quantity};
@@ -25,11 +26,12 @@ struct Rejoin {
 
 type OfRejoin = fn(Rejoin) -> f64;
 
-const REJOIN: [(&str, OfRejoin); 4] = [
-    ("acks=1 visible", |it| it.visible_ms),
-    ("acks=all accepted", |it| it.accepted_ms),
-    ("controller commit", |it| it.commit_ms),
-    ("its share, %", |it| 100.0 * it.commit_ms / it.visible_ms),
+/// Heading, figure and the most that it can be.
+const REJOIN: [(&str, OfRejoin, f64); 4] = [
+    ("acks=1 visible", |it| it.visible_ms, f64::MAX),
+    ("acks=all accepted", |it| it.accepted_ms, f64::MAX),
+    ("controller commit", |it| it.commit_ms, f64::MAX),
+    ("its share, %", |it| 100.0 * it.commit_ms / it.visible_ms, 100.0),
 ];
 
 /// One figure of a round.
@@ -60,19 +62,25 @@ pub(super) fn section(survey: &Survey) -> Section {
     let Outage { lag_ms, away_ms, period_ms } = survey.record.outage();
     let rejoins = MODES[..2].iter().map(|mode| Row {
         label: mode_label(mode).to_owned(),
-        entries: REJOIN.map(|(_, figure)| Entry::of(&rejoins(survey, mode, figure))).into(),
+        entries: REJOIN
+            .map(|(_, figure, most)| {
+                Estimate::of(&rejoins(survey, mode, figure))
+                    .map(|it| it.map(|it| it.min(most)))
+                    .into()
+            })
+            .into(),
     });
     let rejoin = Table {
         id: "rejoin_ms",
         title: "From the fetch with which a follower has caught up, in ms".to_owned(),
-        columns: REJOIN.map(|(name, _)| name).into(),
+        columns: REJOIN.map(|(name, ..)| name).into(),
         rows: rejoins.collect(),
         on_screen: true,
     };
     let headline = || {
         let [visible, .., share] = &rejoin.rows[0].entries[..] else { return None };
         Some(format!(
-            "Once a follower has caught up, the rules add {}; the controller's commit is {} of it.",
+            "What the rules add once a follower has caught up: {}. The controller's share: {}.",
             quantity(&visible.estimate()?, " ms"),
             quantity(&share.estimate()?, " %"),
         ))

@@ -3,6 +3,7 @@
 use super::throughput::Burst;
 use super::{find, mode_label};
 use crate::measure::histogram::LatencyHistogram;
+use crate::results::observed::keeps_up;
 use crate::results::schema::Cell;
 use crate::survey::need::{Finding, Ladder, Need, Outcome, Rung, SLICES_MIN};
 use crate::survey::slices::Slice;
@@ -17,7 +18,7 @@ const NEAR_PEAK: f64 = 0.7;
 /// A rebuild that met fewer batches says nothing about a p99.
 const REBUILD_BATCHES_MIN: u64 = 100;
 
-const METHOD: &str = "A mode holds if it acknowledges 98 % of the load in its median slice and the \
+const METHOD: &str = "A mode holds if it acknowledges 98 % of the load, within the noise, and the \
     whole range of its p99 is within the limit. It fails if the whole range of either is outside, \
     and is inconclusive otherwise. A record that is never acknowledged counts as too slow. The page \
     cache must also write the load back as fast as it comes. The highest rate is searched in steps \
@@ -89,7 +90,9 @@ fn mode(survey: &Survey, need: &Need, cell: &Cell) -> ModeVerdict {
 
 fn reason(need: &Need, finding: &Finding) -> String {
     let share = finding.achieved_share;
-    if let Some(share) = share.filter(|it| !crate::results::observed::keeps_up(it.median)) {
+    if let Some(share) =
+        share.filter(|it| finding.outcome != Outcome::Holds && !keeps_up(it.median))
+    {
         return format!("it acknowledged {} % of the load", number(100.0 * share.median));
     }
     let is_short = share.is_none_or(|it| it.rounds < SLICES_MIN);

@@ -35,7 +35,7 @@ use crate::scenario::run::RunError;
 const WRITE_BYTES_MAX: f64 = 250e9;
 const WATCH_INTERVAL: Duration = Duration::from_millis(20);
 /// For stopping the clusters and storing the results.
-const WIND_DOWN: Duration = Duration::from_millis(1_200);
+const WIND_DOWN: Duration = Duration::from_millis(800);
 /// Of the long run's time, for starting, warming up and deleting.
 const STEADY_OVERHEAD_S: u64 = 5;
 const STEADY_S_MIN: u64 = 5;
@@ -235,14 +235,11 @@ impl Runner<'_> {
                 }
                 continue;
             }
+            self.steps.delete_if_due()?;
             let (started, written) = (Instant::now(), self.steps.written_bytes());
             if turn.replace((round, step)) != Some((round, step)) {
                 self.steps.stop_clusters();
                 self.announce(&format!("round {round}: {}", step.label()));
-            }
-            // Deleting can stall a disk for seconds, so it waits until space is short.
-            if self.steps.disks.free_bytes() < self.steps.site.free_bytes / 2 {
-                self.steps.delete()?;
             }
             match self.step_within(step, self.left(end))? {
                 None => break,
@@ -268,7 +265,7 @@ impl Runner<'_> {
 
     /// The time for measuring if everything is to be cleaned up by `end`.
     fn left(&self, end: Duration) -> Duration {
-        end.saturating_sub(self.started.elapsed() + self.steps.deletion_time() + WIND_DOWN)
+        end.saturating_sub(self.started.elapsed() + self.steps.closing_time() + WIND_DOWN)
     }
 
     fn announce(&self, what: &str) {

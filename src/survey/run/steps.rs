@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::disks::{Disks, PROBE_LENGTH};
 use super::{Request, SurveyError, cost};
@@ -23,9 +23,12 @@ use crate::survey::workloads::{Part, Site};
 use crate::types::median::median;
 use crate::types::{Acks, DurabilityMode};
 
-/// What deleting takes at most, on a file system that discards.
-const DELETED_BYTES_PER_S: f64 = 8e9;
+/// Logs that a file system deletes in a second, whatever their size.
 const DELETED_LOGS_PER_S: f64 = 3_000.0;
+/// Summarising and storing one repeat of a cell.
+const REPEAT_STORED_IN: Duration = Duration::from_millis(3);
+/// A deletion of less says little about the rate.
+const TIMED_BYTES_MIN: f64 = 200e6;
 
 pub(super) struct Steps<'a> {
     request: &'a Request,
@@ -38,6 +41,7 @@ pub(super) struct Steps<'a> {
     trial_bytes: f64,
     /// Bytes written and logs created until the last deletion.
     deleted: (f64, usize),
+    deletion_s_per_byte: Option<f64>,
 }
 
 struct Open {
@@ -64,6 +68,7 @@ impl<'a> Steps<'a> {
             guessed_peak,
             trial_bytes: 0.0,
             deleted: (0.0, 0),
+            deletion_s_per_byte: None,
         }
     }
 
@@ -148,12 +153,21 @@ impl<'a> Steps<'a> {
         self.measured().map(|(_, cell, _)| (REPLICAS * cell.partitions) as usize).sum()
     }
 
-    pub(super) fn deletion_time(&self) -> Duration {
-        let (bytes, logs) =
-            (self.written_bytes() - self.deleted.0, self.logs().saturating_sub(self.deleted.1));
-        Duration::from_secs_f64(
-            bytes.max(0.0) / DELETED_BYTES_PER_S + logs as f64 / DELETED_LOGS_PER_S,
-        )
+    /// For deleting the data and storing the results.
+    pub(super) fn closing_time(&self) -> Duration {
+        let bytes = (self.written_bytes() - self.deleted.0).max(0.0);
+        let logs = self.logs().saturating_sub(self.deleted.1) as f64;
+        let deleting_s =
+            bytes * self.deletion_s_per_byte.unwrap_or(0.0) + logs / DELETED_LOGS_PER_S;
+        Duration::from_secs_f64(deleting_s) + REPEAT_STORED_IN * self.measured().count() as u32
+    }
+
+    /// Deleting can stall a disk for seconds. So it is done once, early, to learn how long it takes,
+    /// and then only when space is short.
+    pub(super) fn delete_if_due(&mut self) -> Result<(), SurveyError> {
+        let is_untimed = self.deletion_s_per_byte.is_none() && !self.sessions.is_empty();
+        let is_short = self.disks.free_bytes() < self.site.free_bytes / 2;
+        if is_untimed || is_short { self.delete() } else { Ok(()) }
     }
 
     pub(super) fn stop_clusters(&mut self) {
@@ -162,8 +176,12 @@ impl<'a> Steps<'a> {
 
     pub(super) fn delete(&mut self) -> Result<(), SurveyError> {
         self.stop_clusters();
+        let (started, bytes) = (Instant::now(), self.written_bytes() - self.deleted.0);
         self.deleted = (self.written_bytes(), self.logs());
-        self.disks.delete(self.sessions.values().flat_map(|it| it.session.folders()))
+        self.disks.delete(self.sessions.values().flat_map(|it| it.session.folders()))?;
+        self.deletion_s_per_byte =
+            Some(started.elapsed().as_secs_f64() / bytes.max(TIMED_BYTES_MIN));
+        Ok(())
     }
 
     /// Whether there was anything to measure.
