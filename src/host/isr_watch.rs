@@ -106,7 +106,9 @@ impl IsrWatch {
         leading.settle(now, pending.as_ref(), machine);
         let mut told = Vec::new();
         if let Some(pending) = pending
-            && leading.change.as_ref().is_none_or(|change| change.proposed.id() != pending.id())
+            && leading.change.as_ref().is_none_or(|change| {
+                change.settled.is_some() || change.proposed.id() != pending.id()
+            })
         {
             told.extend(leading.change.take().map(Change::told));
             leading.change = Some(Change {

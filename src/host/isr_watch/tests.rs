@@ -252,3 +252,25 @@ fn what_is_open_when_leadership_ends_is_told_as_open() {
     let (first_append_ns, first_commit_ns) = (Some(ns(20)), None);
     assert_eq!(*led, IsrEventKind::Led { known_ns: ns(10), first_append_ns, first_commit_ns });
 }
+
+#[test]
+fn a_refused_proposal_that_is_made_again_is_a_change_of_its_own() {
+    let mut scene = Scene::new(&[1]);
+    scene.fetch(20, 0);
+    let Some(Output::ProposeIsr(proposal)) =
+        scene.out.iter().find(|it| matches!(it, Output::ProposeIsr(_))).cloned()
+    else {
+        panic!("{:?}", scene.out);
+    };
+    let error = crate::types::ErrorCode::OperationNotAttempted;
+    scene.step(20, Input::IsrRefused { proposal, error });
+    scene.fetch(30, 0);
+    scene.commit(40, 31, 2);
+    scene.watch.end(&mut scene.events);
+    let changes = scene.told().into_iter().filter_map(|event| match event {
+        IsrEventKind::Change { submitted_ns, outcome, .. } => Some((submitted_ns, outcome)),
+        _ => None,
+    });
+    let expected = [(ns(20), IsrOutcome::Dropped), (ns(30), IsrOutcome::Committed)];
+    assert_eq!(Vec::from_iter(changes), expected);
+}
