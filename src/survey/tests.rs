@@ -375,7 +375,7 @@ fn the_gates_headline_does_not_depend_on_the_outage() {
             };
             *cells = cells.drain(..).flat_map(both).collect();
         });
-        assert_says(&survey, &["caught up: 4.0 ms", "share: 50 %", "fsync 4.0 (?) 3.0 (?) 2.0"]);
+        assert_says(&survey, &["caught up: 4.0 ms", "share: 75 %", "fsync 4.0 (?) 3.0 (?) 3.0"]);
         let details = render::details(&questions::answer(&survey));
         let details = details.split_whitespace().collect::<Vec<_>>().join(" ");
         for phrase in [&format!("fsync, KIP-966 {stall_ms} (?)"), "37 (?) fsync, no wait n/a"] {

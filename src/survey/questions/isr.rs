@@ -132,7 +132,8 @@ fn rejoins(survey: &Survey, mode: &str, figure: OfRejoin) -> Rounds {
         Some(Rejoin {
             visible_ms: ms(IsrInterval::ExpandStall)?,
             accepted_ms: ms(IsrInterval::ExpandWait)?,
-            commit_ms: ms(IsrInterval::AlterCommit)?,
+            // From the proposal, because its sending is not known if metadata overtook the response.
+            commit_ms: ms(IsrInterval::ExpandWait)? - ms(IsrInterval::ExpandDetect)?,
         })
     };
     events.into_iter().filter_map(rejoin).map(|it| Some(figure(it))).collect()
