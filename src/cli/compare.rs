@@ -96,7 +96,7 @@ pub fn allowed(
     kinds.dedup();
     let lines: Vec<String> = refused.iter().map(|obstacle| format!("  {obstacle}\n")).collect();
     let message = format!(
-        "these cannot be compared:\n{}to compare all the same: --allow {}",
+        "these cannot be compared:\n{}to compare them anyway, pass --allow {}",
         lines.concat(),
         kinds.join(",")
     );

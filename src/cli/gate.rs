@@ -1,15 +1,16 @@
-//! `ackmark gate`: may this be merged? The exit status says (spec/measurement.md M50).
+//! `ackmark gate`: fails on a regression (spec/measurement.md M50).
 
 mod against;
+mod history;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
 use crate::compare::blocks::BlockError;
-use crate::compare::comparable::Kind;
+use crate::compare::comparable::{Kind, are_twins};
 use crate::compare::gate::{self, Decision, Judgement, Limits};
 use crate::compare::report::{self, Endpoints, Options, Report};
 use crate::compare::text;
@@ -19,28 +20,33 @@ use crate::results::schema::RunResult;
 
 use super::compare::{self, Common};
 use super::exit::{Exit, Failure};
+use super::input::Input;
 use super::{share, signals};
 
 const EXIT_STATUS_HELP: &str = "\
 Exit status: 0 no regression was found; 1 a regression; 2 bad arguments, or results that cannot be
-compared; 3 a run is not valid, or nothing could be judged; 4 measured in another environment; 5 too
-noisy to rule a regression out, with --fail-on-inconclusive; 130 interrupted.
+compared; 3 a run is not valid, or nothing could be judged; 4 different environment or cluster;
+5 inconclusive, with --fail-on-inconclusive; 130 interrupted.
 
-A figure fails if its whole confidence interval is worse than --same-within and its estimate exceeds
-the limit. On a noisy machine use --against: alternating runs cancel drift.";
+A figure fails if it is worse than the limit by its estimate, and worse than noise explains.
+--history knows the noise between runs, --baseline only that within them, and --against cancels it
+by alternating runs.";
 
-/// Fail on a regression between two results or two builds
+/// Fail on a regression against a history, a result or another build
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_STATUS_HELP)]
 pub struct GateArguments {
-    /// With --baseline: the new result. With --against: a workload, by default `gate`
+    /// The new result or survey. With --against: a workload, by default `gate`
     #[arg(value_name = "NEW|WORKLOAD", required_unless_present = "against")]
     input: Option<PathBuf>,
-    /// Baseline result
+    /// Directory of the history files, whose accepted level is the baseline
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["baseline", "against", "set"])]
+    history: Option<PathBuf>,
+    /// Baseline result or survey
     #[arg(
         long,
         value_name = "RESULT",
-        required_unless_present = "against",
+        required_unless_present_any = ["against", "history"],
         conflicts_with = "set"
     )]
     baseline: Option<PathBuf>,
@@ -57,11 +63,13 @@ pub struct GateArguments {
     #[arg(long, value_name = "NAMES", value_delimiter = ',', default_value = "p50,p99",
           value_parser = percentile_parser(), ignore_case = true)]
     percentiles: Vec<&'static Percentile>,
-    /// Fail, with status 5, if it is too noisy to rule a regression out
+    /// Fail, with status 5, if noise or a missing figure leaves a regression possible
     #[arg(long)]
     fail_on_inconclusive: bool,
     #[command(flatten)]
     common: Common,
+    #[command(flatten)]
+    recording: history::Arguments,
     #[command(flatten)]
     rounds: against::Arguments,
 }
@@ -75,6 +83,9 @@ fn percentile_parser() -> impl TypedValueParser<Value = &'static Percentile> {
 
 /// `ackmark gate`
 pub fn run(arguments: &GateArguments) -> Result<Exit, Failure> {
+    if let (Some(folder), Some(new)) = (&arguments.history, &arguments.input) {
+        return history::run(arguments, folder, new);
+    }
     match (&arguments.against, &arguments.baseline, &arguments.input) {
         (Some(program), _, workload) => {
             let stop = signals::stop_flag()?;
@@ -94,24 +105,65 @@ pub fn run(arguments: &GateArguments) -> Result<Exit, Failure> {
         }
         (None, ..) => Err(Failure {
             exit: Exit::Usage,
-            message: "gate needs --baseline RESULT NEW, or --against PROGRAM".to_owned(),
+            message: "gate needs --history DIR NEW, --baseline RESULT NEW or --against PROGRAM"
+                .to_owned(),
         }),
     }
 }
 
-fn judge_stored(
-    arguments: &GateArguments,
-    baseline: &std::path::Path,
-    new: &std::path::Path,
-) -> Result<Judgement, Failure> {
-    let base = compare::load(baseline)?;
-    let new = compare::load(new)?;
-    let allowed = compare::allowed(&base, &new, &arguments.common.allow)?;
-    check_sound("BASE", &base)?;
-    check_sound("NEW", &new)?;
-    let mut report = done(report::compare(&base, &new, &options(arguments)))?;
-    report.allowed = allowed;
+fn judge_stored(arguments: &GateArguments, base: &Path, new: &Path) -> Result<Judgement, Failure> {
+    let (base, new) = (Input::load(base)?, Input::load(new)?);
+    let report = match (&base.results[..], &new.results[..]) {
+        ([(_, base_result)], [(_, new_result)]) if !base.is_survey && !new.is_survey => {
+            compare_stored(arguments, base_result, new_result)?
+        }
+        _ => compare_surveys(arguments, &base, &new)?,
+    };
     Ok(gate::judge(report, limits(arguments)))
+}
+
+fn compare_stored(
+    arguments: &GateArguments,
+    base: &RunResult,
+    new: &RunResult,
+) -> Result<Report, Failure> {
+    let allowed = compare::allowed(base, new, &arguments.common.allow)?;
+    check_sound("BASE", base)?;
+    check_sound("NEW", new)?;
+    Ok(Report { allowed, ..done(report::compare(base, new, &options(arguments)))? })
+}
+
+/// Pairs results by workload name. One without a cell in common is reported as missing.
+fn compare_surveys(
+    arguments: &GateArguments,
+    base: &Input,
+    new: &Input,
+) -> Result<Report, Failure> {
+    let (mut reports, mut missing) = (Vec::new(), Vec::new());
+    for (_, base) in &base.results {
+        let name = &base.workload.name;
+        let twin = new.results.iter().map(|(_, new)| new).find(|new| {
+            let is_shared = |cell| new.cells.iter().any(|other| are_twins(cell, other));
+            new.workload.name == *name && base.cells.iter().any(is_shared)
+        });
+        match twin {
+            Some(new) => reports.push(compare_stored(arguments, base, new).map_err(|failure| {
+                Failure { message: format!("{name}: {}", failure.message), ..failure }
+            })?),
+            None => missing.extend(base.cells.iter().map(|cell| format!("{name}: {}", cell.name))),
+        }
+    }
+    let Some(mut report) = report::joined(reports, &options(arguments)) else {
+        let [base, new] = [base, new].map(|input| {
+            Vec::from_iter(input.results.iter().map(|(_, it)| it.workload.name.as_str())).join(", ")
+        });
+        return Err(Failure::unusable(format!(
+            "BASE ({base}) and NEW ({new}) have no cell in common; each survey chooses its own \
+             rates, so repeat the second with --rates-from BASE"
+        )));
+    };
+    report.only_in_base.extend(missing);
+    Ok(report)
 }
 
 fn judge_rounds(
@@ -157,7 +209,7 @@ fn done(report: Result<Report, BlockError>) -> Result<Report, Failure> {
 fn check_sound(side: &str, result: &RunResult) -> Result<(), Failure> {
     match gate::unsound(result) {
         None => Ok(()),
-        Some(why) => Err(Failure::invalid(format!("{side} cannot be judged by: {why}"))),
+        Some(why) => Err(Failure::invalid(format!("{side} is not a valid run: {why}"))),
     }
 }
 
@@ -166,10 +218,14 @@ fn finish(arguments: &GateArguments, judgement: &Judgement) -> Result<Exit, Fail
         true => compare::print_json(judgement)?,
         false => super::print(&text::judgement(judgement))?,
     }
-    Ok(match judgement.decision {
+    Ok(exit(arguments, judgement.decision))
+}
+
+fn exit(arguments: &GateArguments, decision: Decision) -> Exit {
+    match decision {
         Decision::Regression => Exit::Short,
         Decision::NotJudged => Exit::Invalid,
         Decision::Inconclusive if arguments.fail_on_inconclusive => Exit::Inconclusive,
         Decision::Inconclusive | Decision::Pass => Exit::Done,
-    })
+    }
 }

@@ -15,6 +15,8 @@ mod drive;
 mod examples;
 mod exit;
 mod gate;
+mod help;
+mod input;
 mod keep;
 mod links;
 mod live;
@@ -62,6 +64,7 @@ struct Arguments {
 
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("ACKMARK_COMMIT"), ")");
 
+/// Examples for the manual page and for each command's help, then the exit statuses.
 const AFTER_HELP: &str = "\
 Run a benchmark:
   ackmark survey /mnt/nvme
@@ -82,6 +85,7 @@ Analyse results:
   ackmark report RESULT --html report.html
   ackmark compare BASE NEW
   ackmark gate --against old/ackmark --max-regression 10%
+  ackmark gate --history results/history --record RESULT
   ackmark trend RESULT --html trend.html
   ackmark model RESULT --at rate=1M/s
   ackmark pack RESULT
@@ -108,10 +112,10 @@ Set up an editor or a shell:
   ackmark completions bash > ~/.local/share/bash-completion/completions/ackmark
   ackmark man | man -l -
 
-Exit status: 0 done; 1 a bar was missed, or a regression; 2 bad arguments, workload or directory; 3
-the run is not valid (a node failed, records failed or nothing was measured); 4 measured in another
-environment; 5 inconclusive, if asked for; 6 data is wrong (a promise about records was broken); 130
-interrupted, with what was measured until then.";
+Exit status: 0 done; 1 a target was missed, or a regression; 2 bad arguments, workload or directory;
+3 invalid run (a node failed, records failed or nothing was measured); 4 different environment;
+5 inconclusive, where requested; 6 records were lost, duplicated or reordered; 130 interrupted, with
+partial results.";
 
 #[derive(Debug, Subcommand)]
 enum Command {
@@ -183,7 +187,7 @@ fn command() -> clap::Command {
 /// Runs the command line; the exit status is the process's.
 pub fn main() -> ExitCode {
     raise_open_files();
-    let matches = expanding_home(command()).get_matches();
+    let matches = help::grouped(expanding_home(command())).get_matches();
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let outcome = match arguments.command {
         Command::Survey(arguments) => survey::run(&arguments),

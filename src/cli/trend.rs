@@ -2,30 +2,25 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use clap::Args;
 
-use crate::compare::comparable::Kind;
 use crate::config::files::expand_home;
 use crate::history::entry::Entry;
 use crate::history::export::Format;
-use crate::history::{file, page, series, text};
-use crate::results::schema::RunResult;
+use crate::history::{file, page, text, trend};
 
 use super::compare::{self, Common};
 use super::exit::{Exit, Failure};
+use super::input::Input;
 
-/// What a run is filed under when nobody says and there is no git.
-const UNKNOWN_COMMIT: &str = "unknown";
-
-/// Add results to a history and detect change points
+/// Add results to a history and detect steps and drift
 ///
-/// Each result is appended once to HISTORY/NAME.jsonl. Different machines and settings form
-/// separate series.
+/// Each result is appended once to HISTORY/NAME.jsonl. Different hardware, clusters and settings
+/// form separate series; a new kernel, firmware or mount option is marked on the same series.
 #[derive(Debug, Args)]
 pub struct TrendArguments {
-    /// Results to add: run folders (results/NAME/TIME) or their result.json, plain or packed
+    /// Results to add: run folders (results/NAME/TIME), result.json files or survey folders
     #[arg(value_name = "RESULT")]
     results: Vec<PathBuf>,
     /// Directory of the history files
@@ -40,8 +35,8 @@ pub struct TrendArguments {
     /// Write a page with all charts
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Write figures for another tool: github-smaller, github-bigger, bencher, prometheus (the
-    /// newest run) or csv (all runs); may be given several times
+    /// Write figures for another tool: github-smaller, github-bigger, bencher, prometheus (RESULT,
+    /// or else the newest run) or csv (all runs); may be given several times
     #[arg(long, value_name = "FORMAT=FILE", value_parser = parse_export)]
     export: Vec<(Format, PathBuf)>,
     #[command(flatten)]
@@ -61,61 +56,42 @@ fn parse_export(text: &str) -> Result<(Format, PathBuf), String> {
 /// `ackmark trend`
 pub fn run(arguments: &TrendArguments) -> Result<Exit, Failure> {
     let added = add_results(arguments)?;
-    let workload = workload(arguments, added)?;
+    let workload = workload(arguments, added.last().map(|entry| entry.workload.clone()))?;
     let path = file::path(&arguments.history, &workload);
-    let history = file::load(&path).map_err(|error| Failure::usage(&error))?;
-    history.complaints.iter().for_each(|complaint| super::say(&format!("ackmark: {complaint}")));
-    if history.entries.is_empty() {
-        let message = format!("{}: holds no run", path.display());
+    let (runs, complaints) = file::load_runs(&path).map_err(|error| Failure::usage(&error))?;
+    complaints.iter().for_each(|complaint| super::say(&format!("ackmark: {complaint}")));
+    if runs.is_empty() {
+        let message = format!("{}: has no runs; name a result to add one", path.display());
         return Err(Failure { exit: Exit::Usage, message });
     }
-    let common = &arguments.common;
-    let series = series::of(&history.entries, common.same_within, common.seed);
+    let trends = trend::of(&runs, arguments.common.same_within);
+    let entries = Vec::from_iter(runs.into_iter().map(|run| run.entry));
+    // Not the history's newest run: a job that began later may have been recorded first.
+    let own = entries.iter().rposition(|entry| added.iter().any(|it| it.run_id == entry.run_id));
     for (format, target) in &arguments.export {
-        write(target, &format.write(&history.entries))?;
+        let last = own.filter(|_| *format != Format::Csv).unwrap_or(entries.len() - 1);
+        write(target, &format.write(&entries[..=last]))?;
     }
     if let Some(target) = &arguments.html {
-        write(target, &page::render(&workload, &series))?;
+        write(target, &page::render_trends(&workload, &trends))?;
     }
-    match common.json {
-        true => compare::print_json(&series)?,
-        false => super::print(&text::render(&workload, &series))?,
+    match arguments.common.json {
+        true => compare::print_json(&trends)?,
+        false => super::print(&text::render_trends(&workload, &trends))?,
     }
     Ok(Exit::Done)
 }
 
-/// Adds what was named; returns the workload of the last.
-fn add_results(arguments: &TrendArguments) -> Result<Option<String>, Failure> {
-    let mut workload = None;
+fn add_results(arguments: &TrendArguments) -> Result<Vec<Entry>, Failure> {
+    let mut added = Vec::new();
     for path in &arguments.results {
-        let result = compare::load(path)?;
-        check(path, &result, &arguments.common.allow)?;
-        let commit = arguments.commit.clone().unwrap_or_else(commit_here);
-        let entry = Entry::new(&result, &commit).map_err(|error| Failure {
-            exit: Exit::Invalid,
-            message: format!("{}: {error}", path.display()),
-        })?;
-        let is_new = file::append_with_machine(&arguments.history, &entry, &result.environment)
-            .map_err(|error| Failure::failed(&error))?;
-        if !is_new {
+        let run = Input::load(path)?.run(arguments.commit.as_deref(), &arguments.common.allow)?;
+        added.push(run.entry.clone());
+        if !file::append_run(&arguments.history, run).map_err(|error| Failure::failed(&error))? {
             super::say(&format!("{}: is in the history already", path.display()));
         }
-        workload = Some(entry.workload);
     }
-    Ok(workload)
-}
-
-fn check(path: &Path, result: &RunResult, allow: &[Kind]) -> Result<(), Failure> {
-    if result.tool.build == "release" || allow.contains(&Kind::DebugBuild) {
-        return Ok(());
-    }
-    let message = format!(
-        "{}: was measured by a {} build, whose figures are not valid; to keep it all the same: \
-         --allow debug-build",
-        path.display(),
-        result.tool.build
-    );
-    Err(Failure { exit: Exit::Usage, message })
+    Ok(added)
 }
 
 fn workload(arguments: &TrendArguments, added: Option<String>) -> Result<String, Failure> {
@@ -126,21 +102,10 @@ fn workload(arguments: &TrendArguments, added: Option<String>) -> Result<String,
     let mut known = file::workloads(folder).map_err(|error| Failure::usage(&error))?;
     let message = match known.len() {
         1 => return Ok(known.remove(0)),
-        0 => format!("{}: holds no history; name a result to begin one", folder.display()),
-        _ => format!("--workload is needed: {} holds {}", folder.display(), known.join(", ")),
+        0 => format!("{}: has no history; name a result to start one", folder.display()),
+        _ => format!("--workload is needed: {} has {}", folder.display(), known.join(", ")),
     };
     Err(Failure { exit: Exit::Usage, message })
-}
-
-/// The commit checked out here, `-dirty` if files differ from it.
-fn commit_here() -> String {
-    let output = Command::new("git")
-        .args(["describe", "--always", "--abbrev=40", "--dirty", "--exclude=*"])
-        .output();
-    let text = output.ok().filter(|output| output.status.success()).map(|output| output.stdout);
-    let text = text.and_then(|bytes| String::from_utf8(bytes).ok());
-    let text = text.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
-    text.unwrap_or_else(|| UNKNOWN_COMMIT.to_owned())
 }
 
 fn write(file: &Path, text: &str) -> Result<(), Failure> {

@@ -11,7 +11,9 @@ use serde_json::Value;
 
 pub(crate) use crate::measure::machine::differences;
 use crate::results::added_settings;
-use crate::results::schema::{Cell, RunResult, Samples};
+use crate::results::schema::{Cell, Factors, RunResult, Samples};
+
+use super::cluster::Cluster;
 
 /// Settings of a load that change how much was measured, not what.
 const LOAD_FREE: [&str; 2] = ["repeats", "seed"];
@@ -23,7 +25,7 @@ pub const SLOWDOWN_KEY: &str = "injected_slowdown";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// Another machine, device, file system or kernel.
+    /// Another machine, device, file system, kernel or external cluster.
     Environment,
     /// Another version of the result schema.
     Schema,
@@ -74,6 +76,11 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
     for (key, base, new) in differences(&machine(&base.environment), &machine(&new.environment)) {
         add(Kind::Environment, format!("{key} is {base} in BASE and {new} in NEW"));
     }
+    let clusters = [base, new].map(Cluster::of);
+    if !clusters[0].is_same(&clusters[1]) {
+        let [base, new] = clusters;
+        add(Kind::Environment, format!("the cluster is {base} in BASE and {new} in NEW"));
+    }
     let further = directories(base).iter().zip(directories(new)).zip(1..).skip(1);
     for ((base, new), number) in further {
         for (key, base, new) in differences(&machine(base), &machine(new)) {
@@ -106,10 +113,8 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
         add(Kind::Workload, format!("{key} is {base} in BASE and {new} in NEW"));
     }
     for cell in new.cells.iter().filter(|cell| !cell.observed.is_empty()) {
-        let twin = base
-            .cells
-            .iter()
-            .find(|twin| twin.factors == cell.factors && !twin.observed.is_empty());
+        let twin =
+            base.cells.iter().find(|twin| are_twins(twin, cell) && !twin.observed.is_empty());
         if twin.is_some_and(|twin| twin.other_settings() != cell.other_settings()) {
             add(
                 Kind::Workload,
@@ -117,9 +122,9 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
             );
         }
     }
-    let known = |cell: &Cell| base.cells.iter().any(|other| other.factors == cell.factors);
+    let known = |cell: &Cell| base.cells.iter().any(|other| are_twins(other, cell));
     if !new.cells.iter().any(known) {
-        add(Kind::Workload, "no cell is in both".to_owned());
+        add(Kind::Workload, "BASE and NEW have no cell in common".to_owned());
     }
     for (side, result) in [("BASE", base), ("NEW", new)] {
         if result.tool.build != "release" {
@@ -130,6 +135,18 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
         }
     }
     found
+}
+
+/// The factors that identify `cell` across runs. A rate that is a share of the saturation resolves
+/// to another number in each.
+pub(crate) fn identity(cell: &Cell) -> Factors {
+    let rate_per_s = cell.factors.rate_per_s.filter(|_| cell.factors.rate_percent.is_none());
+    Factors { rate_per_s, ..cell.factors.clone() }
+}
+
+/// Whether two cells of different runs measure the same thing.
+pub(crate) fn are_twins(one: &Cell, other: &Cell) -> bool {
+    identity(one) == identity(other)
 }
 
 fn directories(result: &RunResult) -> &[Value] {
@@ -144,7 +161,7 @@ fn by_batch(result: &RunResult, other: &RunResult) -> usize {
             && other
                 .cells
                 .iter()
-                .any(|twin| twin.factors == cell.factors && counts(twin, Samples::Records))
+                .any(|twin| are_twins(twin, cell) && counts(twin, Samples::Records))
     };
     result.cells.iter().filter(differs).count()
 }

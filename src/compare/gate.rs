@@ -1,19 +1,19 @@
-//! May this be merged? A report against limits.
+//! The regression gate: a report against limits.
 //!
-//! A figure fails if it is surely worse (its verdict) and, by the best estimate, by more than is
-//! allowed. It passes if a regression beyond what is allowed can be ruled out. Anything else is
-//! inconclusive: the noise is larger than the question.
+//! A figure fails if it is significantly worse and its estimate exceeds the limit. It passes if its
+//! confidence interval excludes such a regression. Anything else is inconclusive, and so is the whole
+//! if a figure of the baseline was not judged.
 
 use serde::Serialize;
 
 use crate::results::schema::{RunResult, Status};
 
 use super::report::Report;
-use super::row::{Metric, Row};
+use super::row::{Metric, ONE_SEARCH, Row};
 use super::verdict::Verdict;
 
-/// From this percentile on the limit for tails holds.
-const TAIL_FROM: f64 = 0.95;
+/// Assumed error of one search for the saturation, a share.
+const SEARCH_ERROR: f64 = 0.15;
 
 /// What is allowed, as shares: 0.1 for 10 %.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
@@ -25,13 +25,8 @@ pub struct Limits {
 }
 
 impl Limits {
-    fn of(&self, metric: Metric) -> f64 {
-        match metric {
-            Metric::Latency(_, percentile) if percentile.quantile >= TAIL_FROM => {
-                self.max_tail_regression
-            }
-            Metric::Latency(..) | Metric::Rate => self.max_regression,
-        }
+    pub(crate) fn of(&self, metric: Metric) -> f64 {
+        if metric.is_tail() { self.max_tail_regression } else { self.max_regression }
     }
 }
 
@@ -47,6 +42,21 @@ pub enum Decision {
     Inconclusive,
     /// The sample is too small to say anything.
     NotJudged,
+}
+
+impl Decision {
+    pub(crate) fn overall(figures: impl Iterator<Item = Decision> + Clone) -> Decision {
+        let some = |decision| figures.clone().any(|figure| figure == decision);
+        if some(Decision::Regression) {
+            Decision::Regression
+        } else if !some(Decision::Pass) && !some(Decision::Inconclusive) {
+            Decision::NotJudged
+        } else if some(Decision::Inconclusive) || some(Decision::NotJudged) {
+            Decision::Inconclusive
+        } else {
+            Decision::Pass
+        }
+    }
 }
 
 /// One figure and its limit.
@@ -65,6 +75,19 @@ pub struct Judged {
     pub reason: Option<String>,
 }
 
+impl Judged {
+    /// A cell that only the baseline has.
+    pub(crate) fn missing(cell: &str, limits: &Limits) -> Judged {
+        Judged {
+            cell: cell.to_owned(),
+            figure: "all figures".to_owned(),
+            limit: limits.max_regression,
+            decision: Decision::NotJudged,
+            reason: Some("the new result has no cell with the same settings".to_owned()),
+        }
+    }
+}
+
 /// The whole judgement.
 #[derive(Clone, Debug, Serialize)]
 pub struct Judgement {
@@ -72,7 +95,7 @@ pub struct Judgement {
     pub decision: Decision,
     /// What was allowed.
     pub limits: Limits,
-    /// Each figure.
+    /// The rows of the report, then the cells that only the baseline has.
     pub figures: Vec<Judged>,
     /// What they were judged by.
     pub report: Report,
@@ -81,18 +104,10 @@ pub struct Judgement {
 /// Holds `report` against `limits`.
 pub fn judge(report: Report, limits: Limits) -> Judgement {
     let rows = report.cells.iter().flat_map(|cell| cell.rows.iter().map(move |row| (cell, row)));
-    let figures: Vec<Judged> =
-        rows.map(|(cell, row)| judge_row(&cell.name, row, &limits, report.paired)).collect();
-    let some = |decision| figures.iter().any(|figure| figure.decision == decision);
-    let decision = if some(Decision::Regression) {
-        Decision::Regression
-    } else if !some(Decision::Pass) && !some(Decision::Inconclusive) {
-        Decision::NotJudged
-    } else if some(Decision::Inconclusive) || some(Decision::NotJudged) {
-        Decision::Inconclusive
-    } else {
-        Decision::Pass
-    };
+    let judged = rows.map(|(cell, row)| judge_row(&cell.name, row, &limits, report.paired));
+    let missing = report.only_in_base.iter().map(|cell| Judged::missing(cell, &limits));
+    let figures: Vec<Judged> = judged.chain(missing).collect();
+    let decision = Decision::overall(figures.iter().map(|figure| figure.decision));
     Judgement { decision, limits, figures, report }
 }
 
@@ -110,6 +125,14 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<String>) {
     let allowed = limit.ln_1p();
     let (_, high) = estimate.interval();
     if row.verdict == Verdict::Worse && estimate.log > allowed {
+        if row.reason.as_deref() == Some(ONE_SEARCH)
+            && estimate.log <= allowed + SEARCH_ERROR.ln_1p()
+        {
+            return (
+                Decision::Inconclusive,
+                Some(format!("{ONE_SEARCH}; try --against or --history")),
+            );
+        }
         return (Decision::Regression, None);
     }
     if high <= allowed {
@@ -120,10 +143,9 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<String>) {
     }
     let needed = estimate.blocks_needed(row.blocks.0.min(row.blocks.1), allowed);
     let reason = format!(
-        "a regression of up to {:.0} % cannot be ruled out; with this noise about {needed} {} would \
-         do",
+        "too noisy to exclude a regression of up to {:.0} %; try about {needed} {}",
         100.0 * high.exp_m1(),
-        if paired { "rounds" } else { "repeats a side" }
+        if paired { "rounds" } else { "repeats on each side" }
     );
     (Decision::Inconclusive, Some(reason))
 }

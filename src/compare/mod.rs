@@ -15,6 +15,7 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 pub mod blocks;
+pub(crate) mod cluster;
 pub mod comparable;
 pub mod gate;
 pub mod interval;

@@ -6,9 +6,9 @@ use crate::measure::histogram::{PERCENTILES, Percentile};
 use crate::results::schema::{Cell, RunResult};
 
 use super::blocks::{BlockError, Blocks, Endpoint, complete_repeats, per_repeat, whole_run};
-use super::comparable::Obstacle;
+use super::comparable::{Obstacle, are_twins};
 use super::interval::{CONFIDENCE, Estimate};
-use super::row::{CellBlocks, Pair, Row, rows};
+use super::row::{CellBlocks, Pair, RateSource, Row, rows};
 use super::verdict::{self, Correction};
 
 /// Version of what `--json` prints.
@@ -110,7 +110,7 @@ pub fn compare(base: &RunResult, new: &RunResult, options: &Options) -> Result<R
         let Some(other) = twin(base, cell) else { continue };
         pairs.push(Pair {
             name: cell.name.clone(),
-            has_rate: has_rate(cell),
+            rate: rate_source(cell),
             base: repeats_of(other)?,
             new: repeats_of(cell)?,
         });
@@ -139,7 +139,7 @@ pub fn compare_rounds(
         }
         pairs.push(Pair {
             name: cell.name.clone(),
-            has_rate: has_rate(cell),
+            rate: rate_source(cell),
             base: runs_of(found.iter().map(|(base, _)| *base))?,
             new: runs_of(found.iter().map(|(_, new)| *new))?,
         });
@@ -149,11 +149,43 @@ pub fn compare_rounds(
 }
 
 fn twin<'a>(result: &'a RunResult, cell: &Cell) -> Option<&'a Cell> {
-    result.cells.iter().find(|other| other.factors == cell.factors)
+    result.cells.iter().find(|other| are_twins(other, cell))
 }
 
-fn has_rate(cell: &Cell) -> bool {
-    cell.factors.load_mode != "open"
+fn rate_source(cell: &Cell) -> RateSource {
+    match (cell.factors.load_mode.as_str(), cell.factors.rate_percent) {
+        ("open", None) => RateSource::Workload,
+        ("open", Some(_)) => RateSource::Saturation,
+        _ => RateSource::Measurement,
+    }
+}
+
+/// The reports of several workloads as one, with verdicts corrected for all their rows.
+pub(crate) fn joined(reports: Vec<Report>, options: &Options) -> Option<Report> {
+    let mut reports = reports.into_iter().map(|mut report| {
+        let cells = report.cells.iter_mut().map(|cell| &mut cell.name);
+        for name in cells.chain(&mut report.only_in_base).chain(&mut report.only_in_new) {
+            *name = format!("{}: {name}", report.new.workload);
+        }
+        report
+    });
+    let mut joined = reports.next()?;
+    for report in reports {
+        for (side, more) in [(&mut joined.base, report.base), (&mut joined.new, report.new)] {
+            side.workload = format!("{} + {}", side.workload, more.workload);
+            side.run_ids.extend(more.run_ids);
+        }
+        joined.cells.extend(report.cells);
+        joined.only_in_base.extend(report.only_in_base);
+        joined.only_in_new.extend(report.only_in_new);
+        for obstacle in report.allowed {
+            if !joined.allowed.contains(&obstacle) {
+                joined.allowed.push(obstacle);
+            }
+        }
+    }
+    judge(&mut joined.cells, options);
+    Some(joined)
 }
 
 fn repeats_of(cell: &Cell) -> Result<CellBlocks, BlockError> {

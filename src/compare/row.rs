@@ -10,12 +10,19 @@ use super::interval::{self, BLOCKS_MIN, Estimate};
 use super::report::{Endpoints, Options};
 use super::verdict::Verdict;
 
+/// The [`Row::reason`] of a rate whose interval lacks the error of the saturation search.
+pub(super) const ONE_SEARCH: &str =
+    "the rate is a share of the saturation, which a run searches once";
+
+/// From this percentile on a latency is a tail.
+const TAIL_FROM: f64 = 0.95;
+
 /// What a row is about.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Metric {
     /// A percentile of a latency, in nanoseconds.
     Latency(Endpoint, &'static Percentile),
-    /// Records per second; not for the open loop, where it is asked for.
+    /// Records per second; not where the workload fixes it.
     Rate,
 }
 
@@ -28,6 +35,10 @@ impl Metric {
             }
             Metric::Rate => "rate".to_owned(),
         }
+    }
+
+    pub(crate) fn is_tail(self) -> bool {
+        matches!(self, Metric::Latency(_, percentile) if percentile.quantile >= TAIL_FROM)
     }
 }
 
@@ -51,7 +62,7 @@ pub struct Row {
     pub new: Option<f64>,
     /// `new / base`.
     pub ratio: Option<f64>,
-    /// Lower end of what `ratio` may really be.
+    /// Lower end of the confidence interval of `ratio`.
     pub ratio_low: Option<f64>,
     /// Upper end.
     pub ratio_high: Option<f64>,
@@ -73,10 +84,18 @@ pub(super) struct CellBlocks {
     pub(super) rates: Vec<f64>,
 }
 
+/// What determines a cell's rate.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum RateSource {
+    Workload,
+    Saturation,
+    Measurement,
+}
+
 /// A cell of both sides.
 pub(super) struct Pair {
     pub(super) name: String,
-    pub(super) has_rate: bool,
+    pub(super) rate: RateSource,
     pub(super) base: CellBlocks,
     pub(super) new: CellBlocks,
 }
@@ -91,7 +110,8 @@ pub(super) fn rows(pair: &Pair, paired: bool, options: &Options) -> Vec<Row> {
             continue;
         }
         let (base, new) = (&pair.base.latencies[at], &pair.new.latencies[at]);
-        let is_empty = base.event_count().min(new.event_count()) == 0;
+        // A gate names the figures that only the baseline has.
+        let is_empty = base.event_count() == 0 || (new.event_count() == 0 && !is_main_only);
         if is_empty || is_main_only && endpoint == Endpoint::Committed {
             continue;
         }
@@ -100,7 +120,7 @@ pub(super) fn rows(pair: &Pair, paired: bool, options: &Options) -> Vec<Row> {
             rows.push(latency_row(pair, &latency, paired, options));
         }
     }
-    if pair.has_rate {
+    if pair.rate != RateSource::Workload {
         rows.push(rate_row(pair, paired, options));
     }
     rows
@@ -129,8 +149,9 @@ fn latency_row(pair: &Pair, latency: &LatencyFigure<'_>, paired: bool, options: 
     row.fill(figures, paired, options.seed ^ stream(&pair.name, &row.name));
     if events < percentile.samples_min_to_gate() {
         let needed = percentile.samples_min_to_gate();
-        row.reason =
-            Some(format!("{events} independent events a side: {needed} are needed to judge by"));
+        row.reason = Some(format!(
+            "{events} independent events, but a verdict needs {needed}; raise load.repeats"
+        ));
         row.estimate = None;
     }
     row
@@ -146,6 +167,9 @@ fn rate_row(pair: &Pair, paired: bool, options: &Options) -> Row {
     let figures: [interval::Figure<'_>; 2] =
         [&|picks| mean(base, picks), &|picks| mean(new, picks)];
     row.fill(figures, paired, options.seed ^ stream(&pair.name, &row.name));
+    if pair.rate == RateSource::Saturation && !paired {
+        row.reason.get_or_insert_with(|| ONE_SEARCH.to_owned());
+    }
     row
 }
 
@@ -189,7 +213,7 @@ impl Row {
             if base_blocks.min(new_blocks) < BLOCKS_MIN {
                 let what = if paired { "round" } else { "repeat" };
                 self.reason =
-                    Some(format!("one {what} tells nothing of the noise between {what}s"));
+                    Some(format!("noise cannot be estimated from one {what}; use five or more"));
             }
             return;
         };

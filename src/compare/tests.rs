@@ -1,6 +1,7 @@
 mod coverage;
 mod replication;
 mod reports;
+mod twins;
 
 use crate::compare::blocks::{Block, Counts};
 use crate::compare::interval::Estimate;

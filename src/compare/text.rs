@@ -4,7 +4,7 @@ use crate::report::numbers;
 use crate::report::table::laid_out;
 
 use super::blocks::Endpoint;
-use super::gate::{Decision, Judgement};
+use super::gate::{Decision, Judged, Judgement};
 use super::report::{CellReport, Report, Side};
 use super::row::{Metric, Row};
 use super::verdict::Verdict;
@@ -92,12 +92,11 @@ fn bound(value: f64) -> String {
 
 fn legend(report: &Report) -> String {
     let percent = 100.0 * report.same_within;
-    let blocks = if report.paired { "rounds, pairwise" } else { "repeats" };
+    let blocks = if report.paired { "rounds" } else { "repeats" };
     let mut text = format!(
-        "In brackets what the ratio may really be, by the noise between {blocks}. better, WORSE: surely \
-         by more than\n{percent:.0} %; same: surely within {percent:.0} %; noisy: too noisy to say; \
-         (?): not enough samples or {} to judge by.\n",
-        if report.paired { "rounds" } else { "repeats" }
+        "Brackets: 95 % confidence interval of the ratio, from the variation between {blocks}.\n\
+         better, WORSE: the whole interval is beyond {percent:.0} %. same: it is within {percent:.0} %. \
+         noisy: neither.\n(?), (too few), n/a: too few samples or {blocks} for an interval.\n"
     );
     for (side, cells) in [("base", &report.only_in_base), ("new", &report.only_in_new)] {
         if !cells.is_empty() {
@@ -157,30 +156,35 @@ fn change(row: &Row) -> String {
 /// The judgement: one line a figure, the outcome last.
 pub fn judgement(judgement: &Judgement) -> String {
     let mut text = heading(&judgement.report);
-    let rows = judgement.report.cells.iter().flat_map(|cell| &cell.rows);
-    for (judged, row) in judgement.figures.iter().zip(rows) {
-        let outcome = match judged.decision {
-            Decision::Pass => "pass",
-            Decision::Regression => "REGRESSION",
-            Decision::Inconclusive => "inconclusive",
-            Decision::NotJudged => "not judged",
-        };
-        text.push_str(&format!(
-            "{outcome:<12} {}: {} {}, allowed {:+.0} %\n",
-            judged.cell,
-            judged.figure,
-            change(row),
-            100.0 * judged.limit
-        ));
-        if let Some(reason) = &judged.reason {
-            text.push_str(&format!("             {reason}\n"));
-        }
+    let mut rows = judgement.report.cells.iter().flat_map(|cell| &cell.rows);
+    text.extend(judgement.figures.iter().map(|judged| figure(judged, rows.next().map(change))));
+    for cell in &judgement.report.only_in_new {
+        text.push_str(&format!("{:<12} {cell}: not in the baseline\n", "new"));
     }
-    text.push_str(match judgement.decision {
+    text + outcome(judgement.decision)
+}
+
+/// The line of one figure, and its reason below it.
+pub(crate) fn figure(judged: &Judged, change: Option<String>) -> String {
+    let Judged { cell, figure, limit, decision, reason } = judged;
+    let label = match decision {
+        Decision::Pass => "pass",
+        Decision::Regression => "REGRESSION",
+        Decision::Inconclusive => "inconclusive",
+        Decision::NotJudged => "not judged",
+    };
+    let change = change.map(|change| format!(" {change}, limit {:.0} %", 100.0 * limit));
+    let reason = reason.as_ref().map(|reason| format!("             {reason}\n"));
+    let [change, reason] = [change, reason].map(Option::unwrap_or_default);
+    format!("{label:<12} {cell}: {figure}{change}\n{reason}")
+}
+
+/// The last line of a gate.
+pub(crate) fn outcome(decision: Decision) -> &'static str {
+    match decision {
         Decision::Pass => "gate: PASS\n",
         Decision::Regression => "gate: REGRESSION\n",
         Decision::Inconclusive => "gate: INCONCLUSIVE, no regression found\n",
         Decision::NotJudged => "gate: NOTHING could be judged\n",
-    });
-    text
+    }
 }

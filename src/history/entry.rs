@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::compare::blocks::{BlockError, Blocks, Endpoint, complete_repeats, per_repeat};
+use crate::compare::cluster::Cluster;
 use crate::compare::comparable;
 use crate::compare::{interval, method};
 use crate::measure::histogram::supported_percentiles;
@@ -80,10 +81,10 @@ pub struct Figure {
 #[derive(Debug, thiserror::Error)]
 pub enum EntryError {
     /// It was slowed down on purpose.
-    #[error("it was slowed down on purpose, so it has no place in a history")]
+    #[error("it was slowed down on purpose (--inject-slowdown), so it cannot be recorded")]
     SlowedDown,
     /// Not one cell ran to its end.
-    #[error("no cell of it ran to its end, so there is nothing to keep")]
+    #[error("no cell completed, so there is nothing to record")]
     Empty,
     /// A histogram is damaged.
     #[error(transparent)]
@@ -105,7 +106,9 @@ impl Entry {
         if cells.is_empty() {
             return Err(EntryError::Empty);
         }
-        let machine = comparable::machine(&result.environment);
+        let mut machine = comparable::machine(&result.environment);
+        let cluster = Some(Cluster::of(result)).filter(Cluster::is_external);
+        machine.extend(cluster.map(|cluster| ("cluster".to_owned(), cluster.to_string())));
         Ok(Entry {
             history_version: HISTORY_VERSION,
             run_id: result.run_id.clone(),
@@ -170,7 +173,7 @@ fn rounded(value: f64) -> f64 {
 
 fn settings(result: &RunResult, cell: &Cell) -> String {
     let mut settings = comparable::settings(result);
-    let mut factors = serde_json::to_value(&cell.factors).unwrap_or(Value::Null);
+    let mut factors = serde_json::to_value(comparable::identity(cell)).unwrap_or(Value::Null);
     let omitted = added_settings::at_default(&result.workload, &cell.factors);
     settings.retain(|key, _| !omitted.contains(key));
     if let Value::Object(factors) = &mut factors {

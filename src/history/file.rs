@@ -9,7 +9,8 @@ use serde_json::Value;
 use crate::measure::machine;
 
 use super::entry::{Entry, HISTORY_VERSION};
-use super::machines::{self, Line};
+use super::machines;
+use super::run::Run;
 
 /// What a file of history is called after the workload's name.
 const SUFFIX: &str = "jsonl";
@@ -68,27 +69,56 @@ pub fn workloads(folder: &Path) -> Result<Vec<String>, HistoryError> {
 /// # Errors
 /// [`HistoryError`]
 pub fn load(file: &Path) -> Result<History, HistoryError> {
-    let (mut lines, complaints) = read(file)?;
-    machines::unify(&mut lines);
-    let mut entries: Vec<Entry> = lines.into_iter().map(|line| line.entry).collect();
-    entries.sort_by(|a, b| a.started_at.cmp(&b.started_at));
-    Ok(History { entries, complaints })
+    let (runs, complaints) = load_runs(file)?;
+    Ok(History { entries: runs.into_iter().map(|run| run.entry).collect(), complaints })
+}
+
+/// As [`load`]: the runs and the complaints.
+pub(crate) fn load_runs(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
+    let (mut runs, complaints) = read(file)?;
+    machines::unify(&mut runs);
+    runs.sort_by(|a, b| a.entry.started_at.cmp(&b.entry.started_at));
+    Ok((runs, complaints))
+}
+
+/// As [`load_runs`], for the history that `run` is judged against: all runs or, if it is recorded
+/// already, those before it. Gives `run` the machine and the acceptance that it has in the history.
+pub(crate) fn runs_before(
+    folder: &Path,
+    run: &mut Run,
+) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
+    let (mut runs, complaints) = load_runs(&path(folder, &run.entry.workload))?;
+    let own = runs.iter().position(|known| known.entry.run_id == run.entry.run_id);
+    run.accepted |= own.is_some_and(|own| runs[own].accepted);
+    runs.truncate(own.unwrap_or(runs.len()));
+    runs.push(run.clone());
+    machines::unify(&mut runs);
+    if let Some(unified) = runs.pop() {
+        *run = unified;
+    }
+    Ok((runs, complaints))
 }
 
 /// The valid lines in file order, and a complaint about each other one.
-fn read(file: &Path) -> Result<(Vec<Line>, Vec<String>), HistoryError> {
+fn read(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
     let bytes = match fs::read(file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         other => other.map_err(failed("read", file))?,
     };
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-    let (mut valid, mut complaints) = (Vec::new(), Vec::new());
+    let (mut valid, mut complaints) = (Vec::<Run>::new(), Vec::new());
     // Bytes, not text: one that is not UTF-8 damages its own line only.
     let lines = bytes.split(|&byte| byte == b'\n').enumerate();
     for (index, line) in lines.filter(|(_, line)| !line.trim_ascii().is_empty()) {
-        match serde_json::from_slice::<Line>(line) {
-            Ok(line) if line.entry.history_version == HISTORY_VERSION => valid.push(line),
-            Ok(Line { entry, .. }) => complaints.push(format!(
+        match serde_json::from_slice::<Run>(line) {
+            Ok(line) if line.entry.history_version == HISTORY_VERSION => {
+                let is_repeated = |known: &&mut Run| known.entry.run_id == line.entry.run_id;
+                match line.accepted.then(|| valid.iter_mut().find(is_repeated)).flatten() {
+                    Some(known) => known.accepted = true,
+                    None => valid.push(line),
+                }
+            }
+            Ok(Run { entry, .. }) => complaints.push(format!(
                 "{}:{}: history_version = {}: must be {HISTORY_VERSION}; skipped",
                 file.display(),
                 index + 1,
@@ -123,13 +153,20 @@ pub fn append_with_machine(
     entry: &Entry,
     environment: &Value,
 ) -> Result<bool, HistoryError> {
+    let machine_facts = machine::recorded(environment);
+    append_run(folder, Run { machine_facts, ..entry.clone().into() })
+}
+
+/// As [`append`]. Accepting a run that is there already repeats its line.
+pub(crate) fn append_run(folder: &Path, run: Run) -> Result<bool, HistoryError> {
     fs::create_dir_all(folder).map_err(failed("create", folder))?;
-    let file = path(folder, &entry.workload);
+    let file = path(folder, &run.entry.workload);
     let (mut lines, _) = read(&file)?;
-    if lines.iter().any(|known| known.entry.run_id == entry.run_id) {
+    let known = lines.iter().find(|known| known.entry.run_id == run.entry.run_id);
+    if known.is_some_and(|known| known.accepted || !run.accepted) {
         return Ok(false);
     }
-    lines.push(Line { entry: entry.clone(), machine_facts: machine::recorded(environment) });
+    lines.push(run);
     machines::unify(&mut lines);
     let json = serde_json::to_string(&lines.last())
         .map_err(|error| failed("serialise", &file)(io::Error::other(error)))?;

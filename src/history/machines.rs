@@ -7,59 +7,58 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
-
+use crate::compare::cluster::Cluster;
 use crate::measure::machine::{
     DEVICE_NAME, FORMERLY_UNKNOWN, Facts, MEMORY, UNKNOWN, device_kind, differences,
 };
 
 use super::entry::Entry;
+use super::run::{Run, is_same_cluster};
 
 const PAGE_BYTES: usize = 4096;
 /// How far the memory size of another boot is searched for, in each direction.
 const MEMORY_DRIFT_BYTES: u64 = 16 << 20;
 const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 
-/// One line of a history file.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Line {
-    #[serde(flatten)]
-    pub(super) entry: Entry,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) machine_facts: Facts,
-}
-
-/// Gives each entry the [`Entry::machine`] of the first line from the same machine.
-pub(super) fn unify(lines: &mut [Line]) {
-    let index_of = machine_by_digest(lines);
-    let indices: Vec<Option<usize>> =
-        lines.iter().map(|line| index_of.get(line.entry.machine.as_str()).copied()).collect();
+/// Gives each entry the [`Entry::machine`] of the first line from the same machine and cluster.
+pub(super) fn unify(lines: &mut [Run]) {
+    let indices = machine_of_each(lines);
     let mut first: BTreeMap<usize, String> = BTreeMap::new();
-    for (Line { entry, .. }, index) in lines.iter_mut().zip(indices) {
+    for (Run { entry, .. }, index) in lines.iter_mut().zip(indices) {
         let Some(index) = index else { continue };
+        // Two clusters can have one description.
+        while !first.contains_key(&index) && first.values().any(|taken| *taken == entry.machine) {
+            entry.machine = format!("{:016x}", fnv1a(FNV_OFFSET_BASIS, &entry.machine));
+        }
         let digest = first.entry(index).or_insert_with(|| entry.machine.clone());
         entry.machine.clone_from(digest);
     }
 }
 
 /// Numbers the machines whose facts are known.
-fn machine_by_digest(lines: &[Line]) -> BTreeMap<&str, usize> {
-    let (described, bare): (Vec<&Line>, Vec<&Line>) =
+fn machine_of_each(lines: &[Run]) -> Vec<Option<usize>> {
+    let (described, bare): (Vec<&Run>, Vec<&Run>) =
         lines.iter().partition(|line| !line.machine_facts.is_empty());
     // Digests by the machine's name, until a machine claims them.
     let mut unclaimed: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for Line { entry, .. } in bare {
+    for Run { entry, .. } in bare {
         unclaimed.entry(&entry.machine_name).or_default().insert(&entry.machine);
     }
-    let mut machines: Vec<&Facts> = Vec::new();
+    let mut machines: Vec<(&Facts, Option<&Cluster>)> = Vec::new();
+    let mut of_described = Vec::new();
     let mut index_of: BTreeMap<&str, usize> = BTreeMap::new();
     let mut searched = BTreeSet::new();
-    for Line { entry, machine_facts: facts } in described {
-        let known = machines.iter().position(|known| differences(known, facts).next().is_none());
+    for Run { entry, machine_facts: facts, cluster, .. } in described {
+        let known = machines.iter().position(|(known, its_cluster)| {
+            differences(known, facts).next().is_none()
+                && is_same_cluster(*its_cluster, cluster.as_ref())
+        });
         let index = known.unwrap_or_else(|| {
-            machines.push(facts);
+            machines.push((facts, None));
             machines.len() - 1
         });
+        machines[index].1 = cluster.as_ref().or(machines[index].1);
+        of_described.push(index);
         index_of.entry(&entry.machine).or_insert(index);
         for (name, digests) in &mut unclaimed {
             digests.retain(|digest| !index_of.contains_key(digest));
@@ -81,7 +80,12 @@ fn machine_by_digest(lines: &[Line]) -> BTreeMap<&str, usize> {
             }
         }
     }
-    index_of
+    let mut of_described = of_described.into_iter();
+    let index = |line: &Run| match line.machine_facts.is_empty() {
+        true => index_of.get(line.entry.machine.as_str()).copied(),
+        false => of_described.next(),
+    };
+    lines.iter().map(index).collect()
 }
 
 /// What an earlier release may have recorded on the machine of `entry`, if it called it `name`.

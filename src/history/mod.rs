@@ -1,18 +1,25 @@
-//! Many runs of one workload over time: the append-only history, where its level changed, and its
-//! figures in the formats of others.
+//! Many runs of one workload over time: the append-only history, its change points, a gate against
+//! it, and exports.
 //!
 //! Reading order: [`entry`] (what is kept of a run), [`file`](mod@file) (one line of JSON a run),
-//! [`changes`] (where a series changed its level), [`series`] (a history as series), [`text`] and
-//! [`page`] (for people), [`export`] (for other tools). Reads no result folder and starts no run.
+//! [`series`] (a history as series), [`changes`] (steps and drifts), `gate` and `level` (a new run
+//! against the accepted level), [`text`], [`page`] and [`export`] (output). Reads no result folder
+//! and starts no run.
 
 pub mod changes;
 pub mod entry;
+mod environment;
 pub mod export;
 pub mod file;
+pub(crate) mod gate;
+mod level;
 mod machines;
 pub mod page;
+pub(crate) mod run;
+mod segments;
 pub mod series;
 pub mod text;
+pub(crate) mod trend;
 
 #[cfg(test)]
 mod tests;

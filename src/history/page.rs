@@ -2,14 +2,26 @@
 
 use std::fmt::Write as _;
 
+use crate::report::html::chart::LinearScale;
+use crate::report::numbers;
+
 use super::series::{Point, Series};
 use super::text;
+use super::trend::Trend;
 
 const WIDTH: f64 = 640.0;
-const HEIGHT: f64 = 150.0;
-/// Room for the labels of the axis on the left, and around the chart.
-const LEFT: f64 = 88.0;
+/// Of the plot; the labels of the runs are below it.
+const HEIGHT: f64 = 180.0;
+const LABELS_HEIGHT: f64 = 34.0;
+/// Space for the labels on the left, and around the plot.
+const LEFT: f64 = 72.0;
 const MARGIN: f64 = 12.0;
+/// Most runs that are labelled with date and commit.
+const LABELS_MAX: usize = 4;
+
+const LEGEND: &str = "<p class=\"note\">Dots: runs, with 95 % confidence intervals. Orange: fitted \
+    level or drift. Dashed: a step, shaded over the runs where it may lie. Solid vertical line: a \
+    change of environment or method. Hover for details.</p>\n";
 
 const STYLE: &str = "
 :root { color-scheme: light dark; --ink: #1b1b1b; --paper: #fff; --soft: #767676; --line: #2459a8;
@@ -20,16 +32,22 @@ body { font: 16px/1.5 system-ui, sans-serif; color: var(--ink); background: var(
   max-width: 44rem; margin: 0 auto; padding: 1rem; }
 h1, h2, h3 { line-height: 1.2; } h3 { margin: 1rem 0 0; font-size: 1rem; }
 svg { width: 100%; height: auto; display: block; }
-svg text { font: 15px system-ui, sans-serif; fill: var(--soft); }
+svg text { font: 13px system-ui, sans-serif; fill: var(--soft); }
 .axis { stroke: var(--soft); stroke-width: 0.5; } .range { stroke: var(--line); opacity: 0.35; }
 circle { fill: var(--line); } .level { stroke: var(--level); stroke-width: 2; fill: none; }
 .step { stroke: var(--soft); stroke-dasharray: 3 3; }
+.span { fill: var(--soft); opacity: 0.2; } .mark { stroke: var(--ink); stroke-width: 2; }
 .worse { color: var(--worse); } .better { color: var(--better); } .note { color: var(--soft); }
 ul { padding-left: 1.2rem; }
 ";
 
 /// The page.
 pub fn render(workload: &str, series: &[Series]) -> String {
+    render_trends(workload, &Vec::from_iter(series.iter().cloned().map(Trend::from)))
+}
+
+/// As [`render`], with drifts and changes of environment.
+pub(crate) fn render_trends(workload: &str, trends: &[Trend]) -> String {
     let name = escaped(workload);
     let mut page = format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
@@ -37,10 +55,11 @@ pub fn render(workload: &str, series: &[Series]) -> String {
          <title>{name} over time</title>\n<style>{STYLE}</style>\n</head>\n<body>\n\
          <h1>{name} over time</h1>\n"
     );
-    page.push_str(&summary(series));
+    page.push_str(&summary(trends));
+    page.push_str(LEGEND);
     let mut cell = String::new();
-    for one in series {
-        let heading = format!("{} · {}", one.cell, one.machine_name);
+    for one in trends {
+        let heading = format!("{} · {}", one.series.cell, one.series.machine_name);
         if heading != cell {
             let _ = writeln!(page, "<h2>{}</h2>", escaped(&heading));
             cell = heading;
@@ -51,45 +70,49 @@ pub fn render(workload: &str, series: &[Series]) -> String {
     page
 }
 
-fn summary(series: &[Series]) -> String {
+fn summary(trends: &[Trend]) -> String {
     let mut items = String::new();
-    for one in series {
-        for step in &one.steps {
-            let class = if step.is_worse { "worse" } else { "better" };
-            let text = format!("{}, {}: {}", one.cell, one.figure, text::described(one, step));
+    for trend in trends {
+        for (is_worse, words) in text::findings(trend) {
+            let class = if is_worse { "worse" } else { "better" };
+            let text = format!("{}, {}: {words}", trend.series.cell, trend.series.figure);
             let _ = writeln!(items, "<li class=\"{class}\">{}</li>", escaped(&text));
         }
     }
-    match items.is_empty() {
-        true => "<p>No change of level was found.</p>\n".to_owned(),
-        false => format!("<p>Changes of level:</p>\n<ul>\n{items}</ul>\n"),
+    let lead = if items.is_empty() { "No step or drift was found." } else { "Steps and drifts:" };
+    for words in text::marks(trends) {
+        let _ = writeln!(items, "<li>{}</li>", escaped(&words));
     }
+    format!("<p>{lead}</p>\n<ul>\n{items}</ul>\n")
 }
 
-fn section(series: &Series) -> String {
+fn section(trend: &Trend) -> String {
+    let series = &trend.series;
+    let unit = if series.bigger_is_better { ", records/s" } else { "" };
     let note = match series.is_long_enough() {
         true => String::new(),
         false => format!(
-            " <span class=\"note\">({} runs: too few to look for changes)</span>",
+            " <span class=\"note\">({} runs: too few to detect changes)</span>",
             series.points.len()
         ),
     };
-    format!("<h3>{}{note}</h3>\n{}", escaped(&series.figure), chart(series))
+    format!("<h3>{}{unit}{note}</h3>\n{}", escaped(&series.figure), chart(trend))
 }
 
 /// From value and index to the chart's coordinates. The vertical axis starts at zero: half the
 /// latency is half the height.
 struct Scale {
-    top: f64,
+    values: LinearScale,
     step: f64,
 }
 
 impl Scale {
     fn of(series: &Series) -> Scale {
         let values = series.points.iter().map(|point| point.value);
-        let top = 1.1 * values.fold(f64::MIN_POSITIVE, f64::max);
         let gaps = series.points.len().saturating_sub(1).max(1) as f64;
-        Scale { top, step: (WIDTH - LEFT - MARGIN) / gaps }
+        // From 6 on, ticks are whole numbers.
+        let high = (1.1 * values.fold(0.0, f64::max)).max(6.0);
+        Scale { values: LinearScale { high }, step: (WIDTH - LEFT - MARGIN) / gaps }
     }
 
     fn x(&self, index: usize) -> f64 {
@@ -97,43 +120,31 @@ impl Scale {
     }
 
     fn y(&self, value: f64) -> f64 {
-        let share = (value / self.top).min(1.0);
-        MARGIN + (1.0 - share) * (HEIGHT - 2.0 * MARGIN)
+        MARGIN + (1.0 - self.values.share(value)) * (HEIGHT - 2.0 * MARGIN)
     }
 }
 
-fn chart(series: &Series) -> String {
+fn chart(trend: &Trend) -> String {
+    let series = &trend.series;
     let scale = Scale::of(series);
     let label = format!("{}, {}: {} runs", series.cell, series.figure, series.points.len());
     let mut svg = format!(
-        "<svg viewBox=\"0 0 {WIDTH} {HEIGHT}\" role=\"img\" aria-label=\"{}\">\n",
+        "<svg viewBox=\"0 0 {WIDTH} {}\" role=\"img\" aria-label=\"{}\">\n",
+        HEIGHT + LABELS_HEIGHT,
         escaped(&label)
     );
-    for share in [0.0, 0.5, 1.0] {
-        let value = share * scale.top / 1.1;
-        let y = scale.y(value);
+    svg.push_str(&axes(series, &scale));
+    svg.push_str(&changes(trend, &scale));
+    for stretch in &trend.stretches {
         let _ = writeln!(
             svg,
-            "<line class=\"axis\" x1=\"{LEFT}\" x2=\"{WIDTH}\" y1=\"{y:.1}\" y2=\"{y:.1}\"/>\
-             <text x=\"0\" y=\"{:.1}\">{}</text>",
-            y + 5.0,
-            text::value(series, value)
+            "<line class=\"level\" x1=\"{:.1}\" x2=\"{:.1}\" y1=\"{:.1}\" y2=\"{:.1}\"/>",
+            scale.x(stretch.runs.start),
+            scale.x(stretch.runs.end - 1),
+            scale.y(stretch.ends.0),
+            scale.y(stretch.ends.1)
         );
     }
-    let steps = series.steps.iter().map(|step| (step.at, "step", text::described(series, step)));
-    let methods = series
-        .method_changes
-        .iter()
-        .map(|change| (change.at, "axis", text::method_change(series, change)));
-    for (at, class, words) in steps.chain(methods) {
-        let x = scale.x(at) - scale.step / 2.0;
-        let _ = writeln!(
-            svg,
-            "<line class=\"{class}\" x1=\"{x:.1}\" x2=\"{x:.1}\" y1=\"0\" y2=\"{HEIGHT}\"><title>{}</title></line>",
-            escaped(&words)
-        );
-    }
-    svg.push_str(&levels(series, &scale));
     for (index, point) in series.points.iter().enumerate() {
         svg.push_str(&dot(series, &scale, index, point));
     }
@@ -141,27 +152,72 @@ fn chart(series: &Series) -> String {
     svg
 }
 
-/// The medians between the changes.
-fn levels(series: &Series, scale: &Scale) -> String {
-    let methods = series.method_changes.iter().map(|change| change.at);
-    let mut ends: Vec<usize> = series.steps.iter().map(|step| step.at).chain(methods).collect();
-    if ends.is_empty() {
-        return String::new();
-    }
-    ends.sort_unstable();
-    let values: Vec<f64> = series.points.iter().map(|point| point.value).collect();
-    let mut from = 0;
+/// Round values on the left; dates and commits below.
+fn axes(series: &Series, scale: &Scale) -> String {
+    let label = |value: f64| match series.bigger_is_better {
+        true => numbers::count(value),
+        false => numbers::latency(value.round() as u64),
+    };
     let mut svg = String::new();
-    for until in ends.into_iter().chain([values.len()]) {
-        let level = super::changes::median(&values[from..until]);
-        let y = scale.y(level);
+    for tick in scale.values.x_ticks(label) {
+        let y = scale.y(tick.at * scale.values.high);
         let _ = writeln!(
             svg,
-            "<line class=\"level\" x1=\"{:.1}\" x2=\"{:.1}\" y1=\"{y:.1}\" y2=\"{y:.1}\"/>",
-            scale.x(from),
-            scale.x(until - 1)
+            "<line class=\"axis\" x1=\"{LEFT}\" x2=\"{WIDTH}\" y1=\"{y:.1}\" y2=\"{y:.1}\"/>\
+             <text x=\"0\" y=\"{:.1}\">{}</text>",
+            y + 4.0,
+            tick.label
         );
-        from = until;
+    }
+    let count = series.points.len().min(LABELS_MAX);
+    let last = series.points.len().saturating_sub(1);
+    for index in (0..count).map(|label| label * last / (count - 1).max(1)) {
+        let (point, x) = (&series.points[index], scale.x(index));
+        let anchor = if index > 0 && index == last { "end" } else { "middle" };
+        let _ = writeln!(
+            svg,
+            "<line class=\"axis\" x1=\"{x:.1}\" x2=\"{x:.1}\" y1=\"{}\" y2=\"{HEIGHT}\"/>",
+            HEIGHT - MARGIN
+        );
+        let rows = [(13.0, text::date(&point.started_at)), (29.0, text::commit(&point.commit))];
+        for (below, words) in rows {
+            let _ = writeln!(
+                svg,
+                "<text x=\"{x:.1}\" y=\"{}\" text-anchor=\"{anchor}\">{}</text>",
+                HEIGHT + below,
+                escaped(words)
+            );
+        }
+    }
+    svg
+}
+
+/// A vertical line before the first run of each step, method and environment.
+fn changes(trend: &Trend, scale: &Scale) -> String {
+    let series = &trend.series;
+    let before = |at: usize| scale.x(at) - scale.step / 2.0;
+    let mut svg = String::new();
+    for range in trend.step_ranges.iter().filter(|range| range.earliest < range.latest) {
+        let (x, until) = (before(range.earliest), before(range.latest));
+        let _ = writeln!(
+            svg,
+            "<rect class=\"span\" x=\"{x:.1}\" width=\"{:.1}\" height=\"{HEIGHT}\"/>",
+            until - x
+        );
+    }
+    let steps = series.steps.iter().zip(&trend.step_ranges);
+    let steps = steps.map(|(step, range)| (step.at, "step", text::ranged(series, step, range)));
+    let methods = series.method_changes.iter();
+    let methods = methods.map(|it| (it.at, "mark", text::method_change(series, it)));
+    let environments = trend.environment_changes.iter();
+    let environments = environments.map(|it| (it.at, "mark", text::environment(series, it)));
+    for (at, class, words) in steps.chain(methods).chain(environments) {
+        let x = before(at);
+        let _ = writeln!(
+            svg,
+            "<line class=\"{class}\" x1=\"{x:.1}\" x2=\"{x:.1}\" y1=\"0\" y2=\"{HEIGHT}\"><title>{}</title></line>",
+            escaped(&words)
+        );
     }
     svg
 }

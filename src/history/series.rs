@@ -4,8 +4,10 @@ use serde::Serialize;
 
 use crate::compare::method;
 
-use super::changes::{self, Change, RUNS_MIN};
+use super::changes::RUNS_MIN;
 use super::entry::{Entry, Figure};
+use super::run::Run;
+use super::{environment, trend};
 
 /// Figures that are followed over time. Deeper percentiles of a short run say more about its noise
 /// than about its level; every export has them all.
@@ -22,7 +24,7 @@ pub struct Point {
     pub version: String,
     /// The figure.
     pub value: f64,
-    /// What it may really be.
+    /// Its 95 % confidence interval.
     pub interval: Option<(f64, f64)>,
 }
 
@@ -90,43 +92,29 @@ impl Series {
     pub fn is_long_enough(&self) -> bool {
         self.points.len() >= RUNS_MIN
     }
-
-    fn find_steps(&mut self, same_within: f64, seed: u64) {
-        let values: Vec<f64> = self.points.iter().map(|point| point.value).collect();
-        let step = |change: Change| Step {
-            at: change.at,
-            last_before: self.points[change.at - 1].commit.clone(),
-            first_after: self.points[change.at].commit.clone(),
-            before: change.before,
-            after: change.after,
-            ratio: change.ratio(),
-            probability: change.probability,
-            is_worse: (change.ratio() > 1.0) != self.bigger_is_better,
-        };
-        let mut steps = Vec::new();
-        let mut from = 0;
-        for until in self.method_changes.iter().map(|change| change.at).chain([values.len()]) {
-            let found = changes::find(&values[from..until], same_within, seed);
-            steps.extend(
-                found.into_iter().map(|change| step(Change { at: from + change.at, ..change })),
-            );
-            from = until;
-        }
-        self.steps = steps;
-    }
 }
 
-/// The followed series of `entries`, in the order in which they first appear, with their changes.
-pub fn of(entries: &[Entry], same_within: f64, seed: u64) -> Vec<Series> {
-    let mut all: Vec<Series> = Vec::new();
+/// The followed series of `entries`, in the order in which they first appear, with their steps. The
+/// search is deterministic and ignores the seed.
+pub fn of(entries: &[Entry], same_within: f64, _seed: u64) -> Vec<Series> {
+    let runs = Vec::from_iter(entries.iter().cloned().map(Run::from));
+    trend::of(&runs, same_within).into_iter().map(|trend| trend.series).collect()
+}
+
+/// The followed series without their steps, each with the run behind every point.
+pub(super) fn collect(runs: &[Run]) -> Vec<(Series, Vec<&Run>)> {
+    let hosts = environment::hosts(runs);
+    let mut all: Vec<(Series, Vec<&Run>)> = Vec::new();
     // The latest of each series.
     let mut methods: Vec<&str> = Vec::new();
-    for entry in entries {
+    for run in runs {
+        let entry = &run.entry;
+        let machine = hosts.get(entry.machine.as_str()).copied().unwrap_or(&entry.machine);
         for cell in &entry.cells {
             let method = cell.method.as_deref().unwrap_or(method::original(&cell.name));
             for figure in cell.figures.iter().filter(|figure| is_followed(figure)) {
-                let is_it = |series: &Series| {
-                    series.machine == entry.machine
+                let is_it = |(series, _): &(Series, _)| {
+                    series.machine == machine
                         && series.cell == cell.name
                         && series.settings == cell.settings
                         && series.figure == figure.name
@@ -141,9 +129,9 @@ pub fn of(entries: &[Entry], same_within: f64, seed: u64) -> Vec<Series> {
                 let index = all.iter().position(is_it).unwrap_or(all.len());
                 if index == all.len() {
                     methods.push(method);
-                    all.push(Series {
-                        machine: entry.machine.clone(),
-                        machine_name: entry.machine_name.clone(),
+                    let series = Series {
+                        machine: machine.to_owned(),
+                        machine_name: String::new(),
                         cell: cell.name.clone(),
                         settings: cell.settings.clone(),
                         figure: figure.name.clone(),
@@ -152,10 +140,11 @@ pub fn of(entries: &[Entry], same_within: f64, seed: u64) -> Vec<Series> {
                         points: Vec::new(),
                         steps: Vec::new(),
                         method_changes: Vec::new(),
-                    });
+                    };
+                    all.push((series, Vec::new()));
                 }
-                let (series, before) =
-                    (&mut all[index], std::mem::replace(&mut methods[index], method));
+                let (series, sources) = &mut all[index];
+                let before = std::mem::replace(&mut methods[index], method);
                 if before != method {
                     series.method_changes.push(MethodChange {
                         at: series.points.len(),
@@ -163,12 +152,11 @@ pub fn of(entries: &[Entry], same_within: f64, seed: u64) -> Vec<Series> {
                         after: method.to_owned(),
                     });
                 }
+                series.machine_name = run.place();
                 series.points.push(point);
+                sources.push(run);
             }
         }
-    }
-    for series in &mut all {
-        series.find_steps(same_within, seed);
     }
     all
 }

@@ -1,7 +1,10 @@
+mod benchmark;
 mod changes;
 mod exports;
 mod files;
+mod gate;
 mod machines;
+mod trends;
 
 use crate::history::entry::{Entry, EntryCell, Figure, HISTORY_VERSION};
 

@@ -1,51 +1,107 @@
-//! A history for people, on the terminal.
+//! A history as text for the terminal.
+
+use std::collections::BTreeSet;
 
 use crate::report::numbers;
 
 use super::changes::RUNS_MIN;
 use super::series::{MethodChange, Series, Step};
+use super::trend::{Drift, EnvironmentChange, StepRange, Trend};
 
 /// Characters of a commit that are shown.
 const COMMIT_WIDTH: usize = 12;
 
 /// The series with their changes, lines ended with `\n`.
 pub fn render(workload: &str, series: &[Series]) -> String {
-    let runs = series.iter().map(|series| series.points.len()).max().unwrap_or(0);
-    let mut text = format!("{workload}: {} series, up to {runs} runs\n", series.len());
-    for series in series.iter().filter(|series| !series.steps.is_empty()) {
-        text.push_str(&format!("{}: {} ({})\n", series.cell, series.figure, series.machine_name));
-        for step in &series.steps {
-            text.push_str(&format!("  {}\n", described(series, step)));
-        }
+    render_trends(workload, &Vec::from_iter(series.iter().cloned().map(Trend::from)))
+}
+
+/// As [`render`], with drifts and changes of environment.
+pub(crate) fn render_trends(workload: &str, trends: &[Trend]) -> String {
+    let runs = trends.iter().map(|trend| trend.series.points.len()).max().unwrap_or(0);
+    let mut text = format!("{workload}: {} series, up to {runs} runs\n", trends.len());
+    for trend in trends.iter().filter(|trend| !trend.is_steady()) {
+        let Series { cell, figure, machine_name, .. } = &trend.series;
+        text.push_str(&format!("{cell}: {figure} ({machine_name})\n"));
+        text.extend(findings(trend).into_iter().map(|(_, words)| format!("  {words}\n")));
     }
-    let of_method = series.iter().flat_map(|series| {
-        series
-            .method_changes
-            .iter()
-            .map(|change| format!("{}: {}\n", series.cell, method_change(series, change)))
-    });
-    text.extend(of_method.collect::<std::collections::BTreeSet<_>>());
-    let steady = series.iter().filter(|series| series.is_long_enough() && series.steps.is_empty());
-    let short = series.iter().filter(|series| !series.is_long_enough()).count();
-    text.push_str(&format!("{} series without a change of level\n", steady.count()));
-    if short > 0 {
-        text.push_str(&format!(
-            "{short} series too short: a change is looked for from {RUNS_MIN} runs on\n"
-        ));
+    text.extend(marks(trends).into_iter().map(|words| words + "\n"));
+    let (long, short): (Vec<&Trend>, Vec<&Trend>) =
+        trends.iter().partition(|trend| trend.series.is_long_enough());
+    let steady = long.iter().filter(|trend| trend.is_steady()).count();
+    text.push_str(&format!("{steady} series without a step or drift\n"));
+    if !short.is_empty() {
+        let count = short.len();
+        text.push_str(&format!("{count} series too short: detection needs {RUNS_MIN} runs\n"));
     }
     text
 }
 
+/// Steps and drifts in order of time, each with whether it is for the worse.
+pub(super) fn findings(trend: &Trend) -> Vec<(bool, String)> {
+    let series = &trend.series;
+    let steps = series.steps.iter().zip(&trend.step_ranges);
+    let steps = steps.map(|(step, range)| (step.at, step.is_worse, ranged(series, step, range)));
+    let drifts = trend.drifts.iter().map(|it| (it.first, it.is_worse, drift(series, it)));
+    let of_environment = trend.environment_changes.iter().filter_map(|change| {
+        let step = change.step.as_ref()?;
+        let size = size(series, step.is_worse, step.before, step.after);
+        Some((step.at, step.is_worse, format!("{size}, at a {}", environment(series, change))))
+    });
+    let mut all = Vec::from_iter(steps.chain(of_environment).chain(drifts));
+    all.sort_by_key(|(at, ..)| *at);
+    all.into_iter().map(|(_, is_worse, words)| (is_worse, words)).collect()
+}
+
+/// Each change of method or environment once.
+pub(super) fn marks(trends: &[Trend]) -> BTreeSet<String> {
+    let mut marks = BTreeSet::new();
+    for Trend { series, environment_changes, .. } in trends {
+        let methods = series.method_changes.iter();
+        marks.extend(methods.map(|it| format!("{}: {}", series.cell, method_change(series, it))));
+        marks.extend(environment_changes.iter().map(|change| environment(series, change)));
+    }
+    marks
+}
+
 /// `worse by 15 %: 66.4 us -> 76.1 us, between 1f3a… and 9c2b…`
 pub fn described(series: &Series, step: &Step) -> String {
+    let size = size(series, step.is_worse, step.before, step.after);
+    format!("{size}, between {} and {}", commit(&step.last_before), commit(&step.first_after))
+}
+
+/// As [`described`], over all commits that may have caused the step.
+pub(super) fn ranged(series: &Series, step: &Step, range: &StepRange) -> String {
+    if range.earliest == range.latest {
+        return described(series, step);
+    }
     format!(
-        "{} by {:.0} %: {} -> {}, between {} and {}",
-        if step.is_worse { "worse" } else { "better" },
-        100.0 * (step.ratio - 1.0).abs(),
-        value(series, step.before),
-        value(series, step.after),
-        commit(&step.last_before),
+        "{}, between {} and {} ({} candidate runs, most likely {})",
+        size(series, step.is_worse, step.before, step.after),
+        commit(&range.last_before),
+        commit(&range.first_after),
+        range.latest - range.earliest + 1,
         commit(&step.first_after)
+    )
+}
+
+fn drift(series: &Series, drift: &Drift) -> String {
+    format!(
+        "drift, {} over {} runs from {} to {}",
+        size(series, drift.is_worse, drift.before, drift.after),
+        drift.last - drift.first + 1,
+        date(&series.points[drift.first].started_at),
+        date(&series.points[drift.last].started_at)
+    )
+}
+
+fn size(series: &Series, is_worse: bool, before: f64, after: f64) -> String {
+    format!(
+        "{} by {:.0} %: {} -> {}",
+        if is_worse { "worse" } else { "better" },
+        100.0 * (after / before - 1.0).abs(),
+        value(series, before),
+        value(series, after)
     )
 }
 
@@ -53,6 +109,12 @@ pub fn described(series: &Series, step: &Step) -> String {
 pub(super) fn method_change(series: &Series, change: &MethodChange) -> String {
     let first = commit(&series.points[change.at].commit);
     format!("change of method ({} -> {}) at {first}", change.before, change.after)
+}
+
+/// `change of environment (kernel.release 6.1 -> 6.12) on 2026-03-01`
+pub(super) fn environment(series: &Series, change: &EnvironmentChange) -> String {
+    let day = date(&series.points[change.at].started_at);
+    format!("change of environment ({}) on {day}", change.what)
 }
 
 /// A figure of `series` with its unit.
@@ -63,4 +125,9 @@ pub fn value(series: &Series, value: f64) -> String {
 /// A commit, short.
 pub fn commit(commit: &str) -> &str {
     commit.char_indices().nth(COMMIT_WIDTH).map_or(commit, |(end, _)| &commit[..end])
+}
+
+/// The day of an RFC 3339 time.
+pub(super) fn date(time: &str) -> &str {
+    time.split_once('T').map_or(time, |(day, _)| day)
 }

@@ -29,6 +29,7 @@ mod evidence;
 mod faulted;
 pub mod floors;
 mod group_run;
+mod identity;
 mod idle;
 mod injector;
 mod isr_events;

@@ -26,6 +26,7 @@ use super::deployment::Deployment;
 pub use super::deprecated::preflight;
 use super::devices;
 use super::floors::RunFloors;
+use super::identity;
 use super::member_hosts::MemberHostError;
 use super::objects::RunObjects;
 use super::progress::Progress;
@@ -124,12 +125,14 @@ pub(crate) fn run_with_topics(
         clocks: BothClocks::read(),
     };
     let mut book = Book::new(workload);
+    let mut cluster = None;
     let (environment, floors) = match &settings.subject {
         Subject::Embedded(premises) => on_premises(settings, premises, stop, progress, &mut book)?,
         Subject::External(bootstrap, access) => {
             subject::check_external(workload, &bootstrap.to_string())?;
             let external = subject::ask((*bootstrap, access), workload, &settings.run_id, topics)?;
             subject::check_factors(workload, &external)?;
+            cluster = Some(identity::of(*bootstrap, access)?);
             subject::left_out(&external).iter().for_each(|words| progress.note(words));
             book.power_loss_doubt =
                 Some("the cluster's flushes cannot be counted from here".to_owned());
@@ -141,7 +144,11 @@ pub(crate) fn run_with_topics(
             (environment, RunFloors::default())
         }
     };
-    Ok(book.result(&origin, &environment, &floors, stop.load(Ordering::Relaxed)))
+    let mut result = book.result(&origin, &environment, &floors, stop.load(Ordering::Relaxed));
+    if let Some(cluster) = cluster {
+        result.environment["cluster"] = cluster;
+    }
+    Ok(result)
 }
 
 /// On this host: nodes, and this one too.

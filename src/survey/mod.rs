@@ -10,6 +10,7 @@ mod limit;
 pub(crate) mod plan;
 pub(crate) mod questions;
 pub(crate) mod render;
+mod results;
 pub(crate) mod run;
 pub(crate) mod schedule;
 pub(crate) mod stored;
@@ -17,3 +18,5 @@ mod summary;
 #[cfg(test)]
 mod tests;
 mod workloads;
+
+pub(crate) use self::results::latency_results;

@@ -102,10 +102,10 @@ fn a_gate_that_cannot_judge_fails_as_invalid() {
     once.cells[0].repeats.truncate(1);
     let once = files.store("once.json", &once);
     let (text, _) = status(&["gate", "--baseline", &once, &once], 3);
-    assert!(text.contains("one repeat tells nothing"), "{text}");
+    assert!(text.contains("cannot be estimated from one repeat"), "{text}");
     let (_, error) =
         status(&["gate", "--baseline", PACED, "fixtures/results/v1/interrupted.json"], 3);
-    assert!(error.contains("NEW cannot be judged by: it is partial"), "{error}");
+    assert!(error.contains("NEW is not a valid run: it is partial"), "{error}");
     let (_, error) = status(&["gate", "--max-regression", "10"], 2);
     assert!(error.contains("must be a percentage"), "{error}");
     status(&["gate"], 2);
@@ -202,6 +202,71 @@ fn a_trend_keeps_runs_and_writes_every_export() {
     assert_eq!(lines, 1, "one file a workload");
     status(&["trend", "--history", &files.path("none")], 2);
     status(&["trend", "--history", &history, "--export", "xml=x"], 2);
+}
+
+#[test]
+fn the_gate_judges_against_a_history_and_records_into_it() {
+    let files = Files::new();
+    let history = files.path("history");
+    let store = |name: &str, factor: f64| {
+        files.store(name, &RunResult { run_id: name.to_owned(), ..scaled(factor, 0.002) })
+    };
+    let gate = |new: &str, more: &[&str], expected| {
+        status(&[&["gate", "--history", &history, new], more].concat(), expected)
+    };
+    let (good, slow, again) = (store("good", 1.0), store("slow", 2.0), store("again", 2.0));
+    assert!(gate(&good, &[], 2).1.contains("--record creates it"));
+    assert!(gate(&good, &["--record"], 0).0.contains("gate: NOT COMPARED"));
+    gate(&slow, &["--record", "--commit=culprit"], 1);
+    assert!(gate(&again, &[], 1).0.contains("slow since culprit"));
+    let json: Value = serde_json::from_str(&gate(&again, &["--json"], 1).0).expect("JSON alone");
+    assert_eq!((&json["decision"], &json["runs"]), (&json!("regression"), &json!(2)));
+    gate(&slow, &["--accept"], 0);
+    assert!(gate(&again, &[], 0).0.ends_with("gate: PASS\n"));
+    status(&["gate", "--baseline", &good, &slow, "--accept"], 2);
+}
+
+#[test]
+fn a_trend_exports_the_named_run_although_a_later_one_is_recorded() {
+    let files = Files::new();
+    let (history, export) = (files.path("history"), files.path("export"));
+    for (name, day) in [("later", 2), ("mine", 1)] {
+        let (run_id, started_at) = (name.to_owned(), format!("2026-12-0{day}T00:00:00Z"));
+        let result = files.store(name, &RunResult { run_id, started_at, ..scaled(1.0, 0.002) });
+        let target = format!("--export=prometheus={export}");
+        status(&["trend", &result, "--history", &history, &target], 0);
+    }
+    assert!(fs::read_to_string(export).expect("written").contains("run_id=\"mine\""));
+}
+
+#[test]
+fn gate_and_trend_take_the_latency_results_of_a_survey() {
+    let files = Files::new();
+    let survey = |name: &str, factor: f64| {
+        let parts = ["survey-light", "survey-half", "survey-gate"];
+        for part in parts {
+            let mut result = scaled(if part == "survey-half" { factor } else { 1.0 }, 0.002);
+            (result.workload.name, result.run_id) = (part.to_owned(), format!("{name}-{part}"));
+            fs::create_dir_all(files.path(&format!("{name}/{part}"))).expect("writable");
+            files.store(&format!("{name}/{part}/result.json"), &result);
+        }
+        let plan = json!({"shards": 1, "driver_threads": 1, "pin": false, "slow_disk": false,
+            "cell_ms": 100});
+        let record = json!({"survey_version": 1, "started_at": "", "budget_s": 1, "plan": plan,
+            "devices": 1, "disk_bytes_per_s": [], "notes": [], "results": parts});
+        fs::write(files.path(&format!("{name}/survey.json")), record.to_string())
+            .expect("writable");
+        files.path(name)
+    };
+    let (base, slow, history) = (survey("base", 1.0), survey("slow", 2.0), files.path("history"));
+    assert!(status(&["gate", "--baseline", &base, &base], 0).0.ends_with("gate: PASS\n"));
+    assert!(status(&["trend", &base, "--history", &history], 0).0.starts_with("survey: "));
+    for baseline in [["--baseline", &base], ["--history", &history]] {
+        let (text, _) = status(&["gate", baseline[0], baseline[1], &slow], 1);
+        assert!(text.contains("REGRESSION   survey-half: "), "{text}");
+        assert!(text.contains("pass         survey-light: "), "{text}");
+        assert!(!text.contains("survey-gate"), "{text}");
+    }
 }
 
 fn results_below(folder: &Path) -> Vec<PathBuf> {

@@ -18,7 +18,7 @@ use crate::results::folder;
 use crate::results::measured::latency;
 use crate::results::schema::{self, Cell, ErrorCount, RunResult, Samples, Status};
 
-const LIMITS: Limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };
+pub(super) const LIMITS: Limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };
 
 /// A stored result, its cells' repeats replaced: each with 2000 samples spread around a level.
 pub(super) fn result(levels: &[f64]) -> RunResult {
@@ -51,7 +51,7 @@ fn options() -> Options {
     Options::everything(0.03, 1)
 }
 
-fn gate_options() -> Options {
+pub(super) fn gate_options() -> Options {
     Options {
         correction: Correction::Holm,
         endpoints: Endpoints::Main,
@@ -123,7 +123,7 @@ fn one_repeat_says_nothing_of_noise_and_says_so() {
     assert_eq!((p50.verdict, p50.ratio_low), (Verdict::TooNoisy, None));
     assert_eq!(
         p50.reason.as_deref(),
-        Some("one repeat tells nothing of the noise between repeats")
+        Some("noise cannot be estimated from one repeat; use five or more")
     );
 }
 
@@ -132,7 +132,7 @@ fn percentiles_beyond_the_sample_have_no_value_or_no_verdict() {
     let report = compare(&result(&STEADY), &result(&scaled(&STEADY, 2.0)), &options()).unwrap();
     let p999 = row(&report, "acknowledged p99.9");
     assert_eq!((p999.base, p999.verdict), (Some(p999.base.unwrap()), Verdict::TooNoisy));
-    assert!(p999.reason.as_deref().unwrap().contains("100000 are needed to judge by"), "{p999:?}");
+    assert!(p999.reason.as_deref().unwrap().contains("a verdict needs 100000"), "{p999:?}");
     let deeper = row(&report, "acknowledged p99.99");
     assert_eq!(
         (deeper.base, deeper.reason.as_deref()),

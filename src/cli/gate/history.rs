@@ -1,0 +1,70 @@
+//! `ackmark gate --history`: a result against the accepted level of its history.
+
+use std::path::Path;
+
+use clap::Args;
+
+use crate::compare::comparable::{Kind, SLOWDOWN_KEY};
+use crate::history::file;
+use crate::history::gate::{self, Options, Outcome};
+
+use super::super::exit::{Exit, Failure};
+use super::super::input::Input;
+use super::super::{compare, print, say};
+use super::GateArguments;
+
+/// Only with --history
+#[derive(Debug, Args)]
+#[group(id = "recording", conflicts_with_all = ["baseline", "against"])]
+#[command(next_help_heading = "With --history")]
+pub struct Arguments {
+    /// Add the result to the history, as `trend` does; a regression does not become the baseline
+    #[arg(long)]
+    record: bool,
+    /// Record the result as the new baseline, and pass
+    #[arg(long)]
+    accept: bool,
+    /// Commit to record; by default the one checked out in the current directory
+    #[arg(long, value_name = "COMMIT")]
+    commit: Option<String>,
+}
+
+pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Result<Exit, Failure> {
+    let Arguments { record, accept, commit } = &arguments.recording;
+    let (records, common) = (*record || *accept, &arguments.common);
+    if !records && !folder.is_dir() {
+        let folder = folder.display();
+        let message = format!("--history {folder}: no such directory; --record creates it");
+        return Err(Failure::unusable(message));
+    }
+    let mut input = Input::load(new)?;
+    for (_, result) in &mut input.results {
+        super::check_sound("NEW", result)?;
+        if !records && common.allow.contains(&Kind::Slowdown) {
+            result.workload.load.remove(SLOWDOWN_KEY);
+        }
+    }
+    let mut run = input.run(commit.as_deref(), &common.allow)?;
+    run.accepted = *accept;
+    let (earlier, complaints) =
+        file::runs_before(folder, &mut run).map_err(|error| Failure::usage(&error))?;
+    complaints.iter().for_each(|complaint| say(&format!("ackmark: {complaint}")));
+    let options = Options {
+        limits: super::limits(arguments),
+        same_within: common.same_within,
+        percentiles: &arguments.percentiles,
+        allow: &common.allow,
+    };
+    let judgement = gate::judge(&earlier, &run, &options);
+    if records {
+        file::append_run(folder, run).map_err(|error| Failure::failed(&error))?;
+    }
+    match common.json {
+        true => compare::print_json(&judgement)?,
+        false => print(&judgement.text())?,
+    }
+    Ok(match judgement.decision {
+        Outcome::Judged(decision) => super::exit(arguments, decision),
+        Outcome::NotCompared | Outcome::Accepted => Exit::Done,
+    })
+}

@@ -1,0 +1,72 @@
+//! What `gate` and `trend` take as a result: one run, or the latency results of a survey.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::compare::comparable::Kind;
+use crate::history::run::Run;
+use crate::results::schema::RunResult;
+use crate::survey::{self, stored};
+
+use super::compare;
+use super::exit::Failure;
+
+/// Recorded without `--commit` outside a git checkout.
+const UNKNOWN_COMMIT: &str = "unknown";
+
+pub(super) struct Input {
+    /// At least one.
+    pub(super) results: Vec<(PathBuf, RunResult)>,
+    pub(super) is_survey: bool,
+}
+
+impl Input {
+    pub(super) fn load(path: &Path) -> Result<Input, Failure> {
+        let of_survey = survey::latency_results(path);
+        let is_survey = of_survey.is_some();
+        let paths = of_survey.unwrap_or_else(|| vec![path.to_owned()]);
+        if paths.is_empty() {
+            stored::Survey::load(path).map_err(|error| Failure::usage(&error))?;
+            return Err(no_results(path));
+        }
+        let results = paths.into_iter().map(|path| compare::load(&path).map(|it| (path, it)));
+        Ok(Input { results: results.collect::<Result<_, _>>()?, is_survey })
+    }
+
+    /// Its line in a history. `commit` defaults to the one checked out here.
+    pub(super) fn run(&self, commit: Option<&str>, allow: &[Kind]) -> Result<Run, Failure> {
+        let commit = commit.map_or_else(commit_here, str::to_owned);
+        let mut runs = Vec::new();
+        for (path, result) in &self.results {
+            let (path, build) = (path.display(), &result.tool.build);
+            if build != "release" && !allow.contains(&Kind::DebugBuild) {
+                return Err(Failure::unusable(format!(
+                    "{path}: measured by a {build} build, whose figures are not valid; use a release \
+                     build, or pass --allow debug-build"
+                )));
+            }
+            let run = Run::new(result, &commit);
+            runs.push(run.map_err(|error| Failure::invalid(format!("{path}: {error}")))?);
+        }
+        let run = if self.is_survey { Run::joined(stored::NAME, runs) } else { runs.pop() };
+        Ok(run.expect("an input has a result"))
+    }
+}
+
+fn no_results(survey: &Path) -> Failure {
+    let survey = survey.display();
+    Failure::unusable(format!(
+        "{survey}: the survey has no latency results; repeat it without --only"
+    ))
+}
+
+/// The commit checked out here, `-dirty` if files differ from it.
+fn commit_here() -> String {
+    let output = Command::new("git")
+        .args(["describe", "--always", "--abbrev=40", "--dirty", "--exclude=*"])
+        .output();
+    let text = output.ok().filter(|output| output.status.success()).map(|output| output.stdout);
+    let text = text.and_then(|bytes| String::from_utf8(bytes).ok());
+    let text = text.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
+    text.unwrap_or_else(|| UNKNOWN_COMMIT.to_owned())
+}

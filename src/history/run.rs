@@ -1,0 +1,75 @@
+//! One line of a history file: an [`Entry`] and where it was measured.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::compare::blocks::complete_repeats;
+use crate::compare::cluster::Cluster;
+use crate::measure::machine::{self, Facts};
+use crate::results::schema::RunResult;
+
+use super::entry::{Entry, EntryError};
+
+/// Lines of earlier releases lack some or all of the fields after `entry`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Run {
+    #[serde(flatten)]
+    pub(crate) entry: Entry,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) machine_facts: Facts,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) cluster: Option<Cluster>,
+    /// The fewest repeats behind an interval.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) repeats: Option<usize>,
+    /// Whether the user accepted its figures as the new level.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) accepted: bool,
+}
+
+impl From<Entry> for Run {
+    fn from(entry: Entry) -> Run {
+        Run { entry, machine_facts: Facts::new(), cluster: None, repeats: None, accepted: false }
+    }
+}
+
+impl Run {
+    pub(crate) fn new(result: &RunResult, commit: &str) -> Result<Run, EntryError> {
+        let repeats = result.cells.iter().map(|cell| complete_repeats(cell).count());
+        Ok(Run {
+            machine_facts: machine::recorded(&result.environment),
+            cluster: Some(Cluster::of(result)),
+            repeats: repeats.filter(|count| *count > 1).min(),
+            ..Entry::new(result, commit)?.into()
+        })
+    }
+
+    /// The runs of several workloads as one run of `workload`; cell names say where they came from.
+    pub(crate) fn joined(workload: &str, runs: Vec<Run>) -> Option<Run> {
+        let mut joined = runs.first()?.clone();
+        joined.repeats = runs.iter().filter_map(|run| run.repeats).min();
+        workload.clone_into(&mut joined.entry.workload);
+        joined.entry.cells.clear();
+        for Run { entry, .. } in runs {
+            for mut cell in entry.cells {
+                cell.name = format!("{}: {}", entry.workload, cell.name);
+                joined.entry.cells.push(cell);
+            }
+        }
+        Some(joined)
+    }
+
+    /// The machine and, if it is external, the cluster.
+    pub(super) fn place(&self) -> String {
+        match self.cluster.as_ref().filter(|cluster| cluster.is_external()) {
+            Some(cluster) => format!("{}, driving {cluster}", self.entry.machine_name),
+            None => self.entry.machine_name.clone(),
+        }
+    }
+}
+
+/// An unknown cluster matches any.
+pub(super) fn is_same_cluster(one: Option<&Cluster>, other: Option<&Cluster>) -> bool {
+    one.zip(other).is_none_or(|(one, other)| one.is_same(other))
+}

@@ -1,0 +1,284 @@
+//! Splits a series of logarithms into constant and linear segments.
+//!
+//! 1. Spikes are replaced by the running median.
+//! 2. Optimal partitioning (Jackson et al. 2005) gives one candidate for each of several penalties.
+//! 3. The candidate with the lowest information criterion wins. The likelihood treats residuals as
+//!    AR(1), so correlated noise explains slow wandering more cheaply than steps do.
+//! 4. Neighbouring segments become a continuous ramp where that scores better, so that the start of
+//!    a drift is not taken for a step.
+
+use std::ops::Range;
+
+use super::changes::{SEGMENT_MIN, median};
+
+/// Fewest runs of a linear segment.
+const SLOPE_RUNS_MIN: usize = 12;
+/// Cost of a jump, of a bend without a jump and of a slope, in units of `ln(runs)`.
+const BOUNDARY_COST: f64 = 3.4;
+const BEND_COST: f64 = 1.4;
+const SLOPE_COST: f64 = 1.8;
+/// Most segments that one ramp replaces.
+const RAMP_SEGMENTS_MAX: usize = 4;
+/// Short series are charged as this many runs, because their noise is poorly known.
+const CHARGED_RUNS_MIN: usize = 60;
+/// Multiples of the penalty for independent noise.
+const PENALTIES: [f64; 7] = [0.5, 1.0, 2.0, 4.0, 10.0, 30.0, 200.0];
+/// Distance of a spike from the running median, in standard deviations.
+const SPIKE_DEVIATIONS: f64 = 3.5;
+const CORRELATION_MAX: f64 = 0.95;
+/// The histograms' resolution.
+const NOISE_MIN: f64 = 0.001;
+/// Partitioning is quadratic in the candidate boundaries; longer series use a selection.
+const BOUNDARIES_MAX: usize = 600;
+/// 95 % quantile of the likelihood ratio of a change point's position (Siegmund 1988).
+const POSITION_QUANTILE: f64 = 7.35;
+/// A normal distribution's standard deviation over its median absolute deviation.
+pub(super) const NORMAL_PER_MEDIAN_DEVIATION: f64 = 1.4826;
+
+/// A least-squares line through consecutive runs.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Segment {
+    pub(super) runs: Range<usize>,
+    mean: f64,
+    /// Per run; `None` for a constant level.
+    pub(super) slope: Option<f64>,
+    /// Whether it continues the previous segment without a jump.
+    pub(super) is_joined: bool,
+}
+
+impl Segment {
+    pub(super) fn at(&self, run: f64) -> f64 {
+        let centre = (self.runs.start + self.runs.end - 1) as f64 / 2.0;
+        self.mean + self.slope.unwrap_or(0.0) * (run - centre)
+    }
+
+    /// Variance of the fit at either end, in units of the noise's.
+    pub(super) fn end_variance(&self) -> f64 {
+        (if self.slope.is_some() { 4.0 } else { 1.0 }) / self.runs.len() as f64
+    }
+}
+
+/// The best segmentation of a series.
+pub(super) struct Fit {
+    /// In order; they cover the series.
+    pub(super) segments: Vec<Segment>,
+    /// Variance of the residuals, raised by their autocorrelation to that which governs a mean.
+    pub(super) variance: f64,
+    logs: Vec<f64>,
+}
+
+impl Fit {
+    /// `logs` has at least [`SEGMENT_MIN`] values.
+    pub(super) fn of(logs: &[f64]) -> Fit {
+        let differences = Vec::from_iter(logs.windows(2).map(|pair| (pair[1] - pair[0]).abs()));
+        let noise = NORMAL_PER_MEDIAN_DEVIATION * median(&differences) / 2_f64.sqrt();
+        let noise = noise.max(NOISE_MIN);
+        let logs = without_spikes(logs, noise);
+        let (sums, boundaries) = (Sums::of(&logs), boundaries(&logs));
+        let unit = (logs.len().max(CHARGED_RUNS_MIN) as f64).ln();
+        let whole = [false, true].map(|is_linear| vec![sums.segment(0..logs.len(), is_linear)]);
+        let split = PENALTIES.iter().flat_map(|factor| {
+            [false, true]
+                .map(|slopes| partition(&sums, &boundaries, factor * unit * noise * noise, slopes))
+        });
+        let allowed = if logs.len() < SLOPE_RUNS_MIN { 1 } else { 2 };
+        let scored = |segments: Vec<Segment>| {
+            let cost = |segment: &Segment| {
+                segment.slope.map_or(0.0, |_| SLOPE_COST)
+                    + if segment.is_joined { BEND_COST } else { BOUNDARY_COST }
+            };
+            let (innovation, _) = residual_noise(&logs, &segments);
+            let penalty = unit * segments.iter().map(cost).sum::<f64>();
+            (logs.len() as f64 * innovation.ln() + penalty, segments)
+        };
+        let lower = |a: &(f64, _), b: &(f64, _)| a.0.total_cmp(&b.0);
+        let candidates = whole.into_iter().take(allowed).chain(split);
+        let mut best = candidates.map(scored).min_by(lower).unwrap_or_default();
+        while let Some(better) = with_ramp(&best.1, &sums, &boundaries)
+            .into_iter()
+            .map(scored)
+            .min_by(lower)
+            .filter(|candidate| candidate.0 < best.0 - 1e-6)
+        {
+            best = better;
+        }
+        let (_, segments) = best;
+        let (innovation, correlation) = residual_noise(&logs, &segments);
+        let variance = innovation / (1.0 - correlation).powi(2);
+        Fit { segments, variance, logs }
+    }
+
+    /// The earliest and latest run at which `after` may begin, with 95 % confidence.
+    pub(super) fn position(&self, before: &Segment, after: &Segment) -> (usize, usize) {
+        let excess = |run: usize| {
+            let square = |segment: &Segment| (self.logs[run] - segment.at(run as f64)).powi(2);
+            square(after) - square(before)
+        };
+        let furthest = |runs: &mut dyn Iterator<Item = usize>, sign: f64| {
+            let costs = runs.scan(0.0, |cost, run| {
+                *cost += sign * excess(run);
+                Some(*cost)
+            });
+            let limit = POSITION_QUANTILE * self.variance;
+            costs.zip(1..).filter(|(cost, _)| *cost <= limit).last().map_or(0, |(_, moved)| moved)
+        };
+        let at = after.runs.start;
+        let earlier = furthest(&mut (before.runs.start + 1..at).rev(), 1.0);
+        let later = furthest(&mut (at..after.runs.end - 1), -1.0);
+        (at - earlier, at + later)
+    }
+}
+
+/// The window is as wide as possible without erasing a level of [`SEGMENT_MIN`] runs.
+fn without_spikes(logs: &[f64], noise: f64) -> Vec<f64> {
+    let width = (2 * SEGMENT_MIN - 1).min(logs.len());
+    let cleaned = |(run, log): (usize, &f64)| {
+        let start = run.saturating_sub(width / 2).min(logs.len() - width);
+        let middle = median(&logs[start..start + width]);
+        if (log - middle).abs() > SPIKE_DEVIATIONS * noise { middle } else { *log }
+    };
+    logs.iter().enumerate().map(cleaned).collect()
+}
+
+/// Candidate boundaries with both ends: all runs, or a grid and the runs of the sharpest contrast.
+fn boundaries(logs: &[f64]) -> Vec<usize> {
+    if logs.len() <= BOUNDARIES_MAX {
+        return (0..=logs.len()).collect();
+    }
+    let contrast = |at: usize| {
+        let sum = |runs: Range<usize>| logs[runs].iter().sum::<f64>();
+        (sum(at..at + SEGMENT_MIN) - sum(at - SEGMENT_MIN..at)).abs()
+    };
+    let mut chosen = Vec::from_iter(SEGMENT_MIN..=logs.len() - SEGMENT_MIN);
+    chosen.sort_by(|a, b| contrast(*b).total_cmp(&contrast(*a)));
+    chosen.truncate(BOUNDARIES_MAX / 2);
+    chosen.extend((0..logs.len()).step_by(2 * logs.len() / BOUNDARIES_MAX).chain([logs.len()]));
+    chosen.sort_unstable();
+    chosen.dedup();
+    chosen
+}
+
+/// Prefix sums of `y` and `run * y`, from which any segment is fitted in constant time.
+struct Sums(Vec<(f64, f64)>);
+
+impl Sums {
+    fn of(logs: &[f64]) -> Sums {
+        let mut sums = vec![(0.0, 0.0)];
+        for (run, log) in logs.iter().enumerate() {
+            let (plain, weighted) = sums[run];
+            sums.push((plain + log, weighted + run as f64 * log));
+        }
+        Sums(sums)
+    }
+
+    /// Mean, slope, and the sum of squares that each of them explains.
+    fn line(&self, start: usize, end: usize) -> [f64; 4] {
+        let count = (end - start) as f64;
+        let sum = self.0[end].0 - self.0[start].0;
+        let moment = self.0[end].1 - self.0[start].1 - sum * (start + end - 1) as f64 / 2.0;
+        let slope = moment / (count * (count * count - 1.0) / 12.0);
+        [sum / count, slope, sum * sum / count, slope * moment]
+    }
+
+    fn segment(&self, runs: Range<usize>, is_linear: bool) -> Segment {
+        let [mean, slope, ..] = self.line(runs.start, runs.end);
+        Segment { runs, mean, slope: is_linear.then_some(slope), is_joined: false }
+    }
+
+    /// The best fit of `runs` by a level, a slope and another level, without jumps. Either level may
+    /// be absent.
+    fn ramp(&self, runs: Range<usize>, boundaries: &[usize]) -> Option<Vec<Segment>> {
+        let Range { start, end } = runs;
+        let is_inside = |at: &usize| (start + SEGMENT_MIN..=end - SEGMENT_MIN).contains(at);
+        let inside = boundaries.iter().copied().filter(is_inside);
+        let bends = Vec::from_iter([start].into_iter().chain(inside).chain([end]));
+        let (count, total) = ((end - start) as f64, self.0[end].0 - self.0[start].0);
+        // A regression on x, which rises from 0 at `from` to 1 at `until`.
+        let fit = |from: usize, until: usize| {
+            let (length, after) = ((until - from) as f64, (end - until) as f64);
+            let [mean, slope, ..] = self.line(from, until);
+            let spread = (length * length - 1.0) / 12.0;
+            let x = length / 2.0 + after;
+            let xx = length / 4.0 + spread / length + after - x * x / count;
+            let xy = mean * length / 2.0 + slope * spread + self.0[end].0 - self.0[until].0;
+            let rise = (xy - x * total / count) / xx;
+            (rise * rise * xx, from, until, (total - rise * x) / count, rise)
+        };
+        let fits = bends.iter().flat_map(|&from| {
+            let ends = bends.iter().filter(move |until| from + SLOPE_RUNS_MIN <= **until);
+            ends.map(move |&until| fit(from, until))
+        });
+        let (_, from, until, low, rise) = fits.max_by(|a, b| a.0.total_cmp(&b.0))?;
+        let parts = [
+            (start..from, low, None),
+            (from..until, low + rise / 2.0, Some(rise / (until - from) as f64)),
+            (until..end, low + rise, None),
+        ];
+        let segment = |(runs, mean, slope): (Range<usize>, f64, Option<f64>)| {
+            let is_joined = runs.start > start;
+            (!runs.is_empty()).then_some(Segment { runs, mean, slope, is_joined })
+        };
+        Some(parts.into_iter().filter_map(segment).collect())
+    }
+}
+
+/// Minimises the residual sum of squares plus `unit` times the cost of boundaries and slopes.
+fn partition(sums: &Sums, boundaries: &[usize], unit: f64, slopes: bool) -> Vec<Segment> {
+    // For each boundary: the lowest cost up to it, and the start and kind of the last segment.
+    let mut best = vec![(0.0, 0, false)];
+    for &end in &boundaries[1..] {
+        let mut lowest = (f64::INFINITY, 0, false);
+        for (from, &start) in boundaries.iter().enumerate() {
+            if start + SEGMENT_MIN > end {
+                break;
+            }
+            let [.., by_mean, by_slope] = sums.line(start, end);
+            let gain = by_slope - SLOPE_COST * unit;
+            let is_linear = slopes && gain > 0.0 && end - start >= SLOPE_RUNS_MIN;
+            let explained = if is_linear { by_mean + gain } else { by_mean };
+            let cost = best[from].0 + BOUNDARY_COST * unit - explained;
+            if cost < lowest.0 {
+                lowest = (cost, from, is_linear);
+            }
+        }
+        best.push(lowest);
+    }
+    let (mut segments, mut until) = (Vec::new(), boundaries.len() - 1);
+    while until > 0 {
+        let (_, from, is_linear) = best[until];
+        segments.push(sums.segment(boundaries[from]..boundaries[until], is_linear));
+        until = from;
+    }
+    segments.reverse();
+    segments
+}
+
+/// Each way to replace some neighbours by a ramp that leaves earlier ramps whole.
+fn with_ramp(segments: &[Segment], sums: &Sums, boundaries: &[usize]) -> Vec<Vec<Segment>> {
+    let mut candidates = Vec::new();
+    for first in 0..segments.len() {
+        for end in first + 1..=segments.len().min(first + RAMP_SEGMENTS_MAX) {
+            if segments[first..].iter().take(end - first + 1).any(|segment| segment.is_joined) {
+                break;
+            }
+            let ramp =
+                sums.ramp(segments[first].runs.start..segments[end - 1].runs.end, boundaries);
+            let replaced =
+                |ramp: Vec<Segment>| [&segments[..first], &ramp[..], &segments[end..]].concat();
+            candidates.extend(ramp.map(replaced));
+        }
+    }
+    candidates
+}
+
+/// Innovation variance and lag-one autocorrelation of the residuals.
+fn residual_noise(logs: &[f64], segments: &[Segment]) -> (f64, f64) {
+    let residuals = Vec::from_iter(segments.iter().flat_map(|segment| {
+        segment.runs.clone().map(move |run| logs[run] - segment.at(run as f64))
+    }));
+    let count = logs.len() as f64;
+    let squares = residuals.iter().map(|it| it * it).sum::<f64>().max(count * NOISE_MIN.powi(2));
+    let products: f64 = residuals.windows(2).map(|pair| pair[0] * pair[1]).sum();
+    let correlation = (products / squares).clamp(0.0, CORRELATION_MAX);
+    (squares / count * (1.0 - correlation * correlation), correlation)
+}

@@ -1,0 +1,123 @@
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+
+use super::benchmark::noise;
+use super::entry;
+use crate::compare::gate::Decision::{self, Inconclusive, Pass, Regression};
+use crate::compare::gate::Limits;
+use crate::history::gate::{Judgement, Options, Outcome, judge};
+use crate::history::level::{Level, Rules, Sample};
+use crate::history::run::Run;
+use crate::measure::histogram::PERCENTILES;
+
+fn judged(history: &[Run], run: &Run) -> Judgement {
+    let limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };
+    let percentiles = &[&PERCENTILES[0], &PERCENTILES[3]];
+    judge(history, run, &Options { limits, same_within: 0.03, percentiles, allow: &[] })
+}
+
+fn run(index: usize, p50_us: f64) -> Run {
+    let mut entry = entry(index, p50_us);
+    entry.cells[0].figures.iter_mut().for_each(|figure| figure.interval = None);
+    entry.into()
+}
+
+fn steady(runs: usize) -> Vec<Run> {
+    (0..runs).map(|index| run(index, 100.0 + (index % 3) as f64)).collect()
+}
+
+/// Judges and records one job after the other.
+fn jobs(history: &mut Vec<Run>, levels: &[f64]) -> Vec<Decision> {
+    let job = |level: &f64| {
+        let run = run(history.len(), *level);
+        let Outcome::Judged(decision) = judged(history, &run).decision else { panic!("{level}") };
+        history.push(run);
+        decision
+    };
+    levels.iter().map(job).collect()
+}
+
+#[test]
+fn a_regression_fails_until_it_is_fixed() {
+    let mut history = steady(10);
+    assert_eq!(jobs(&mut history, &[125.0; 40]), [Regression; 40]);
+    assert_eq!(jobs(&mut history, &[101.0, 125.0, 100.0]), [Pass, Regression, Pass]);
+    assert_eq!(jobs(&mut steady(1), &[200.0; 5]), [Regression; 5]);
+}
+
+#[test]
+fn an_accepted_regression_is_the_new_level() {
+    let mut history = steady(10);
+    jobs(&mut history, &[150.0, 151.0]);
+    let accepted = Run { accepted: true, ..run(12, 150.0) };
+    assert_eq!(judged(&history, &accepted).decision, Outcome::Accepted);
+    history.push(accepted);
+    assert_eq!(jobs(&mut history, &[151.0, 200.0, 150.0]), [Pass, Regression, Pass]);
+}
+
+#[test]
+fn a_lasting_improvement_moves_the_level_and_one_fast_run_does_not() {
+    assert_eq!(jobs(&mut steady(20), &[50.0; 4]), [Pass; 4]);
+    assert_eq!(jobs(&mut steady(20), &[50.0, 50.0, 50.0, 50.0, 100.0])[4], Regression);
+    assert_ne!(jobs(&mut steady(20), &[50.0, 100.0])[1], Regression);
+}
+
+#[test]
+fn a_change_within_the_noise_of_the_history_is_inconclusive() {
+    let mut history = Vec::from_iter((0..20).map(|at| run(at, [100.0, 125.0, 80.0][at % 3])));
+    assert_eq!(
+        jobs(&mut history, &[125.0, 100.0, 300.0]),
+        [Inconclusive, Inconclusive, Regression]
+    );
+}
+
+#[test]
+fn a_missing_cell_or_figure_is_named_and_prevents_a_pass() {
+    let mut history = steady(10);
+    let mut without_p99 = run(10, 100.0);
+    without_p99.entry.cells[0].figures.remove(1);
+    let judgement = judged(&history, &without_p99);
+    assert_eq!(judgement.decision, Outcome::Judged(Inconclusive));
+    assert_eq!(judgement.figures[1].judged.decision, Decision::NotJudged);
+
+    let mut cell = history[9].entry.cells[0].clone();
+    cell.name = "second".to_owned();
+    history[9].entry.cells.push(cell);
+    let text = judged(&history, &run(10, 100.0)).text();
+    assert!(text.contains("not judged   second") && text.contains("INCONCLUSIVE"), "{text}");
+}
+
+#[test]
+fn another_machine_or_setting_is_not_compared() {
+    let (mut elsewhere, mut changed) = (run(10, 200.0), run(10, 200.0));
+    elsewhere.entry.machine = "other".to_owned();
+    changed.entry.cells[0].settings = "other".to_owned();
+    for run in [elsewhere, changed] {
+        assert_eq!(judged(&steady(10), &run).decision, Outcome::NotCompared);
+    }
+}
+
+/// Of 30 unchanged jobs and then a slowed one with its rerun, in each of 100 histories.
+#[test]
+fn noise_rarely_fails_a_job_and_a_slowdown_of_a_quarter_fails_twice() {
+    let mut random = ChaCha8Rng::seed_from_u64(1);
+    let commits = Vec::from_iter((0..32).map(|job: usize| job.to_string()));
+    for (deviation, false_max, caught_min) in [(0.03, 5, 97), (0.15, 100, 0)] {
+        let (mut false_alarms, mut caught) = (0, 0);
+        for _ in 0..100 {
+            let mut noise = noise(deviation, 0.0, &mut random);
+            let rules = Rules { allowed: 1.1_f64.ln(), assumed_noise: 0.05, significance: 0.0025 };
+            let mut level = Level::new(rules);
+            let failed = Vec::from_iter(commits.iter().enumerate().map(|(job, commit)| {
+                let cost = noise() + if job < 30 { 0.0 } else { 1.25_f64.ln() };
+                let sample = Sample { cost, error: Some(deviation / 3.0), commit };
+                let decision = level.assess(&sample).map(|it| it.decision);
+                level.add(sample, false);
+                decision == Some(Regression)
+            }));
+            false_alarms += failed[..30].iter().filter(|failed| **failed).count();
+            caught += usize::from(failed[30] && failed[31]);
+        }
+        assert!(false_alarms <= false_max && caught >= caught_min, "{false_alarms}, {caught}");
+    }
+}

@@ -1,0 +1,22 @@
+//! The results of a survey that `gate` and `trend` follow.
+
+use std::path::{Path, PathBuf};
+
+use super::stored::{Record, is_survey};
+use super::workloads::Part;
+
+/// The folders of a survey's latency results or, if `--only` left those out, of all its results.
+/// `None` if `folder` is not a survey; empty if the survey cannot be read.
+pub(crate) fn latency_results(folder: &Path) -> Option<Vec<PathBuf>> {
+    if !is_survey(folder) {
+        return None;
+    }
+    let base = if folder.is_dir() { folder } else { folder.parent()? };
+    let names = Record::load(folder).map(|record| record.results).unwrap_or_default();
+    let is_latency = |name: &String| {
+        name.split('/').any(|part| [Part::Light.name(), Part::Half.name()].contains(&part))
+    };
+    let has_latency = names.iter().any(is_latency);
+    let chosen = names.iter().filter(|name| !has_latency || is_latency(name));
+    Some(chosen.map(|name| base.join(name)).collect())
+}
