@@ -15,10 +15,10 @@ inputs:
     description: HOST:PORT of a running Kafka cluster to measure instead of starting brokers
     default: ""
   program:
-    description: An installed ackmark; without it the action's version is built with cargo
+    description: An ackmark executable or the archive of `make dist`; without it the action's version is built with cargo
     default: ""
   against:
-    description: Another ackmark build to run alternately with, instead of using the stored baseline
+    description: Another ackmark build to run alternately with, instead of judging against the history
     default: ""
   gate-flags:
     description: Flags for `ackmark gate`, separated by spaces, such as --max-regression 20%
@@ -27,15 +27,18 @@ inputs:
     description: Differences to accept, as for `ackmark gate --allow`
     default: ""
   history-branch:
-    description: Branch of `origin` for baselines, history and trend pages; created if missing
+    description: Branch of `origin` for the history and trend pages; created if missing
     default: ackmark-history
   record:
-    description: Whether the run joins the history and becomes the baseline (true, false, or auto for the default branch only)
+    description: Whether the run joins the history (true, false, or auto for pushed, scheduled and dispatched jobs of the default branch)
     default: auto
+  accept:
+    description: Pass, and make this run the new baseline if it is recorded (true or false)
+    default: "false"
 
 outputs:
   verdict:
-    description: no-regression, regression, inconclusive (fails only with --fail-on-inconclusive) or not-compared
+    description: no-regression, regression, inconclusive (fails only with --fail-on-inconclusive), accepted or not-compared
     value: ${{ steps.judge.outputs.verdict }}
   directory:
     description: Contains the result, report.html, trend.html and the exports
@@ -68,6 +71,7 @@ runs:
         BRANCH: ${{ inputs.history-branch }}
         AGAINST: ${{ inputs.against }}
         DATA: ${{ inputs.data }}
+        ACCEPT: ${{ inputs.accept }}
         GATE_FLAGS: ${{ inputs.gate-flags }}
         ALLOW: ${{ inputs.allow }}
     - id: record
@@ -78,6 +82,7 @@ runs:
         RESULT: ${{ steps.measure.outputs.result }}
         BRANCH: ${{ inputs.history-branch }}
         RECORD: ${{ inputs.record }}
+        ACCEPT: ${{ inputs.accept }}
         DEFAULT_BRANCH: ${{ github.event.repository.default_branch }}
         ALLOW: ${{ inputs.allow }}
     # Last, so that a regression is recorded too.

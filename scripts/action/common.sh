@@ -27,23 +27,36 @@ fetch_history() {
     mkdir "$WORK/history"
     tip=$(git ls-remote origin "refs/heads/$BRANCH")
     [[ $tip ]] || return 0
-    git fetch --quiet --no-tags origin "refs/heads/$BRANCH"
+    fetch_tip
     tip=$(git rev-parse FETCH_HEAD)
     history_git read-tree --reset -u "$tip"
     [[ $(history_git ls-files ':(glob)*.jsonl') ]] ||
         refuse "history-branch = $BRANCH: must be a new branch or contain an ackmark history"
 }
 
-# Prints the path of the baseline for RESULT, which may not exist yet. A workload has one for each
-# kind of machine, because hosted runners differ from job to job, and for each set of settings.
-baseline_path() {
-    local folder number=1 status
-    folder=$WORK/history/baselines/$(basename "$(dirname "$RESULT")")
-    while [[ -e $folder/$number.json.gz ]]; do
-        status=0
-        ackmark compare "$folder/$number.json.gz" "$RESULT" ${ALLOW:+--allow "$ALLOW"} &> "$WORK/compare.log" || status=$?
-        ((status == 4)) || grep -q '^ackmark: these cannot be compared' "$WORK/compare.log" || break
-        number=$((number + 1))
-    done
-    echo "$folder/$number.json.gz"
+# Fetches only the last commit of BRANCH, unless the checkout tracks it already. At exit the checkout
+# is again as shallow or complete as it was.
+fetch_tip() {
+    tracking=refs/remotes/origin/$BRANCH
+    if [[ -z ${shallow-} ]] && ! git show-ref --quiet --verify "$tracking"; then
+        shallow=$(git rev-parse --git-path shallow)
+        rm -f "$WORK/shallow"
+        [[ ! -e $shallow ]] || cp "$shallow" "$WORK/shallow"
+        trap 'git update-ref -d "$tracking"; rm -f "$shallow"
+              [[ ! -e $WORK/shallow ]] || cp "$WORK/shallow" "$shallow"' EXIT
+    fi
+    git fetch --quiet --no-tags --no-auto-gc --no-recurse-submodules ${shallow:+--depth=1} \
+        origin "refs/heads/$BRANCH"
+}
+
+# GITHUB_SHA, unless it is a commit id and the job checked out another.
+measured_commit() {
+    if [[ ! $GITHUB_SHA =~ ^[0-9a-f]{40,}$ ]] || ! git rev-parse --quiet --verify HEAD; then
+        echo "$GITHUB_SHA"
+    fi
+}
+
+accepts() {
+    [[ ${ACCEPT:-false} =~ ^(true|false)$ ]] || refuse "accept = $ACCEPT: must be true or false"
+    [[ ${ACCEPT-} == true ]]
 }

@@ -11,8 +11,14 @@ if [[ -z $PROGRAM ]]; then
     # Outside the checkout, whose toolchain file may name an older Rust.
     (cd "$WORK" && cargo install --locked --path "$GITHUB_ACTION_PATH" --root "$WORK")
     PROGRAM=$WORK/bin/ackmark
+elif [[ $PROGRAM == *.tar.gz ]]; then
+    mkdir "$WORK/dist"
+    if ! tar -xz --strip-components=1 -C "$WORK/dist" < "$PROGRAM" || [[ ! -x $WORK/dist/bin/ackmark ]]; then
+        refuse "program = $PROGRAM: must be an archive of 'make dist', with bin/ackmark in its top folder"
+    fi
+    PROGRAM=$WORK/dist/bin/ackmark
 fi
-path=$(type -P "$PROGRAM") || refuse "program = $PROGRAM: must be an executable"
+path=$(type -P "$PROGRAM") || refuse "program = $PROGRAM: must be an executable or a .tar.gz archive"
 ln -s "$(realpath "$path")" "$WORK/ackmark"
 ackmark --version
 echo "work=$WORK" >> "$GITHUB_OUTPUT"

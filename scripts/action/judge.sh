@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compares the run with its baseline, or two builds with each other, and writes the summary.
+# Judges the run against its history, or two builds against each other, and writes the summary.
 set -euo pipefail
 # shellcheck source=scripts/action/common.sh
 source "$(dirname "$0")/common.sh"
@@ -7,27 +7,27 @@ source "$(dirname "$0")/common.sh"
 read -ra flags <<< "${GATE_FLAGS//$'\n'/ }"
 [[ -z $ALLOW ]] || flags+=(--allow "$ALLOW")
 fetch_history
-baseline=$(baseline_path)
+if [[ $AGAINST ]]; then
+    flags+=("$WORK/out/workload.toml" --against "$AGAINST" --data "$DATA" --out "$WORK/out")
+else
+    flags+=("$RESULT" --history "$WORK/history" --commit "$(measured_commit)")
+    if accepts; then flags+=(--accept); fi
+fi
 log=$WORK/out/gate.txt
 status=0
-verdict=no-regression
-if [[ $AGAINST ]]; then
-    ackmark gate "$WORK/out/workload.toml" --against "$AGAINST" --data "$DATA" --out "$WORK/out" \
-        "${flags[@]}" &> "$log" || status=$?
-elif [[ -e $baseline ]]; then
-    ackmark gate --baseline "$baseline" "$RESULT" "${flags[@]}" &> "$log" || status=$?
-else
-    echo "Branch $BRANCH has no baseline for this workload on this kind of machine." > "$log"
-    verdict=not-compared
-fi
-case $status in
-0) if grep -q '^gate: INCONCLUSIVE' "$log"; then verdict=inconclusive; fi ;;
-1) verdict=regression ;;
-5) verdict=inconclusive ;;
+ackmark gate "${flags[@]}" &> "$log" || status=$?
+# The outcome is the last line of the text, and the top-level decision of --json.
+outcome=$(sed -nE 's/^(gate: |  "decision": ")//p' "$log")
+case $status:${outcome,,} in
+0:inconclusive* | 5:*) verdict=inconclusive ;;
+0:not?compared*) verdict=not-compared ;;
+0:accepted*) verdict=accepted ;;
+0:*) verdict=no-regression ;;
+1:*) verdict=regression ;;
 *) verdict=error ;;
 esac
 summarise "ackmark: ${verdict/-/ }" "$log"
 summarise "Measurements" "$WORK/out/report.txt"
 [[ $verdict != error ]] || exit "$status"
-[[ $verdict != not-compared ]] || echo "::warning::ackmark found no comparable baseline"
+[[ $verdict != not-compared ]] || echo "::warning::ackmark found no comparable run in $BRANCH"
 printf 'verdict=%s\nstatus=%s\n' "$verdict" "$status" >> "$GITHUB_OUTPUT"

@@ -4,40 +4,50 @@ set -euo pipefail
 # shellcheck source=scripts/action/common.sh
 source "$(dirname "$0")/common.sh"
 
+commit=$(measured_commit)
 case $RECORD in
 true | false) ;;
 auto)
     RECORD=false
-    # pull_request_target runs under the name of the base branch.
-    if [[ $GITHUB_REF == "refs/heads/$DEFAULT_BRANCH" && $GITHUB_EVENT_NAME != pull_request* ]]; then
-        RECORD=true
-    fi
+    # Other events, such as issue_comment and workflow_run, carry the default branch's name and
+    # commit even when they measure a pull request.
+    case $GITHUB_EVENT_NAME in
+    push | schedule | workflow_dispatch | repository_dispatch)
+        if [[ $GITHUB_REF == "refs/heads/$DEFAULT_BRANCH" && $commit == "$GITHUB_SHA" ]]; then
+            RECORD=true
+        fi
+        ;;
+    esac
+    [[ $RECORD == true ]] ||
+        echo "ackmark: not recorded, as this job may not measure $DEFAULT_BRANCH; 'record: true' records it"
     ;;
 *) refuse "record = $RECORD: must be auto, true or false" ;;
 esac
 
 name=$(basename "$(dirname "$RESULT")")
 out=$WORK/out
-# Another job may push first: start again from its commit.
-for _ in {1..10}; do
+run=("$RESULT" --history "$WORK/history" --commit "$commit" ${ALLOW:+--allow "$ALLOW"})
+# A push is rejected when another job wins the race. One job wins each time, and a matrix has at
+# most 256.
+for ((attempt = 1; attempt <= 300; attempt++)); do
     fetch_history
-    [[ $tip != "${rejected_on-none}" ]] || break
-    ackmark trend "$RESULT" --history "$WORK/history" --commit "$GITHUB_SHA" ${ALLOW:+--allow "$ALLOW"} \
-        --html "$out/trend.html" --export csv="$out/history.csv" \
+    [[ $tip != "${rejected_on-none}" ]] ||
+        refuse "cannot push to $BRANCH: grant the job 'contents: write', or set 'record: false'"
+    if accepts; then ackmark gate "${run[@]}" --accept > /dev/null; fi
+    ackmark trend "${run[@]}" --html "$out/trend.html" --export csv="$out/history.csv" \
         --export github-smaller="$out/latency.json" --export github-bigger="$out/rate.json" \
         --export bencher="$out/bencher.json" --export prometheus="$out/ackmark.prom"
     [[ $RECORD == true ]] || exit 0
 
-    baseline=$(baseline_path)
-    mkdir -p "$(dirname "$baseline")"
-    gzip < "$RESULT/result.json" > "$baseline"
     cp "$out/trend.html" "$WORK/history/$name.html"
     cp "$out/history.csv" "$WORK/history/$name.csv"
     history_git add --all --force
     tree=$(history_git write-tree)
-    commit=$(git -c user.name=ackmark -c user.email=ackmark@localhost \
-        commit-tree ${tip:+-p "$tip"} -m "Record $name at $GITHUB_SHA" "$tree")
-    if git push --quiet origin "$commit:refs/heads/$BRANCH"; then exit 0; fi
+    recorded=$(git -c user.name=ackmark -c user.email=ackmark@localhost \
+        commit-tree ${tip:+-p "$tip"} -m "Record $name at $commit" "$tree")
+    if git push --quiet origin "$recorded:refs/heads/$BRANCH"; then exit 0; fi
     rejected_on=$tip
+    # Spreads out the jobs that lost together.
+    sleep "0.$((RANDOM % 10))"
 done
-refuse "cannot push to $BRANCH: grant the job 'contents: write', or set 'record: false'"
+refuse "cannot push to $BRANCH: other jobs pushed first 300 times; give some another history-branch"

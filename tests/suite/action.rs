@@ -64,7 +64,8 @@ impl Repository {
 
     /// A job whose measurement is `result`.
     fn replay(&self, event: &str, result: &RunResult, inputs: &[(&str, &str)]) -> Job {
-        let program = replaying(self.0.path(), result);
+        let result = RunResult { run_id: uuid::Uuid::new_v4().to_string(), ..result.clone() };
+        let program = replaying(self.0.path(), &result);
         self.run(event, &[&[("program", program.to_str().unwrap())], inputs].concat())
     }
 
@@ -124,7 +125,7 @@ fn the_first_job_creates_a_branch_of_results_only_and_leaves_the_checkout_alone(
     assert!(job.summary.starts_with("### ackmark: not compared\n"), "{job:?}");
     assert!(job.summary.contains("page-cache"), "{job:?}");
     let files = repository.sh("git -C ../origin ls-tree -r --name-only ackmark-history");
-    assert_eq!(files, "baselines/gate/1.json.gz\ngate.csv\ngate.html\ngate.jsonl");
+    assert_eq!(files, "gate.csv\ngate.html\ngate.jsonl");
     assert_eq!(repository.commits(), "1");
     assert_eq!(repository.sh("git status --porcelain; git log --format=%s"), "first");
     let job =
@@ -133,7 +134,7 @@ fn the_first_job_creates_a_branch_of_results_only_and_leaves_the_checkout_alone(
 }
 
 #[test]
-fn a_run_is_judged_by_the_last_recorded_one_of_its_machine() {
+fn a_regression_fails_on_its_machine_until_it_is_accepted() {
     let repository = Repository::new();
     let (base, mut slow) = (scaled(1.0, 0.002), scaled(1.5, 0.002));
     let mut elsewhere = slow.clone();
@@ -143,14 +144,38 @@ fn a_run_is_judged_by_the_last_recorded_one_of_its_machine() {
     repository.replay("pull_request", &scaled(1.0, 0.2), &[]).ends(0, "inconclusive");
     repository.replay("pull_request_target", &slow, &[]).ends(1, "regression");
     repository.replay("push", &slow, &[("gate-flags", "--max-regression lots")]).ends(2, "");
+    repository.replay("workflow_run", &slow, &[]).ends(1, "regression");
+    repository.replay("push", &slow, &[("accept", "yes")]).ends(2, "");
     assert_eq!(repository.commits(), "2");
     repository.replay("push", &slow, &[]).ends(1, "regression");
+    repository.replay("push", &slow, &[]).ends(1, "regression");
+    repository.replay("workflow_dispatch", &slow, &[("accept", "true")]).ends(0, "accepted");
     repository.replay("pull_request", &slow, &[]).ends(0, "no-regression");
     slow.workload.cluster.insert("brokers".to_owned(), 5.into());
     repository.replay("push", &slow, &[]).ends(0, "not-compared");
-    assert_eq!(repository.commits(), "4");
+    assert_eq!(repository.commits(), "6");
     // Jobs with different settings keep separate baselines.
     repository.replay("pull_request", &scaled(2.5, 0.002), &[]).ends(1, "regression");
+}
+
+#[test]
+fn a_job_fetches_only_the_last_commit_and_takes_an_archive() {
+    let (repository, result) = (Repository::new(), scaled(1.0, 0.002));
+    repository.replay("push", &result, &[]).ends(0, "not-compared");
+    repository.replay("push", &result, &[]).ends(0, "no-regression");
+    let first = repository.sh("git -C ../origin rev-parse ackmark-history~");
+    repository.sh("git update-ref -d refs/remotes/origin/ackmark-history
+        git reflog expire --expire=now --all; git gc -q --prune=now
+        mkdir -p ../ackmark-1/bin; cp ../replay ../ackmark-1/bin/ackmark
+        tar -czf ../dist.tar.gz -C .. ackmark-1; tar -czf ../other.tar.gz source");
+    repository.run("push", &[("program", "../other.tar.gz")]).ends(2, "");
+    repository.run("push", &[("program", "../dist.tar.gz")]).ends(0, "no-regression");
+    assert_eq!(repository.commits(), "3");
+    assert_eq!(repository.sh(&format!("git cat-file -e {first} || echo absent")), "absent");
+    assert_eq!(repository.sh("git rev-parse --is-shallow-repository"), "false");
+    let whole =
+        "git gc -q; git fetch -q; git fsck >&2; git rev-list --count origin/ackmark-history";
+    assert_eq!(repository.sh(whole), "3");
 }
 
 #[test]
