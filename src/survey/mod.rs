@@ -17,6 +17,7 @@ pub(crate) mod plan;
 mod pool;
 pub(crate) mod questions;
 pub(crate) mod render;
+mod results;
 pub(crate) mod run;
 pub(crate) mod schedule;
 mod slices;
@@ -25,3 +26,5 @@ pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
 pub(crate) mod workloads;
+
+pub(crate) use self::results::latency_results;
