@@ -1,13 +1,13 @@
-//! The result folder: its schema, how it is put together, written and read.
+//! The result format, and how results are built, stored and loaded. Start with
+//! [`schema::RunResult`].
 //!
-//! Reading order: [`schema`] (the only structs that are ever serialised; `docs/results.md` describes
-//! them for people), [`described`] (what was
-//! asked for), [`measured`] (live histograms of one cell's repeats → a [`schema::Cell`]),
-//! [`isr`] (what became of ISRs), [`group`] (what rebalances cost), [`traffic`] (bytes between zones),
-//! [`sweeps`] (cells as curves over their rate), [`knee`], [`folder`] (`results/<name>/<time>/`,
-//! written whole or not at all), [`packed`] (its file compressed, to be committed), [`percentiles`]
-//! (`.hgrm` files), [`omb`] (another benchmark's results), [`migration`] (older versions of the
-//! schema). Knows nothing of the live run.
+//! - [`schema`] has the serialised types, which `docs/results.md` describes; [`migration`] upgrades
+//!   older versions.
+//! - [`described`] records the workload, and [`measured`] turns histograms into a [`schema::Cell`].
+//!   [`isr`], [`group`] and [`traffic`] add ISR changes, rebalances and cross-zone bytes.
+//!   [`sweeps`] and [`knee`] relate cells by rate.
+//! - [`folder`] writes `results/NAME/TIME` atomically, and [`packed`] compresses it.
+//!   [`percentiles`] writes `.hgrm` files and [`omb`] the OpenMessaging Benchmark format.
 
 pub(crate) mod added_settings;
 pub mod clocks;
@@ -32,4 +32,5 @@ pub mod storage;
 pub mod sweeps;
 pub mod time;
 pub mod traffic;
+mod validity;
 mod warnings;

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 /// A room and the rooms it may import. Think hard before adding a word here.
-const IMPORTS: [(&str, &str); 28] = [
+const IMPORTS: [(&str, &str); 29] = [
     ("types", ""),
     ("record", "types"),
     ("protocol", "types"),
@@ -43,6 +43,7 @@ const IMPORTS: [(&str, &str); 28] = [
          faults system measure results",
     ),
     ("survey", "types measure config environment results report scenario"),
+    ("api", "types config results compare scenario system survey"),
     ("live", "types measure driver scenario"),
     (
         "cli",

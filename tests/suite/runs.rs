@@ -3,6 +3,7 @@
 //! All in page-cache mode, so that any temporary folder will do.
 
 mod devices;
+mod library;
 mod readers;
 mod storage;
 

@@ -1,0 +1,76 @@
+//! Loads workloads, and loads, stores and compares results.
+
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use super::Error;
+use crate::compare::comparable::{self, Kind};
+use crate::compare::method;
+use crate::compare::report::{self, Options, Report};
+use crate::config::workload::Workload;
+use crate::config::workload::input::Input;
+use crate::config::workload::overrides::Override;
+use crate::results::schema::RunResult;
+use crate::results::{folder, time};
+
+/// The defaults of `ackmark compare`.
+const SAME_WITHIN: f64 = 0.03;
+const SEED: u64 = 1;
+
+/// Loads a workload file or a shipped workload such as `"default"`, then applies `overrides` in
+/// order. Each is a `KEY=VALUE` as for `--set`, such as `"rate=1k/s,5k/s"`.
+///
+/// [`Workload::from_text`] parses a workload from a string.
+///
+/// # Errors
+/// If the workload cannot be read, or a key or value is not allowed.
+pub fn load_workload(name: impl AsRef<Path>, overrides: &[&str]) -> Result<Workload, Error> {
+    let parse = |text: &&str| {
+        text.parse::<Override>().map_err(|why| Error::new(format!("override {text:?}: {why}")))
+    };
+    let overrides = overrides.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+    let read = Input::open(name.as_ref()).and_then(|input| input.read(&overrides));
+    read.map(|(workload, _)| workload).map_err(Error::caused_by)
+}
+
+/// Loads a result of this or an earlier release from its folder or its `result.json`.
+///
+/// # Errors
+/// If the file is missing, damaged or from a newer release.
+pub fn load_result(path: impl AsRef<Path>) -> Result<RunResult, Error> {
+    folder::load(path.as_ref()).map_err(Error::caused_by)
+}
+
+/// Stores `result` in the new folder `OUT/NAME/TIME` and returns that folder.
+///
+/// # Errors
+/// If it cannot be written. No partial result is left behind.
+pub fn save_result(result: &RunResult, out: impl AsRef<Path>) -> Result<PathBuf, Error> {
+    let time = time::folder_name(SystemTime::now());
+    folder::write(out.as_ref(), &time, result).map_err(Error::caused_by)
+}
+
+/// Compares two results as `ackmark compare` does: the ratio of each percentile of each cell, with
+/// its 95 % confidence interval and a verdict. Changes within 3 % count as no change.
+///
+/// [`compare::report::compare`](crate::compare::report::compare) takes other thresholds.
+///
+/// # Errors
+/// If the results differ in a way that `allow` does not list, such as the machine or the workload,
+/// or if a histogram is damaged.
+pub fn compare_results(base: &RunResult, new: &RunResult, allow: &[Kind]) -> Result<Report, Error> {
+    let mut obstacles = comparable::obstacles(base, new);
+    let refused = obstacles.iter().filter(|obstacle| !allow.contains(&obstacle.kind));
+    let refused: Vec<String> = refused.map(ToString::to_string).collect();
+    if !refused.is_empty() {
+        return Err(Error::new(format!(
+            "the results are not comparable: {}; list the differences to accept in `allow`",
+            refused.join("; ")
+        )));
+    }
+    obstacles.extend(method::changes(base, new));
+    let options = Options::everything(SAME_WITHIN, SEED);
+    let mut report = report::compare(base, new, &options).map_err(Error::caused_by)?;
+    report.allowed = obstacles;
+    Ok(report)
+}

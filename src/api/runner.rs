@@ -1,0 +1,134 @@
+//! Runs a workload on a local cluster.
+
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use super::Error;
+use crate::config::workload::Workload;
+use crate::results::schema::RunResult;
+use crate::scenario::progress::Progress;
+use crate::scenario::run::{self, Settings};
+use crate::scenario::subject::{Premises, Subject};
+use crate::system::kafka::Jars;
+use crate::types::SystemKind;
+
+/// Runs workloads and surveys on a cluster that it starts on this machine.
+///
+/// Brokers and controllers are child processes of the `ackmark` executable. The load generator runs
+/// in the calling process, so build that with `--release` too. Calls block until the nodes have
+/// exited and their data is deleted. They print nothing and install no signal handler.
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Runner {
+    pub(super) executable: PathBuf,
+    /// Never empty.
+    pub(super) data_dirs: Vec<PathBuf>,
+    pub(super) stop: Arc<AtomicBool>,
+    floors: bool,
+    kafka: Option<PathBuf>,
+}
+
+impl Runner {
+    /// A runner whose nodes store their data below `data_dir`, on the disk to measure.
+    ///
+    /// `executable` is the `ackmark` program of the same version as this library. A bare name is
+    /// looked up in `PATH`.
+    pub fn new(executable: impl Into<PathBuf>, data_dir: impl Into<PathBuf>) -> Runner {
+        Runner {
+            executable: executable.into(),
+            data_dirs: vec![data_dir.into()],
+            stop: Arc::default(),
+            floors: true,
+            kafka: None,
+        }
+    }
+
+    /// Adds a data directory, like a repeated `--data`. Brokers take the directories in turn; one
+    /// more than there are brokers holds the controller.
+    pub fn add_data_dir(mut self, data_dir: impl Into<PathBuf>) -> Runner {
+        self.data_dirs.push(data_dir.into());
+        self
+    }
+
+    /// Whether [`Runner::run`] also measures the latency floors (disk and network alone). The
+    /// default is `true`.
+    pub fn floors(mut self, floors: bool) -> Runner {
+        self.floors = floors;
+        self
+    }
+
+    /// The directory of Apache Kafka's jars, for workloads with `system = "kafka"`.
+    pub fn kafka(mut self, jars: impl Into<PathBuf>) -> Runner {
+        self.kafka = Some(jars.into());
+        self
+    }
+
+    /// Setting `stop` from another thread ends a run early. It returns what it has measured.
+    pub fn stop_flag(mut self, stop: Arc<AtomicBool>) -> Runner {
+        self.stop = stop;
+        self
+    }
+
+    /// Measures every cell of `workload`, as `ackmark run` does, without storing the result.
+    ///
+    /// A failure after the first cell yields a partial result, not an error. Check
+    /// [`RunResult::is_valid`] and [`RunResult::violations`] before using its figures.
+    ///
+    /// # Errors
+    /// If nothing was measured: the executable, a data directory or io_uring is unusable, or the
+    /// first cluster failed.
+    pub fn run(&self, workload: &Workload) -> Result<RunResult, Error> {
+        let origin = self.origin()?;
+        let mut workload = workload.clone();
+        workload.cluster.more_data_dirs = self.data_dirs[1..].to_vec();
+        let subject = Subject::Embedded(Premises {
+            data_dir: self.data_dirs[0].clone(),
+            executable: self.executable.clone(),
+            floors: self.floors,
+            metrics: None,
+            kafka: self.jars(&workload)?,
+            hosts: None,
+        });
+        let settings = Settings { workload, subject, run_id: uuid::Uuid::new_v4().to_string() };
+        // Without a receiver, progress updates are dropped.
+        let (updates, _) = crossbeam::channel::unbounded();
+        let mut result = run::run(&settings, &self.stop, &mut Progress::new(updates, false))
+            .map_err(Error::caused_by)?;
+        result.warnings.push(origin);
+        Ok(result)
+    }
+
+    /// Checks the executable and returns a warning that names its version, because a result's
+    /// `tool` describes only this library.
+    pub(super) fn origin(&self) -> Result<String, Error> {
+        let unusable = |problem: String| {
+            Error::new(format!(
+                "executable {}: {problem}; pass the path of the ackmark program to Runner::new",
+                self.executable.display()
+            ))
+        };
+        let output = Command::new(&self.executable).arg("--version").stdin(Stdio::null()).output();
+        let output = output.map_err(|error| unusable(format!("cannot run it: {error}")))?;
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        match stdout.lines().next() {
+            Some(version) if version.starts_with("ackmark ") => Ok(format!(
+                "run through the library: the load generator ran in the calling process, and the \
+                 nodes were {version}"
+            )),
+            _ => Err(unusable("its --version does not name ackmark".to_owned())),
+        }
+    }
+
+    fn jars(&self, workload: &Workload) -> Result<Option<Jars>, Error> {
+        if !workload.matrix.systems.contains(&SystemKind::Kafka) {
+            return Ok(None);
+        }
+        let directory = self.kafka.as_deref().ok_or_else(|| {
+            let name = &workload.name;
+            Error::new(format!("{name}: matrix.system = \"kafka\": needs Runner::kafka"))
+        })?;
+        Jars::find(directory).map(Some).map_err(Error::caused_by)
+    }
+}

@@ -1,0 +1,95 @@
+//! Runs a survey.
+
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime};
+
+use super::{Error, Runner};
+use crate::config::units::show_duration;
+use crate::results::schema::RunResult;
+use crate::results::time;
+use crate::survey::run::{self, Request};
+use crate::survey::schedule::Step;
+use crate::survey::stored::Survey;
+use crate::survey::{questions, render};
+
+const BUDGET: RangeInclusive<Duration> = Duration::from_secs(10)..=Duration::from_secs(7_200);
+/// Three brokers and a controller.
+const DATA_DIRS_MAX: usize = 4;
+
+/// What [`Runner::survey`] measured.
+#[derive(Debug)]
+pub struct SurveyResult {
+    survey: Survey,
+    /// Name and TOML of each workload.
+    workloads: Vec<(&'static str, String)>,
+    error: Option<Error>,
+}
+
+impl Runner {
+    /// Surveys this machine within `budget` (10 s to 2 h), as `ackmark survey` does, without
+    /// storing the results. It writes as fast as the disks allow for much of that time.
+    ///
+    /// # Errors
+    /// If `budget` is out of range, there are more than four data directories, or no measurement
+    /// was completed. For a later failure, see [`SurveyResult::error`].
+    pub fn survey(&self, budget: Duration) -> Result<SurveyResult, Error> {
+        let refused = |problem: &str| {
+            Error::new(format!("survey budget {}: {problem}", show_duration(budget)))
+        };
+        if !BUDGET.contains(&budget) {
+            return Err(refused("must be 10s to 2h"));
+        }
+        let count = self.data_dirs.len();
+        if count > DATA_DIRS_MAX {
+            let message = format!("{count} data directories: a survey takes 1 to {DATA_DIRS_MAX}");
+            return Err(Error::new(message));
+        }
+        let origin = self.origin()?;
+        let request = Request {
+            directories: self.data_dirs.clone(),
+            budget,
+            steps: Step::within(budget),
+            earlier: None,
+            executable: self.executable.clone(),
+        };
+        let outcome = run::run(&request, &self.stop, &|_| {}).map_err(Error::caused_by)?;
+        let (mut survey, error) = (outcome.survey, outcome.error.map(Error::caused_by));
+        if survey.results.is_empty() {
+            return Err(error.unwrap_or_else(|| match self.stop.load(Ordering::Relaxed) {
+                true => Error::new("stopped before the first measurement ended".to_owned()),
+                false => refused("too small for one measurement on this machine"),
+            }));
+        }
+        survey.results.iter_mut().for_each(|result| result.warnings.push(origin.clone()));
+        Ok(SurveyResult { survey, workloads: outcome.workloads, error })
+    }
+}
+
+impl SurveyResult {
+    /// The screen that `ackmark survey` prints.
+    pub fn summary(&self) -> String {
+        render::screen(&questions::answer(&self.survey))
+    }
+
+    /// One result per workload; never empty.
+    pub fn results(&self) -> &[RunResult] {
+        &self.survey.results
+    }
+
+    /// The failure that ended the survey early, if any.
+    pub fn error(&self) -> Option<&Error> {
+        self.error.as_ref()
+    }
+
+    /// Stores the results and the HTML page below `out`, and returns the folder `OUT/survey/TIME`.
+    ///
+    /// # Errors
+    /// If a file cannot be written.
+    pub fn save(&mut self, out: impl AsRef<Path>) -> Result<PathBuf, Error> {
+        let summary = questions::answer(&self.survey);
+        let time = time::folder_name(SystemTime::now());
+        self.survey.save(out.as_ref(), &time, &summary, &self.workloads).map_err(Error::caused_by)
+    }
+}

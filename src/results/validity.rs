@@ -1,0 +1,30 @@
+//! Whether a run's figures can be used and its data was intact.
+
+use super::schema::{Cell, RunResult, Status};
+
+impl RunResult {
+    /// Whether every cell ran to its end with samples, and no record failed unless the workload
+    /// injects faults. `ackmark run` exits with status 3 otherwise.
+    pub fn is_valid(&self) -> bool {
+        let is_sound = |cell: &Cell| {
+            let has_samples = cell.factors.acks == "0" || cell.latency.acknowledged.count > 0;
+            has_samples && (cell.errors.is_empty() || !self.workload.fault.is_empty())
+        };
+        self.status == Status::Complete && self.cells.iter().all(is_sound)
+    }
+
+    /// The broken guarantees that the checkers found, such as lost records, each with its cell and
+    /// repeat. `ackmark run` exits with status 6 if there are any.
+    pub fn violations(&self) -> Vec<String> {
+        let mut violations = Vec::new();
+        for cell in &self.cells {
+            for repeat in &cell.repeats {
+                let place = format!("{}, repeat {}", cell.name, repeat.repeat + 1);
+                let of_log = repeat.check.iter().flat_map(|check| &check.violations);
+                let of_group = repeat.group.iter().flat_map(|group| &group.violations);
+                violations.extend(of_log.chain(of_group).map(|text| format!("{place}: {text}")));
+            }
+        }
+        violations
+    }
+}
