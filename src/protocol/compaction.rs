@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::types::Offset;
 
-/// The window: at least this, and twice the live records, so that copies come to an end.
+/// The window is at least this and twice the live records, so that copying terminates.
 const WINDOW_BYTES_MIN: usize = 4 << 20;
 /// The log start moves in steps of this size.
 const STEP_BYTES: usize = 256 << 10;
-/// What a record takes beside key and value, at most.
+/// The maximum size of a record without its key and value.
 const FRAMING_BYTES_MAX: usize = 24;
 
 /// What to do about the records that have left the window.
@@ -22,7 +22,7 @@ pub(crate) enum Step<'a> {
     Copy(Vec<(&'a [u8], &'a [u8])>),
     /// No record before this offset is needed.
     DeleteBefore(Offset),
-    /// Nothing, until another append has ended.
+    /// Nothing, until another append completes.
     Wait,
 }
 
@@ -42,7 +42,7 @@ fn size(key: &[u8], value: &[u8]) -> usize {
 }
 
 impl Compaction {
-    /// Takes in a committed batch, in the order of the log. A record without a value deletes its key.
+    /// Records a committed batch, in log order. A record without a value is a tombstone.
     pub(crate) fn committed<'a>(
         &mut self,
         base_offset: Offset,
@@ -69,8 +69,8 @@ impl Compaction {
         }
     }
 
-    /// The next step. `appending` are the keys of appends that have not ended: a copy of one would
-    /// land behind its newer value. A copy has at most `bytes_max`, or one record.
+    /// The next step. `appending` are the keys of in-flight appends; a copy of one would overwrite
+    /// its newer value. A copy holds at most `bytes_max`, or one record.
     pub(crate) fn step<'k>(
         &mut self,
         appending: impl Iterator<Item = &'k [u8]>,

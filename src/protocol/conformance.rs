@@ -1,7 +1,7 @@
-//! The conformance vectors (`fixtures/vectors`) as JSON: reading, running and comparing them. What a
-//! vector means to a machine is said in that machine's tests.
+//! Loads, runs and checks the conformance vectors in `fixtures/vectors`. Each state machine's tests
+//! interpret them.
 //!
-//! Nothing a vector says is passed over: a field that is not understood fails the vector, by name.
+//! No field is skipped: an unknown one fails the vector.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -20,27 +20,27 @@ const REBALANCING: &str =
 const REMOTE_WAL: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/vectors/remote-wal.json"));
 
-/// Those of consumer groups.
+/// The consumer group vectors.
 fn rebalancing() -> Vec<Value> {
     serde_json::from_str(REBALANCING).expect("the vectors are JSON")
 }
 
-/// Those of the specification.
+/// The specification's vectors.
 pub(super) fn shared() -> Vec<Value> {
     serde_json::from_str(SHARED).expect("the vectors are JSON")
 }
 
-/// Those of this project, in the same format.
+/// This project's additional vectors, in the same format.
 pub(super) fn own() -> Vec<Value> {
     serde_json::from_str(OWN).expect("the vectors are JSON")
 }
 
-/// Runs every vector of `scope`, panics with all that failed, or if there is none.
+/// Runs every vector of `scope`. Panics with all failures, or if the scope has no vector.
 pub(super) fn check_scope(scope: &str, run: impl Fn(&Value) -> Result<(), String>) {
     check(scope, [shared(), own(), rebalancing()].concat().iter(), run);
 }
 
-/// As [`check_scope`], of the vectors of replication through an object store.
+/// As [`check_scope`], for the remote WAL vectors.
 pub(super) fn check_remote_wal(scope: &str, run: impl Fn(&Value) -> Result<(), String>) {
     let all: Vec<Value> = serde_json::from_str(REMOTE_WAL).expect("the vectors are JSON");
     check(scope, all.iter(), run);
@@ -68,7 +68,7 @@ fn said(panic: &dyn Any) -> String {
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic").to_owned()
 }
 
-/// Whose rules a vector asks for; `None` is both.
+/// The compatibility mode that a vector needs; `None` means both.
 pub(super) fn compat(vector: &Value) -> Option<Compat> {
     match vector["compat"].as_str() {
         Some("kip") => Some(Compat::Kip),
@@ -78,7 +78,7 @@ pub(super) fn compat(vector: &Value) -> Option<Compat> {
     }
 }
 
-/// What happens, in order.
+/// The vector's events, in order.
 pub(super) fn steps(vector: &Value) -> Vec<&Value> {
     match vector["event"]["steps"].as_array() {
         Some(steps) => {
@@ -104,7 +104,7 @@ pub(super) fn unknown_expectation(key: &str) -> ! {
     panic!("the test does not know the expectation {key}")
 }
 
-/// Compares the expected fields with what `actual` says of each.
+/// Compares each expected field with its `actual` value.
 pub(super) fn differences(
     expect: &Value,
     mut actual: impl FnMut(&str) -> Value,
@@ -119,7 +119,7 @@ pub(super) fn differences(
     if found.is_empty() { Ok(()) } else { Err(found.join("; ")) }
 }
 
-/// Members are sets, and no error is the error NONE; replicas alone have an order.
+/// Normalises a value: lists other than `replicas` are sets, and a null error is NONE.
 fn comparable(key: &str, value: Value) -> Value {
     match value {
         Value::Array(mut items) if key != "replicas" && !items.iter().any(Value::is_array) => {
@@ -131,7 +131,7 @@ fn comparable(key: &str, value: Value) -> Value {
     }
 }
 
-/// A whole number, if one is given.
+/// An optional integer.
 pub(super) fn int(value: &Value) -> Option<i64> {
     assert!(value.is_null() || value.is_i64(), "not a whole number: {value}");
     value.as_i64()
@@ -142,13 +142,13 @@ pub(super) fn int32(value: &Value) -> Option<i32> {
     int(value).map(|value| i32::try_from(value).expect("fits 32 bits"))
 }
 
-/// A list of whole numbers, if one is given.
+/// An optional list of integers.
 pub(super) fn list(value: &Value) -> Option<Vec<i32>> {
     assert!(value.is_null() || value.is_array(), "not a list: {value}");
     Some(value.as_array()?.iter().map(|item| int32(item).expect("a member")).collect())
 }
 
-/// Whether a switch is on; `default` if it is not given.
+/// A boolean with a default.
 pub(super) fn flag(value: &Value, default: bool) -> bool {
     assert!(value.is_null() || value.is_boolean(), "neither true nor false: {value}");
     value.as_bool().unwrap_or(default)

@@ -1,5 +1,7 @@
-//! Every rule, as pure state machines: inputs and time come in as arguments, outputs go out as
-//! values. No I/O, no clock, no randomness, no logging, no locks in this room.
+//! The replication, controller and group rules, as sans-IO state machines.
+//!
+//! Inputs and the time are arguments, and outputs are values. Nothing here does I/O, reads a clock,
+//! draws random numbers, logs or locks. Start with [`partition::Partition`].
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 

@@ -35,7 +35,7 @@ pub(crate) fn end_of_older(segments: &[Segment], limit_ms: u64, wall_ms: i64) ->
     older.last().map(|segment| segment.end_offset)
 }
 
-/// How far a log has got.
+/// The offsets that retention depends on.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Progress {
     /// The lower of high watermark and durable offset.
@@ -76,7 +76,7 @@ impl Schedule {
         self.check_at = self.has_limits().then_some(now);
     }
 
-    /// Without any, nothing is ever due.
+    /// Without a limit, no check is ever due.
     pub(crate) fn has_limits(&self) -> bool {
         let LogPolicy { retention_ms, retention_bytes, segment_ms, .. } = self.policy;
         retention_ms.or(retention_bytes).or(segment_ms).is_some()

@@ -1,7 +1,6 @@
-//! Whether a broker's last process stopped cleanly, from the markers it left, and which of its
-//! replicas are still as that stop left them.
+//! Detects a clean shutdown from its markers, and checks that each log is unchanged since.
 //!
-//! Source: spec/kip966.md 2.1 (B01-B04); the check of what lies on disk is this product's.
+//! Source: spec/kip966.md 2.1 (B01-B04). The check of the log files is ackmark's addition.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -17,22 +16,22 @@ pub struct LogDirectory {
     pub marker: Option<BrokerEpoch>,
 }
 
-/// The epoch of the life that ended cleanly; `None` unless every directory is online, has a marker,
-/// and all markers agree.
+/// The broker epoch of the last clean shutdown; `None` unless every directory is online and has a
+/// marker, and all markers agree.
 pub fn previous_broker_epoch(directories: &[LogDirectory]) -> Option<BrokerEpoch> {
     let first = directories.first()?.marker?;
     let agrees = |dir: &LogDirectory| dir.online && dir.marker == Some(first);
     directories.iter().all(agrees).then_some(first)
 }
 
-/// What a clean stop vouches for of one replica.
+/// A log's state as recorded at a clean shutdown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VouchedLog {
     /// Name of its directory.
     pub directory: String,
-    /// Whose it is.
+    /// Its partition.
     pub id: TopicPartition,
-    /// Where it ended.
+    /// Its log end offset.
     pub log_end_offset: Offset,
     /// The leader epoch of its last batch.
     pub last_epoch: Option<LeaderEpoch>,
@@ -45,52 +44,52 @@ pub struct VouchedLog {
 pub struct FoundLog {
     /// Name of its directory.
     pub directory: String,
-    /// Whose it says it is.
+    /// Its partition according to `partition.metadata`.
     pub id: Option<TopicPartition>,
     /// All its files.
     pub files: Vec<StoredFile>,
 }
 
-/// A log that is not as the clean stop left it.
+/// A log that has changed since the clean shutdown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
     /// Name of its directory.
     pub directory: String,
-    /// Whose it is; `None` if nothing tells.
+    /// Its partition, if known.
     pub id: Option<TopicPartition>,
-    /// Where it ended.
+    /// Its log end offset at the shutdown.
     pub log_end_offset: Option<Offset>,
-    /// What is wrong with it: the first that is.
+    /// The first problem found.
     pub problem: Problem,
 }
 
 /// What is wrong with a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
-    /// Its directory is not there.
+    /// Its directory is missing.
     NoDirectory,
-    /// Nobody vouches for it.
+    /// It did not exist at the shutdown.
     NotVouched,
-    /// It says to be another partition's.
+    /// Its `partition.metadata` names another topic.
     OtherPartition,
-    /// A file is not there.
+    /// This file is missing.
     Missing(String),
-    /// A file was not there at the stop.
+    /// This file did not exist at the shutdown.
     Extra(String),
-    /// A file has another length.
+    /// A file's length has changed.
     Length {
-        /// Which.
+        /// The file name.
         file: String,
-        /// At the stop, in bytes.
+        /// Bytes at the shutdown.
         expected: u64,
-        /// Now, in bytes.
+        /// Bytes now.
         found: u64,
     },
-    /// The last bytes of a file are others.
+    /// A file's last bytes have changed.
     Tail {
-        /// Which.
+        /// The file name.
         file: String,
-        /// CRC-32C at the stop.
+        /// CRC-32C at the shutdown.
         expected: u32,
         /// CRC-32C now.
         found: u32,
@@ -120,8 +119,7 @@ impl fmt::Display for Damage {
     }
 }
 
-/// All logs that are not as the clean stop left them: anything but the same files with the same
-/// lengths and the same ends.
+/// The logs whose set of files, file lengths or tail checksums differ from the clean shutdown.
 pub fn damages(vouched: &[VouchedLog], found: &[FoundLog]) -> Vec<Damage> {
     let known: BTreeSet<&str> = vouched.iter().map(|log| log.directory.as_str()).collect();
     let there: BTreeMap<&str, &FoundLog> =
@@ -164,8 +162,8 @@ fn problem_of(known: &VouchedLog, log: &FoundLog) -> Option<Problem> {
         .or_else(|| (log.id != Some(known.id)).then_some(Problem::OtherPartition))
 }
 
-/// What a broker registers with: the epoch of its last life as far as that can be trusted, and the
-/// replicas that are damaged. A damaged log of an unknown partition may be any: nothing is trusted.
+/// The previous broker epoch and the damaged replicas to register with. If a damaged log's
+/// partition is unknown, it could be any, so the shutdown counts as unclean.
 pub fn clean_registration(
     epoch: Option<BrokerEpoch>,
     damages: &[Damage],

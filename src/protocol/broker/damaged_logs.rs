@@ -1,4 +1,4 @@
-//! Logs in which a read found damage: when the controller is told, and when a log may be deleted
+//! Logs in which a read found damage: when to notify the controller, and when a log may be deleted
 //! and copied again from the leader.
 //!
 //! A damaged log still holds records that another replica may be unable to read. So it gives up

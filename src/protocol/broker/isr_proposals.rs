@@ -1,12 +1,12 @@
-//! The broker's queue of ISR proposals: one AlterPartition request in flight, everything else waits
-//! and goes out together with the next one. Either can be switched off, to see what it costs.
+//! The broker's AlterPartition queue. One request is in flight, and later proposals are batched
+//! into the next. Both behaviours can be disabled to measure their cost.
 //!
-//! What an answer means for a partition is the partition's business: it gets the proposal that was
-//! answered with it, and ignores the answer if it no longer waits for exactly that (KAFKA-12686).
+//! Each response goes to its partition together with the proposal, so that the partition can ignore
+//! one that is no longer pending (KAFKA-12686).
 //!
-//! A request that was in flight when its connection closed may still reach the controller, even
-//! after its retry was refused with INELIGIBLE_REPLICA. The leader must not take that refusal for
-//! "nothing was applied": the proposal is withdrawn instead, which ends its partition epoch.
+//! A request on a closed connection may still reach the controller, even after its retry was
+//! rejected with INELIGIBLE_REPLICA. That error then does not prove that nothing was applied, so
+//! the proposal is withdrawn instead, which ends its partition epoch.
 //!
 //! Source: spec/kip966.md 1.6.
 
@@ -20,74 +20,75 @@ use crate::types::{
     AlterPartitionPolicy, BrokerEpoch, BrokerId, ErrorCode, MonotonicTime, TopicPartition,
 };
 
-/// Wait after an error for the whole request.
+/// The delay after a top-level error.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
-/// Wait before the controller is looked for again.
+/// The delay after NOT_CONTROLLER.
 const CONTROLLER_POLL: Duration = Duration::from_millis(100);
 
-/// What the controller says of one partition.
+/// One partition of an AlterPartition response.
 pub type PartitionAnswer = (TopicPartition, Result<IsrCommitted, ErrorCode>);
 
-/// What happened.
+/// An event for [`IsrProposals`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IsrProposalsInput {
-    /// A partition proposes.
+    /// A partition's leader proposes an ISR change.
     Propose(TopicPartition, IsrProposal),
-    /// The answer to [`IsrProposalsOutput::Send`]: per partition, or one error for all.
+    /// The response to [`IsrProposalsOutput::Send`]: per partition, or a top-level error.
     Answered(Result<Vec<PartitionAnswer>, ErrorCode>),
-    /// There is a connection to the controller.
+    /// The connection to the controller is open.
     Connected,
-    /// There is none any more; what was in flight will not be answered.
+    /// The connection closed; requests in flight will get no response.
     Disconnected,
-    /// The broker epoch from now on.
+    /// The broker has this new epoch.
     Epoch(BrokerEpoch),
     /// The deadline passed.
     Tick,
 }
 
-/// What the shell must do.
+/// An action for the caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IsrProposalsOutput {
     /// Send AlterPartition.
     Send(AlterPartition),
-    /// Tell the partition that the controller committed this proposal.
+    /// Notify the partition that the controller committed this proposal.
     Committed {
-        /// Which partition.
+        /// The partition.
         id: TopicPartition,
-        /// What it had proposed.
+        /// Its proposal.
         proposal: IsrProposal,
-        /// What the controller made of it.
+        /// The resulting partition state.
         committed: IsrCommitted,
     },
-    /// Tell the partition that this proposal was refused.
+    /// Notify the partition that this proposal was rejected.
     Refused {
-        /// Which partition.
+        /// The partition.
         id: TopicPartition,
-        /// What it had proposed.
+        /// Its proposal.
         proposal: IsrProposal,
-        /// Why. `OperationNotAttempted`: another proposal of the partition is still unanswered.
+        /// The error. `OperationNotAttempted`: another proposal of the partition is still pending.
         error: ErrorCode,
     },
-    /// This controller is not the active one: find it again.
+    /// This controller is not the active one; look the active one up again.
     ForgetController,
 }
 
-/// See the module.
-/// Invariants: at most one proposal per partition is queued or in flight.
+/// The AlterPartition queue of one broker.
+///
+/// Invariant: at most one proposal per partition is queued or in flight.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct IsrProposals {
     broker: BrokerId,
     epoch: Option<BrokerEpoch>,
     connected: bool,
-    /// Unanswered proposals, in flight or not, in order of partitions.
+    /// The proposals without a response, whether in flight or not.
     queue: BTreeMap<TopicPartition, IsrProposal>,
     policy: AlterPartitionPolicy,
-    /// What each request in flight holds, sorted; they are answered in this order.
+    /// The sorted partitions of each in-flight request, in the order of their responses.
     in_flight: VecDeque<Vec<TopicPartition>>,
     not_before: MonotonicTime,
-    /// Queued proposals of which a copy may be left on a closed connection.
+    /// Queued proposals that were in flight on a closed connection and may still arrive.
     in_doubt: BTreeMap<TopicPartition, Doubt>,
-    /// Notices that wait for their partition's place in the queue.
+    /// Notices held back until their partition's queued proposal completes.
     notices: BTreeMap<TopicPartition, IsrProposal>,
 }
 
@@ -120,7 +121,7 @@ impl IsrProposals {
         IsrProposals { policy, ..self }
     }
 
-    /// Proposals without an answer.
+    /// The number of proposals without a response.
     pub fn unanswered(&self) -> usize {
         self.queue.len()
     }
@@ -130,7 +131,7 @@ impl IsrProposals {
         self.may_send().then_some(self.not_before)
     }
 
-    /// Takes one input.
+    /// Handles one input at `now` and appends the resulting actions to `out`.
     pub fn step(
         &mut self,
         now: MonotonicTime,
@@ -190,14 +191,14 @@ impl IsrProposals {
         }
     }
 
-    /// The whole request stays queued, those that succeeded too: the second time they are refused
-    /// with INVALID_UPDATE_VERSION and metadata repairs them.
+    /// The whole request stays queued. Proposals that did succeed get INVALID_UPDATE_VERSION on the
+    /// retry, and metadata then updates their partitions.
     fn forget_controller(&mut self, now: MonotonicTime, out: &mut Vec<IsrProposalsOutput>) {
         self.not_before = now.plus(CONTROLLER_POLL);
         out.push(IsrProposalsOutput::ForgetController);
     }
 
-    /// A partition missing from the answer stays queued; one that was not asked about is ignored.
+    /// A partition missing from the response stays queued; one that was not requested is ignored.
     fn hand_out(
         &mut self,
         sent: &[TopicPartition],

@@ -1,15 +1,14 @@
-//! A broker's life in the cluster: it registers, heartbeats, is unfenced, and asks to stop.
+//! The broker lifecycle: registration, heartbeats, unfencing and controlled shutdown.
 //!
 //! ```text
-//! STARTING -> RECOVERY: the controller says that its registration is applied here
-//! RECOVERY -> RUNNING: the controller says that it is not fenced
-//! any but SHUTTING_DOWN -> PENDING_CONTROLLED_SHUTDOWN: asked to stop, registered
-//! any but SHUTTING_DOWN -> SHUTTING_DOWN: asked to stop, never registered
-//! PENDING_CONTROLLED_SHUTDOWN -> SHUTTING_DOWN: the controller says so
-//! any but PENDING_CONTROLLED_SHUTDOWN, SHUTTING_DOWN -> STARTING: the controller does not know the
-//!     broker epoch; it registers again
+//! STARTING -> RECOVERY: the controller reports that the broker has caught up
+//! RECOVERY -> RUNNING: the controller reports that it is unfenced
+//! any but SHUTTING_DOWN -> PENDING_CONTROLLED_SHUTDOWN: shutdown requested, registered
+//! any but SHUTTING_DOWN -> SHUTTING_DOWN: shutdown requested, not registered
+//! PENDING_CONTROLLED_SHUTDOWN -> SHUTTING_DOWN: the controller allows it
+//! STARTING, RECOVERY, RUNNING -> STARTING: STALE_BROKER_EPOCH; it registers again
 //! ```
-//! One request is in flight at most. Source: spec/kip966.md 2.1, 2.2.
+//! At most one request is in flight. Source: spec/kip966.md 2.1, 2.2.
 
 use std::time::Duration;
 
@@ -17,14 +16,16 @@ use crate::protocol::controller::{Heartbeat, HeartbeatReply, Registration};
 use crate::protocol::metadata::ClusterMetadata;
 use crate::types::{BrokerEpoch, BrokerId, ErrorCode, MonotonicTime, Offset};
 
-/// Spacing of heartbeats while starting: a broker without recovery work starts sooner.
+/// The heartbeat interval while starting; short, so that a broker without recovery work starts
+/// quickly.
 const STARTING_SPACING: Duration = Duration::from_millis(10);
-/// Spacing after the first answer to a wish to stop: an idle broker stops sooner.
+/// The interval after the first response to a shutdown request; short, so that an idle broker stops
+/// quickly.
 const FIRST_SHUTDOWN_SPACING: Duration = Duration::from_millis(50);
 
-/// Whether the process that was registered with `epoch` may take roles from `metadata`: once its own
-/// registration is in it. Metadata from before may name it the leader of an epoch in which its log
-/// held records that it has lost since; followers still in that epoch would cut theirs after it.
+/// Whether a broker registered with `epoch` may take roles from `metadata`: only once that contains
+/// its registration. Older metadata may make it leader of an epoch whose records it has since lost,
+/// and followers still in that epoch would truncate to match.
 pub fn may_take_roles(
     metadata: &ClusterMetadata,
     broker: BrokerId,
@@ -33,48 +34,48 @@ pub fn may_take_roles(
     epoch.is_some() && metadata.broker(broker).map(|known| known.epoch) == epoch
 }
 
-/// Where a broker is in its life.
+/// A broker's lifecycle state, as in Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LifecycleState {
-    /// Not registered, or its registration is not applied here yet.
+    /// Not registered, or it has not applied its own registration record yet.
     Starting,
     /// Caught up with the metadata log; still fenced.
     Recovery,
-    /// Unfenced (or fenced for a while by an expired session).
+    /// Unfenced, or temporarily fenced by an expired session.
     Running,
-    /// Hands over its leaderships.
+    /// Waiting for the controller to move its leaderships.
     PendingControlledShutdown,
     /// May stop.
     ShuttingDown,
 }
 
-/// What happened.
+/// An event for a [`Lifecycle`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LifecycleInput {
-    /// The answer to [`LifecycleOutput::Register`].
+    /// The response to [`LifecycleOutput::Register`].
     Registered(Result<BrokerEpoch, ErrorCode>),
-    /// The answer to [`LifecycleOutput::Heartbeat`].
+    /// The response to [`LifecycleOutput::Heartbeat`].
     Heartbeat(Result<HeartbeatReply, ErrorCode>),
-    /// The request in flight, if any, will not be answered.
+    /// The connection closed; a request in flight will get no response.
     Disconnected,
     /// All metadata records below this offset are applied here, not just read.
     MetadataApplied(Offset),
     /// Logs are recovered and roles taken: the broker may be unfenced.
     Ready,
-    /// Asked to stop in an orderly way.
+    /// Start a controlled shutdown.
     ShutDown,
     /// The deadline passed.
     Tick,
 }
 
-/// What the shell must do.
+/// An action for the caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LifecycleOutput {
     /// Send BrokerRegistration.
     Register(Registration),
     /// Send BrokerHeartbeat.
     Heartbeat(Heartbeat),
-    /// The broker epoch from now on.
+    /// The broker has this new epoch.
     Epoch(BrokerEpoch),
     /// A new state.
     State(LifecycleState),
@@ -82,9 +83,10 @@ pub enum LifecycleOutput {
     Refused(ErrorCode),
 }
 
-/// See the module.
-/// Invariants: a request in flight has no deadline; `epoch` is known in every state but Starting and
-/// ShuttingDown.
+/// The lifecycle state machine of one broker.
+///
+/// Invariants: there is no deadline while a request is in flight; `epoch` is known in every state
+/// but `Starting` and `ShuttingDown`.
 #[derive(Clone, Debug)]
 pub struct Lifecycle {
     registration: Registration,
@@ -96,7 +98,7 @@ pub struct Lifecycle {
     in_flight: bool,
     /// When to send next, if nothing is in flight.
     next_send: MonotonicTime,
-    /// Something happened while a request was in flight: send again as soon as it is answered.
+    /// The state changed while a request was in flight, so the next follows its response at once.
     send_again: bool,
     shutdown_answered: bool,
 }
@@ -123,7 +125,7 @@ impl Lifecycle {
         }
     }
 
-    /// Where the broker is.
+    /// The current state.
     pub fn state(&self) -> LifecycleState {
         self.state
     }
@@ -133,13 +135,13 @@ impl Lifecycle {
         self.epoch
     }
 
-    /// When [`LifecycleInput::Tick`] is due; `None` while an answer is awaited, and at the end.
+    /// When [`LifecycleInput::Tick`] is due; `None` while a request is in flight or shutting down.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         let waiting = self.in_flight || self.state == LifecycleState::ShuttingDown;
         (!waiting).then_some(self.next_send)
     }
 
-    /// Takes one input.
+    /// Handles one input at `now` and appends the resulting actions to `out`.
     pub fn step(
         &mut self,
         now: MonotonicTime,
@@ -176,7 +178,7 @@ impl Lifecycle {
         match answer {
             Ok(epoch) => {
                 self.epoch = Some(epoch);
-                // This life's end was not clean, should the controller forget it.
+                // If it has to register again, that must not count as a clean restart.
                 self.registration.previous_epoch = None;
                 self.answered(now, Duration::ZERO);
                 out.push(LifecycleOutput::Epoch(epoch));
@@ -243,7 +245,7 @@ impl Lifecycle {
     fn lose_registration(&mut self, now: MonotonicTime, out: &mut Vec<LifecycleOutput>) {
         match self.state {
             LifecycleState::PendingControlledShutdown => {
-                // Nothing is left to hand over.
+                // An unregistered broker has no leaderships to hand over.
                 self.enter(LifecycleState::ShuttingDown, out);
             }
             LifecycleState::Starting | LifecycleState::Recovery | LifecycleState::Running => {
@@ -300,16 +302,16 @@ impl Lifecycle {
                 metadata_end: self.metadata_end,
                 want_fence: !self.ready,
                 want_shut_down: self.state == LifecycleState::PendingControlledShutdown,
-                // A directory that fails ends the process.
+                // A failed log directory terminates the broker, so none is ever offline.
                 offline_log_dirs: Vec::new(),
-                // The shell knows.
+                // The caller fills this in.
                 resources: None,
             }),
         });
     }
 }
 
-/// Errors of a registration that no waiting cures.
+/// Whether a registration error is non-retriable.
 fn is_final(error: ErrorCode) -> bool {
     matches!(
         error,

@@ -1,7 +1,7 @@
-//! The broker's side of the controller path, as pure machines: its life in the cluster, its queue of
-//! ISR proposals, and whether its last stop was clean. Connections and files are the shell's.
+//! The broker's side of the controller protocol, as sans-IO state machines: its lifecycle, its
+//! AlterPartition queue, and clean shutdown detection. The caller owns connections and files.
 //!
-//! Source of the rules: spec/kip966.md 1.6, 2.1, 2.2.
+//! Source: spec/kip966.md 1.6, 2.1, 2.2.
 
 mod clean_shutdown;
 mod damaged_logs;

@@ -72,7 +72,7 @@ fn reply(is_caught_up: bool, is_fenced: bool, should_shut_down: bool) -> Lifecyc
     LifecycleInput::Heartbeat(Ok(HeartbeatReply { is_caught_up, is_fenced, should_shut_down }))
 }
 
-/// A broker in service that just heard an answer at `millis`.
+/// A running broker whose last response arrived at `millis`.
 fn running(millis: u64) -> Lifecycle {
     let mut broker = lifecycle();
     for input in [
@@ -110,7 +110,7 @@ fn a_broker_registers_catches_up_is_unfenced() {
     assert_eq!(step(&mut broker, 17, reply(true, true, false)), [LifecycleOutput::State(Recovery)]);
     step(&mut broker, 2017, LifecycleInput::Tick);
     assert_eq!(step(&mut broker, 2018, reply(true, true, false)), [], "it is fenced still");
-    // Ready: the wish to be unfenced does not wait for the interval.
+    // Once ready, it requests unfencing without waiting for the interval.
     assert_eq!(step(&mut broker, 2020, LifecycleInput::Ready), [heartbeat(61, false, false)]);
     let unfenced = step(&mut broker, 2021, reply(true, false, false));
     assert_eq!(unfenced, [LifecycleOutput::State(Running)]);
@@ -329,7 +329,7 @@ fn without_single_flight_proposals_leave_at_once_and_are_answered_in_turn() {
     assert_eq!(propose(&mut queue, 1, 4), [sends(&[(1, 4)])]);
     assert_eq!(propose(&mut queue, 0, 4), [sends(&[(0, 4)])]);
     assert_eq!(queue.deadline(), None);
-    // Whatever one request's answer says of the other one's partition is not its business.
+    // A response must not complete a partition of another request.
     let foreign = answer(&[(1, Ok(committed())), (0, Ok(committed()))]);
     assert_eq!(ask(&mut queue, 5, foreign), [is_committed(1, 4)]);
     let foreign = answer(&[(1, Ok(committed())), (0, Err(ErrorCode::IneligibleReplica))]);
@@ -383,7 +383,7 @@ fn a_partition_missing_from_the_answer_is_asked_about_again() {
     let mut queue = queue();
     propose(&mut queue, 0, 4);
     assert_eq!(ask(&mut queue, 2, answer(&[])), [sends(&[(0, 4)])]);
-    // An answer about something that was not asked changes nothing.
+    // A partition that was not requested is ignored.
     let foreign = answer(&[(3, Ok(committed())), (0, Err(ErrorCode::IneligibleReplica))]);
     assert_eq!(ask(&mut queue, 3, foreign), [is_refused(0, 4, ErrorCode::IneligibleReplica)]);
     assert_eq!(queue.unanswered(), 0);
@@ -409,7 +409,7 @@ fn a_lost_connection_requeues_and_waits_for_the_next_one() {
     propose(&mut queue, 0, 4);
     ask(&mut queue, 2, IsrProposalsInput::Disconnected);
     assert_eq!(queue.deadline(), None);
-    // The answer of the lost connection comes too late.
+    // A response from the closed connection arrives late.
     assert_eq!(ask(&mut queue, 3, answer(&[(0, Ok(committed()))])), []);
     assert_eq!(ask(&mut queue, 4, IsrProposalsInput::Connected), [sends(&[(0, 4)])]);
 }

@@ -1,81 +1,79 @@
-//! Whether brokers can hold the replicas of a new topic: open files and disk space against what they
-//! hold, were promised already and would be given now.
+//! Checks that brokers have the open files and disk space for a new topic, counting replicas that
+//! are assigned but not created yet.
 //!
-//! A broker that runs out of either later cannot give it back: its directory is as full at the next
-//! start. So the refusal comes first. Where replicas take nothing before their first record, only
-//! new ones count as if they had some: a broker may have far more that stay empty. Kafka leaves
-//! such rules to a `create.topic.policy.class.name` and answers with its code, POLICY_VIOLATION.
+//! A broker that runs out later does not recover, since its directory is as full at the next start,
+//! so the topic is rejected up front. If replicas take no resources before their first record,
+//! existing empty ones do not count. Kafka leaves such rules to `create.topic.policy.class.name`,
+//! whose error code POLICY_VIOLATION is used here.
 
 use std::collections::BTreeMap;
 
 use super::{Controller, Refusal};
 use crate::types::{BrokerId, ErrorCode};
 
-/// Files of a replica that is written to: its active segment, twice (for writes and for background
-/// syncs), and so the next one while that is made ready.
+/// Open files of an active replica: two for its active segment (writes and background syncs), and
+/// two for the next one while it is prepared.
 pub const FILES_PER_REPLICA: u64 = 4;
-/// A broker keeps one of so many files for what is no replica's: connections, and segments that are
-/// read only.
+/// One file in this many is reserved for connections and read-only segments.
 const OTHER_FILES_SHARE: u64 = 4;
-/// Files of a connection, at most.
+/// The maximum number of open files per connection.
 const FILES_PER_CONNECTION: u64 = 2;
 
-/// What a broker has for replicas, as its last heartbeat told. A broker that tells nothing is not
+/// A broker's capacity for replicas, from its last heartbeat. A broker that reports none is not
 /// limited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Resources {
-    /// Files its process may have open (RLIMIT_NOFILE), less what it keeps for more connections than usual.
+    /// Its RLIMIT_NOFILE, less the files reserved for a raised connection limit.
     pub open_files_max: u64,
-    /// Names the file system of its data directory: the same for brokers that share one.
+    /// Identifies the file system of its data directory; equal for brokers that share one.
     pub disk: u64,
-    /// Free there.
+    /// Free bytes on that file system.
     pub free_bytes: u64,
-    /// Reserved there for each new replica. Nothing says that one has no files either until its first
-    /// record comes.
+    /// Bytes preallocated per new replica. Zero also means that a replica opens no files before its
+    /// first record.
     pub replica_bytes: u64,
-    /// Replicas that have their space and their files.
+    /// Replicas that already hold their space and files.
     pub replicas: u64,
 }
 
-/// Replicas for which a process has files enough that may have `open_files_max` open.
+/// The number of active replicas that fit into `open_files_max`.
 pub fn replicas_max(open_files_max: u64) -> u64 {
     (open_files_max - open_files_max / OTHER_FILES_SHARE) / FILES_PER_REPLICA
 }
 
-/// Connections that a process with `open_files_max` takes: an eighth of its files is theirs, half of
-/// what is no replica's. If so many are `asked` for, of so many `files_each`, up to three quarters are,
-/// and replicas have [`limit_beside`] them. 1 at least.
+/// The connection limit for `open_files_max`; at least 1. By default connections get an eighth of
+/// the files. A configured limit (`asked`, at `files_each`) may take up to three quarters, which
+/// leaves replicas [`limit_beside`].
 pub fn connections_max(open_files_max: u64, files_each: u64, asked: Option<u64>) -> u64 {
     let usual = (open_files_max / OTHER_FILES_SHARE / 2 / FILES_PER_CONNECTION).max(1);
     asked.map_or(usual, |asked| asked.min((open_files_max / 4 * 3 / files_each).max(1)))
 }
 
-/// The limit on open files under which a process would have as many for its replicas, if its
-/// connections took the usual eighth, as it has beside connections with `connection_files`.
+/// The file limit to pass to [`replicas_max`] when connections take `connection_files` instead of
+/// their default eighth.
 pub fn limit_beside(open_files_max: u64, connection_files: u64) -> u64 {
     let left = open_files_max.saturating_sub(connection_files);
     open_files_max.min(left.saturating_add(left / 7))
 }
 
-/// One broker's part of the question.
+/// One broker's capacity and replica counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Load {
-    /// Who.
+    /// The broker id.
     pub broker: BrokerId,
-    /// What it has.
+    /// Its reported capacity.
     pub resources: Resources,
-    /// Replicas it was given so far, opened or not.
+    /// Replicas already assigned to it, opened or not.
     pub assigned: u64,
-    /// Replicas it would be given now.
+    /// Replicas that the request would add.
     pub new: u64,
 }
 
-/// Whether all can hold what they would be given now; if not, which limit is in the way and what
-/// helps. `loads` has every broker that told its resources, those that get nothing too: they may
-/// share a disk with others.
+/// Checks that every broker can hold its new replicas. `loads` must include all brokers that report
+/// resources, even those without new replicas, since they may share a disk.
 ///
 /// # Errors
-/// The first limit in the way, for people.
+/// A message with the first limit exceeded and its remedy.
 pub fn check_room(loads: &[Load]) -> Result<(), String> {
     for Load { broker, resources, assigned, new } in loads.iter().filter(|load| load.new > 0) {
         let files = resources.open_files_max;
@@ -122,13 +120,13 @@ pub fn check_room(loads: &[Load]) -> Result<(), String> {
 }
 
 impl Controller {
-    /// Refuses replicas, by broker, that a broker cannot hold by what it told of itself.
+    /// Rejects new replicas, given by broker id, that exceed a broker's reported capacity.
     pub(super) fn check_resources<'a>(
         &self,
         new: impl Iterator<Item = &'a BrokerId>,
     ) -> Result<(), Refusal> {
         if self.sessions.resources().next().is_none() {
-            // Nothing to weigh: no need to count every partition there is.
+            // No broker reports limits, so skip counting all partitions.
             return Ok(());
         }
         let new = counts(new);
@@ -217,7 +215,7 @@ mod tests {
             apart.map(|load| Load { resources: Resources { disk: 1, ..load.resources }, ..load });
         let said = check_room(&together).expect_err("11 GiB of 6");
         assert!(said.contains("broker 1, 2, 3"), "{said}");
-        // What a neighbour was promised is gone as well.
+        // Space promised to another broker on the same disk counts too.
         let [first, second, _] = together;
         let second = Load { assigned: 60, new: 0, ..second };
         assert!(check_room(&[first, second]).is_err());

@@ -1,5 +1,5 @@
-//! The cluster as decided: its metadata, and every change that follows from rules and metadata alone.
-//! Who was heard of when, what waits for a commit and what logs say is not known here.
+//! The controller's uncommitted metadata, and the changes that depend only on it. Sessions, pending
+//! responses and log inspection are elsewhere.
 //!
 //! Source: spec/kip966.md section 2.
 
@@ -14,27 +14,26 @@ use crate::protocol::metadata::{
 };
 use crate::types::{BrokerEpoch, BrokerId, ErrorCode, Offset, TopicPartition};
 
-/// See the module.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Cluster {
     pub(super) settings: Settings,
-    /// As decided, committed or not.
+    /// Includes uncommitted records.
     pub(super) metadata: ClusterMetadata,
-    /// Offset of the next record decided.
+    /// The offset of the next record.
     pub(super) next_offset: Offset,
-    /// Decided and not handed out yet.
+    /// Records not yet emitted for appending.
     batch: Vec<Record>,
     changes: Changes,
 }
 
-/// What records have changed since this was last taken: the recovery manager looks at it.
+/// What has changed since the recovery manager last looked.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Changes {
     pub(super) partitions: BTreeSet<TopicPartition>,
     pub(super) brokers: BTreeSet<BrokerId>,
-    /// Unregistered.
+    /// Unregistered brokers.
     pub(super) gone: BTreeSet<BrokerId>,
-    /// Some partitions are no more.
+    /// A topic was deleted.
     pub(super) has_removed: bool,
     /// Any partition may have changed.
     pub(super) all: bool,
@@ -61,7 +60,7 @@ impl Changes {
 }
 
 impl Cluster {
-    /// What a metadata log that ends at `log_end_offset` adds up to. All of it is news.
+    /// The state of a log that ends at `log_end_offset`. Everything counts as changed.
     pub(super) fn new(
         settings: Settings,
         metadata: ClusterMetadata,
@@ -71,7 +70,7 @@ impl Cluster {
         Cluster { settings, metadata, next_offset: log_end_offset, batch: Vec::new(), changes }
     }
 
-    /// Decides on a record: it takes effect here at once.
+    /// Applies a record at once and queues it for appending.
     pub(super) fn write(&mut self, record: Record) {
         let applied = self.metadata.apply(self.next_offset, &record);
         assert!(applied.is_ok(), "decided on a record that does not fit: {applied:?}");
@@ -80,7 +79,7 @@ impl Cluster {
         self.batch.push(record);
     }
 
-    /// To be appended: what was decided since this was last asked, if anything.
+    /// Takes the queued records as one append, if there are any.
     pub(super) fn take_batch(&mut self) -> Option<Output> {
         let records = std::mem::take(&mut self.batch);
         let count = i64::try_from(records.len()).unwrap_or(i64::MAX);
@@ -96,8 +95,8 @@ impl Cluster {
         self.metadata.feature(ELR_FEATURE) > 0
     }
 
-    /// Takes a partition to `targets` under the rules in force, with `excluded` out of the question
-    /// as a leader. Returns what was written.
+    /// Moves a partition to `targets` under the rules in force; `excluded` cannot become leader.
+    /// Returns the record written, if any.
     pub(super) fn change_partition(
         &mut self,
         id: TopicPartition,
@@ -138,7 +137,7 @@ impl Cluster {
 
     // --- brokers ---------------------------------------------------------------------------------
 
-    /// The registration of a broker that knows its own epoch.
+    /// The broker's registration, or STALE_BROKER_EPOCH.
     pub(super) fn current_registration(
         &self,
         broker: BrokerId,
@@ -148,7 +147,7 @@ impl Cluster {
         registration.ok_or(ErrorCode::StaleBrokerEpoch)
     }
 
-    /// It may neither lead nor be in an ISR any more.
+    /// Fences a broker and removes it from all ISRs.
     pub(super) fn fence(&mut self, broker: BrokerId) {
         if self.metadata.broker(broker).is_some_and(|registration| registration.fenced) {
             return;
@@ -157,8 +156,8 @@ impl Cluster {
         self.change_registration(broker, Some(true), false, None);
     }
 
-    /// Directories that failed: like a fence of the replicas in them alone. Returns whether the
-    /// broker has any left.
+    /// Removes the replicas in failed directories from their ISRs. Returns whether the broker has a
+    /// directory left.
     pub(super) fn lose_directories(&mut self, broker: BrokerId, offline: &[DirectoryId]) -> bool {
         let Some(registration) = self.metadata.broker(broker) else { return true };
         let (lost, left): (Vec<DirectoryId>, Vec<DirectoryId>) =
@@ -216,14 +215,15 @@ impl Cluster {
         }
     }
 
-    /// A new incarnation starts outside every ISR; if it lost an unknown part of its log, outside
-    /// every ELR too, and where its replica is damaged, outside all that could make it lead. Written
-    /// before the registration: a crash in between only repeats this.
+    /// Removes a new incarnation from every ISR; after an unclean shutdown from every ELR too; and,
+    /// for its damaged replicas, from every list that could make it leader. This is written before
+    /// the registration, so a crash in between only repeats it.
     pub(super) fn end_previous_life(&mut self, registration: &Registration) {
         let broker = registration.broker;
         let known = self.metadata.broker(broker);
         let clean = known.is_some_and(|known| registration.previous_epoch == Some(known.epoch));
-        // The marker of a clean stop lies with the logs: with it, only the directory's id is new.
+        // The clean shutdown marker is stored with the logs, so with it only the directory id can
+        // be new.
         let lost = if clean { Vec::new() } else { self.replicas_on_replaced_disks(registration) };
         for id in registration.damaged.iter().chain(&lost) {
             self.leave_damaged(*id, broker);
@@ -247,8 +247,8 @@ impl Cluster {
         })
     }
 
-    /// A broker creates its replicas anew where their directory is gone. Until the assignment says
-    /// so they count as offline, and cannot lead.
+    /// Reassigns replicas whose directory is gone, which the broker recreates. Until then they
+    /// count as offline and cannot lead.
     pub(super) fn reassign_directories(&mut self, broker: BrokerId) {
         let Some(known) = self.metadata.broker(broker) else { return };
         let directory = match known.log_dirs[..] {
@@ -268,8 +268,8 @@ impl Cluster {
         }
     }
 
-    /// Passes over all ISRs, then over all ELRs; `unclean` says where the broker may not stay in the
-    /// ELR.
+    /// Removes a broker from all ISRs, and from the ELRs of the partitions for which `unclean`
+    /// holds.
     pub(super) fn leave_isrs_and_elrs(
         &mut self,
         broker: BrokerId,
@@ -290,7 +290,7 @@ impl Cluster {
         self.change_partition(id, targets, Some(broker));
     }
 
-    /// Takes a broker whose replica is damaged out of whatever it could lead the partition by.
+    /// Removes a damaged replica from the ISR, the ELR and the last known ELR.
     fn leave_damaged(&mut self, id: TopicPartition, broker: BrokerId) {
         let Some(mut targets) = self.targets_without(id, broker) else { return };
         targets.unclean_shutdown = Some(broker);
@@ -315,7 +315,7 @@ impl Cluster {
             .collect()
     }
 
-    /// How leaders are elected that nobody asked for.
+    /// The kind of an automatic election for this partition.
     pub(super) fn election_mode(&self, id: TopicPartition) -> Election {
         self.topic_rules(id.topic).map_or(Election::Online, |rules| rules.election())
     }

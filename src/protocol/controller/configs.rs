@@ -1,5 +1,4 @@
-//! Configuration values and feature levels: checks and records. What a change means for partitions
-//! is `reissue`'s.
+//! IncrementalAlterConfigs and UpdateFeatures. Their effect on partitions is in `reissue`.
 //!
 //! Source: spec/kip966.md 2.7.
 
@@ -93,7 +92,7 @@ impl Controller {
 }
 
 impl Cluster {
-    /// A new metadata log begins with the features it is written under.
+    /// Writes the bootstrap feature levels into an empty metadata log.
     pub(super) fn finalize_first_features(&mut self) {
         if self.metadata.feature(METADATA_VERSION_FEATURE) > 0 {
             return;
@@ -112,7 +111,8 @@ impl Cluster {
         self.write(Record::FeatureLevel { name: name.to_owned(), level });
     }
 
-    /// With ELR on the cluster's min ISR must be in the log, not in somebody's file.
+    /// With the ELR enabled, the cluster's min ISR must be in the metadata log, not in a node's
+    /// file.
     fn require_cluster_min_isr(&mut self) {
         if self.metadata.config(&ConfigResource::Cluster, topic_config::MIN_ISR).is_none() {
             self.write_cluster_config(topic_config::MIN_ISR, "1");
@@ -137,7 +137,7 @@ impl Cluster {
         }
     }
 
-    /// An unchanged value of a topic writes nothing; a cluster's is written always, as Kafka does.
+    /// As in Kafka, an unchanged topic value writes no record, but a cluster value always does.
     fn set_config(&mut self, resource: &ConfigResource, key: &str, value: Option<&str>) {
         let unchanged = self.metadata.config(resource, key) == value;
         if unchanged && *resource != ConfigResource::Cluster {
@@ -156,7 +156,7 @@ impl Cluster {
         }
     }
 
-    /// Shipped Kafka's way; the KIP's is part of `change_rules`.
+    /// Clears ELRs as Kafka does. The KIP's behaviour is in `change_rules`.
     fn min_isr_changed(&mut self, resource: &ConfigResource) {
         let topics = self.topics_of(resource);
         let clears = |topic: &TopicId| {
@@ -183,7 +183,7 @@ impl Cluster {
         }
     }
 
-    /// What the old rules left and the new ones forbid is put right at once.
+    /// Re-evaluates each partition, to remove state that the new rules forbid.
     fn compat_changed(&mut self, resource: &ConfigResource) {
         for topic in self.topics_of(resource) {
             for id in self.partitions_of(topic) {
@@ -201,7 +201,7 @@ impl Cluster {
     }
 }
 
-/// Kafka's order of questions. A feature that nobody knows is at level 0.
+/// Validates in the same order as Kafka. An unknown feature is at level 0.
 fn check_feature(metadata: &ClusterMetadata, update: &FeatureUpdate) -> Result<(), String> {
     let FeatureUpdate { name, level, change } = update;
     let known = supported_features();
@@ -239,7 +239,7 @@ fn check_change(
     key: &str,
     value: Option<&str>,
 ) -> Result<(), ConfigError> {
-    // Kafka's tools take back what they may have set (throttles, after a reassignment) unasked.
+    // Kafka's tools delete keys that were never set, such as throttles after a reassignment.
     let is_there = cluster.metadata.config(resource, key).is_some();
     if value.is_none() && !is_there && *resource != ConfigResource::Cluster {
         return Ok(());

@@ -1,5 +1,5 @@
-//! Who leads a partition: the order of preference, as a decision with its reason.
-//! Does not change anything, and never looks at the length of a log.
+//! Leader election: picks a leader in order of preference and gives the reason. It changes nothing
+//! and never compares logs.
 //!
 //! Source: spec/kip966.md 2.5 step 3.
 
@@ -8,7 +8,7 @@ use super::settings::LastKnown;
 use crate::protocol::metadata::PartitionRegistration;
 use crate::types::BrokerId;
 
-/// What the caller of an election allows.
+/// The kind of an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Election {
     /// ISR, then ELR, then the last known leader.
@@ -21,18 +21,18 @@ pub(super) enum Election {
     Chosen(BrokerId),
 }
 
-/// Who leads and why.
+/// The elected leader and the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Elected {
     /// A live member of the ISR.
     Isr(BrokerId),
-    /// A live member of the ELR, the ISR being empty. Clean: it holds all below the high watermark.
+    /// A live member of the ELR, if the ISR is empty. Clean: it has all committed records.
     Elr(BrokerId),
     /// The last known leader, ISR and ELR being empty. May lose acknowledged records.
     LastKnownLeader(BrokerId),
     /// A live replica, because that is allowed or it was chosen. May lose acknowledged records.
     AnyReplica(BrokerId),
-    /// Nobody may.
+    /// No replica is eligible.
     Nobody,
 }
 
@@ -48,7 +48,7 @@ impl Elected {
         }
     }
 
-    /// Whether acknowledged records may be lost by it.
+    /// Whether this election may lose acknowledged records.
     pub(super) fn is_unclean(self) -> bool {
         match self {
             Elected::LastKnownLeader(_) | Elected::AnyReplica(_) => true,
@@ -57,7 +57,7 @@ impl Elected {
     }
 }
 
-/// Elects a leader for `partition` as it is about to become.
+/// Elects a leader for the target state of `partition`.
 pub(super) fn elect(
     partition: &PartitionRegistration,
     targets: &Targets,
@@ -111,7 +111,7 @@ fn last_known_leader(
     if !remembers_leader || !eligible.elr.is_empty() || !targets.isr.is_empty() {
         return None;
     }
-    // More than one entry is no pointer to a leader (C27).
+    // Only a single entry identifies the last known leader (C27).
     let &[leader] = partition.last_known_elr.as_slice() else { return None };
     if !targets.replicas.contains(&leader) || targets.distrusted() == Some(leader) {
         return None;

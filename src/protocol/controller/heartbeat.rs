@@ -1,12 +1,12 @@
-//! Broker sessions: heartbeats, fencing, unfencing, controlled shutdown.
+//! Broker sessions: heartbeats, fencing, unfencing and controlled shutdown.
 //!
 //! ```text
-//! FENCED -> UNFENCED: applied its registration and does not want to be fenced
-//! FENCED -> SHUTDOWN_NOW: wants to stop
-//! UNFENCED -> FENCED: wants to be fenced, or its session expired
-//! UNFENCED -> CONTROLLED_SHUTDOWN: wants to stop and leads a partition
-//! UNFENCED -> SHUTDOWN_NOW: wants to stop and leads none
-//! CONTROLLED_SHUTDOWN -> SHUTDOWN_NOW: leads none, and every active broker knows that
+//! FENCED -> UNFENCED: it has applied its registration and does not want to be fenced
+//! FENCED -> SHUTDOWN_NOW: it wants to shut down
+//! UNFENCED -> FENCED: it wants to be fenced, or its session expired
+//! UNFENCED -> CONTROLLED_SHUTDOWN: it wants to shut down and leads a partition
+//! UNFENCED -> SHUTDOWN_NOW: it wants to shut down and leads none
+//! CONTROLLED_SHUTDOWN -> SHUTDOWN_NOW: it leads none, and every active broker has applied that
 //! ```
 //! Source: spec/kip966.md 2.2.
 
@@ -18,7 +18,7 @@ use super::{Controller, Heartbeat, HeartbeatReply};
 use crate::protocol::metadata::{BrokerRegistration, ClusterMetadata};
 use crate::types::{BrokerId, ErrorCode, MonotonicTime, Offset};
 
-/// A broker's state as the controller steers it.
+/// A broker's state in the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BrokerState {
     /// May neither lead nor join an ISR.
@@ -31,7 +31,7 @@ pub enum BrokerState {
     ShutdownNow,
 }
 
-/// What the next state depends on beside the heartbeat.
+/// The inputs to a broker's state transition, besides its heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BrokerView {
     /// The state now.
@@ -72,7 +72,7 @@ pub fn next_state(view: &BrokerView, heartbeat: &Heartbeat) -> BrokerState {
     }
 }
 
-/// What the broker is told on its way to `next`.
+/// The heartbeat response for the transition to `next`.
 pub(super) fn reply(view: &BrokerView, heartbeat: &Heartbeat, next: BrokerState) -> HeartbeatReply {
     HeartbeatReply {
         is_caught_up: is_caught_up(view, heartbeat),
@@ -92,7 +92,7 @@ fn handover_seen(view: &BrokerView) -> bool {
     }
 }
 
-/// Who was heard of when.
+/// The last heartbeat of each broker.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Sessions {
     timeout: Duration,
@@ -105,12 +105,12 @@ struct Session {
     heard: MonotonicTime,
     metadata_end: Offset,
     controlled_shutdown_offset: Option<Offset>,
-    /// As it told last.
+    /// As last reported.
     resources: Option<Resources>,
 }
 
 impl Sessions {
-    /// All sessions of a new active controller: unfenced brokers count as heard of just now.
+    /// The sessions of a new active controller: each unfenced broker's starts at `now`.
     pub(super) fn restart(
         metadata: &ClusterMetadata,
         timeout: Duration,
@@ -128,12 +128,12 @@ impl Sessions {
         self.next_check
     }
 
-    /// Heard of within the timeout, and not told to stop or fenced since.
+    /// Whether the broker has an unexpired session. Fencing and shutdown end it.
     pub(super) fn is_live(&self, broker: BrokerId, now: MonotonicTime) -> bool {
         self.by_broker.get(&broker).is_some_and(|session| !self.is_expired(session, now))
     }
 
-    /// A broker registered: nothing that an earlier life reported holds.
+    /// Starts a session for a new incarnation, discarding what the previous one reported.
     pub(super) fn begin(&mut self, broker: BrokerId, now: MonotonicTime) {
         self.end(broker);
         self.touch(broker, now);
@@ -159,7 +159,7 @@ impl Sessions {
         session
     }
 
-    /// Of the brokers that told theirs.
+    /// The resources of the brokers that report them.
     pub(super) fn resources(&self) -> impl Iterator<Item = (BrokerId, Resources)> {
         self.by_broker.iter().filter_map(|(&broker, session)| Some((broker, session.resources?)))
     }
@@ -227,8 +227,8 @@ impl Controller {
         }
     }
 
-    /// Fences at most one broker whose session expired. While it finds one the next check stays where
-    /// it is, in the past, so that it comes back at once.
+    /// Fences at most one broker with an expired session. If it does, the next check stays due, so
+    /// that the others follow at once.
     pub(super) fn fence_expired(&mut self, now: MonotonicTime) {
         if now < self.sessions.next_check {
             return;

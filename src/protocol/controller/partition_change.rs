@@ -1,5 +1,5 @@
-//! What becomes of a partition's ISR, ELR and leader: one record, or none. Every change of a
-//! partition comes through here; a second way would forget a rule (KAFKA-18106).
+//! Computes the record that changes a partition's ISR, ELR and leader. All such changes go through
+//! here, since a second path could miss a rule (KAFKA-18106).
 //!
 //! Source: spec/kip966.md 2.5; the numbers below are its steps.
 
@@ -8,7 +8,7 @@ use super::settings::{LastKnown, Quirks};
 use crate::protocol::metadata::{DirectoryId, PartitionChange, PartitionRegistration};
 use crate::types::{BrokerId, TopicPartition};
 
-/// What the caller wants the partition to be.
+/// The requested state of a partition.
 #[derive(Clone, Debug)]
 pub(super) struct Targets {
     /// The ISR before elections.
@@ -21,19 +21,19 @@ pub(super) struct Targets {
     pub(super) adding: Vec<BrokerId>,
     /// Directories of the replicas.
     pub(super) directories: Vec<DirectoryId>,
-    /// Recovery state, where the caller has a say.
+    /// The requested leader recovery state.
     pub(super) recovering: bool,
-    /// Lost an unknown part of its log, so that it may not enter or stay in the ELR.
+    /// A replica that may have lost records, and so must not enter or stay in the ELR.
     pub(super) unclean_shutdown: Option<BrokerId>,
-    /// Its files are not as its clean stop left them, so that it may lack even what was durable: where
-    /// there is another replica, it is no last resort either.
+    /// A replica whose files changed after its clean shutdown. It may lack even durable records, so
+    /// it is not kept as a last resort if there is another replica.
     pub(super) damaged: Option<BrokerId>,
     /// How a leader is elected.
     pub(super) election: Election,
 }
 
 impl Targets {
-    /// Everything as it is.
+    /// The partition's current state.
     pub(super) fn of(partition: &PartitionRegistration, election: Election) -> Targets {
         Targets {
             isr: partition.isr.clone(),
@@ -48,13 +48,13 @@ impl Targets {
         }
     }
 
-    /// Whoever may not stay as the last member of the ISR, nor as the last known leader.
+    /// The replica that must not remain the last ISR member or the last known leader.
     pub(super) fn distrusted(&self) -> Option<BrokerId> {
         self.damaged.filter(|_| self.replicas.len() > 1)
     }
 }
 
-/// The world around the partition.
+/// The settings and broker states that a change depends on.
 pub(super) struct Rules<'a> {
     /// Effective min ISR of the topic before the change.
     pub(super) min_isr: usize,
@@ -104,8 +104,8 @@ pub(super) fn partition_change(
     change
 }
 
-/// A reassignment completes once all of its final replicas are in the ISR (KAFKA-15665). The KIP's own
-/// condition, an ISR of at least min ISR, follows: no more than the final replicas can be asked for.
+/// A reassignment completes once all target replicas are in the ISR (KAFKA-15665). This implies the
+/// KIP's condition of min ISR, which is capped by the replica count.
 fn complete_reassignment(mut targets: Targets) -> Targets {
     let isr = without(&targets.isr, &targets.removing);
     let replicas = without(&targets.replicas, &targets.removing);
@@ -177,7 +177,7 @@ fn loses_isr_member(partition: &PartitionRegistration, change: &PartitionChange)
 }
 
 fn close_elr(elected: Elected, targets: &Targets, eligible: &mut Eligible, rules: &Rules<'_>) {
-    // At min ISR the high watermark moves without the others, who then hold less than it.
+    // At min ISR the high watermark advances without the ELR members, which then fall behind it.
     let at_min_isr = targets.isr.len() >= rules.min_isr && !rules.quirks.elr_outlives_min_isr;
     if elected.is_unclean() || !rules.elr_on || at_min_isr {
         *eligible = Eligible { elr: vec![], last_known: vec![] };
@@ -195,14 +195,15 @@ fn set_members(
         change.elr = Some(eligible.elr.clone());
     }
     let full_set = rules.last_known == LastKnown::FullSet;
-    // A leader writes what those remembered do not hold, and level 0 takes nobody off the list.
+    // A new leader writes records that the last known ELR lacks, and level 0 would never clear that
+    // list.
     let leads_at_level_0 = !rules.elr_on && matches!(change.leader, Some(Some(_)));
     let forgets = full_set || (leads_at_level_0 && !rules.quirks.settings_leave_partitions);
     if forgets && !same_set(&eligible.last_known, &partition.last_known_elr) {
         change.last_known_elr = Some(eligible.last_known.clone());
     }
-    // Without ELR the last member stays in the ISR: nothing else would say who may lead. One that is
-    // damaged may not: the others would cut their logs to what is left of its.
+    // Without the ELR the last member stays in the ISR, as the only record of who may lead. A
+    // damaged one does not, because the others would truncate to its log.
     let storable = rules.elr_on || !targets.isr.is_empty() || targets.distrusted().is_some();
     if storable && !same_set(&targets.isr, &partition.isr) {
         change.isr = Some(targets.isr.clone());

@@ -1,4 +1,4 @@
-//! Where the replicas of new partitions go. Follows from the metadata alone.
+//! Replica placement for new partitions, determined by the metadata alone.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::protocol::metadata::{
 };
 use crate::types::{BrokerId, ErrorCode, PartitionId};
 
-/// Partitions of one new topic at most, so that one request cannot fill memory or the log.
+/// The partition limit of a new topic, so that one request cannot fill memory or the log.
 const PARTITION_COUNT_MAX: i32 = 10_000;
 
 /// Replicas of each partition, in order of partition ids.
@@ -43,7 +43,7 @@ pub(super) fn new_partition(
     }
 }
 
-/// A broker with one directory has no choice to make.
+/// The broker's directory if it has only one; otherwise the broker chooses later.
 fn only_directory(metadata: &ClusterMetadata, broker: BrokerId) -> DirectoryId {
     match metadata.broker(broker).map(|known| known.log_dirs.as_slice()) {
         Some(&[directory]) => directory,
@@ -51,8 +51,8 @@ fn only_directory(metadata: &ClusterMetadata, broker: BrokerId) -> DirectoryId {
     }
 }
 
-/// Round-robin over active brokers, starting further on with every partition of the cluster so
-/// that leaders spread over topics of one partition too.
+/// Round-robin over active brokers. The start advances with the cluster's partition count, so that
+/// the leaders of single-partition topics are spread too.
 fn place(
     metadata: &ClusterMetadata,
     partition_count: Option<i32>,
@@ -92,7 +92,7 @@ fn alternating_racks(metadata: &ClusterMetadata) -> Vec<&BrokerRegistration> {
     ranked.into_values().collect()
 }
 
-/// `count` brokers from position `first` on, each the next one in a rack with the fewest so far.
+/// Picks `count` brokers from position `first` on, each time from a least used rack.
 fn spread(brokers: &[&BrokerRegistration], first: usize, count: usize) -> Vec<BrokerId> {
     let mut left = brokers.to_vec();
     left.rotate_left(first % brokers.len());
@@ -134,7 +134,7 @@ fn check_assignment(
     Ok(sorted.into_iter().map(|(_, replicas)| replicas).collect())
 }
 
-/// Whether these could be the replicas of one partition.
+/// Checks that `replicas` is non-empty, distinct and registered.
 pub(super) fn check_replicas(
     metadata: &ClusterMetadata,
     replicas: &[BrokerId],

@@ -1,4 +1,4 @@
-//! A broker comes and goes: registration with its checks, and unregistration.
+//! Broker registration and unregistration, and producer id allocation.
 //!
 //! Source: spec/kip966.md 2.1, spec/kafka-wire.md 2.1.
 
@@ -44,7 +44,7 @@ impl Controller {
         let registration =
             self.cluster.metadata.broker(broker).ok_or(ErrorCode::BrokerIdNotRegistered)?;
         let epoch = registration.epoch;
-        // Also with the ELR off: a change of the partition clears what is left of it.
+        // Even with the ELR disabled, since the partition change clears any leftover ELR.
         self.cluster.leave_isrs_and_elrs(broker, |cluster, id| {
             let rules = cluster.topic_rules(id.topic);
             !rules.is_some_and(|rules| rules.quirks.unregister_keeps_elr)
@@ -117,7 +117,8 @@ pub(super) fn supports(features: &[FeatureRange], name: &str, level: i16) -> boo
     offered.map_or(level == 0, |range| (range.min..=range.max).contains(&level))
 }
 
-/// The same process again: state and epoch are kept, no partition is touched (KAFKA-16952).
+/// A repeated registration of the same incarnation keeps its state and epoch, and changes no
+/// partition (KAFKA-16952).
 fn amended(registration: Registration, known: &BrokerRegistration) -> RegisterBroker {
     RegisterBroker {
         fenced: known.fenced,

@@ -1,13 +1,13 @@
-//! What a change of settings means for partitions: it re-issues them.
+//! Bumps partition epochs when a setting that governs commits changes.
 //!
-//! A leader decides what is committed by settings that it reads from the metadata log, while the
-//! controller decides by the newest ones who may succeed it. So every partition whose leader's rule
-//! changes gets a new partition epoch in the batch of the change: no ISR change of a leader that has
-//! not read it can be committed, and what the controller does to the ISR by itself reaches the
-//! leader behind the change. Where the new rules do not allow an ELR, it goes in the same batch.
+//! A leader commits records under the settings that it has read, while the controller picks
+//! successors under the latest ones. So each affected partition gets a new partition epoch in the
+//! same batch as the change. A leader that has not read the change can then commit no ISR change,
+//! and it sees the controller's own ISR changes only after it. An ELR that the new rules forbid is
+//! cleared in the same batch.
 //!
-//! Then whenever a leader's committed ISR lets it commit, its partition had no ELR as of the same
-//! metadata offset, and nobody can become eligible since but members of its maximal ISR
+//! Invariant: whenever a leader's committed ISR lets it commit, the partition had no ELR at that
+//! metadata offset, and only members of its maximal ISR can have become eligible since
 //! (docs/testing.md, "Changes of settings").
 
 use super::cluster::Cluster;
@@ -16,15 +16,15 @@ use crate::protocol::metadata::{PartitionChange, PartitionRegistration, Record};
 use crate::types::{HwmGate, IsrWait, TopicId, TopicPartition};
 
 impl TopicRules {
-    /// What a leader of the topic decides by whether a record is committed; with the replicas, of
-    /// which every change has a partition epoch of its own.
+    /// The settings that decide whether a record is committed. The replica count does too, but
+    /// changing it already bumps the partition epoch.
     fn of_commit(&self) -> (usize, HwmGate, IsrWait) {
         (self.config.min_isr, self.config.hwm_gate, self.config.isr_wait)
     }
 }
 
 impl Cluster {
-    /// Has `write` change settings of `topics`, and puts their partitions under the new ones.
+    /// Runs `write`, which changes settings of `topics`, then brings their partitions in line.
     pub(super) fn change_rules(&mut self, topics: Vec<TopicId>, write: impl FnOnce(&mut Cluster)) {
         let rules = |topic| Some((topic, self.topic_rules(topic)?));
         let before: Vec<(TopicId, TopicRules)> = topics.into_iter().filter_map(rules).collect();
@@ -50,7 +50,7 @@ impl Cluster {
     }
 }
 
-/// Takes from the partition what the rules `now` do not allow; empty if that is nothing.
+/// The change that removes what the rules `now` forbid; it may be empty.
 fn put_right(
     id: TopicPartition,
     partition: &PartitionRegistration,
@@ -60,11 +60,11 @@ fn put_right(
     let PartitionRegistration { isr, elr, last_known_elr, .. } = partition;
     let mut change = PartitionChange::none(id);
     let (was_on, is_on) = (before.elr_level > 0, now.elr_level > 0);
-    // At min ISR the high watermark may pass what others hold: neither ELR nor last known ELR may be
-    // trusted any longer, whatever the latter holds. Nor may what level 0 neither keeps nor obeys.
+    // At min ISR the high watermark can pass the replicas outside the ISR, so both the ELR and the
+    // last known ELR become invalid. So do they across level 0, which does not maintain them.
     let void = was_on != is_on || (is_on && isr.len() >= now.min_isr);
-    // Level 2 remembers members that were lost, level 1 the last leader of a leaderless partition.
-    // While nobody else is left, nothing new can be written either: then neither grows stale.
+    // The last known ELR means different things at levels 1 and 2. It is kept while ISR and ELR are
+    // empty, since nothing can be written then and it cannot become stale.
     let is_other_list = before.last_known != now.last_known;
     let somebody_is_left = !(isr.is_empty() && elr.is_empty());
     if void && !elr.is_empty() {
@@ -73,8 +73,8 @@ fn put_right(
     if (void || is_other_list) && somebody_is_left && !last_known_elr.is_empty() {
         change.last_known_elr = Some(vec![]);
     }
-    // Every member of the ELR holds what is committed, which is what level 0 asks of the ISR. With
-    // neither, nobody would be left to lead.
+    // ELR members hold all committed records, which is what level 0 requires of the ISR. Without
+    // this no replica could lead.
     if was_on && !is_on && isr.is_empty() && !elr.is_empty() {
         change.isr = Some(elr.clone());
     }

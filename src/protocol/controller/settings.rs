@@ -1,5 +1,4 @@
-//! What steers the rules: cluster-wide values, and which of shipped Kafka's departures from KIP-966
-//! are followed.
+//! The controller's settings, including which of Apache Kafka's departures from KIP-966 to follow.
 
 use std::time::Duration;
 
@@ -8,13 +7,14 @@ use crate::types::Compat;
 /// What `LastKnownElr` holds (spec/kip966.md 2.5, `lastKnownMode`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LastKnown {
-    /// The last leader, once nobody leads; it may come back by itself. Feature level 1.
+    /// The last leader of a leaderless partition, which is re-elected if it returns. Feature level
+    /// 1.
     Leader,
     /// Every member that an unclean shutdown took out of the ELR. Feature level 2.
     FullSet,
 }
 
-/// Departures from the KIP, each by itself. [`Quirks::of`] gives the sets that were shipped.
+/// Individual departures from the KIP. [`Quirks::of`] gives those of a compatibility mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Quirks {
     /// The last known leader is elected even if it is fenced (4.0.x, KAFKA-19522, C26).
@@ -31,8 +31,8 @@ pub struct Quirks {
     pub removed_replica_stays_in_elr: bool,
     /// An ELR election that reaches min ISR by itself leaves the rest of the ELR in place.
     pub elr_outlives_min_isr: bool,
-    /// A change of settings leaves partitions as they are: a leader that has not read it yet gets ISR
-    /// changes committed under rules that it does not follow, and ELRs outlive a downgrade.
+    /// A settings change does not bump partition epochs. A leader that has not read it yet can
+    /// commit ISR changes under rules that it does not follow, and ELRs survive a downgrade.
     pub settings_leave_partitions: bool,
 }
 
@@ -53,12 +53,12 @@ impl Quirks {
     }
 }
 
-/// What does not change while a controller runs.
+/// The settings that are fixed while a controller runs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Settings {
     /// Brokers of another cluster are refused.
     pub cluster_id: String,
-    /// `broker.session.timeout.ms`: a broker not heard from for longer is fenced.
+    /// `broker.session.timeout.ms`: a broker is fenced after this long without a heartbeat.
     pub session_timeout: Duration,
     /// `unclean.leader.election.interval.ms`: how often leaderless partitions whose topic allows an
     /// unclean election get one.

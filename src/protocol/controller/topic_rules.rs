@@ -1,6 +1,6 @@
-//! Which rules hold for one topic: its settings, the feature level and the departures from the KIP
-//! that apply to it. Two topics of one cluster may differ: `compat` is a topic's, else the cluster's,
-//! else what the controller was started with.
+//! The rules in force for one topic: its settings, the feature level and the departures from the
+//! KIP. Topics may differ, because `compat` is taken from the topic, then the cluster, then the
+//! controller's settings.
 
 use super::Compat;
 use super::cluster::Cluster;
@@ -15,7 +15,6 @@ pub(super) const RECOVERY_LEVEL: i16 = 2;
 /// Highest level of [`ELR_FEATURE`] that shipped Kafka has.
 pub(super) const SHIPPED_LEVEL_MAX: i16 = 1;
 
-/// What holds for one topic.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TopicRules {
     /// Its settings.
@@ -33,7 +32,7 @@ pub(super) struct TopicRules {
 }
 
 impl TopicRules {
-    /// Whether a controller-made election may be unclean. With the recovery manager none is: it
+    /// The kind of an automatic election. It is never unclean with the recovery manager, which
     /// inspects logs first.
     pub(super) fn election(&self) -> Election {
         if self.config.unclean_election && !self.recovery_manager {
@@ -68,14 +67,14 @@ impl Cluster {
         })
     }
 
-    /// Departures that hold where no single topic is meant.
+    /// The departures in force at cluster level.
     pub(super) fn cluster_quirks(&self) -> Quirks {
         let value = self.metadata.config(&ConfigResource::Cluster, topic_config::COMPAT);
         quirks(&self.settings, value.and_then(topic_config::compat))
     }
 }
 
-/// Those of the compatibility mode in the log, else of the one the controller was started with.
+/// The departures for `compat`, or the controller's own if it is not set.
 fn quirks(settings: &Settings, compat: Option<Compat>) -> Quirks {
     compat.map_or(settings.quirks, |compat| Quirks {
         last_known_leader_may_be_fenced: settings.quirks.last_known_leader_may_be_fenced,

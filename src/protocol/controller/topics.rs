@@ -1,4 +1,4 @@
-//! Topics come and go: checks of names and configurations.
+//! CreateTopics and DeleteTopics.
 
 use super::placement::{Assignment, assignment, new_partition};
 use super::{
@@ -97,8 +97,8 @@ fn refuse(error: ErrorCode, message: &str) -> Refusal {
     Refusal::new(error, message)
 }
 
-/// Names that only the system itself may use: logs of these would stand beside, or be taken for, its
-/// own. The offsets topic is created like any other, by the first broker that needs it.
+/// Internal topic names, whose logs could be confused with the system's own. The offsets topic is
+/// not reserved: the first broker that needs it creates it like any other.
 const RESERVED_NAMES: [&str; 2] = ["__cluster_metadata", "__transaction_state"];
 
 impl NewTopic {

@@ -1,32 +1,33 @@
-//! A fetcher's session with one leader, on one connection: what the leader was asked for, so that a
-//! request names only fetches that are new to it.
+//! The fetcher's side of a session, like Kafka's `FetchSessionHandler`. It tracks the fetches that
+//! the leader holds, so that a request lists only changes.
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::{NO_SESSION, OPENING, next};
+use super::{INITIAL_EPOCH, NO_SESSION, next};
 use crate::types::TopicPartition;
 
-/// See the module. `F` is one partition's fetch.
+/// A fetcher's session with one leader on one connection. `F` is one partition's fetch.
 #[derive(Debug)]
 pub struct Asking<F> {
     id: i32,
-    /// Of the next request.
+    /// The epoch of the next request.
     epoch: i32,
-    has_asked: bool,
-    /// What each request without an answer has named, the oldest first.
-    unanswered: VecDeque<Vec<(TopicPartition, F)>>,
-    /// The fetches that the leader has, as of the last request that it answered.
-    standing: BTreeMap<TopicPartition, F>,
+    has_sent: bool,
+    /// The fetches listed in each in-flight request, oldest first.
+    in_flight: VecDeque<Vec<(TopicPartition, F)>>,
+    /// The fetches that the leader holds, as of its last response.
+    at_leader: BTreeMap<TopicPartition, F>,
 }
 
-/// A request.
+/// The contents of a fetch request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ask<'a, F> {
     /// Session id and epoch.
     pub session: (i32, i32),
-    /// The first of its connection: it is to be answered at once, for only then there is a session.
+    /// The connection's first request. It must not wait for records, because the session exists
+    /// only once its response has arrived.
     pub is_first: bool,
-    /// What it names.
+    /// The partitions to list.
     pub fetches: &'a [(TopicPartition, F)],
 }
 
@@ -34,74 +35,77 @@ impl<F> Default for Asking<F> {
     fn default() -> Asking<F> {
         Asking {
             id: NO_SESSION,
-            epoch: OPENING,
-            has_asked: false,
-            unanswered: VecDeque::new(),
-            standing: BTreeMap::new(),
+            epoch: INITIAL_EPOCH,
+            has_sent: false,
+            in_flight: VecDeque::new(),
+            at_leader: BTreeMap::new(),
         }
     }
 }
 
 impl<F> Asking<F> {
-    /// The next request names everything, and ends the session that there is: Kafka's outlive their
-    /// connections.
+    /// Makes the next request a full fetch that closes the current session. Kafka's sessions
+    /// outlive their connections.
     pub fn begin_anew(&mut self) {
         *self = Asking { id: self.id, ..Asking::default() };
     }
 }
 
 impl<F: Copy> Asking<F> {
-    /// Requests without an answer.
+    /// The number of in-flight requests.
     pub fn in_flight(&self) -> usize {
-        self.unanswered.len()
+        self.in_flight.len()
     }
 
-    /// Whether a request may leave. In a session one may follow the one that waits at the leader, which
-    /// answers the first then. What changes after that leaves together, once an answer has come.
+    /// Whether a request may be sent. Within a session, a second one may follow the one parked at
+    /// the leader, which then completes the first. Later changes are batched until a response
+    /// arrives.
     pub fn may_ask(&self) -> bool {
-        self.unanswered.is_empty() || self.id != NO_SESSION && self.unanswered.len() < 2
+        self.in_flight.is_empty() || self.id != NO_SESSION && self.in_flight.len() < 2
     }
 
-    /// The next request, if there is anything to ask: for what is new, or only to wait for news.
+    /// Builds the next request: for the `new` fetches, or an empty one that waits for records.
+    /// `None` if neither is needed.
     pub fn ask(&mut self, new: Vec<(TopicPartition, F)>) -> Option<Ask<'_, F>> {
-        if new.is_empty() && (self.in_flight() > 0 || self.standing.is_empty()) {
+        if new.is_empty() && (self.in_flight() > 0 || self.at_leader.is_empty()) {
             return None;
         }
-        let (session, is_first) = ((self.id, self.epoch), !self.has_asked);
-        self.has_asked = true;
+        let (session, is_first) = ((self.id, self.epoch), !self.has_sent);
+        self.has_sent = true;
         let mut fetches = new;
         if self.id == NO_SESSION {
-            // Declined: everything is named each time.
-            self.standing.extend(fetches);
-            fetches = self.standing.iter().map(|(&id, &fetch)| (id, fetch)).collect();
+            // Without a session, every request is a full fetch.
+            self.at_leader.extend(fetches);
+            fetches = self.at_leader.iter().map(|(&id, &fetch)| (id, fetch)).collect();
         } else {
             self.epoch = next(self.epoch);
         }
-        self.unanswered.push_back(fetches);
-        Some(Ask { session, is_first, fetches: self.unanswered.back()? })
+        self.in_flight.push_back(fetches);
+        Some(Ask { session, is_first, fetches: self.in_flight.back()? })
     }
 
-    /// The oldest request is answered, by a leader that keeps a session of this id.
+    /// Handles the response to the oldest request; `id` is the session id in it.
     pub fn answered(&mut self, id: i32) {
-        self.standing.extend(self.unanswered.pop_front().into_iter().flatten());
+        self.at_leader.extend(self.in_flight.pop_front().into_iter().flatten());
         if self.id != id {
-            (self.id, self.epoch) = (id, if id == NO_SESSION { OPENING } else { next(OPENING) });
+            (self.id, self.epoch) =
+                (id, if id == NO_SESSION { INITIAL_EPOCH } else { next(INITIAL_EPOCH) });
         }
     }
 
-    /// The answer has this partition: gives the fetch it is for. With news, the leader has that fetch
-    /// no longer.
+    /// Returns the fetch that a partition in the response belongs to. If it has records or an error
+    /// (`has_news`), the leader no longer holds that fetch.
     pub fn take(&mut self, partition: TopicPartition, has_news: bool) -> Option<F> {
         match has_news {
-            true => self.standing.remove(&partition),
-            false => self.standing.get(&partition).copied(),
+            true => self.at_leader.remove(&partition),
+            false => self.at_leader.get(&partition).copied(),
         }
     }
 
-    /// The connection is gone. Gives the fetches that get no answer.
+    /// Ends the session when its connection closes. Returns the fetches that will get no response.
     pub fn end(&mut self) -> BTreeMap<TopicPartition, F> {
-        let Asking { mut standing, unanswered, .. } = std::mem::take(self);
-        standing.extend(unanswered.into_iter().flatten());
-        standing
+        let Asking { mut at_leader, in_flight, .. } = std::mem::take(self);
+        at_leader.extend(in_flight.into_iter().flatten());
+        at_leader
     }
 }

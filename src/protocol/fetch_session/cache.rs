@@ -1,39 +1,39 @@
-//! Which fetch sessions a broker keeps: one a connection, of clients no more than there are slots.
+//! The fetch session cache: one session per connection, with a limit for consumers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{NO_SESSION, OPENING, SESSIONLESS, next};
+use super::{INITIAL_EPOCH, NO_SESSION, SESSIONLESS, next};
 use crate::types::{ErrorCode, MonotonicTime};
 
 /// Kafka's `min.incremental.fetch.session.eviction.ms`.
-const KEPT_FOR: Duration = Duration::from_secs(120);
+const EVICTION_AGE_MIN: Duration = Duration::from_secs(120);
 
-/// What a fetch is to its connection's session.
+/// The kind of a fetch request, by its session id and epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claim {
-    /// It names everything it wants; the session it names, if any, ends.
+    /// A full fetch. It closes the session that it names, if any.
     Whole {
-        /// Its answer may open a session.
+        /// The response may create a session.
         opens: bool,
     },
-    /// It goes on from the session's last.
+    /// An incremental fetch.
     Next,
 }
 
-/// The sessions of a broker's connections, or of one shard's. `C` names a connection, `S` is what is
-/// kept for it.
+/// The fetch sessions of a broker or a shard. `C` identifies a connection; `S` is a session's
+/// state.
 #[derive(Debug)]
 pub struct Cache<C, S> {
-    open: BTreeMap<C, Open<S>>,
+    open: BTreeMap<C, Entry<S>>,
     slots: usize,
     last_id: i32,
 }
 
 #[derive(Debug)]
-struct Open<S> {
+struct Entry<S> {
     id: i32,
-    /// Of the request that is expected.
+    /// The epoch expected in the next request.
     epoch: i32,
     is_follower: bool,
     opened: MonotonicTime,
@@ -42,24 +42,25 @@ struct Open<S> {
 }
 
 impl<C: Ord + Copy, S> Cache<C, S> {
-    /// No session yet, and never more than `slots` of clients: Kafka's
-    /// `max.incremental.fetch.session.cache.slots`. Followers, of which there are few, always get one.
+    /// An empty cache for at most `slots` consumer sessions (Kafka's
+    /// `max.incremental.fetch.session.cache.slots`). Followers are few and always get a session.
     pub fn new(slots: usize) -> Cache<C, S> {
         Cache { open: BTreeMap::new(), slots, last_id: NO_SESSION }
     }
 
-    /// Takes a request's session id and epoch.
+    /// Validates a request's session id and epoch, and advances the expected epoch.
     ///
     /// # Errors
-    /// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH: the fetcher begins anew.
+    /// FETCH_SESSION_ID_NOT_FOUND or INVALID_FETCH_SESSION_EPOCH: the fetcher must send a full
+    /// fetch.
     pub fn claim(
         &mut self,
         connection: C,
         (id, epoch): (i32, i32),
         now: MonotonicTime,
     ) -> Result<Claim, ErrorCode> {
-        if let SESSIONLESS | OPENING = epoch {
-            return Ok(Claim::Whole { opens: epoch == OPENING });
+        if let SESSIONLESS | INITIAL_EPOCH = epoch {
+            return Ok(Claim::Whole { opens: epoch == INITIAL_EPOCH });
         }
         let open = self.open.get_mut(&connection).filter(|open| open.id == id);
         let open = open.ok_or(ErrorCode::FetchSessionIdNotFound)?;
@@ -70,9 +71,11 @@ impl<C: Ord + Copy, S> Cache<C, S> {
         Ok(Claim::Next)
     }
 
-    /// Opens a session for a connection without one, if there is room or another has to go for it:
-    /// one that was not used for two minutes, else the smallest that is as old, if it is smaller than
-    /// this one. Gives its id, and what is left of the other.
+    /// Creates a session for a connection that has none. Returns its id, or [`NO_SESSION`] if the
+    /// cache is full, and the evicted session.
+    ///
+    /// A full cache evicts a session unused for two minutes; failing that, the smallest one older
+    /// than two minutes, if it is smaller than the new one.
     pub fn open(
         &mut self,
         connection: C,
@@ -81,34 +84,34 @@ impl<C: Ord + Copy, S> Cache<C, S> {
         session: S,
         size: impl Fn(&S) -> usize,
     ) -> (i32, Option<S>) {
-        let clients = || self.open.iter().filter(|(_, open)| !open.is_follower);
+        let consumers = || self.open.iter().filter(|(_, open)| !open.is_follower);
         let mut evicted = None;
-        if !is_follower && clients().count() >= self.slots {
-            let unused = clients().min_by_key(|(_, open)| open.used);
-            let unused = unused.filter(|(_, open)| now.since(open.used) > KEPT_FOR);
+        if !is_follower && consumers().count() >= self.slots {
+            let unused = consumers().min_by_key(|(_, open)| open.used);
+            let unused = unused.filter(|(_, open)| now.since(open.used) > EVICTION_AGE_MIN);
             let smallest = || {
-                let old = clients().filter(|(_, open)| now.since(open.opened) > KEPT_FOR);
+                let old = consumers().filter(|(_, open)| now.since(open.opened) > EVICTION_AGE_MIN);
                 let smallest = old.min_by_key(|(_, open)| size(&open.session));
                 smallest.filter(|(_, open)| size(&open.session) < size(&session))
             };
-            let Some(loser) = unused.or_else(smallest).map(|(&loser, _)| loser) else {
+            let Some(victim) = unused.or_else(smallest).map(|(&victim, _)| victim) else {
                 return (NO_SESSION, None);
             };
-            evicted = self.end(loser);
+            evicted = self.end(victim);
         }
         self.last_id = next(self.last_id);
-        let (id, epoch) = (self.last_id, next(OPENING));
-        let open = Open { id, epoch, is_follower, opened: now, used: now, session };
+        let (id, epoch) = (self.last_id, next(INITIAL_EPOCH));
+        let open = Entry { id, epoch, is_follower, opened: now, used: now, session };
         self.open.insert(connection, open);
         (id, evicted)
     }
 
-    /// A connection's session, by its id.
+    /// The id and state of a connection's session.
     pub fn get_mut(&mut self, connection: C) -> Option<(i32, &mut S)> {
         self.open.get_mut(&connection).map(|open| (open.id, &mut open.session))
     }
 
-    /// A connection's session is over.
+    /// Removes a connection's session.
     pub fn end(&mut self, connection: C) -> Option<S> {
         self.open.remove(&connection).map(|open| open.session)
     }

@@ -1,11 +1,10 @@
-//! Incremental fetch sessions (KIP-227): a fetch names what has changed since the last one, an answer
-//! what there is news of. What has not changed is on neither, and costs nothing.
+//! Incremental fetch sessions (KIP-227): requests and responses omit unchanged partitions.
 //!
-//! `cache`: which sessions a broker keeps, and what a request's session id and epoch mean to it.
-//! `reading`: what one of them reads, and what its fetcher has been told. `asking`: the other end, a
-//! follower's or the driver's. Two things are not Kafka's (docs/design.md, "Fetch sessions"): a
-//! session ends with its connection, and a follower names a partition again after every answer that had
-//! news of it.
+//! `cache` holds a broker's sessions and checks session ids and epochs. `reading` is the leader's
+//! state of one session, and `asking` the fetcher's (a follower or the driver).
+//!
+//! Unlike in Kafka, a session ends with its connection, and a follower lists a partition again
+//! after each response with records or an error for it (docs/design.md, "Fetch sessions").
 
 mod asking;
 mod cache;
@@ -19,23 +18,23 @@ pub use reading::{Found, Question, Reading, Told};
 
 use crate::types::Offset;
 
-/// The session id of a fetch that has none.
+/// The session id of a fetch without a session.
 pub const NO_SESSION: i32 = 0;
-/// The epoch of a fetch that names everything and wants no session.
+/// The epoch of a full fetch that creates no session.
 pub const SESSIONLESS: i32 = -1;
-/// The epoch of a fetch that names everything and wants a session.
-const OPENING: i32 = 0;
+/// The epoch of a full fetch that creates a session.
+const INITIAL_EPOCH: i32 = 0;
 
-/// What an answer says of a partition beside its records.
+/// The high watermark and log start offset of a partition in a fetch response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Marks {
     /// The high watermark.
     pub high_watermark: Offset,
-    /// First offset kept.
+    /// The log start offset.
     pub log_start_offset: Offset,
 }
 
-/// The epoch of the request after the one with this epoch.
+/// The next epoch or session id. Wraps to 1.
 fn next(epoch: i32) -> i32 {
     epoch.checked_add(1).unwrap_or(1)
 }

@@ -1,31 +1,33 @@
-//! What one session reads. Each partition is asked once; its question stands with whoever has the
-//! partition until there is news, so that a request touches what it names and what was answered.
+//! The leader's side of a session, like Kafka's `FetchSession`.
+//!
+//! Each partition has one read outstanding at its shard until there are records or an error. A
+//! request therefore touches only the partitions that it lists and those in the previous response.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::Marks;
 use crate::types::TopicPartition;
 
-/// A session's partitions. `A` is what its fetcher asks of one, `N` the news of one.
+/// The partitions of a session. `A` is one partition's fetch parameters and `N` its result.
 #[derive(Debug)]
 pub struct Reading<A, N> {
-    /// Its fetcher names a partition again after every answer that had news of it. Others need not,
-    /// if they want the same again.
+    /// A follower lists a partition again after each result for it. A consumer need not: its last
+    /// fetch is repeated.
     is_follower: bool,
-    parts: BTreeMap<TopicPartition, Part<A>>,
-    /// To be asked with the next request, in turn. Who is not due any more is passed over.
+    partitions: BTreeMap<TopicPartition, CachedPartition<A>>,
+    /// Partitions to read with the next request, in order. Entries no longer `Due` are skipped.
     due: VecDeque<TopicPartition>,
-    /// For the next answer.
+    /// Results for the next response.
     news: Vec<(TopicPartition, Marks, Found<N>)>,
-    /// Have other marks than were told.
+    /// Partitions whose high watermark or log start differs from what was last sent.
     moved: BTreeSet<TopicPartition>,
 }
 
 #[derive(Debug)]
-struct Part<A> {
+struct CachedPartition<A> {
     asked: A,
     state: State,
-    /// Asked already as it is.
+    /// These parameters have been read with before.
     is_repeated: bool,
     marks: Option<Marks>,
     told: Option<Marks>,
@@ -34,70 +36,70 @@ struct Part<A> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Due,
-    /// The question of this number is out.
-    Asked(u64),
-    /// There is news for the next answer, or a follower has it.
-    Answered,
+    /// The read with this number is outstanding.
+    Pending(u64),
+    /// A result awaits the next response, or was sent to a follower.
+    Completed,
 }
 
-/// What came of a question.
+/// The outcome of a partition read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Found<N> {
-    /// It has stood long enough.
+    /// The wait expired without records.
     Nothing,
     /// Records.
     News(N),
-    /// An error, or that the logs diverge: nobody takes the marks beside it (KAFKA-14704).
+    /// An error or a diverging epoch. Fetchers ignore the offsets sent with it (KAFKA-14704).
     Failed(N),
 }
 
-/// A question to whoever has a partition.
+/// A read to send to the shard that owns the partition.
 #[derive(Debug)]
 pub struct Question<'a, A> {
-    /// Which.
+    /// The partition to read.
     pub partition: TopicPartition,
-    /// As the fetcher last said it.
+    /// The fetcher's latest parameters.
     pub asked: &'a A,
-    /// The fetcher has not said it again.
+    /// The fetcher has not listed the partition since the previous read.
     pub is_repeated: bool,
-    /// What the fetcher knows.
+    /// The high watermark and log start last sent to the fetcher.
     pub told: Option<Marks>,
 }
 
-/// One partition of an answer.
+/// One partition of a fetch response.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Told<N> {
-    /// Which.
+    /// The partition.
     pub partition: TopicPartition,
-    /// Its marks.
+    /// Its high watermark and log start.
     pub marks: Marks,
-    /// Nothing: only the marks have moved.
+    /// Records or an error; `None` if only the high watermark or log start changed.
     pub news: Option<N>,
 }
 
 impl<A, N> Reading<A, N> {
-    /// Reads nothing yet.
+    /// An empty session.
     pub fn new(is_follower: bool) -> Reading<A, N> {
         Reading {
             is_follower,
-            parts: BTreeMap::new(),
+            partitions: BTreeMap::new(),
             due: VecDeque::new(),
             news: Vec::new(),
             moved: BTreeSet::new(),
         }
     }
 
-    /// Partitions.
+    /// The number of partitions.
     pub fn len(&self) -> usize {
-        self.parts.len()
+        self.partitions.len()
     }
 
-    /// Whether it reads nothing.
+    /// Whether the session has no partitions.
     pub fn is_empty(&self) -> bool {
-        self.parts.is_empty()
+        self.partitions.is_empty()
     }
 
-    /// The answer that opened the session had this partition; without `marks` it had an error.
+    /// Adds a partition of the full fetch that created the session. `marks` is `None` if it failed.
     pub fn opened(
         &mut self,
         partition: TopicPartition,
@@ -105,136 +107,147 @@ impl<A, N> Reading<A, N> {
         marks: Option<Marks>,
         had_news: bool,
     ) {
-        let state = if had_news { State::Answered } else { State::Due };
-        self.parts.insert(partition, Part { asked, state, is_repeated: true, marks, told: marks });
-        self.settle(partition, marks.is_none());
+        let state = if had_news { State::Completed } else { State::Due };
+        self.partitions.insert(
+            partition,
+            CachedPartition { asked, state, is_repeated: true, marks, told: marks },
+        );
+        self.after_response(partition, marks.is_none());
     }
 
-    /// The fetcher names a partition. Gives the question that is void now. A follower that does may not
-    /// have taken its last answer, which was for an earlier fetch: it is told the marks again.
+    /// Adds or updates a partition that a request lists. Returns the read to cancel, if any.
+    ///
+    /// A follower may have discarded the last response as stale, so it is sent the high watermark
+    /// and log start again.
     pub fn change(&mut self, partition: TopicPartition, asked: A) -> Option<u64> {
-        let told = self.parts.get(&partition).and_then(|part| part.told);
+        let told = self.partitions.get(&partition).and_then(|cached| cached.told);
         let told = told.filter(|_| !self.is_follower);
-        let part = Part { asked, state: State::Due, is_repeated: false, marks: told, told };
-        let before = self.parts.insert(partition, part);
+        let cached =
+            CachedPartition { asked, state: State::Due, is_repeated: false, marks: told, told };
+        let before = self.partitions.insert(partition, cached);
         self.due.push_back(partition);
-        self.drop_news(partition, before?.state)
+        self.discard_result(partition, before?.state)
     }
 
-    /// Makes a partition due again. Returns its outstanding question, which is void now.
+    /// Makes a partition due again. Returns its outstanding read, which is now cancelled.
     pub(crate) fn withdraw(&mut self, partition: TopicPartition) -> Option<u64> {
-        let part = self.parts.get_mut(&partition)?;
-        let State::Asked(number) = part.state else { return None };
-        part.state = State::Due;
+        let cached = self.partitions.get_mut(&partition)?;
+        let State::Pending(number) = cached.state else { return None };
+        cached.state = State::Due;
         self.due.push_back(partition);
         Some(number)
     }
 
-    /// The fetcher no longer wants a partition. Gives the question that is void now.
+    /// Removes a partition that the fetcher has forgotten. Returns the read to cancel, if any.
     pub fn forget(&mut self, partition: TopicPartition) -> Option<u64> {
-        let before = self.parts.remove(&partition)?;
-        self.drop_news(partition, before.state)
+        let before = self.partitions.remove(&partition)?;
+        self.discard_result(partition, before.state)
     }
 
-    /// What was to be told of a partition in this state is void. Gives the question that is, too.
-    fn drop_news(&mut self, partition: TopicPartition, state: State) -> Option<u64> {
+    /// Discards a partition's unsent result. Returns the read to cancel, if any.
+    fn discard_result(&mut self, partition: TopicPartition, state: State) -> Option<u64> {
         self.moved.remove(&partition);
         match state {
-            State::Asked(number) => return Some(number),
-            State::Answered => self.news.retain(|(known, ..)| *known != partition),
+            State::Pending(number) => return Some(number),
+            State::Completed => self.news.retain(|(known, ..)| *known != partition),
             State::Due => {}
         }
         None
     }
 
-    /// Sends a question for each partition that is due; `send` gives its number.
+    /// Starts a read for each due partition. `send` returns the read's number.
     pub fn ask(&mut self, mut send: impl FnMut(Question<'_, A>) -> u64) {
         for partition in self.due.drain(..) {
-            let Some(part) = self.parts.get_mut(&partition) else { continue };
-            if part.state == State::Due {
-                let Part { asked, is_repeated, told, .. } = &*part;
+            let Some(cached) = self.partitions.get_mut(&partition) else { continue };
+            if cached.state == State::Due {
+                let CachedPartition { asked, is_repeated, told, .. } = &*cached;
                 let (is_repeated, told) = (*is_repeated, *told);
-                part.state = State::Asked(send(Question { partition, asked, is_repeated, told }));
-                part.is_repeated = true;
+                cached.state =
+                    State::Pending(send(Question { partition, asked, is_repeated, told }));
+                cached.is_repeated = true;
             }
         }
     }
 
-    /// The question of this number has ended.
+    /// Handles the outcome of read `number`. A cancelled read is ignored.
     pub fn found(&mut self, partition: TopicPartition, number: u64, marks: Marks, found: Found<N>) {
         self.moved(partition, number, marks);
-        let part = self.parts.get_mut(&partition);
-        let Some(part) = part.filter(|part| part.state == State::Asked(number)) else { return };
+        let cached = self.partitions.get_mut(&partition);
+        let Some(cached) = cached.filter(|cached| cached.state == State::Pending(number)) else {
+            return;
+        };
         if let Found::Nothing = found {
-            part.state = State::Due;
+            cached.state = State::Due;
             self.due.push_back(partition);
         } else {
-            part.state = State::Answered;
+            cached.state = State::Completed;
             self.news.push((partition, marks, found));
         }
     }
 
-    /// Marks have moved where the question of this number stands. No news by itself (KAFKA-9952): the
-    /// next answer tells it.
+    /// Records a new high watermark or log start while read `number` is outstanding. It goes into
+    /// the next response but does not complete the fetch (KAFKA-9952).
     pub fn moved(&mut self, partition: TopicPartition, number: u64, marks: Marks) {
-        let part = self.parts.get_mut(&partition);
-        let Some(part) = part.filter(|part| part.state == State::Asked(number)) else { return };
-        part.marks = Some(marks);
-        match part.told == part.marks {
+        let cached = self.partitions.get_mut(&partition);
+        let Some(cached) = cached.filter(|cached| cached.state == State::Pending(number)) else {
+            return;
+        };
+        cached.marks = Some(marks);
+        match cached.told == cached.marks {
             true => self.moved.remove(&partition),
             false => self.moved.insert(partition),
         };
     }
 
-    /// Whether an answer need not wait.
+    /// Whether a partition has records or an error, so that the fetch can complete.
     pub fn has_news(&self) -> bool {
         !self.news.is_empty()
     }
 
-    /// The answer that leaves now: what there is news of, and where marks have moved.
+    /// Takes the next response: the results, then partitions whose offsets alone changed.
     pub fn answer(&mut self) -> Vec<Told<N>> {
         let mut answer = Vec::with_capacity(self.news.len() + self.moved.len());
         let mut news = std::mem::take(&mut self.news);
         for (partition, marks, found) in news.drain(..) {
             self.moved.remove(&partition);
-            // Once the error is gone, the marks are told again.
+            // After an error, the offsets must be sent again.
             let (told, has_failed) = match found {
                 Found::Nothing => continue,
                 Found::News(news) => (news, false),
                 Found::Failed(news) => (news, true),
             };
-            if let Some(part) = self.parts.get_mut(&partition) {
-                part.told = (!has_failed).then_some(marks);
+            if let Some(cached) = self.partitions.get_mut(&partition) {
+                cached.told = (!has_failed).then_some(marks);
             }
-            self.settle(partition, has_failed);
+            self.after_response(partition, has_failed);
             answer.push(Told { partition, marks, news: Some(told) });
         }
         self.news = news;
         for partition in std::mem::take(&mut self.moved) {
-            let Some(part) = self.parts.get_mut(&partition) else { continue };
-            part.told = part.marks;
-            answer.extend(part.marks.map(|marks| Told { partition, marks, news: None }));
+            let Some(cached) = self.partitions.get_mut(&partition) else { continue };
+            cached.told = cached.marks;
+            answer.extend(cached.marks.map(|marks| Told { partition, marks, news: None }));
         }
         answer
     }
 
-    /// The questions that are out.
+    /// The outstanding reads and their numbers.
     pub fn questions(&self) -> impl Iterator<Item = (TopicPartition, u64)> {
-        self.parts.iter().filter_map(|(&partition, part)| match part.state {
-            State::Asked(number) => Some((partition, number)),
-            State::Due | State::Answered => None,
+        self.partitions.iter().filter_map(|(&partition, cached)| match cached.state {
+            State::Pending(number) => Some((partition, number)),
+            State::Due | State::Completed => None,
         })
     }
 
-    /// The fetcher was told of a partition: unless it is a follower, the same is asked again. One that
-    /// failed a follower names anew or never.
-    fn settle(&mut self, partition: TopicPartition, has_failed: bool) {
-        let Some(part) = self.parts.get_mut(&partition) else { return };
-        if !self.is_follower || part.state == State::Due {
-            part.state = State::Due;
+    /// Updates a partition that was in a response. A consumer's fetch is repeated. A follower's
+    /// failed partition leaves the session until the follower lists it again.
+    fn after_response(&mut self, partition: TopicPartition, has_failed: bool) {
+        let Some(cached) = self.partitions.get_mut(&partition) else { return };
+        if !self.is_follower || cached.state == State::Due {
+            cached.state = State::Due;
             self.due.push_back(partition);
         } else if has_failed {
-            self.parts.remove(&partition);
+            self.partitions.remove(&partition);
         }
     }
 }

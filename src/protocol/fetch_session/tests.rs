@@ -18,7 +18,7 @@ fn at(seconds: u64) -> MonotonicTime {
 }
 
 #[test]
-fn a_requests_id_and_epoch_decide_what_it_is_to_the_session() {
+fn session_id_and_epoch_classify_a_request() {
     let mut cache: Cache<u8, ()> = Cache::new(1);
     let (session, evicted) = cache.open(1, false, at(0), (), |()| 0);
     assert!(session > 0 && evicted.is_none());
@@ -30,9 +30,9 @@ fn a_requests_id_and_epoch_decide_what_it_is_to_the_session() {
         (1, session, 3, other_epoch),
         (1, session, 2, Ok(Claim::Next)),
         (1, session + 1, 3, unknown),
-        // A session ends with its connection: nobody goes on from it elsewhere.
+        // A session cannot be continued on another connection.
         (2, session, 3, unknown),
-        // An acknowledgement beside the session's fetch.
+        // A sessionless acknowledgement alongside the session's fetch.
         (1, NO_SESSION, SESSIONLESS, Ok(Claim::Whole { opens: false })),
         (1, session, 3, Ok(Claim::Next)),
         (1, session, 0, Ok(Claim::Whole { opens: true })),
@@ -46,7 +46,7 @@ fn a_requests_id_and_epoch_decide_what_it_is_to_the_session() {
 }
 
 #[test]
-fn a_client_gets_a_session_if_there_is_room_or_a_lesser_one_goes() {
+fn consumer_gets_a_free_slot_or_evicts_a_session() {
     // Two slots, taken at second 0 by sessions of these sizes, the second used last.
     for (when, used, size, evicted) in
         [(120, 119, 9, None), (121, 1, 1, Some(5)), (121, 120, 1, Some(5)), (121, 0, 1, Some(5))]
@@ -58,7 +58,7 @@ fn a_client_gets_a_session_if_there_is_room_or_a_lesser_one_goes() {
         let (session, lost) = cache.open(3, false, at(when), size, |size| *size);
         assert_eq!((session != NO_SESSION, lost), (evicted.is_some(), evicted), "{when} {used}");
     }
-    // Both are in use: the smaller goes for one that is larger still.
+    // Both are in use: the smaller is evicted only for a larger one.
     for (size, evicted) in [(2, None), (3, None), (4, Some(3))] {
         let mut cache: Cache<u8, usize> = Cache::new(2);
         for (connection, size) in [(1, 5), (2, 3)] {
@@ -81,7 +81,7 @@ fn followers_take_no_slot_and_lose_none() {
     }
 }
 
-/// Asks what is due; gives for whom, and numbers the questions from `first` on.
+/// Starts the due reads, numbered from `first`, and returns them.
 fn ask(session: &mut Session, first: u64) -> Vec<(i32, char, bool, Option<Marks>)> {
     let mut asked = Vec::new();
     session.ask(|Question { partition, asked: what, is_repeated, told }| {
@@ -96,7 +96,7 @@ fn told(partition: i32, high_watermark: i64, news: Option<&'static str>) -> Told
 }
 
 #[test]
-fn only_what_is_new_or_was_answered_is_asked() {
+fn only_new_or_completed_partitions_are_read() {
     for (is_follower, again) in [(false, vec![(0, 'a', true, Some(marks(4)))]), (true, Vec::new())]
     {
         let mut session = Session::new(is_follower);
@@ -108,7 +108,7 @@ fn only_what_is_new_or_was_answered_is_asked() {
         assert!(session.has_news());
         assert_eq!(session.answer(), [told(0, 4, Some("records"))]);
         assert!(!session.has_news() && session.answer().is_empty(), "told once");
-        // A follower says where it stands first.
+        // A follower must list the partition again first.
         assert_eq!(ask(&mut session, 20), again);
         assert_eq!(session.change(id(0), 'b'), (!is_follower).then_some(20));
         assert_eq!(session.change(id(1), 'b'), Some(11), "the old question is void");
@@ -122,9 +122,9 @@ fn only_what_is_new_or_was_answered_is_asked() {
     }
 }
 
-/// What has stood long enough, and what had no room in the answer, is the next to be asked.
+/// Partitions that timed out or did not fit into the response are read first.
 #[test]
-fn who_got_nothing_comes_before_who_had_news() {
+fn partitions_with_records_move_to_the_back() {
     let mut session = Session::new(false);
     for partition in 0..3 {
         assert_eq!(session.change(id(partition), 'a'), None);
@@ -138,9 +138,9 @@ fn who_got_nothing_comes_before_who_had_news() {
     assert_eq!(order, [2, 1, 0]);
 }
 
-/// They wake nobody (KAFKA-9952), and leave with the next answer.
+/// Changed offsets complete no fetch (KAFKA-9952); they go into the next response.
 #[test]
-fn marks_are_told_where_they_moved_and_once() {
+fn changed_offsets_are_sent_once() {
     let mut session = Session::new(true);
     (0..2).for_each(|partition| session.opened(id(partition), 'a', Some(marks(3)), false));
     assert_eq!(ask(&mut session, 0).len(), 2);
@@ -156,7 +156,7 @@ fn marks_are_told_where_they_moved_and_once() {
 }
 
 #[test]
-fn an_error_is_told_each_time_and_makes_the_marks_new() {
+fn errors_are_always_sent_and_offsets_resent_after_them() {
     let mut session = Session::new(false);
     session.opened(id(0), 'a', None, true);
     for first in [0, 1] {
@@ -164,7 +164,7 @@ fn an_error_is_told_each_time_and_makes_the_marks_new() {
         session.found(id(0), first, marks(-1), Found::Failed("error"));
         assert_eq!(session.answer(), [told(0, -1, Some("error"))]);
     }
-    // A follower names the partition again, if it still follows here.
+    // A follower lists the partition again if this is still its leader.
     let mut session = Session::new(true);
     session.opened(id(0), 'a', None, true);
     assert!(session.is_empty());
@@ -179,7 +179,7 @@ fn next_ask(epoch: i32, fetches: &[(TopicPartition, char)]) -> Option<Ask<'_, ch
 }
 
 #[test]
-fn a_follower_names_what_is_new_to_its_leader() {
+fn follower_lists_only_changed_partitions() {
     let mut asking = Asking::default();
     let both = fetches(&[(0, 'a'), (1, 'a')]);
     let first = Ask { session: (0, 0), is_first: true, fetches: &both };
@@ -203,7 +203,7 @@ fn a_follower_names_what_is_new_to_its_leader() {
 }
 
 #[test]
-fn a_follower_without_a_session_names_everything_each_time() {
+fn follower_without_a_session_sends_full_fetches() {
     let mut asking = Asking::default();
     asking.ask(fetches(&[(0, 'a'), (1, 'a')]));
     asking.answered(NO_SESSION);
@@ -215,7 +215,7 @@ fn a_follower_without_a_session_names_everything_each_time() {
 }
 
 #[test]
-fn who_begins_anew_names_everything_and_the_session_that_ends() {
+fn reset_sends_a_full_fetch_that_closes_the_old_session() {
     let mut asking = Asking::default();
     asking.ask(vec![(id(0), 'a'), (id(1), 'a')]);
     asking.answered(9);

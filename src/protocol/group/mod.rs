@@ -1,10 +1,10 @@
-//! Consumer groups: who reads which partition, as pure machines.
+//! Consumer groups, as sans-IO state machines (spec/rebalancing.md).
 //!
-//! In reading order: [`coordinator`] is the brokers' part; [`subscription`] is what members tell each
-//! other through it, which does not look inside; [`policy`] names the ways to plan a round; [`member`]
-//! is one member of a group, from its first JoinGroup to its leave. [`reconcile`] does without rounds.
-//!
-//! Source of the rules: spec/rebalancing.md.
+//! - [`coordinator`]: the broker's side.
+//! - [`member`]: the client's side, from its first JoinGroup until it leaves.
+//! - [`subscription`]: the embedded protocol, which is opaque to the coordinator.
+//! - [`policy`]: the assignors that a group leader runs.
+//! - [`reconcile`]: server-side assignment (KIP-848), without JoinGroup and SyncGroup.
 
 pub mod coordinator;
 mod error_codes;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use crate::types::PartitionId;
 
-/// A partition as group protocols name it. Ordered by topic, then number. Cheap to clone.
+/// A partition identified by topic name. Ordered by topic, then index. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupPartition {
     /// The topic's name.
@@ -34,7 +34,7 @@ impl fmt::Display for GroupPartition {
     }
 }
 
-/// What the coordinator calls a member. Cheap to clone.
+/// A group member's id. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberId(pub Arc<str>);
 
@@ -44,6 +44,6 @@ impl fmt::Display for MemberId {
     }
 }
 
-/// Counts the completed rounds of a group.
+/// The generation id: the number of completed rebalances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Generation(pub i32);

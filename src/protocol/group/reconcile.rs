@@ -1,7 +1,8 @@
-//! A group without rounds: the coordinator plans, and tells each member with its own heartbeat what to
-//! give up and what it gets. Nobody waits for others but for the partitions that it is to have.
+//! Server-side assignment (KIP-848). Source: spec/rebalancing.md 8.
 //!
-//! KIP-848. Source: spec/rebalancing.md 8.
+//! The coordinator computes the target assignment and reconciles each member through its own
+//! heartbeats. There is no group-wide barrier: a member waits only for its own partitions to be
+//! released.
 
 mod assignor;
 mod stored;
@@ -24,57 +25,57 @@ use crate::types::{ErrorCode, MonotonicTime};
 pub const JOINS: i32 = 0;
 /// The epoch with which a member leaves.
 pub const LEAVES: i32 = -1;
-/// The epoch with which a static member leaves to come back.
+/// The epoch with which a static member leaves temporarily.
 pub(crate) const LEAVES_TEMPORARILY: i32 = -2;
 
-/// How long the group waits for a member.
+/// A member's timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Patience {
-    /// Silent for so long, it is out.
+    /// The member is removed after this long without a heartbeat.
     pub session_timeout: Duration,
-    /// As long may it take to give up what it was told to.
+    /// The member is removed if a revocation takes longer than this.
     pub rebalance_timeout: Duration,
 }
 
 /// ConsumerGroupHeartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heartbeat {
-    /// Who; the id is the member's own choice.
+    /// The member id, chosen by the member.
     pub member: MemberId,
-    /// Its epoch; 0 to join, -1 to leave.
+    /// The member epoch; 0 to join, -1 to leave.
     pub epoch: i32,
-    /// What it processes; `None`: as it said before.
+    /// The partitions it owns; `None` if unchanged.
     pub owned: Option<Vec<GroupPartition>>,
-    /// It says everything, and wants to be told everything.
+    /// A full heartbeat: all fields are set, and the response must include the assignment.
     pub is_full: bool,
-    /// How long it is waited for from now on; `None`: as before.
+    /// Its timeouts; `None` if unchanged.
     pub patience: Option<Patience>,
 }
 
-/// What a member is told.
+/// A ConsumerGroupHeartbeat response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Told {
-    /// Its epoch from now on; -1 to one that leaves.
+    /// The new member epoch; -1 for a member that leaves.
     pub epoch: i32,
-    /// All that it is to process, in order; `None`: as it was told before.
+    /// The complete assignment, sorted; `None` if unchanged.
     pub assignment: Option<Vec<GroupPartition>>,
 }
 
-/// Where a member is on its way to its target.
+/// A member's reconciliation state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It has everything that it was to have under its epoch.
+    /// It has its whole target assignment for its epoch.
     Stable,
-    /// It is to give partitions up by then.
+    /// It must revoke partitions by this deadline.
     Unrevoked(MonotonicTime),
-    /// Others still hold something that it is to have.
+    /// Other members still own some of its target partitions.
     Unreleased,
 }
 
 #[derive(Clone, Debug)]
 struct Member {
     epoch: i32,
-    /// An answer may be lost: the member then speaks under this one.
+    /// Still accepted, because the response with the new epoch may have been lost.
     previous_epoch: i32,
     state: State,
     patience: Patience,
@@ -82,46 +83,44 @@ struct Member {
     subscriber: Subscriber,
 }
 
-/// A partition, as the group sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct PartitionState {
-    /// Its topic has it. One that is no more stays here until it is given up.
+    /// False once deleted or unsubscribed. The entry stays until its holder releases it.
     exists: bool,
-    /// Who is to have it.
+    /// Its member in the target assignment.
     target: Option<MemberId>,
-    /// Who was told that it has it, and has not given it up.
+    /// The member it is assigned to, until that acknowledges a revocation.
     holder: Option<MemberId>,
-    /// Its holder was told to give it up.
+    /// Its revocation is pending.
     is_revoked: bool,
 }
 
-/// The group. Time is an input: [`Group::expire`] at [`Group::deadline`].
+/// A KIP-848 group. Call [`Group::expire`] at [`Group::deadline`].
 #[derive(Clone, Debug, Default)]
 pub struct Group {
     epoch: i32,
     members: BTreeMap<MemberId, Member>,
     places: BTreeMap<GroupPartition, PartitionState>,
-    /// Counts what a successor has to know.
     changes: u64,
 }
 
 impl Group {
-    /// Counts changes of members and partitions.
+    /// The group epoch, which advances when members, subscriptions or partitions change.
     pub fn epoch(&self) -> i32 {
         self.epoch
     }
 
-    /// Higher after each change of what [`Group::to_stored`] gives.
+    /// A counter that advances whenever the result of [`Group::to_stored`] changes.
     pub fn changes(&self) -> u64 {
         self.changes
     }
 
-    /// The members, in order.
+    /// The member ids, sorted.
     pub fn members(&self) -> impl ExactSizeIterator<Item = &MemberId> {
         self.members.keys()
     }
 
-    /// The subscribed topics have these partitions now.
+    /// Sets the partitions of the subscribed topics.
     pub fn set_partitions(&mut self, partitions: &[GroupPartition]) {
         if self.replace_partitions(partitions) && !self.members.is_empty() {
             self.retarget();
@@ -141,12 +140,11 @@ impl Group {
         true
     }
 
-    /// A member says that it lives, and how far it is.
+    /// Handles a heartbeat: renews the session and reconciles the member.
     ///
     /// # Errors
-    /// UNKNOWN_MEMBER_ID for one that was removed or never joined, FENCED_MEMBER_EPOCH for one that
-    /// speaks of another epoch: both drop everything and join anew. INVALID_REQUEST for one that joins
-    /// without saying how long it is waited for.
+    /// UNKNOWN_MEMBER_ID or FENCED_MEMBER_EPOCH: the member must drop its partitions and rejoin.
+    /// INVALID_REQUEST if it joins without timeouts.
     pub fn heartbeat(&mut self, now: MonotonicTime, beat: &Heartbeat) -> Result<Told, ErrorCode> {
         if self.admit(now, beat)? {
             self.retarget();
@@ -183,12 +181,12 @@ impl Group {
         member.patience = beat.patience.unwrap_or(member.patience);
         member.expires_at = now.plus(member.patience.session_timeout);
         let (epoch, previous_epoch) = (member.epoch, member.previous_epoch);
-        let has_missed_an_answer = || {
+        let missed_response = || {
             let owned = beat.owned.as_ref();
             let is_assigned = |partition| self.is_assigned(partition, id);
             beat.epoch == previous_epoch && owned.is_some_and(|all| all.iter().all(is_assigned))
         };
-        if beat.epoch != JOINS && beat.epoch != epoch && !has_missed_an_answer() {
+        if beat.epoch != JOINS && beat.epoch != epoch && !missed_response() {
             return Err(ErrorCode::FencedMemberEpoch);
         }
         self.members.get_mut(id).ok_or(ErrorCode::UnknownMemberId)
@@ -201,14 +199,14 @@ impl Group {
         let assigned = self.assigned(id);
         let member = self.members.get_mut(id);
         let is_outdated = member.is_some_and(|it| std::mem::take(&mut it.subscriber.is_outdated));
-        let is_news = beat.is_full || is_outdated || assigned != before;
-        Told { epoch, assignment: is_news.then_some(assigned) }
+        let sends_assignment = beat.is_full || is_outdated || assigned != before;
+        Told { epoch, assignment: sends_assignment.then_some(assigned) }
     }
 
-    /// A member of `epoch` commits: a sign of life.
+    /// Validates an offset commit and renews the member's session.
     ///
     /// # Errors
-    /// UNKNOWN_MEMBER_ID, or STALE_MEMBER_EPOCH if it has another epoch.
+    /// UNKNOWN_MEMBER_ID, or STALE_MEMBER_EPOCH if `epoch` is not the member's.
     pub fn commit(
         &mut self,
         now: MonotonicTime,
@@ -223,12 +221,12 @@ impl Group {
         Ok(())
     }
 
-    /// When [`Group::expire`] is wanted.
+    /// When to call [`Group::expire`].
     pub fn deadline(&self) -> Option<MonotonicTime> {
         self.members.values().map(Member::ends_at).min()
     }
 
-    /// Removes one member whose session is over, or that did not give up in time: the first there is.
+    /// Removes and returns the first member whose session or rebalance timeout has expired.
     pub fn expire(&mut self, now: MonotonicTime) -> Option<MemberId> {
         let (id, _) = self.members.iter().find(|(_, member)| member.ends_at() <= now)?;
         let id = id.clone();
@@ -238,17 +236,17 @@ impl Group {
 
     // --- one member ------------------------------------------------------------------------------
 
-    /// What `id` was last told to process.
+    /// The current assignment of `id`.
     pub fn assigned(&self, id: &MemberId) -> Vec<GroupPartition> {
         self.held(id, false)
     }
 
-    /// What `id` was told to give up and has not.
+    /// The partitions of `id` that are pending revocation.
     pub fn revoked(&self, id: &MemberId) -> Vec<GroupPartition> {
         self.held(id, true)
     }
 
-    /// Where `id` is; `None` if it is no member.
+    /// The state of `id`; `None` if it is not a member.
     pub fn state(&self, id: &MemberId) -> Option<State> {
         self.members.get(id).map(|member| member.state)
     }
@@ -266,10 +264,11 @@ impl Group {
         place.is_some_and(|place| place.holder.as_ref() == Some(id) && !place.is_revoked)
     }
 
-    /// Takes a member of `epoch` as far towards its target as the others let it; gives its epoch.
+    /// Moves a member towards its target assignment as far as releases allow. Returns its new
+    /// epoch.
     fn reconcile(&mut self, now: MonotonicTime, beat: &Heartbeat, epoch: i32) -> i32 {
         let id = &beat.member;
-        let has_given_up = |partitions: &[GroupPartition]| {
+        let has_released = |partitions: &[GroupPartition]| {
             let owned = beat.owned.as_ref();
             owned.is_some_and(|owned| !partitions.iter().any(|one| owned.contains(one)))
         };
@@ -278,7 +277,7 @@ impl Group {
             State::Stable | State::Unreleased => epoch,
             State::Unrevoked(_) => {
                 let revoked = self.revoked(id);
-                if !has_given_up(&revoked) {
+                if !has_released(&revoked) {
                     return epoch;
                 }
                 self.release(&revoked);
@@ -287,7 +286,7 @@ impl Group {
         };
         let mut revoked = self.assigned(id);
         revoked.retain(|partition| self.places[partition].target.as_ref() != Some(id));
-        if !revoked.is_empty() && !has_given_up(&revoked) {
+        if !revoked.is_empty() && !has_released(&revoked) {
             for partition in &revoked {
                 self.places.entry(partition.clone()).and_modify(|place| place.is_revoked = true);
             }
@@ -323,7 +322,7 @@ impl Group {
         epoch
     }
 
-    /// Nobody holds `partitions` any more.
+    /// Clears the holder of `partitions`.
     fn release(&mut self, partitions: &[GroupPartition]) {
         for partition in partitions {
             self.places.entry(partition.clone()).and_modify(|place| {
@@ -345,7 +344,7 @@ impl Group {
 }
 
 impl Member {
-    /// When it is removed unless something is heard of it.
+    /// The earlier of its session and revocation deadlines.
     fn ends_at(&self) -> MonotonicTime {
         match self.state {
             State::Unrevoked(ends_at) => self.expires_at.min(ends_at),

@@ -1,31 +1,30 @@
-//! The embedded protocol: what members tell the group leader and what it tells them. The coordinator
-//! carries it as bytes; `wire` turns these values into them. Source: spec/rebalancing.md 2.
+//! The embedded protocol: subscriptions and assignments exchanged with the group leader. `wire`
+//! encodes them, and the coordinator treats them as opaque bytes. Source: spec/rebalancing.md 2.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Generation, GroupPartition};
 
-/// A protocol that a member can offer in JoinGroup: its name, its bytes, and whether it cooperates.
-/// The group runs the one that its members have in common.
+/// A protocol that a member can offer in JoinGroup. The group uses one that all members support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EmbeddedProtocol {
     /// `ackmark-eager`: version 0 of both messages.
     Eager,
-    /// `ackmark-coop-1`: version 1, with claims and revocations.
+    /// `ackmark-coop-1`: version 1, which adds owned and revoked partitions.
     Cooperative1,
-    /// `ackmark-coop-2`: version 2, with generations and timers too.
+    /// `ackmark-coop-2`: version 2, which adds generations and scheduled rebalances.
     Cooperative2,
     /// `range` of Kafka's consumer.
     KafkaRange,
     /// `sticky` of Kafka's consumer.
     KafkaSticky,
-    /// `cooperative-sticky` of Kafka's consumer: no list of revocations, no timers.
+    /// `cooperative-sticky` of Kafka's consumer: no revocation list and no scheduled rebalance.
     KafkaCooperativeSticky,
 }
 
 impl EmbeddedProtocol {
-    /// All of them.
+    /// Every protocol.
     pub const ALL: [EmbeddedProtocol; 6] = [
         EmbeddedProtocol::Eager,
         EmbeddedProtocol::Cooperative1,
@@ -52,8 +51,8 @@ impl EmbeddedProtocol {
         EmbeddedProtocol::ALL.into_iter().find(|protocol| protocol.name() == name)
     }
 
-    /// The protocol type in JoinGroup: `consumer` is Kafka's own, so that its clients can be in the
-    /// group too.
+    /// The protocol type in JoinGroup. Kafka's protocols use `consumer`, so that Kafka clients can
+    /// join the same group.
     pub fn protocol_type(self) -> &'static str {
         match self {
             EmbeddedProtocol::Eager
@@ -65,7 +64,7 @@ impl EmbeddedProtocol {
         }
     }
 
-    /// Whether members give everything up before they join.
+    /// Whether members revoke all partitions before they join.
     pub fn is_eager(self) -> bool {
         match self {
             EmbeddedProtocol::Eager
@@ -78,34 +77,34 @@ impl EmbeddedProtocol {
     }
 }
 
-/// What a member tells the group leader.
+/// A member's metadata in JoinGroup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subscription {
-    /// Names of the topics it wants to read.
+    /// The subscribed topics.
     pub topics: Vec<Arc<str>>,
-    /// What it processes as it joins; under an eager protocol what it had until then, for a group
-    /// leader that prefers to give it back.
+    /// The partitions it owns. Under an eager protocol, those it owned before revoking them, for a
+    /// sticky assignor.
     pub owned: Vec<GroupPartition>,
-    /// The last generation whose assignment it applied. `None`: a newcomer's, or not told.
+    /// The generation of its current assignment; `None` for a new member or if not sent.
     pub generation: Option<Generation>,
-    /// What is left on its timer for the next round, if one runs. Whole milliseconds.
+    /// Time left until its scheduled rebalance, if any, in whole milliseconds.
     pub remaining_delay: Option<Duration>,
 }
 
-/// What the group leader tells a member.
+/// A member's assignment in SyncGroup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Assignment {
-    /// Everything the member owns once it has applied this.
+    /// All partitions that the member owns after applying this.
     pub assigned: Vec<GroupPartition>,
-    /// What to give up now. `None`: no round follows. Empty: nothing for this member, but a round
-    /// follows soon. Always `None` under an eager protocol and Kafka's.
+    /// The partitions to revoke. Empty: only other members revoke, so a rebalance follows soon.
+    /// `None`: no rebalance follows. Always `None` under eager protocols and Kafka's.
     pub revoked: Option<Vec<GroupPartition>>,
-    /// Join again when this has passed; zero: no timer. Whole milliseconds. Never beside a
-    /// revocation, whoever's it is.
+    /// Rejoin after this delay, in whole milliseconds. Zero means no scheduled rebalance, which is
+    /// always so if any member revokes.
     pub scheduled_rebalance: Duration,
 }
 
-/// Rounded up, so that a timer never runs out before what it is for.
+/// Rounds up, so that a scheduled rebalance never fires before its deadline.
 pub(super) fn whole_milliseconds(duration: Duration) -> Duration {
     let milliseconds = duration.as_nanos().div_ceil(1_000_000);
     Duration::from_millis(u64::try_from(milliseconds).unwrap_or(u64::MAX))

@@ -1,5 +1,5 @@
-//! The state that the metadata records add up to. [`ClusterMetadata::apply`] is its only mutator,
-//! so that the controller's view and every broker's view cannot differ but by how much they read.
+//! The cluster state built from metadata records. It changes only by applying records, so two
+//! nodes' views differ only in how far they have read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,15 +33,15 @@ impl TopicMetadata {
     }
 }
 
-/// Partitions of one topic on their way into it.
+/// Consecutive partition records of one topic, collected for bulk insertion.
 #[derive(Default)]
 struct PartitionRun {
     topic: Option<TopicId>,
     partitions: Vec<(PartitionId, PartitionRegistration)>,
 }
 
-/// Why a record does not fit the state it is applied to. The log is damaged, or it is not the log
-/// the earlier records came from; the state is unchanged.
+/// A record that cannot be applied, because the log is damaged or is not the one that the earlier
+/// records came from. The state is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("metadata record at offset {offset}: {reason}")]
 pub struct ApplyError {
@@ -51,7 +51,7 @@ pub struct ApplyError {
     pub reason: Misfit,
 }
 
-/// The ways in which a record cannot follow the records before it.
+/// Why a record cannot be applied.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Misfit {
     /// Applied before, or out of order.
@@ -60,13 +60,13 @@ pub enum Misfit {
         /// Last offset applied.
         last: Offset,
     },
-    /// The record needs a topic that is not there.
+    /// The record refers to an unknown topic.
     #[error("topic {0} does not exist")]
     Topic(TopicId),
-    /// The record needs a partition that is not there.
+    /// The record refers to an unknown partition.
     #[error("partition {} of topic {} does not exist", .0.partition, .0.topic)]
     Partition(TopicPartition),
-    /// The record needs a broker registration, with this epoch, that is not there.
+    /// The record refers to a broker that is not registered with this epoch.
     #[error("broker {0} is not registered with epoch {1}")]
     Broker(BrokerId, BrokerEpoch),
 }
@@ -76,8 +76,8 @@ pub enum Misfit {
 pub struct ClusterMetadata {
     pub(super) last_offset: Option<Offset>,
     pub(super) brokers: BTreeMap<BrokerId, BrokerRegistration>,
-    /// Shared between copies until one of them changes the topic: the controller's metadata, a
-    /// voter's and a snapshot in the making are copies of each other.
+    /// Copy-on-write: the controller, its Raft state machine and a snapshot in progress each hold a
+    /// copy.
     pub(super) topics: BTreeMap<TopicId, Arc<TopicMetadata>>,
     topic_ids: BTreeMap<String, TopicId>,
     pub(super) configs: BTreeMap<ConfigResource, BTreeMap<String, String>>,
@@ -111,7 +111,7 @@ impl ClusterMetadata {
         self.broker(id).is_some_and(BrokerRegistration::is_active)
     }
 
-    /// All brokers as a replica's machine wants them.
+    /// All brokers, in the form that a partition's state machine takes.
     pub fn peers(&self) -> Vec<Peer> {
         let peer = |broker: &BrokerRegistration| Peer {
             id: broker.id,
@@ -195,7 +195,7 @@ impl ClusterMetadata {
         self.features.iter().map(|(name, &level)| (name.as_str(), level))
     }
 
-    /// First producer id that nobody was given.
+    /// The first unallocated producer id.
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
     }
@@ -208,8 +208,8 @@ impl ClusterMetadata {
         self.apply_with(offset, |metadata| metadata.try_apply(offset, record))
     }
 
-    /// As [`ClusterMetadata::apply`], for a record that nobody else needs: what a snapshot is made of,
-    /// partitions, is moved rather than copied.
+    /// As [`ClusterMetadata::apply`], but consumes the record to avoid copying partitions, which
+    /// make up most of a snapshot.
     ///
     /// # Errors
     /// As [`ClusterMetadata::apply`].
@@ -220,11 +220,11 @@ impl ClusterMetadata {
         })
     }
 
-    /// As [`ClusterMetadata::take`] for many records in a row. A topic's partitions are stored at once,
-    /// which takes half the memory where they come in order, as they do in a snapshot.
+    /// As [`ClusterMetadata::take`] for many records. A topic's partitions are inserted in bulk,
+    /// which halves their memory if they are sorted, as in a snapshot.
     ///
     /// # Errors
-    /// As [`ClusterMetadata::apply`], but the state is then of no use.
+    /// As [`ClusterMetadata::apply`], but the state is then unusable.
     pub fn take_all(
         &mut self,
         records: impl IntoIterator<Item = (Offset, Record)>,

@@ -1,15 +1,15 @@
-//! Every setting of topics with the values there are for it, for whoever asks what holds and why.
+//! Topic settings with their value at each level, for DescribeConfigs.
 
 use super::{ClusterMetadata, ConfigResource, ELR_FEATURE, TopicConfig, log_policy, topic_config};
 
-/// Who gave a value.
+/// The level at which a value was set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigSource {
     /// It was set for the topic.
     Topic,
     /// It was set for the cluster.
     Cluster,
-    /// Nobody did.
+    /// The built-in default.
     Default,
 }
 
@@ -18,12 +18,12 @@ pub enum ConfigSource {
 pub struct DescribedConfig {
     /// Its key.
     pub key: &'static str,
-    /// The one that holds, then those that would without it.
+    /// The effective value, then those it overrides.
     pub values: Vec<(ConfigSource, String)>,
 }
 
 impl ClusterMetadata {
-    /// Every setting of `topic`, or of topics without values of their own.
+    /// Every setting of `topic`, or the cluster-wide defaults if `None`.
     pub fn described_configs(&self, topic: Option<&str>) -> Vec<DescribedConfig> {
         let topic = topic.map(|name| ConfigResource::Topic(name.to_owned()));
         let sources =
@@ -46,7 +46,7 @@ impl ClusterMetadata {
         described.collect()
     }
 
-    /// The same for the settings of logs. There is no default where the broker's file has it.
+    /// The same for log settings. Those that default to the broker's file have no default here.
     pub(crate) fn described_log_configs(&self, topic: Option<&str>) -> Vec<DescribedConfig> {
         let fixed = log_policy::fixed(topic.unwrap_or_default());
         let topic = topic.map(|name| ConfigResource::Topic(name.to_owned()));

@@ -26,7 +26,7 @@ const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 const NEVER: &str = "9223372036854775807";
 const INT_MAX: i64 = i32::MAX as i64;
 
-/// Every key with its default; `None` where the broker's file has it.
+/// Every key with its default; `None` if the default comes from the broker's file.
 pub(super) const KEYS: [(&str, Option<&str>); 11] = [
     (RETENTION_MS, Some("-1")),
     (RETENTION_BYTES, Some("-1")),
@@ -41,7 +41,7 @@ pub(super) const KEYS: [(&str, Option<&str>); 11] = [
     (TIMESTAMP_TYPE, Some("CreateTime")),
 ];
 
-/// The values that an internal topic has whatever is set for it or for the cluster.
+/// The fixed values of an internal topic, which override topic and cluster settings.
 pub(super) fn fixed(topic: &str) -> &'static [(&'static str, &'static str)] {
     match topic {
         // Its coordinators compact it; deleting by age or size would lose committed offsets.
@@ -62,7 +62,7 @@ pub(crate) fn check_fixed(topic: &str, key: &str, value: &str) -> Result<(), Con
     }
 }
 
-/// A topic's values. `None` is no limit, or the broker's own.
+/// A topic's log settings. `None` means no limit, or the broker's default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LogPolicy {
     pub(crate) retention_ms: Option<u64>,
@@ -116,7 +116,7 @@ impl LogPolicy {
         Ok(self)
     }
 
-    /// When the topic wants its log synced, if it says so; the broker's `own` rule fills in the rest.
+    /// The topic's flush policy, if it sets one. The broker's `own` policy fills in the rest.
     pub(crate) fn flush(&self, own: Option<Flush>) -> Option<Flush> {
         self.flush_messages.or(self.flush_ms)?;
         let own = own.unwrap_or(Flush { messages: u64::MAX, interval: Duration::MAX });
@@ -131,7 +131,7 @@ impl LogPolicy {
 }
 
 impl ClusterMetadata {
-    /// A topic's own values, else the cluster's. One that this version does not understand is unset.
+    /// A topic's values, falling back to the cluster's. Unrecognised values count as unset.
     pub(crate) fn log_policy(&self, name: &str) -> LogPolicy {
         let (cluster, topic) = (ConfigResource::Cluster, ConfigResource::Topic(name.to_owned()));
         let mut values: Vec<_> = self.configs(&cluster).chain(self.configs(&topic)).collect();

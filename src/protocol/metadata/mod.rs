@@ -1,5 +1,5 @@
-//! The cluster as the metadata log describes it: the records, and the state they add up to.
-//! Controller and brokers apply the same records to the same [`ClusterMetadata`].
+//! The records of the metadata log and the cluster state built from them. Controllers and brokers
+//! apply the same records to the same [`ClusterMetadata`].
 
 mod cluster;
 mod described;
@@ -25,18 +25,17 @@ pub use registration::{BrokerRegistration, PartitionRegistration};
 pub use topic_config::{ConfigError, TopicConfig};
 pub use touched::Touched;
 
-/// Feature that turns eligible leader replicas on: 0 off, 1 the last leader is remembered, 2 every
-/// last known ELR member is (the KIP's own design).
+/// The feature that enables eligible leader replicas. Level 0 is off, 1 remembers the last leader,
+/// and 2 all last known ELR members, as KIP-966 specifies.
 pub const ELR_FEATURE: &str = "eligible.leader.replicas.version";
 /// Feature that every broker must list in its registration.
 pub const METADATA_VERSION_FEATURE: &str = "metadata.version";
-/// Level of `metadata.version` that a new metadata log finalizes: Kafka 4.1's, whose records these
-/// are.
+/// The `metadata.version` of a new metadata log: that of Kafka 4.1, whose record formats it uses.
 pub const METADATA_VERSION: i16 = 27;
 /// Highest level of [`ELR_FEATURE`].
 pub const ELR_LEVEL_MAX: i16 = 2;
 
-/// The features of this product's brokers, for their registration.
+/// The features that an ackmark broker lists in its registration.
 pub fn supported_features() -> Vec<FeatureRange> {
     let range = |name: &str, min, max| FeatureRange { name: name.to_owned(), min, max };
     vec![

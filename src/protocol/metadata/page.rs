@@ -1,5 +1,5 @@
-//! Topics a page at a time, as DescribeTopicPartitions asks for them: which partitions are on the
-//! page, and where the next one begins. A page is of one state; two pages may be of two.
+//! Pagination for DescribeTopicPartitions. Each page is consistent, but the metadata may change
+//! between pages.
 //!
 //! Source: spec/kip966.md 2.12, DescribeTopicPartitions.
 
@@ -9,24 +9,24 @@ use super::cluster::{ClusterMetadata, TopicMetadata};
 use super::registration::PartitionRegistration;
 use crate::types::{ErrorCode, PartitionId};
 
-/// Most partitions on one page, whatever is asked for (`max.request.partition.size.limit`).
+/// The server's limit on partitions per page (`max.request.partition.size.limit`).
 pub const PAGE_PARTITIONS_MAX: usize = 2000;
 
-/// What is asked for.
+/// A DescribeTopicPartitions request.
 #[derive(Clone, Copy, Debug)]
 pub struct PageRequest<'a> {
-    /// Names of topics; none means all.
+    /// Topic names; empty means all topics.
     pub topics: &'a [String],
-    /// Topic and partition to begin with; the partition as it came.
+    /// The first topic and partition, not yet validated.
     pub cursor: Option<(&'a str, i32)>,
-    /// Most partitions wanted; at least one is given.
+    /// The client's limit on partitions; values below 1 count as 1.
     pub partitions_max: i32,
 }
 
-/// A page.
+/// A DescribeTopicPartitions response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page<'a> {
-    /// Topics by name. `None` is a topic that was asked for and does not exist.
+    /// Topics by name; `None` for a requested topic that does not exist.
     pub topics: Vec<(String, Option<PageTopic<'a>>)>,
     /// Where the next page begins; `None` after the last.
     pub next: Option<(String, PartitionId)>,
@@ -42,10 +42,10 @@ pub struct PageTopic<'a> {
 }
 
 impl ClusterMetadata {
-    /// The page that `request` asks for.
+    /// Builds the requested page.
     ///
     /// # Errors
-    /// `InvalidRequest`: the cursor names a topic that is not asked for, or a negative partition.
+    /// `InvalidRequest` if the cursor has an unrequested topic or a negative partition.
     pub fn page(&self, request: &PageRequest<'_>) -> Result<Page<'_>, ErrorCode> {
         let names: BTreeSet<&str> = if request.topics.is_empty() {
             self.topics().map(|topic| topic.name.as_str()).collect()
@@ -88,7 +88,7 @@ mod tests {
     use crate::protocol::metadata::{PartitionRegistration, Record};
     use crate::types::{TopicId, TopicPartition};
 
-    /// Topics of as many partitions.
+    /// A cluster with these topics and partition counts.
     fn cluster(topics: &[(&str, i32)]) -> ClusterMetadata {
         let mut metadata = ClusterMetadata::default();
         let mut apply = |record: &Record| {

@@ -1,7 +1,7 @@
-//! Metadata records: what the controller appends to the metadata log and every node applies.
-//! Plain values; their bytes are `wire`'s business, their effect is [`super::ClusterMetadata`]'s.
+//! The records that the controller appends to the metadata log. `wire` encodes them and
+//! [`super::ClusterMetadata`] applies them.
 //!
-//! Source of the fields: spec/kip966.md 2.12. `Option` is "unchanged" in a change record.
+//! In a change record, `None` means unchanged. Source of the fields: spec/kip966.md 2.12.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -30,7 +30,7 @@ macro_rules! uuid {
 }
 
 uuid!(
-    /// One process start of a broker: random, 16 bytes in network order.
+    /// Identifies one run of a broker process: random, 16 bytes in network order.
     IncarnationId
 );
 uuid!(
@@ -42,14 +42,14 @@ impl DirectoryId {
     /// "No directory chosen yet" (Kafka's UNASSIGNED).
     pub const UNASSIGNED: DirectoryId = DirectoryId([0; 16]);
 
-    /// Whether the id is one of the 100 that Kafka keeps for itself.
+    /// Whether the id is one of the 100 that Kafka reserves.
     pub fn is_reserved(self) -> bool {
         let (high, low) = self.0.split_at(8);
         high.iter().all(|&byte| byte == 0) && low[..7].iter().all(|&byte| byte == 0) && low[7] < 100
     }
 }
 
-/// Where a node listens.
+/// A node's listener.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Endpoint {
     /// Listener name, for example `PLAINTEXT`.
@@ -63,7 +63,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Without encryption, and named so.
+    /// A listener named `PLAINTEXT`, without encryption.
     pub fn plain_text(address: SocketAddr) -> Endpoint {
         Endpoint {
             name: "PLAINTEXT".to_owned(),
@@ -88,28 +88,28 @@ pub struct FeatureRange {
 /// A broker registers (api 0). Replaces an older registration of the same id.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RegisterBroker {
-    /// Its id.
+    /// The broker id.
     pub broker: BrokerId,
-    /// Its process start.
+    /// Identifies the registering process.
     pub incarnation: IncarnationId,
-    /// Its epoch: the offset of this record, unless an incarnation amends its registration.
+    /// The broker epoch: the offset of this record, unless it amends the same incarnation.
     pub epoch: BrokerEpoch,
-    /// Where it listens.
+    /// Its listeners.
     pub endpoints: Vec<Endpoint>,
-    /// What it supports.
+    /// Its supported features.
     pub features: Vec<FeatureRange>,
-    /// Its rack, if it said.
+    /// `broker.rack`, if set.
     pub rack: Option<String>,
-    /// Not active yet.
+    /// Whether it is fenced.
     pub fenced: bool,
-    /// On its way out.
+    /// Whether it is in controlled shutdown.
     pub in_controlled_shutdown: bool,
     /// Its log directories.
     pub log_dirs: Vec<DirectoryId>,
 }
 
 impl RegisterBroker {
-    /// A broker that has named nothing but itself; fenced.
+    /// A fenced broker without listeners, features, rack or directories.
     pub fn new(broker: BrokerId, incarnation: IncarnationId, epoch: BrokerEpoch) -> RegisterBroker {
         RegisterBroker {
             broker,
@@ -128,7 +128,7 @@ impl RegisterBroker {
 /// A registration changes (api 17).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct BrokerRegistrationChange {
-    /// Whose.
+    /// The broker id.
     pub broker: BrokerId,
     /// Its epoch.
     pub epoch: BrokerEpoch,
@@ -140,11 +140,11 @@ pub struct BrokerRegistrationChange {
     pub log_dirs: Option<Vec<DirectoryId>>,
 }
 
-/// A partition changes (api 5). Every applied one adds 1 to the partition epoch, and 1 to the
-/// leader epoch iff `leader` is given.
+/// A partition change (api 5). It bumps the partition epoch, and the leader epoch if and only if
+/// `leader` is set.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PartitionChange {
-    /// Which.
+    /// The partition.
     pub id: TopicPartition,
     /// Committed ISR.
     pub isr: Option<Vec<BrokerId>>,
@@ -167,7 +167,7 @@ pub struct PartitionChange {
 }
 
 impl PartitionChange {
-    /// A change of nothing.
+    /// An empty change.
     pub fn none(id: TopicPartition) -> PartitionChange {
         PartitionChange {
             id,
@@ -200,14 +200,14 @@ pub enum ConfigResource {
     Cluster,
 }
 
-/// One line of the metadata log.
+/// A record of the metadata log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Record {
     /// Api 0.
     RegisterBroker(RegisterBroker),
     /// Api 1: the broker's registration is gone.
     UnregisterBroker {
-        /// Which.
+        /// The broker id.
         broker: BrokerId,
         /// The epoch of the registration that ends.
         epoch: BrokerEpoch,
@@ -223,7 +223,7 @@ pub enum Record {
     Partition(TopicPartition, PartitionRegistration),
     /// Api 4: a configuration value is set, or removed by `None`.
     Config {
-        /// Of what.
+        /// The topic, broker or cluster.
         resource: ConfigResource,
         /// The key.
         name: String,
@@ -234,7 +234,7 @@ pub enum Record {
     PartitionChange(PartitionChange),
     /// Api 9: the topic, its partitions and its configuration are gone.
     RemoveTopic {
-        /// Which.
+        /// The topic id.
         id: TopicId,
     },
     /// Api 12: a feature is finalized at a level; level 0 removes it.
@@ -246,11 +246,11 @@ pub enum Record {
     },
     /// Api 15: producer ids below `next_producer_id` are handed out.
     ProducerIds {
-        /// Who got the last block.
+        /// The broker that got the last block.
         broker: BrokerId,
         /// Its epoch.
         epoch: BrokerEpoch,
-        /// First producer id that nobody has.
+        /// The first unallocated producer id.
         next_producer_id: i64,
     },
     /// Api 17.

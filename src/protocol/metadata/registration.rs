@@ -1,4 +1,4 @@
-//! A broker and a partition as registered, and how a change record changes a partition.
+//! The registered state of brokers and partitions, and how change records apply to it.
 
 use super::record::{DirectoryId, Endpoint, FeatureRange, IncarnationId, PartitionChange};
 use crate::protocol::partition::PartitionMetadata;
@@ -7,23 +7,23 @@ use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 /// A registered broker.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct BrokerRegistration {
-    /// Its id.
+    /// The broker id.
     pub id: BrokerId,
-    /// Its process start.
+    /// Identifies the process that registered.
     pub incarnation: IncarnationId,
-    /// Its epoch.
+    /// The broker epoch.
     pub epoch: BrokerEpoch,
-    /// Offset of the record that registered it last; it may be unfenced once it applied that one.
+    /// The offset of its latest registration record, which it must apply before it is unfenced.
     pub registration_offset: Offset,
-    /// Where it listens.
+    /// Its listeners.
     pub endpoints: Vec<Endpoint>,
-    /// What it supports.
+    /// Its supported features.
     pub features: Vec<FeatureRange>,
     /// Its rack.
     pub rack: Option<String>,
     /// Not allowed to lead or to join an ISR.
     pub fenced: bool,
-    /// Asked to leave; as good as fenced for elections and ISRs.
+    /// In controlled shutdown; treated as fenced for elections and ISRs.
     pub in_controlled_shutdown: bool,
     /// Its log directories.
     pub log_dirs: Vec<DirectoryId>,
@@ -63,7 +63,7 @@ impl BrokerRegistration {
         !self.fenced && !self.in_controlled_shutdown
     }
 
-    /// Whether a replica in `directory` can be used: not chosen yet, or one that the broker has.
+    /// Whether a replica in `directory` is usable: it is unassigned or one of the broker's.
     pub fn has_online(&self, directory: DirectoryId) -> bool {
         directory == DirectoryId::UNASSIGNED
             || self.log_dirs.is_empty()
@@ -72,7 +72,7 @@ impl BrokerRegistration {
 }
 
 impl PartitionRegistration {
-    /// A new one: all `replicas` are in the ISR, and the first leads.
+    /// A new partition: all `replicas` are in the ISR, and the first leads.
     pub fn created(replicas: &[BrokerId]) -> PartitionRegistration {
         PartitionRegistration {
             replicas: replicas.to_vec(),
@@ -89,14 +89,14 @@ impl PartitionRegistration {
         }
     }
 
-    /// Where a replica lives, as far as that was said.
+    /// A replica's log directory, or `UNASSIGNED`.
     pub fn directory_of(&self, replica: BrokerId) -> DirectoryId {
         let index = self.replicas.iter().position(|&id| id == replica);
         let directory = index.and_then(|index| self.directories.get(index));
         directory.copied().unwrap_or(DirectoryId::UNASSIGNED)
     }
 
-    /// What a replica's own machine needs to know; a replica does not learn the ELR.
+    /// The part that a replica's state machine needs, which excludes the ELR.
     pub fn to_partition_metadata(&self) -> PartitionMetadata {
         PartitionMetadata {
             replicas: self.replicas.clone(),
@@ -108,7 +108,7 @@ impl PartitionRegistration {
         }
     }
 
-    /// Epochs rise as spec/kip966.md 2.4 says; only a damaged log has one that cannot.
+    /// Bumps the epochs as in spec/kip966.md 2.4. They saturate only in a damaged log.
     pub(super) fn apply(&mut self, change: &PartitionChange) {
         fn set<T: Clone>(field: &mut T, value: &Option<T>) {
             if let Some(value) = value {

@@ -1,47 +1,46 @@
-//! Decides whether a leader's high watermark may advance, and if not, why. The gate, the maximal
-//! ISR and the waiting for a replica about to join are all here, and only here. Does not know how
-//! offsets were learned and never looks at the clock.
+//! Decides whether a leader's high watermark may advance, and if not, why. The min-ISR gate, the
+//! maximal ISR and the wait for a joining replica are applied only here.
 //!
-//! Source: spec/kip966.md 1.4. The leader's own term is its durable offset, which is stricter than
-//! Kafka's log end offset: a record counts on the leader once the leader's durability mode holds it.
+//! The leader contributes its durable offset to the minimum, which is stricter than Kafka's log end
+//! offset. Source: spec/kip966.md 1.4.
 //!
 //! Hot path: one pass over the followers, no allocation.
 
 use crate::types::{BrokerId, HwmGate, Offset};
 
-/// What the decision needs from the partition.
+/// The leader's inputs to the decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Question {
     /// `hwm.gate`.
     pub gate: HwmGate,
-    /// Size of the ISR the gate looks at: the one that counts as committed, or the maximal one.
+    /// The ISR size that the gate checks: committed or maximal, depending on the gate.
     pub isr_count: usize,
     /// Effective min ISR.
     pub min_isr: usize,
-    /// Where the high watermark is.
+    /// The current high watermark.
     pub high_watermark: Offset,
     /// The leader's own durable offset.
     pub durable_offset: Offset,
 }
 
-/// What the decision needs from one follower.
+/// One follower's inputs to the decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FollowerEnd {
-    /// Its id.
+    /// Its broker id.
     pub id: BrokerId,
-    /// Its log end offset as of its last fetch; `None` before the first, and while metadata lags
-    /// behind the life of the broker that fetched.
+    /// Its log end offset as of its last fetch; `None` before the first, and while that fetch's
+    /// broker epoch is newer than the local metadata.
     pub log_end_offset: Option<Offset>,
     /// Member of the maximal ISR.
     pub in_maximal_isr: bool,
-    /// Outside it, but caught up and eligible: waited for so that it can join.
+    /// Outside the maximal ISR, but caught up and eligible. It is waited for so that it can join.
     pub about_to_join: bool,
 }
 
 /// The decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum HighWatermark {
-    /// It moves here; always forward.
+    /// It advances to this offset.
     Advance(Offset),
     /// It stays.
     Hold(Hold),
@@ -50,17 +49,17 @@ pub enum HighWatermark {
 /// Why the high watermark stays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Hold {
-    /// The ISR the gate looks at is under min ISR.
+    /// The ISR is under min ISR.
     UnderMinIsr {
-        /// Its members.
+        /// The ISR size that the gate checked.
         isr_count: usize,
         /// Effective min ISR.
         min_isr: usize,
     },
-    /// This ISR member has not fetched since the leader took over, or only in a life that metadata
-    /// does not know yet.
+    /// This ISR member has not fetched since the leader took over, or only with a broker epoch that
+    /// the local metadata does not have yet.
     UnknownEnd(BrokerId),
-    /// Somebody waited for (this replica, or the leader itself if `None`) is no further.
+    /// This replica, or the leader itself if `None`, has nothing beyond the high watermark.
     WaitingFor(Option<BrokerId>),
 }
 

@@ -2,30 +2,30 @@
 
 use std::fmt;
 
-/// The reasons, for counting. None is a fault of the machine: answers overtake changes of metadata.
+/// Why an input was ignored. These are normal: responses can race with metadata changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Ignored {
-    /// An ISR change was committed that is not pending here.
+    /// A successful AlterPartition response for a proposal that is not pending.
     CommitNotPending,
-    /// An ISR change was committed under other epochs than those known.
+    /// A successful AlterPartition response with stale epochs.
     CommitOutdated,
-    /// An ISR change was refused that is not pending here.
+    /// An AlterPartition error for a proposal that is not pending.
     RefusalNotPending,
-    /// The controller refused an ISR change for good; it stays pending until metadata says more.
+    /// A non-retriable AlterPartition error; the proposal stays pending until newer metadata.
     ChangeGivenUp,
-    /// The log was known to be durable up to there.
+    /// The durable offset did not advance.
     DurableKnown,
-    /// The fetch to forget was not parked.
+    /// The fetch to cancel was not parked.
     FetchNotParked,
-    /// The answer is to a fetch at another position or under another leader epoch.
+    /// A fetch response for another offset or leader epoch.
     AnswerOutdated,
     /// None of the fetched batches may be appended.
     BatchesRefused,
-    /// The fetch that failed was under another leader epoch.
+    /// A fetch error for another leader epoch.
     FailureOutdated,
-    /// No fetch is in flight that could have failed.
+    /// A fetch error while no fetch is in flight.
     FailureUnasked,
-    /// Nobody asked for the leader's offsets.
+    /// The leader's offsets were not requested.
     OffsetsUnasked,
     /// Newer metadata is known.
     MetadataOutdated,
@@ -36,7 +36,7 @@ pub enum Ignored {
 }
 
 impl Ignored {
-    /// In words.
+    /// A short description.
     pub fn text(self) -> &'static str {
         match self {
             Ignored::CommitNotPending => "ISR change committed that is not pending",

@@ -1,45 +1,39 @@
-//! The ISR as committed by the controller, and the one change to it that may be pending.
+//! The committed ISR and the one change to it that may be pending.
 //!
 //! Transitions:
 //! - `Committed` -> `PendingExpand`: a follower's fetch meets the join rule;
 //! - `Committed` -> `PendingShrink`: the lag timer finds members out of sync;
-//! - pending -> `Committed`: the controller committed it, refused it while vouching that nothing
-//!   was applied, or metadata of a newer partition epoch replaced the whole state.
+//! - pending -> `Committed`: the controller committed it, rejected it with an error that guarantees
+//!   nothing was applied, or metadata with a newer partition epoch replaced the state.
 //!
-//! Source: spec/kip966.md 1.1, 1.5, 1.6. Admission uses the committed ISR, the minimum of the high
-//! watermark uses the maximal ISR, a proposal is based on the committed ISR.
+//! Produce admission and proposals use the committed ISR; the high watermark is the minimum over
+//! the maximal ISR. Source: spec/kip966.md 1.1, 1.5, 1.6.
 
 use super::message::IsrProposal;
 use crate::types::{BrokerId, IsrWait};
 
-/// Committed and proposed are different variants.
+/// In every variant, `isr` is the ISR that the controller has committed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum IsrState {
     /// Nothing is pending.
-    Committed {
-        /// As the controller committed it.
-        isr: Vec<BrokerId>,
-    },
+    Committed { isr: Vec<BrokerId> },
     /// `proposal` would add `joining`.
     PendingExpand {
-        /// As the controller committed it.
         isr: Vec<BrokerId>,
         /// Not in `isr`.
         joining: BrokerId,
-        /// Exactly as sent; replies are matched against it.
+        /// Exactly as sent; responses are matched against it.
         proposal: IsrProposal,
     },
     /// `proposal` would remove the members it lacks.
     PendingShrink {
-        /// As the controller committed it.
         isr: Vec<BrokerId>,
-        /// Exactly as sent; replies are matched against it.
+        /// Exactly as sent; responses are matched against it.
         proposal: IsrProposal,
     },
 }
 
 impl IsrState {
-    /// As the controller committed it.
     pub(super) fn committed(&self) -> &[BrokerId] {
         match self {
             IsrState::Committed { isr }
@@ -48,7 +42,6 @@ impl IsrState {
         }
     }
 
-    /// The proposal under way.
     pub(super) fn pending(&self) -> Option<&IsrProposal> {
         match self {
             IsrState::Committed { .. } => None,
@@ -65,7 +58,7 @@ impl IsrState {
         })
     }
 
-    /// Size of the ISR that gate and admission count as committed.
+    /// The ISR size that the high-watermark gate and produce admission use.
     pub(super) fn counted(&self, wait: IsrWait) -> usize {
         match (self.pending(), wait) {
             (Some(proposal), IsrWait::None) => proposal.isr.len(),
@@ -73,8 +66,8 @@ impl IsrState {
         }
     }
 
-    /// Whether `id` belongs to the maximal ISR: pending additions count, and so do members whose
-    /// removal is pending; with [`IsrWait::None`] it is the proposed ISR as it stands.
+    /// Whether `id` is in the maximal ISR: the union of the committed and the proposed ISR. With
+    /// [`IsrWait::None`] it is the proposed ISR.
     pub(super) fn in_maximal(&self, id: BrokerId, wait: IsrWait) -> bool {
         match (self, wait) {
             (IsrState::PendingShrink { proposal, .. }, IsrWait::None) => {
@@ -98,7 +91,7 @@ impl IsrState {
         }
     }
 
-    /// Nothing was applied: back to what is committed.
+    /// Drops the pending proposal, which the controller did not apply.
     pub(super) fn revert(&mut self) {
         let isr = match self {
             IsrState::Committed { isr }

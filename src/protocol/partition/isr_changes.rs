@@ -1,5 +1,5 @@
-//! How a leader changes its ISR: when it proposes, and what it makes of the controller's reply.
-//! The states themselves are in `isr`; sending, queueing and batching are `protocol::broker`'s.
+//! When a leader proposes an ISR change, and how it handles the controller's response. The states
+//! are in `isr`; queueing and batching are in `protocol::broker`.
 //!
 //! Source: spec/kip966.md 1.5, 1.6.
 
@@ -10,7 +10,7 @@ use super::local::Local;
 use super::message::{IsrCommitted, IsrProposal, Output};
 use crate::types::{BrokerEpoch, BrokerId, ErrorCode, HwmGate, IsrExpand, IsrWait, MonotonicTime};
 
-/// What the controller made of a proposal that it took.
+/// A proposal and the controller's successful response to it.
 #[derive(Debug)]
 pub(super) struct Settled {
     pub(super) proposal: IsrProposal,
@@ -41,9 +41,8 @@ impl Leader {
         self.propose(local, now, proposal, out);
     }
 
-    /// Proposes to remove every member that is not caught up, all at once. No floor: the proposal
-    /// may lie under min ISR, unless the gate is `soft`: then those that are behind the longest go,
-    /// as long as effective min ISR is left.
+    /// Proposes to remove all lagging members at once, even below min ISR. With the `soft` gate,
+    /// the longest-lagging go first and the ISR stays at effective min ISR.
     pub(super) fn maybe_shrink(
         &mut self,
         local: &mut Local,
@@ -69,7 +68,7 @@ impl Leader {
         self.propose(local, now, proposal, out);
     }
 
-    /// Members that are not caught up, each with when it last was.
+    /// The lagging members, each with the time it was last caught up.
     fn out_of_sync(
         &self,
         local: &Local,
@@ -114,7 +113,8 @@ impl Leader {
         self.committed_isr_changed(local, now, out);
     }
 
-    /// The pending proposal is committed, as the reply says or metadata shows, whichever comes first.
+    /// Counts the pending proposal as committed, at its response or its metadata, whichever is
+    /// first.
     pub(super) fn count_isr_change(&self, local: &mut Local) {
         if matches!(self.isr, IsrState::PendingExpand { .. }) {
             local.counters.expands += 1;
@@ -137,13 +137,13 @@ impl Leader {
         }
         local.counters.failed_updates += 1;
         match error {
-            // The controller vouches that nothing was applied.
+            // These errors guarantee that nothing was applied.
             ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica => {
                 self.isr.revert();
                 self.refresh_followers(&local.settings, &local.peers);
             }
-            // Perhaps applied, perhaps overtaken: metadata will tell, and until then the pending
-            // member keeps counting.
+            // The change may have been applied or superseded. The pending member keeps counting
+            // until metadata shows which.
             ErrorCode::UnknownTopicOrPartition
             | ErrorCode::UnknownTopicId
             | ErrorCode::FencedLeaderEpoch
@@ -183,7 +183,7 @@ impl Leader {
         self.refresh_followers(&local.settings, &local.peers);
         out.push(Output::ProposeIsr(proposal));
         if local.settings.isr_wait == IsrWait::None {
-            // The proposal counts as committed here and now.
+            // The proposal counts as committed immediately.
             self.advance_high_watermark(local, now, out);
         }
     }
@@ -197,8 +197,8 @@ impl Leader {
         }
     }
 
-    /// A proposal names the epoch of the member's last fetch, not the one metadata knows: both
-    /// must come from the same snapshot of the follower (KAFKA-15221).
+    /// A proposal carries the broker epoch of the member's last fetch, not the registered one:
+    /// epoch and offset must come from the same fetch (KAFKA-15221).
     fn proposed_epoch(&self, local: &Local, id: BrokerId) -> Option<BrokerEpoch> {
         if id == local.id {
             return Some(local.epoch);

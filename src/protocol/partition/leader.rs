@@ -24,28 +24,24 @@ use crate::types::{
     ProduceUnderMinIsr, ServeFollowers,
 };
 
-/// What only a leader keeps.
+/// The leader's state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Leader {
-    /// The metadata it leads under.
     pub(super) term: Term,
-    /// Own log end offset when the leader epoch was assumed.
+    /// The log end offset when this leader epoch began.
     pub(super) epoch_start_offset: Offset,
     /// Committed ISR and pending proposal.
     pub(super) isr: IsrState,
     /// Every assigned replica but this one.
     pub(super) followers: Vec<ReplicaProgress>,
-    /// Produces that wait.
     pub(super) produces: PendingProduces,
-    /// Fetches that wait.
     pub(super) fetches: ParkedFetches,
-    /// When the lag timer looks next.
+    /// The time of the next check for lagging replicas.
     pub(super) shrink_check_at: MonotonicTime,
     /// Outcome of the last evaluation of the high watermark.
     pub(super) decision: Option<HighWatermark>,
 }
 
-/// A produce as the leader sees it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Produce {
     pub(super) request: RequestId,
@@ -55,7 +51,7 @@ pub(super) struct Produce {
     pub(super) deadline: MonotonicTime,
 }
 
-/// A fetch as it came, and until when it may wait.
+/// A fetch request and its deadline.
 #[derive(Debug)]
 pub(super) struct Asked {
     pub(super) request: RequestId,
@@ -97,8 +93,8 @@ impl Leader {
     ) {
         let epochs_passed = metadata.leader_epoch.0 - self.term.leader_epoch.0;
         if epochs_passed > 1 {
-            // Somebody else may have led between, and followers may have cut their logs for it: as
-            // for a new leader, nothing is known of them (simulation, seed 9747).
+            // Another broker may have led in between and made followers truncate, so their progress
+            // is unknown, as for a new leader (simulation, seed 9747).
             self.followers.clear();
         }
         self.adopt(local, metadata);
@@ -115,7 +111,7 @@ impl Leader {
         self.committed_isr_changed(local, now, out);
     }
 
-    /// The committed ISR is another one: the high watermark may move, or may not for a while.
+    /// Re-evaluates the high watermark and the waiting requests after an ISR change.
     pub(super) fn committed_isr_changed(
         &mut self,
         local: &mut Local,
@@ -132,7 +128,7 @@ impl Leader {
         }
     }
 
-    /// Leadership is lost: everybody who waits is told so.
+    /// Fails all waiting requests with NOT_LEADER_OR_FOLLOWER.
     pub(super) fn step_down(&mut self, local: &Local, out: &mut Vec<Output>) {
         let error = ErrorCode::NotLeaderOrFollower;
         self.produces.fail_all(error, out);
@@ -170,7 +166,7 @@ impl Leader {
         }
     }
 
-    /// Appends the batch of `request`; gives where it begins and ends.
+    /// Appends the batch of `request` and returns its base and end offsets.
     fn append(
         &mut self,
         local: &mut Local,
@@ -188,8 +184,8 @@ impl Leader {
         (base_offset, end_offset)
     }
 
-    /// The own log is durable up to `end`. Takes the place of Kafka's evaluation at the append,
-    /// since the own term of the minimum is the durable offset.
+    /// The local log is durable up to `end`. The high watermark is evaluated here, not at the
+    /// append as in Kafka, because the leader contributes its durable offset to the minimum.
     pub(super) fn durable(
         &mut self,
         local: &mut Local,
@@ -216,8 +212,8 @@ impl Leader {
         out: &mut Vec<Output>,
     ) {
         let Asked { request, fetch, deadline } = asked;
-        // The answer is settled before the fetch counts as an acknowledgement, so that the high
-        // watermark in it is the one from before (spec/kip966.md 1.7).
+        // Build the response before counting the fetch as an acknowledgement, so that it carries
+        // the previous high watermark (spec/kip966.md 1.7).
         let answer = match self.read(local, &fetch) {
             Ok(answer) => answer,
             Err(error) => FetchAnswer { error, ..readable(&fetch, local).without_records() },
@@ -233,7 +229,7 @@ impl Leader {
         }
     }
 
-    /// Deadlines have come: waiters time out, the lag timer looks.
+    /// Expires waiting requests and checks for lagging replicas.
     pub(super) fn tick(&mut self, local: &mut Local, now: MonotonicTime, out: &mut Vec<Output>) {
         self.produces.expire(now, out);
         self.fetches.expire(now, local, out);
@@ -258,7 +254,7 @@ impl Leader {
         self.isr.counted(settings.isr_wait) < self.effective_min_isr(settings)
     }
 
-    /// Moves the high watermark if it may, and answers whom that answers.
+    /// Advances the high watermark if possible, and completes the requests that waited for it.
     pub(super) fn advance_high_watermark(
         &mut self,
         local: &mut Local,
@@ -291,7 +287,7 @@ impl Leader {
         }
     }
 
-    /// Brings what is derived from metadata and ISR in the follower records up to date.
+    /// Updates each follower's cached ISR membership and broker registration.
     pub(super) fn refresh_followers(&mut self, settings: &Settings, peers: &[Peer]) {
         for follower in &mut self.followers {
             follower.in_maximal_isr = self.isr.in_maximal(follower.id, settings.isr_wait);
@@ -311,19 +307,19 @@ impl Leader {
         self.fetches.check_invariants(local);
     }
 
-    /// What an `acks=all` waiter is told once the high watermark has passed it.
+    /// The error, if any, for an `acks=all` request that the high watermark has passed.
     fn release_error(&self, settings: &Settings) -> Option<ErrorCode> {
         let enough = self.isr.maximal_count(settings.isr_wait) >= self.effective_min_isr(settings);
         (!enough).then_some(ErrorCode::NotEnoughReplicasAfterAppend)
     }
 
-    /// Takes over assignment, epochs and ISR; keeps what is known of followers that stay.
+    /// Adopts the assignment, epochs and ISR, and keeps the progress of remaining followers.
     ///
-    /// Newer epochs drop a pending proposal: their ISR contains it, or the controller will refuse
-    /// it. The same epochs are the very state the proposal was based on (its record comes after the
-    /// reply that committed it) and say nothing of the proposal's fate, so it stays pending.
-    /// Dropping it, as spec/kip966.md 1.2 has it, would stop the high watermark from waiting for a
-    /// member the controller is about to commit. With nothing pending there is no such member.
+    /// Newer epochs drop a pending proposal: either their ISR includes it or the controller will
+    /// reject it. Metadata with the same epochs is only the state that the proposal was based on,
+    /// arriving after the response that committed it, so the proposal stays pending. Dropping it,
+    /// as spec/kip966.md 1.2 does, would stop the high watermark from waiting for a replica that
+    /// the controller is about to add. With nothing pending there is no such replica.
     fn adopt(&mut self, local: &mut Local, metadata: PartitionMetadata) {
         let before = std::mem::replace(&mut self.term, Term::of(&metadata));
         let is_newer = self.term.partition_epoch > before.partition_epoch
@@ -345,8 +341,8 @@ impl Leader {
         self.refresh_followers(&local.settings, &local.peers);
     }
 
-    /// A leader epoch begins here. Only ISR members start with a running lag clock: another replica
-    /// must not hold the high watermark back for a lag period.
+    /// Starts a leader epoch. Only ISR members count as caught up at its start; any other replica
+    /// would hold the high watermark back for a lag period.
     fn begin_epoch(&mut self, local: &mut Local, now: MonotonicTime) {
         self.epoch_start_offset = local.log.log_end_offset;
         local.log.epochs.assign(self.term.leader_epoch, self.epoch_start_offset);
@@ -355,7 +351,7 @@ impl Leader {
         }
     }
 
-    /// What a fetch gets, if it may fetch; checks in the order of spec/kip966.md 1.3.
+    /// Validates a fetch, in the order of spec/kip966.md 1.3, and returns the range to read.
     fn read(&self, local: &Local, fetch: &Fetch) -> Result<FetchAnswer, ErrorCode> {
         if let Some(error) = refusal(self.term.leader_epoch, &self.followers, fetch) {
             return Err(error);
@@ -383,8 +379,8 @@ impl Leader {
         self.followers.iter().any(|follower| follower.id == id && follower.is_outdated(epoch))
     }
 
-    /// A follower (a consumer holds nothing) durably has what `fetch` acknowledges: it may join the
-    /// ISR, then (so that a new member counts already) the high watermark may move.
+    /// Records a follower's acknowledgement. ISR expansion is checked before the high watermark
+    /// advances, so that a new member already counts.
     fn acknowledge(
         &mut self,
         local: &mut Local,
@@ -404,7 +400,7 @@ impl Leader {
     }
 }
 
-/// Why a fetch may not be served here at all, if so.
+/// The error for a fetch with the wrong leader epoch or from an unassigned replica.
 pub(super) fn refusal(
     leader_epoch: LeaderEpoch,
     followers: &[ReplicaProgress],
@@ -422,7 +418,7 @@ pub(super) fn refusal(
     }
 }
 
-/// How a claimed leader epoch conflicts with the one known here, if it does.
+/// The error for a request whose leader epoch differs from the local one.
 pub(super) fn epoch_error(claimed: LeaderEpoch, known: LeaderEpoch) -> Option<ErrorCode> {
     match claimed.cmp(&known) {
         std::cmp::Ordering::Less => Some(ErrorCode::FencedLeaderEpoch),
@@ -431,8 +427,8 @@ pub(super) fn epoch_error(claimed: LeaderEpoch, known: LeaderEpoch) -> Option<Er
     }
 }
 
-/// The lag timer's period: half the lag limit, so that a member leaves 1 to 1.5 limits after it
-/// stopped keeping up. At least a millisecond, so that a limit of zero does not keep a shard busy.
+/// Half the lag limit, so that a replica leaves the ISR 1 to 1.5 limits after it falls behind. At
+/// least a millisecond, so that a limit of zero does not make the shard spin.
 fn shrink_interval(settings: &Settings) -> Duration {
     (settings.lag_time_max / 2).max(Duration::from_millis(1))
 }

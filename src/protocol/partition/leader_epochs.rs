@@ -1,5 +1,5 @@
-//! Which leader epoch begins at which offset, and the two decisions that follow from it: whether a
-//! fetcher's log diverges from this one, and where a follower cuts its own. Knows no role.
+//! The leader epoch cache, and the two decisions based on it: whether a fetcher's log diverges from
+//! this one, and where a follower truncates.
 //!
 //! Source: spec/kip966.md 1.7, "Divergence" and "Follower truncation".
 
@@ -16,12 +16,12 @@ pub struct LeaderEpochs {
     entries: Vec<(LeaderEpoch, Offset)>,
 }
 
-/// Where a follower cuts its log after a diverging answer.
+/// Where a follower truncates after a diverging epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Truncation {
     /// New log end offset.
     pub to: Offset,
-    /// Whether both logs are now known to agree; otherwise the next fetch asks again.
+    /// Whether the logs are now known to agree; otherwise the next fetch checks again.
     pub complete: bool,
 }
 
@@ -38,7 +38,7 @@ impl LeaderEpochs {
         &self.entries
     }
 
-    /// The newest epoch known, written in or not.
+    /// The latest epoch, even if it has no records.
     pub fn newest(&self) -> Option<LeaderEpoch> {
         self.entries.last().map(|&(epoch, _)| epoch)
     }
@@ -49,8 +49,8 @@ impl LeaderEpochs {
         written.map(|&(epoch, _)| epoch)
     }
 
-    /// Notes that `epoch` begins at `start`, the log end offset. Other epochs that would begin there
-    /// never held a record and go; an epoch not newer than the newest says nothing new.
+    /// Records that `epoch` starts at `start`, the log end offset. Other epochs starting there have
+    /// no records and are removed. An epoch that is not newer than the latest is ignored.
     pub fn assign(&mut self, epoch: LeaderEpoch, start: Offset) {
         while self.entries.pop_if(|&mut (last, at)| at >= start && last != epoch).is_some() {}
         if self.newest().is_none_or(|newest| epoch > newest) {
@@ -58,9 +58,9 @@ impl LeaderEpochs {
         }
     }
 
-    /// The largest epoch at or below `epoch` and where it ends in a log that ends at
-    /// `log_end_offset`; `None` if `epoch` is newer than all. If everything at or below `epoch` was
-    /// deleted, the answer is `epoch` itself, ending where the oldest kept epoch begins.
+    /// The largest epoch at or below `epoch`, and its end offset in a log that ends at
+    /// `log_end_offset`; `None` if `epoch` is newer than all. If all such epochs were deleted,
+    /// returns `epoch` itself with the start of the oldest retained epoch.
     pub fn end_of(
         &self,
         epoch: LeaderEpoch,
@@ -93,10 +93,10 @@ impl LeaderEpochs {
     }
 }
 
-/// Whether a fetcher that holds `offset` records, the last of `last_fetched_epoch`, holds a prefix
-/// of `log`: `None` if so, else (epoch, end offset) for it to cut by.
+/// Checks whether a fetcher's log, which ends at `offset` in `last_fetched_epoch`, is a prefix of
+/// `log`. Returns `None` if so, otherwise the diverging epoch and its end offset.
 ///
-/// Errors: OFFSET_OUT_OF_RANGE below the log start or for an epoch this log has not heard of.
+/// Errors: OFFSET_OUT_OF_RANGE below the log start or for an unknown epoch.
 pub(super) fn divergence(
     log: &LogState,
     last_fetched_epoch: LeaderEpoch,
@@ -113,8 +113,9 @@ pub(super) fn divergence(
     Ok(diverges.then_some((epoch, end)))
 }
 
-/// A follower's records that end exactly at the start of `log`, in an epoch that `log` has forgotten,
-/// may be other records than were committed there. They diverge from offset 0; Kafka accepts them.
+/// A follower's log that ends exactly at the start of `log`, in an epoch that `log` no longer has,
+/// cannot be verified and may differ from what was committed. It is treated as diverging from
+/// offset 0; Kafka accepts it.
 pub(super) fn unverifiable(
     log: &LogState,
     last_fetched_epoch: LeaderEpoch,
@@ -126,7 +127,7 @@ pub(super) fn unverifiable(
     (is_forgotten && is_below).then_some((last_fetched_epoch, Offset::ZERO))
 }
 
-/// Where a follower with `log` cuts when the leader says that `leader_epoch` ends at `leader_end`.
+/// Where a follower truncates `log`, given the leader's diverging epoch and its end offset.
 pub(super) fn truncation(
     log: &LogState,
     (leader_epoch, leader_end): (LeaderEpoch, Offset),

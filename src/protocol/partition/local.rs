@@ -1,4 +1,4 @@
-//! What a replica is and holds whatever its role.
+//! The replica state that is common to all roles.
 
 use std::hash::{Hash, Hasher};
 
@@ -8,25 +8,19 @@ use crate::types::{
     BrokerEpoch, BrokerId, LeaderEpoch, MonotonicTime, Offset, PartitionEpoch, ServeFollowers,
 };
 
-/// What a replica is and holds whatever its role.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Local {
-    /// This broker.
     pub(super) id: BrokerId,
-    /// This life of it.
     pub(super) epoch: BrokerEpoch,
-    /// Current settings.
     pub(super) settings: Settings,
-    /// All brokers, as metadata last described them.
+    /// All registered brokers.
     pub(super) peers: Vec<Peer>,
-    /// The log's ends.
     pub(super) log: LogState,
-    /// Fates of own ISR proposals.
     pub(super) counters: IsrCounters,
 }
 
 impl Local {
-    /// As a leader: exclusive end of what followers get.
+    /// The exclusive end of what a leader serves to followers.
     pub(super) fn served_end(&self) -> Offset {
         match self.settings.serve_followers {
             ServeFollowers::BeforeSync => self.log.log_end_offset,
@@ -35,62 +29,61 @@ impl Local {
     }
 }
 
-/// The epochs of the metadata a role is held under.
+/// The epochs of the metadata that gave a replica its role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Term {
     /// Fences data-plane requests.
     pub(super) leader_epoch: LeaderEpoch,
-    /// Orders metadata and AlterPartition replies.
+    /// Orders metadata and AlterPartition responses.
     pub(super) partition_epoch: PartitionEpoch,
 }
 
 impl Term {
-    /// Of this metadata.
     pub(super) fn of(metadata: &PartitionMetadata) -> Term {
         let &PartitionMetadata { leader_epoch, partition_epoch, .. } = metadata;
         Term { leader_epoch, partition_epoch }
     }
 }
 
-/// An ISR change that is proposed and not decided, for whoever watches.
+/// A pending ISR change, for metrics and events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingIsr {
-    /// Whether a follower joins; else members leave.
+    /// An expansion; otherwise a shrink.
     pub is_expand: bool,
-    /// Who joins or leaves.
+    /// The replicas that join or leave.
     pub members: Vec<BrokerId>,
-    /// Members of the committed ISR.
+    /// The size of the committed ISR.
     pub isr_before: usize,
-    /// Members of the proposed one.
+    /// The size of the proposed ISR.
     pub isr_after: usize,
     /// Effective min ISR.
     pub min_isr: usize,
     /// Partition epoch the proposal is based on.
     pub partition_epoch: PartitionEpoch,
-    /// The fetch since which the joining follower meets the join rule; of a shrink, when the one
-    /// that is behind the longest was last caught up.
+    /// For an expansion, since when the follower has been able to join. For a shrink, when the
+    /// longest-lagging replica was last caught up.
     pub detected_at: Option<MonotonicTime>,
 }
 
 impl PendingIsr {
-    /// Two proposals of one leader epoch that agree in this are the same.
+    /// Identifies the proposal within its leader epoch.
     pub fn id(&self) -> (PartitionEpoch, bool, &[BrokerId]) {
         (self.partition_epoch, self.is_expand, &self.members)
     }
 }
 
-/// Fates of the ISR changes this replica proposed as leader.
+/// Outcomes of the ISR changes that this replica proposed as leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct IsrCounters {
     /// Expansions committed.
     pub expands: u64,
     /// Shrinks committed.
     pub shrinks: u64,
-    /// Replies that were an error or came under other epochs.
+    /// Responses with an error or stale epochs.
     pub failed_updates: u64,
 }
 
 impl Hash for IsrCounters {
-    /// Counts steer nothing: a search over states must not take two for different because of them.
+    /// Counters affect no decision, so the model checker must not distinguish states by them.
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }

@@ -1,5 +1,5 @@
 //! The log start offset: retention and DeleteRecords raise it, and followers adopt their leader's.
-//! The shell makes the log follow [`Partition::log_start_offset`].
+//! The caller deletes the records below [`Partition::log_start_offset`].
 
 use super::Partition;
 use crate::types::{ErrorCode, Offset};

@@ -1,4 +1,4 @@
-//! The ends and leader epochs of one replica's log, as the rules see them. Content is `storage`'s.
+//! The offsets and leader epochs of one replica's log. Its records are in `storage`.
 
 use super::leader_epochs::LeaderEpochs;
 use crate::types::{LeaderEpoch, Offset};
@@ -9,15 +9,15 @@ use crate::types::{LeaderEpoch, Offset};
 /// `durable_offset <= log_end_offset`; no leader epoch starts past `log_end_offset`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LogState {
-    /// First offset kept.
+    /// The first offset that is retained.
     pub log_start_offset: Offset,
-    /// Offset the next record gets.
+    /// The offset of the next record to append.
     pub log_end_offset: Offset,
-    /// Exclusive end of what the replica's durability mode already holds.
+    /// The exclusive end of what is durable in the replica's durability mode.
     pub durable_offset: Offset,
     /// Exclusive end of what is known to be committed. Moves back only on a follower.
     pub high_watermark: Offset,
-    /// Which leader epoch begins where.
+    /// The leader epoch cache.
     pub epochs: LeaderEpochs,
 }
 
@@ -27,8 +27,8 @@ impl LogState {
         LogState::starting_at(Offset::ZERO)
     }
 
-    /// Recovered ends made consistent: a checkpointed high watermark may lie past a torn tail, and
-    /// the checkpointed epochs may name what the tail has lost.
+    /// Makes recovered state consistent: the checkpointed high watermark and epochs may lie beyond
+    /// a torn tail.
     pub(super) fn recovered(mut self) -> LogState {
         self.log_end_offset = self.log_end_offset.max(self.log_start_offset);
         self.durable_offset = self.durable_offset.clamp(self.log_start_offset, self.log_end_offset);
@@ -44,7 +44,7 @@ impl LogState {
         self.log_end_offset = end;
     }
 
-    /// Takes note of durability; whether it told anything new.
+    /// Returns whether the durable offset advanced.
     pub(super) fn mark_durable(&mut self, end: Offset) -> bool {
         let end = end.min(self.log_end_offset);
         let moved = end > self.durable_offset;
@@ -52,8 +52,8 @@ impl LogState {
         moved
     }
 
-    /// Ends the log at `to`, which lies within it. Epoch entries at or past the new end go even if
-    /// no record did: they would make the next divergence answer wrong (KAFKA-10706).
+    /// Truncates to `to`, which must lie within the log. Epochs starting at or after it are removed
+    /// even if no record is, or the next divergence check would be wrong (KAFKA-10706).
     pub(super) fn truncate(&mut self, to: Offset) {
         assert!(self.log_start_offset <= to, "cut at {to} before {}", self.log_start_offset);
         assert!(to <= self.log_end_offset, "cut at {to} after {}", self.log_end_offset);
@@ -63,7 +63,7 @@ impl LogState {
         self.epochs.truncate_from_end(to);
     }
 
-    /// Forgets everything; the log starts and ends at `at`.
+    /// Empties the log, which then starts and ends at `at`.
     pub(super) fn restart(&mut self, at: Offset) {
         *self = LogState::starting_at(at);
     }

@@ -1,4 +1,4 @@
-//! What goes into and comes out of a partition machine. Plain values; no rule lives here.
+//! The inputs and outputs of a partition's state machine.
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ use crate::types::{
     LeaderEpoch, MonotonicTime, Offset, PartitionEpoch, ProduceUnderMinIsr, ServeFollowers,
 };
 
-/// Names a client request across the machine's outputs; unique per shard, chosen by the shell.
+/// Identifies a client request in outputs. Chosen by the caller, unique per shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// What does not change with metadata: cluster and topic settings that steer the rules.
+/// The cluster and topic settings that the rules depend on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Settings {
     /// `min.insync.replicas` as configured; the effective value is capped by the replica count.
@@ -24,11 +24,11 @@ pub struct Settings {
     pub isr_wait: IsrWait,
     /// `isr.expand`.
     pub isr_expand: IsrExpand,
-    /// What becomes of waiting produces once the committed ISR is under min ISR.
+    /// How waiting produce requests are treated once the committed ISR is under min ISR.
     pub produce_under_min_isr: ProduceUnderMinIsr,
-    /// `replica.fetch.pipeline`: of this replica as a follower.
+    /// `replica.fetch.pipeline`; applies to a follower.
     pub fetch_pipeline: FetchPipeline,
-    /// `replica.serve.followers`: of this replica as a leader.
+    /// `replica.serve.followers`; applies to a leader.
     pub serve_followers: ServeFollowers,
     /// `replica.lag.time.max.ms`.
     pub lag_time_max: Duration,
@@ -36,16 +36,16 @@ pub struct Settings {
     pub fetch_backoff: Duration,
 }
 
-/// A replica's peer as metadata knows it.
+/// A broker's registration, as far as replication depends on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Peer {
-    /// Its id.
+    /// The broker id.
     pub id: BrokerId,
-    /// Registered epoch; `None` while metadata has no registration for it.
+    /// The broker epoch; `None` if the broker is not registered.
     pub epoch: Option<BrokerEpoch>,
-    /// It may neither lead nor join an ISR.
+    /// A fenced broker may neither lead nor join an ISR.
     pub fenced: bool,
-    /// It hands over its leaderships, and may not join an ISR.
+    /// A broker in controlled shutdown hands over its leaderships and may not join an ISR.
     pub in_controlled_shutdown: bool,
 }
 
@@ -73,16 +73,16 @@ pub struct PartitionMetadata {
     pub recovering: bool,
 }
 
-/// Who fetches.
+/// The sender of a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Fetcher {
-    /// A client: sees up to the high watermark.
+    /// A consumer reads up to the high watermark.
     Consumer,
-    /// A replica: sees up to the log end offset, and acknowledges by its fetch offset.
+    /// A follower reads up to the log end offset, and acknowledges by its fetch offset.
     Follower {
-        /// Its id.
+        /// Its broker id.
         id: BrokerId,
-        /// Its epoch as carried by the request; `None` if the request gave -1.
+        /// The broker epoch in the request; `None` for -1.
         epoch: Option<BrokerEpoch>,
         /// Its log start offset.
         log_start_offset: Offset,
@@ -92,31 +92,31 @@ pub enum Fetcher {
 /// One partition of a fetch request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Fetch {
-    /// Who asks.
+    /// The consumer or follower that sent it.
     pub fetcher: Fetcher,
-    /// First offset wanted.
+    /// The fetch offset.
     pub offset: Offset,
-    /// The leader epoch the fetcher believes in, if it said.
+    /// The fetcher's current leader epoch, if sent.
     pub current_leader_epoch: Option<LeaderEpoch>,
-    /// Epoch of the last record the fetcher holds, if it said.
+    /// The leader epoch of the fetcher's last record, if sent.
     pub last_fetched_epoch: Option<LeaderEpoch>,
-    /// A pipelined follower's durable end: what it acknowledges, instead of its fetch offset.
+    /// A pipelined follower's durable offset, which it acknowledges instead of the fetch offset.
     pub durable_offset: Option<Offset>,
-    /// Unset by an acknowledgement that asks for nothing: it is answered at once, without records.
+    /// False for a pure acknowledgement, which completes at once without records.
     pub wants_records: bool,
 }
 
 impl Fetch {
-    /// Exclusive end of what the fetching follower says is durable there.
+    /// The exclusive end of what the follower reports as durable.
     pub fn acknowledged(&self) -> Offset {
         self.durable_offset.map_or(self.offset, |durable| durable.min(self.offset))
     }
 }
 
-/// Ask for an ISR change (AlterPartition) exactly as proposed.
+/// An ISR change to request with AlterPartition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct IsrProposal {
-    /// Leader epoch under which it is made.
+    /// The proposer's leader epoch.
     pub leader_epoch: LeaderEpoch,
     /// Expected partition epoch.
     pub partition_epoch: PartitionEpoch,
@@ -126,7 +126,7 @@ pub struct IsrProposal {
     pub recovering: bool,
 }
 
-/// A positive AlterPartition answer.
+/// A successful AlterPartition response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct IsrCommitted {
     /// The partition's leader after the change.
@@ -139,20 +139,20 @@ pub struct IsrCommitted {
     pub isr: Vec<BrokerId>,
 }
 
-/// What happened.
+/// An event for a [`Partition`](super::Partition).
 #[derive(Clone, Debug)]
 pub enum Input {
     /// The metadata log changed this partition.
     Metadata(PartitionMetadata),
-    /// The metadata log changed brokers; the whole current list.
+    /// Broker registrations changed; this is the complete new list.
     Peers(Vec<Peer>),
     /// Topic or cluster settings changed. Does not re-evaluate the high watermark (L50).
     Settings(Settings),
-    /// Both, as of one offset of the metadata log.
+    /// Metadata and settings changed at the same offset of the metadata log.
     MetadataAndSettings(PartitionMetadata, Settings),
     /// A producer's batch, already validated.
     Produce {
-        /// The request to answer.
+        /// The request to respond to.
         request: RequestId,
         /// What the producer waits for.
         acks: Acks,
@@ -160,29 +160,29 @@ pub enum Input {
         record_count: u32,
         /// Set if the producer is idempotent.
         sequence: Option<Sequence>,
-        /// When an unanswered `acks=all` times out.
+        /// When a waiting `acks=all` request times out.
         deadline: MonotonicTime,
     },
-    /// The leader's or follower's own log is durable up to here (exclusive) in its mode. Speaks of
-    /// the log as it is now: never of records cut by a `Truncate` or `Restart` since.
+    /// The local log is durable up to this offset (exclusive) in its durability mode. It must refer
+    /// to the current log, never to records since removed by `Truncate` or `Restart`.
     Durable(Offset),
-    /// Someone fetches. Ends with exactly one [`Output::AnswerFetch`].
+    /// A fetch from a consumer or follower. Ends with exactly one [`Output::AnswerFetch`].
     Fetch {
-        /// The request to answer.
+        /// The request to respond to.
         request: RequestId,
-        /// What is asked.
+        /// The fetch parameters.
         fetch: Fetch,
         /// A fetch with nothing to read is parked until then; at or before `now` never parks.
         deadline: MonotonicTime,
     },
-    /// The shell answers this parked fetch now for its own reasons (another partition of the same
-    /// request has data, or the connection is gone). No output for this request follows.
+    /// Cancels a parked fetch that the caller completes itself: another partition of the request
+    /// has data, or the connection closed. No output for this request follows.
     ForgetFetch(RequestId),
     /// The controller committed a proposal.
     IsrCommitted {
         /// The proposal that was sent.
         proposal: IsrProposal,
-        /// What the controller made of it.
+        /// The resulting partition state.
         committed: IsrCommitted,
     },
     /// The controller refused a proposal for this partition.
@@ -194,7 +194,7 @@ pub enum Input {
     },
     /// Follower: a fetch response arrived from the leader with batches to append or none.
     FetchedFromLeader {
-        /// Fetch position and leader epoch of the request this answers.
+        /// The fetch offset of the request.
         request_offset: Offset,
         /// Leader epoch the request carried.
         request_leader_epoch: LeaderEpoch,
@@ -207,15 +207,15 @@ pub enum Input {
         /// Set when the leader found the logs to diverge: (epoch, end offset).
         diverging: Option<(LeaderEpoch, Offset)>,
     },
-    /// Follower: the leader answered the fetch with an error.
+    /// Follower: the fetch response has an error.
     FetchFailed {
         /// Leader epoch the request carried.
         request_leader_epoch: LeaderEpoch,
         /// The error.
         error: ErrorCode,
     },
-    /// Follower: the leader's offsets, asked for after OFFSET_OUT_OF_RANGE. Only the answer to the
-    /// latest `AskLeaderOffsets`; if that fails, give [`Input::FetchFailed`] instead.
+    /// Follower: the response to the latest `AskLeaderOffsets`, which follows OFFSET_OUT_OF_RANGE.
+    /// If that request fails, send [`Input::FetchFailed`] instead.
     LeaderOffsets {
         /// Leader's log start offset.
         log_start_offset: Offset,
@@ -226,7 +226,7 @@ pub enum Input {
     Tick,
 }
 
-/// One record batch as the follower machine sees it.
+/// The offsets and leader epoch of a fetched record batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct BatchSpan {
     /// Offset of its first record.
@@ -237,34 +237,34 @@ pub struct BatchSpan {
     pub leader_epoch: LeaderEpoch,
 }
 
-/// What the shell must do. Outputs are carried out in order, but none waits for another's effect.
+/// An action for the caller. Actions are started in order, but none waits for another to complete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
     /// Append the batch of `request` at `base_offset` under `leader_epoch`. The machine has already
     /// moved its log end offset.
     Append {
-        /// Whose batch.
+        /// The produce request that holds the batch.
         request: RequestId,
-        /// Where it goes.
+        /// The offset of its first record.
         base_offset: Offset,
-        /// What it is stamped with.
+        /// The leader epoch to write into its header.
         leader_epoch: LeaderEpoch,
     },
-    /// Answer a produce.
+    /// Send a produce response.
     AnswerProduce {
         /// The request.
         request: RequestId,
         /// `Ok(base offset)` or the error.
         result: Result<Offset, ErrorCode>,
     },
-    /// Answer a fetch: read `[offset, until)`; an empty range means no records.
+    /// Send a fetch response with the records in `[offset, until)`, which may be none.
     AnswerFetch {
         /// The request.
         request: RequestId,
-        /// What to say.
+        /// The response.
         answer: FetchAnswer,
     },
-    /// The high watermark is now here (leader or follower).
+    /// The high watermark changed to this offset, on a leader or a follower.
     HighWatermark(Offset),
     /// Send AlterPartition.
     ProposeIsr(IsrProposal),
@@ -273,7 +273,7 @@ pub enum Output {
         /// How many of the response's batches to append, from the first.
         count: usize,
     },
-    /// Cut the log so that it ends at `to`.
+    /// Truncate the log to end at `to`.
     Truncate {
         /// New log end offset.
         to: Offset,
@@ -286,17 +286,17 @@ pub enum Output {
     /// Follower: fetch from the leader next, with these fields. Replaces an earlier one that has
     /// not been sent yet.
     FetchFromLeader(FollowerFetch),
-    /// Follower: tell the leader what has become durable, while a fetch is in flight. Its answer
-    /// says nothing. Not needed if the fetch that is in flight has not been sent yet: that one
-    /// tells it, with this durable offset.
+    /// Follower: report the durable offset to the leader while a fetch is in flight; ignore the
+    /// response. If that fetch has not been sent yet, put this durable offset into it instead.
     Acknowledge(FollowerFetch),
-    /// Follower: ask the leader for its log start and log end offset, then give [`Input::LeaderOffsets`].
+    /// Follower: request the leader's log start and end offsets, then send
+    /// [`Input::LeaderOffsets`].
     AskLeaderOffsets,
-    /// An input had no effect, and why; for counting.
+    /// An input had no effect; reported for metrics.
     Ignored(Ignored),
 }
 
-/// How to answer one partition of a fetch.
+/// One partition of a fetch response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct FetchAnswer {
     /// `None` unless the fetch failed.
@@ -305,16 +305,16 @@ pub struct FetchAnswer {
     pub offset: Offset,
     /// Exclusive end of what may be sent.
     pub until: Offset,
-    /// As captured when the answer was made.
+    /// The high watermark when the response was built.
     pub high_watermark: Offset,
-    /// First offset kept.
+    /// The log start offset.
     pub log_start_offset: Offset,
     /// Set when the logs diverge.
     pub diverging: Option<(LeaderEpoch, Offset)>,
 }
 
 impl FetchAnswer {
-    /// Whether it says why there is nothing.
+    /// Whether it has an error or a diverging epoch instead of records.
     pub fn has_failed(&self) -> bool {
         self.error != ErrorCode::None || self.diverging.is_some()
     }
@@ -323,14 +323,13 @@ impl FetchAnswer {
 /// The fields of a follower's next fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct FollowerFetch {
-    /// Leader to ask.
+    /// The broker to fetch from.
     pub leader: BrokerId,
-    /// Leader epoch to claim.
+    /// The current leader epoch to send.
     pub leader_epoch: LeaderEpoch,
     /// Fetch offset: this replica's log end.
     pub offset: Offset,
-    /// This replica's durable end, which is what it acknowledges; `None` if that is the fetch
-    /// offset.
+    /// The durable offset to acknowledge; `None` if the fetch offset is the acknowledgement.
     pub durable_offset: Option<Offset>,
     /// Epoch of the last record held, if any.
     pub last_fetched_epoch: Option<LeaderEpoch>,

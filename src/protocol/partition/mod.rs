@@ -1,14 +1,15 @@
-//! One replica of one partition: leader and follower rules as a sans-IO state machine.
+//! One replica of one partition: the leader and follower rules as a sans-IO state machine.
 //!
-//! The shell feeds [`Input`]s with the time and drains [`Output`]s; it holds no rule. A replica's
-//! log *content* lives in `storage`; this machine knows only its ends and its leader epochs.
+//! The caller passes each [`Input`] with the time to [`Partition::step`] and carries out the
+//! [`Output`]s. Records live in `storage`; the state machine tracks only offsets and leader epochs.
+//! `docs/examples/step_partition.rs` is a complete example.
 //!
-//! In reading order: `message` (what goes in and out), `ignored`, `log_state`, `leader_epochs`,
+//! Reading order: `message` (inputs and outputs), `ignored`, `log_state`, `leader_epochs`,
 //! `high_watermark`, `isr`, `replica_progress`, `pending_produce`, `sequences`, `parked_fetches`,
-//! `leader`, `isr_changes`, `follower`, `log_start`, `observe`. This file decides the role and hands
-//! inputs to it.
+//! `leader`, `isr_changes`, `follower`, `log_start`, `observe`. This file selects the role and
+//! dispatches inputs to it.
 //!
-//! Source of the rules: spec/kip966.md section 1.
+//! Source: spec/kip966.md section 1.
 
 mod follower;
 pub mod high_watermark;
@@ -53,23 +54,24 @@ pub struct Partition {
     role: Role,
 }
 
-/// Roles change by metadata only. Any role may follow any other; leaving `Leader` answers all
+/// Only metadata changes the role. Any role may follow any other; leaving `Leader` fails all
 /// waiting requests with NOT_LEADER_OR_FOLLOWER.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Role {
-    /// Metadata has not spoken yet.
+    /// No metadata has arrived yet.
     Unknown,
     /// There is no leader, or this broker is not a replica.
-    Idle { term: Term, leader: Option<BrokerId> },
-    /// This replica leads.
+    Idle {
+        term: Term,
+        leader: Option<BrokerId>,
+    },
     Leader(Box<Leader>),
-    /// This replica follows.
     Follower(Follower),
 }
 
 impl Partition {
-    /// A replica on broker `local` in its life `local_epoch`, with the log as recovered. It has no
-    /// role until the first [`Input::Metadata`].
+    /// A replica on broker `local`, with broker epoch `local_epoch` and its recovered log. It has
+    /// no role until the first [`Input::Metadata`].
     pub fn new(
         local: BrokerId,
         local_epoch: BrokerEpoch,
@@ -87,11 +89,11 @@ impl Partition {
         Partition { local, role: Role::Unknown }
     }
 
-    /// Takes one input at `now` and appends what the shell must do to `out`.
+    /// Handles one input at `now` and appends the resulting actions to `out`.
     ///
     /// # Panics
     ///
-    /// If the shell breaks the contract (a produce without records), or on a bug.
+    /// If a produce has no records, or an internal invariant is broken.
     pub fn step(&mut self, now: MonotonicTime, input: Input, out: &mut Vec<Output>) {
         match input {
             Input::Metadata(metadata) => self.apply_metadata(now, metadata, out),
@@ -246,7 +248,7 @@ impl Partition {
         out.push(Output::AnswerFetch { request, answer });
     }
 
-    /// For inputs that mean something to a leader only.
+    /// Runs `act` if this replica is the leader; otherwise ignores the input.
     fn lead(
         &mut self,
         out: &mut Vec<Output>,
@@ -260,7 +262,7 @@ impl Partition {
         }
     }
 
-    /// For inputs that mean something to a follower only.
+    /// Runs `act` if this replica is a follower; otherwise ignores the input.
     fn follow(
         &mut self,
         out: &mut Vec<Output>,

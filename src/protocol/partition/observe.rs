@@ -1,4 +1,4 @@
-//! What the shell may ask of a partition between steps, and the invariants that hold there.
+//! Read-only queries on a partition, and the invariants that hold between steps.
 
 use super::high_watermark::HighWatermark;
 use super::leader::Leader;
@@ -8,7 +8,7 @@ use super::{Fetcher, Partition, RequestId, Role};
 use crate::types::{BrokerId, ErrorCode, HwmGate, LeaderEpoch, MonotonicTime, Offset};
 
 impl Partition {
-    /// When to give [`Tick`](super::Input::Tick) at the latest; may be earlier than the first thing due.
+    /// When to send [`Tick`](super::Input::Tick). It may be earlier than necessary.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         match &self.role {
             Role::Leader(leader) => Some(leader.deadline()),
@@ -16,12 +16,12 @@ impl Partition {
         }
     }
 
-    /// Offset the next record gets.
+    /// The offset of the next record to append.
     pub fn log_end_offset(&self) -> Offset {
         self.local.log.log_end_offset
     }
 
-    /// Exclusive end of what this replica's durability mode holds.
+    /// The exclusive end of what is durable in this replica's durability mode.
     pub fn durable_offset(&self) -> Offset {
         self.local.log.durable_offset
     }
@@ -31,20 +31,19 @@ impl Partition {
         self.local.log.high_watermark
     }
 
-    /// Every assigned replica holds what is below, as durable as its mode asks; `None` unless this replica
-    /// leads.
+    /// The offset below which every assigned replica is durable; `None` unless this replica leads.
     pub fn replicated_offset(&self) -> Option<Offset> {
         let followers = self.leading()?.followers.iter();
         let ends = followers.map(|follower| follower.log_end_offset.unwrap_or(Offset::ZERO));
         Some(ends.fold(self.durable_offset(), Offset::min))
     }
 
-    /// First offset kept.
+    /// The first offset that is retained.
     pub fn log_start_offset(&self) -> Offset {
         self.local.log.log_start_offset
     }
 
-    /// Which leader epoch begins where.
+    /// The leader epoch cache.
     pub fn leader_epochs(&self) -> &LeaderEpochs {
         &self.local.log.epochs
     }
@@ -74,18 +73,18 @@ impl Partition {
         self.leading().map_or(&[], |leader| leader.isr.committed())
     }
 
-    /// The fetches that wait for news.
+    /// The parked fetches.
     pub fn waiting_fetches(&self) -> impl Iterator<Item = RequestId> {
         self.leading().into_iter().flat_map(|leader| leader.fetches.requests())
     }
 
-    /// Whether a producer waits until followers have what it sent.
+    /// Whether an `acks=all` request is waiting for the high watermark.
     pub fn awaits_followers(&self) -> bool {
         self.leading().is_some_and(|leader| leader.produces.await_commit())
     }
 
-    /// Whether a fetch may wait past the request that brought it: not that of a follower outside the
-    /// ISR, since it joins by fetching.
+    /// Whether a session's fetch may stay parked across requests. That of a follower outside the
+    /// ISR may not, because it joins only by fetching again.
     pub fn lets_stand(&self, fetcher: Fetcher) -> bool {
         self.leading().is_some_and(|leader| match fetcher {
             Fetcher::Consumer => true,
@@ -114,7 +113,7 @@ impl Partition {
         self.leading().is_some_and(|leader| leader.isr.pending().is_some())
     }
 
-    /// The ISR change under way. Allocates: not for the hot path.
+    /// The pending ISR change. Allocates: not for the hot path.
     pub fn pending_isr(&self) -> Option<PendingIsr> {
         let leader = self.leading()?;
         let (isr, proposal) = (leader.isr.committed(), leader.isr.pending()?);
@@ -147,7 +146,7 @@ impl Partition {
         self.leading().is_some_and(|leader| leader.is_under_min_isr(&self.local.settings))
     }
 
-    /// Effective min ISR by the settings this leader has read; `None` if it does not lead.
+    /// The leader's effective min ISR; `None` unless this replica leads.
     pub fn min_isr(&self) -> Option<usize> {
         self.leading().map(|leader| leader.effective_min_isr(&self.local.settings))
     }
@@ -163,15 +162,15 @@ impl Partition {
         self.leading().and_then(|leader| leader.decision)
     }
 
-    /// Fates of the ISR changes proposed here since the machine was made.
+    /// Outcomes of the ISR changes that this replica has proposed.
     pub fn isr_counters(&self) -> IsrCounters {
         self.local.counters
     }
 
-    /// What ListOffsets(latest) tells a client.
+    /// The result of ListOffsets(latest) for a consumer.
     ///
-    /// Errors: NOT_LEADER_OR_FOLLOWER; OFFSET_NOT_AVAILABLE while the high watermark has not
-    /// reached the start of the leader's epoch.
+    /// Errors: NOT_LEADER_OR_FOLLOWER; OFFSET_NOT_AVAILABLE until the high watermark reaches the
+    /// start of the leader's epoch.
     pub fn latest_offset_for_clients(&self) -> Result<Offset, ErrorCode> {
         let leader = self.leading().ok_or(ErrorCode::NotLeaderOrFollower)?;
         if self.high_watermark() < leader.epoch_start_offset {
@@ -186,7 +185,7 @@ impl Partition {
         self.local.log.epochs.end_of(epoch, self.local.log.log_end_offset)
     }
 
-    /// Panics if the machine's state contradicts itself.
+    /// Panics if an invariant is broken.
     pub fn check_invariants(&self) {
         let log = &self.local.log;
         assert!(log.log_start_offset <= log.high_watermark);

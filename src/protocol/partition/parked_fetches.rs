@@ -1,14 +1,13 @@
-//! Fetches with nothing to read yet: a follower's waits for an append (or its sync, see
-//! [`Local::served_end`]), a consumer's for the high watermark. The high watermark alone never
-//! wakes a follower's (KAFKA-9952).
+//! The fetch purgatory. A follower's fetch waits for an append (or its sync, see
+//! [`Local::served_end`]), a consumer's for the high watermark. A new high watermark alone never
+//! completes a follower's fetch (KAFKA-9952).
 //!
-//! Source: spec/kip966.md 1.7. Hot path: the lists keep their memory.
+//! Source: spec/kip966.md 1.7. Hot path: the lists keep their capacity.
 
 use super::local::Local;
 use super::message::{Fetch, FetchAnswer, Fetcher, Output, RequestId};
 use crate::types::{BrokerId, ErrorCode, MonotonicTime, Offset};
 
-/// A fetch that waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Parked {
     request: RequestId,
@@ -37,7 +36,7 @@ impl ParkedFetches {
         }
     }
 
-    /// The shell answers `request` itself. Returns whether it was parked.
+    /// Cancels `request` without a response. Returns whether it was parked.
     pub(super) fn forget(&mut self, request: RequestId) -> bool {
         let before = self.len();
         self.followers.retain(|parked| parked.request != request);
@@ -46,21 +45,21 @@ impl ParkedFetches {
         self.len() < before
     }
 
-    /// Followers may have something to read.
+    /// Completes the follower fetches that now have records.
     pub(super) fn wake_followers(&mut self, local: &Local, out: &mut Vec<Output>) {
         let end = local.served_end();
         answer_where(&mut self.followers, |parked| parked.fetch.offset < end, local, out);
         self.settle();
     }
 
-    /// The high watermark moved: consumers have something to read.
+    /// Completes the consumer fetches that are now below the high watermark.
     pub(super) fn wake_consumers(&mut self, local: &Local, out: &mut Vec<Output>) {
         let end = local.log.high_watermark;
         answer_where(&mut self.consumers, |parked| parked.fetch.offset < end, local, out);
         self.settle();
     }
 
-    /// Answers fetches whose deadline has come, without records.
+    /// Completes expired fetches without records.
     pub(super) fn expire(&mut self, now: MonotonicTime, local: &Local, out: &mut Vec<Output>) {
         if self.earliest_deadline.is_none_or(|at| at > now) {
             return;
@@ -71,7 +70,7 @@ impl ParkedFetches {
         self.earliest_deadline = left.map(|parked| parked.deadline).min();
     }
 
-    /// Answers followers' that are not in `isr`: whoever is to join must be seen to fetch.
+    /// Completes the fetches of followers outside `isr`, which can join only by fetching again.
     pub(super) fn release_outsiders(
         &mut self,
         isr: &[BrokerId],
@@ -86,12 +85,11 @@ impl ParkedFetches {
         self.settle();
     }
 
-    /// Whose they are.
     pub(super) fn requests(&self) -> impl Iterator<Item = RequestId> {
         self.followers.iter().chain(&self.consumers).map(|parked| parked.request)
     }
 
-    /// Answers the fetches that `refusal` gives an error for.
+    /// Fails the fetches for which `refusal` returns an error.
     pub(super) fn refuse(
         &mut self,
         refusal: impl Fn(&Fetch) -> Option<ErrorCode>,
@@ -136,14 +134,13 @@ impl ParkedFetches {
 }
 
 impl FetchAnswer {
-    /// The same answer with nothing to send.
     pub(super) fn without_records(self) -> FetchAnswer {
         FetchAnswer { until: self.offset, ..self }
     }
 }
 
-/// What `fetch` may read now: a follower up to the end of what followers are served, a consumer up
-/// to the high watermark, an acknowledgement nothing.
+/// The range that `fetch` may read now: up to the served end for a follower, up to the high
+/// watermark for a consumer, and nothing for a pure acknowledgement.
 pub(super) fn readable(fetch: &Fetch, local: &Local) -> FetchAnswer {
     let log = &local.log;
     let limit: Offset = match fetch.fetcher {

@@ -1,18 +1,17 @@
-//! Produce requests that wait: `acks=1` for the leader's own durability, `acks=all` for the high
-//! watermark or their deadline. Knows offsets and times, not why they moved.
+//! The produce purgatory: `acks=1` waits for the leader's own durability, and `acks=all` for the
+//! high watermark or its deadline.
 //!
-//! Source: spec/kip966.md 1.8. Hot path: both queues are in offset order, so that an answer is a
-//! pop; they keep their memory.
+//! Source: spec/kip966.md 1.8. Hot path: both queues are in offset order, so completion pops from
+//! the front, and they keep their capacity.
 
 use std::collections::VecDeque;
 
 use super::message::{Output, RequestId};
 use crate::types::{ErrorCode, MonotonicTime, Offset};
 
-/// A batch in the log whose producer waits.
+/// An appended batch whose response is pending.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Waiter {
-    /// The request to answer.
     pub(super) request: RequestId,
     /// First offset of the batch.
     pub(super) base_offset: Offset,
@@ -34,24 +33,24 @@ pub(super) struct PendingProduces {
 }
 
 impl PendingProduces {
-    /// An `acks=1` batch is in the log.
+    /// Parks an `acks=1` request.
     pub(super) fn wait_for_durable(&mut self, waiter: Waiter) {
         insert(&mut self.for_durable, waiter);
     }
 
-    /// An `acks=all` batch is in the log.
+    /// Parks an `acks=all` request.
     pub(super) fn wait_for_committed(&mut self, waiter: Waiter) {
         let earliest = self.earliest_deadline.map_or(waiter.deadline, |at| at.min(waiter.deadline));
         self.earliest_deadline = Some(earliest);
         insert(&mut self.for_committed, waiter);
     }
 
-    /// The leader's log is durable up to `end`: answers `acks=1`.
+    /// Completes the `acks=1` requests up to the durable offset `end`.
     pub(super) fn release_durable(&mut self, end: Offset, out: &mut Vec<Output>) {
         release(&mut self.for_durable, end, None, out);
     }
 
-    /// The high watermark is at `end`: answers `acks=all` with success, or with `error` if given.
+    /// Completes the `acks=all` requests up to the high watermark `end`, with `error` if given.
     pub(super) fn release_committed(
         &mut self,
         end: Offset,
@@ -69,7 +68,7 @@ impl PendingProduces {
         !self.for_committed.is_empty()
     }
 
-    /// Answers the `acks=all` waiters whose deadline has come.
+    /// Fails expired `acks=all` requests with REQUEST_TIMED_OUT.
     pub(super) fn expire(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
         if self.earliest_deadline.is_none_or(|at| at > now) {
             return;
@@ -84,13 +83,13 @@ impl PendingProduces {
         self.earliest_deadline = self.for_committed.iter().map(|waiter| waiter.deadline).min();
     }
 
-    /// The high watermark will not move for a while: no `acks=all` waiter waits any longer.
+    /// Fails all `acks=all` requests, because the high watermark is blocked.
     pub(super) fn fail_uncommitted(&mut self, error: ErrorCode, out: &mut Vec<Output>) {
         out.extend(self.for_committed.drain(..).map(|waiter| answer(&waiter, Some(error))));
         self.earliest_deadline = None;
     }
 
-    /// Leadership is lost: nobody waits any longer.
+    /// Fails all requests, because leadership is lost.
     pub(super) fn fail_all(&mut self, error: ErrorCode, out: &mut Vec<Output>) {
         let waiters = self.for_durable.drain(..).chain(self.for_committed.drain(..));
         out.extend(waiters.map(|waiter| answer(&waiter, Some(error))));
@@ -114,7 +113,7 @@ impl PendingProduces {
     }
 }
 
-/// A batch that was just appended is the last; one that was sent again goes before later ones.
+/// Keeps offset order: a new batch goes last, but a duplicate may precede later batches.
 fn insert(waiters: &mut VecDeque<Waiter>, waiter: Waiter) {
     let is_last = waiters.back().is_none_or(|last| last.end_offset <= waiter.end_offset);
     if is_last {

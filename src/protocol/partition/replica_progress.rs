@@ -1,5 +1,4 @@
-//! One follower as its leader knows it: how far it is, since when it keeps up, which life of the
-//! broker last fetched. Says whether it is caught up and eligible; proposes nothing.
+//! The leader's view of one follower: its offsets, its lag and the broker epoch of its last fetch.
 //!
 //! Source: spec/kip966.md 1.1 (fields), 1.2 (resets), 1.3 (update, `caughtUp`, `eligible`).
 
@@ -16,16 +15,13 @@ pub(super) enum FetchEpoch {
     Unseen,
     /// The fetch carried -1: the check against metadata is skipped.
     NotGiven,
-    /// As carried.
     Given(BrokerEpoch),
 }
 
-/// One follower as its leader knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct ReplicaProgress {
-    /// Its id.
     pub(super) id: BrokerId,
-    /// Its durable end, as its last fetch acknowledged it; `None` before the first.
+    /// The durable offset that its last fetch acknowledged; `None` before the first.
     pub(super) log_end_offset: Option<Offset>,
     /// As its last fetch reported it.
     pub(super) log_start_offset: Offset,
@@ -33,21 +29,21 @@ pub(super) struct ReplicaProgress {
     pub(super) in_maximal_isr: bool,
     /// Broker epoch of its last fetch.
     pub(super) fetch_epoch: FetchEpoch,
-    /// The end of what it could have been served when it last fetched; of a pipelined follower: at
-    /// the last fetch whose mark it had reached before the next was set.
+    /// The leader's served end at its last fetch. For a pipelined follower it is updated only once
+    /// the follower has reached it.
     pub(super) leader_end_at_last_fetch: Option<Offset>,
-    /// When that was.
+    /// When `leader_end_at_last_fetch` was recorded.
     pub(super) last_fetch_time: Option<MonotonicTime>,
-    /// When it last held everything the leader had; `None` is long ago.
+    /// When it last had all of the leader's records; `None` counts as long ago.
     pub(super) last_caught_up_time: Option<MonotonicTime>,
-    /// What metadata says of the broker.
+    /// The broker's registration.
     pub(super) peer: Option<Peer>,
-    /// Outside the ISR: since which fetch it meets the join rule without a break.
+    /// For a replica outside the ISR: since when it has continuously met the join rule.
     pub(super) joinable_since: Option<MonotonicTime>,
 }
 
 impl ReplicaProgress {
-    /// A follower nothing is known of.
+    /// A follower that has not fetched yet.
     pub(super) fn unknown(id: BrokerId) -> ReplicaProgress {
         ReplicaProgress {
             id,
@@ -63,18 +59,18 @@ impl ReplicaProgress {
         }
     }
 
-    /// A new leader epoch of the same leader: what it holds is still known, when it last fetched does
-    /// not count any more.
+    /// The same leader starts a new epoch: the follower's offset stays valid, its fetch time does
+    /// not.
     pub(super) fn continue_in_new_epoch(&mut self, leader_end: Offset) {
         self.leader_end_at_last_fetch = Some(leader_end);
         self.last_fetch_time = None;
     }
 
-    /// Takes note of a fetch, by what it acknowledges. Returns whether its durable end changed.
+    /// Records a fetch. Returns whether the acknowledged offset changed.
     ///
-    /// A classic follower has everything there was at its last fetch by the next, if it keeps up. A
-    /// pipelined one is always behind by what is being synced, so its mark stays until it is reached:
-    /// it was caught up as of the time of that mark.
+    /// A classic follower keeps up if each fetch reaches the leader's end as of the previous one. A
+    /// pipelined follower always trails by what it is syncing, so that target is kept until
+    /// reached; the follower was then caught up as of the time the target was set.
     pub(super) fn acknowledge(
         &mut self,
         now: MonotonicTime,
@@ -102,7 +98,7 @@ impl ReplicaProgress {
         changed
     }
 
-    /// Whether it holds all it could have been served, or did within the lag limit.
+    /// Whether it has all served records, or had them within the lag limit.
     pub(super) fn is_caught_up(
         &self,
         now: MonotonicTime,
@@ -113,8 +109,8 @@ impl ReplicaProgress {
             || self.last_caught_up_time.is_some_and(|at| now.since(at) <= lag_time_max)
     }
 
-    /// Whether it may be in the ISR: the broker is active, and the life that last fetched is the
-    /// life metadata knows.
+    /// Whether it may join the ISR: the broker is active, and last fetched with its registered
+    /// epoch.
     pub(super) fn is_eligible(&self) -> bool {
         let active = self.peer.filter(Peer::is_active);
         let Some(registered) = active.and_then(|peer| peer.epoch) else {
@@ -127,21 +123,21 @@ impl ReplicaProgress {
         }
     }
 
-    /// Whether metadata knows a later life of the broker, and an unfenced one, than the one that
-    /// asks. What an outdated life of a fenced broker says does no harm: it is not eligible.
+    /// Whether the broker is unfenced and registered with a newer epoch than `asking`. A stale
+    /// fetch from a fenced broker is harmless, since that broker is not eligible.
     pub(super) fn is_outdated(&self, asking: Option<BrokerEpoch>) -> bool {
         let registered = self.peer.filter(|peer| !peer.fenced).and_then(|peer| peer.epoch);
         asking.zip(registered).is_some_and(|(asking, registered)| asking < registered)
     }
 
-    /// Whether the life of the broker that last fetched is later than the one metadata knows. What
-    /// became of the ISR when it registered is then not known here either.
+    /// Whether its last fetch had a newer broker epoch than the local metadata. The ISR change
+    /// caused by that registration is then not known here either.
     fn is_ahead_of_metadata(&self) -> bool {
         let registered = self.peer.and_then(|peer| peer.epoch);
         matches!((self.fetch_epoch, registered), (FetchEpoch::Given(last), Some(known)) if last > known)
     }
 
-    /// The epoch a proposal names for it; `None` makes the controller skip its check.
+    /// Its broker epoch for a proposal; `None` makes the controller skip the check.
     pub(super) fn proposed_epoch(&self) -> Option<BrokerEpoch> {
         match self.fetch_epoch {
             FetchEpoch::Unseen | FetchEpoch::NotGiven => None,
@@ -149,7 +145,7 @@ impl ReplicaProgress {
         }
     }
 
-    /// What the high watermark needs to know of it.
+    /// Its inputs to the high-watermark decision.
     pub(super) fn end(
         &self,
         now: MonotonicTime,

@@ -8,7 +8,7 @@ use crate::types::{MonotonicTime, TopicPartition};
 /// When an object is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ObjectLimits {
-    /// `upload.interval`: so long after its first batch.
+    /// `upload.interval`: this long after its first batch.
     pub interval: Duration,
     /// `upload.max.bytes`: before it would grow past this, or once it has.
     pub bytes_max: usize,
@@ -16,18 +16,18 @@ pub struct ObjectLimits {
     pub eager: bool,
 }
 
-/// Batches by partition, in the order of their offsets.
+/// The batches of one object, by partition and in offset order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gathered<B> {
     /// One slice for each partition.
     pub slices: BTreeMap<TopicPartition, Vec<B>>,
-    /// Of all batches.
+    /// The total size of the batches.
     pub bytes: usize,
     /// When the first of them was appended.
     pub since: MonotonicTime,
 }
 
-/// See the module.
+/// Gathers batches into one open object at a time.
 #[derive(Debug)]
 pub struct Batcher<B> {
     limits: ObjectLimits,
@@ -40,8 +40,8 @@ impl<B> Batcher<B> {
         Batcher { limits, open: None }
     }
 
-    /// Takes a batch in; gives the objects that this closes. A batch beyond the limit is an object of
-    /// its own.
+    /// Adds a batch and returns the objects that this closes. An oversized batch becomes an object
+    /// of its own.
     pub fn add(
         &mut self,
         now: MonotonicTime,
@@ -63,23 +63,23 @@ impl<B> Batcher<B> {
         closed
     }
 
-    /// When [`Batcher::take_due`] has something.
+    /// When the open object's interval expires.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         self.open.as_ref().map(|open| open.since.plus(self.limits.interval))
     }
 
-    /// The open object, once its time is over.
+    /// Closes the open object if its interval has expired.
     pub fn take_due(&mut self, now: MonotonicTime) -> Option<Gathered<B>> {
         let is_due = self.deadline().is_some_and(|due| due <= now);
         self.open.take_if(|_| is_due)
     }
 
-    /// The open object.
+    /// Closes the open object.
     pub fn take(&mut self) -> Option<Gathered<B>> {
         self.open.take()
     }
 
-    /// The open object, if the shard is idle and need not wait for more.
+    /// Closes the open object of an idle shard, if `eager` is set.
     pub fn take_idle(&mut self) -> Option<Gathered<B>> {
         self.open.take_if(|_| self.limits.eager)
     }

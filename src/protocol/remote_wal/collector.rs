@@ -1,40 +1,39 @@
-//! When a stored object is deleted: once nobody is told of it any more, and whoever was has had the time
-//! to read it.
+//! Garbage collection: an object is deleted once it is no longer offered to followers, after a
+//! grace period for reads in progress.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::types::MonotonicTime;
 
-/// `gc.grace`: twice what a follower tries to read an object for. Also the pause after a deletion that
-/// failed.
+/// `gc.grace`: twice a follower's read timeout. Also the retry delay after a failed deletion.
 const GRACE: Duration = Duration::from_secs(3);
 
-/// What may go.
+/// Objects to delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Waste {
-    /// This life's object of that sequence.
+    /// This process's object with this sequence number.
     Object(u64),
-    /// All that earlier lives of this broker left: what they told followers ended with them.
+    /// All objects left by this broker's earlier incarnations, which no longer offer them.
     EarlierLives,
 }
 
-/// See the module.
+/// Counts references to a shard's objects and schedules their deletion.
 #[derive(Debug, Default)]
 pub struct Collector {
-    /// Slices of each stored object that followers may be told of.
+    /// The number of slices still offered, by object.
     slices: BTreeMap<u64, usize>,
-    /// When each may go.
+    /// Scheduled deletions, by time.
     waste: BTreeSet<(MonotonicTime, Waste)>,
 }
 
 impl Collector {
-    /// An object was stored: followers may be told of so many slices.
+    /// Registers a stored object with this many slices.
     pub fn stored(&mut self, sequence: u64, slices: usize) {
         self.slices.insert(sequence, slices);
     }
 
-    /// No follower is told of one of the object's slices any more.
+    /// One of the object's slices is no longer offered.
     pub fn forgot_slice(&mut self, now: MonotonicTime, sequence: u64) {
         let Some(left) = self.slices.get_mut(&sequence) else { return };
         *left -= 1;
@@ -44,18 +43,18 @@ impl Collector {
         }
     }
 
-    /// Nobody is told of it from now on; or it could not be deleted. Of an object whose PUT was given up
-    /// nobody knows whether it is there.
+    /// Schedules a deletion after the grace period. Also used after a failed deletion, and after an
+    /// abandoned PUT, which may have succeeded.
     pub fn discard(&mut self, now: MonotonicTime, waste: Waste) {
         self.waste.insert((now.plus(GRACE), waste));
     }
 
-    /// When [`Collector::next_due`] has something.
+    /// The time of the next deletion.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         self.waste.first().map(|(due, _)| *due)
     }
 
-    /// Something to be deleted now. Should that fail, [`Collector::discard`] must follow.
+    /// Takes a deletion that is due. If it fails, call [`Collector::discard`].
     pub fn next_due(&mut self, now: MonotonicTime) -> Option<Waste> {
         let is_due = self.deadline().is_some_and(|due| due <= now);
         is_due.then(|| self.waste.pop_first()).flatten().map(|(_, waste)| waste)

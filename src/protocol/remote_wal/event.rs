@@ -1,26 +1,27 @@
-//! What brokers tell each other of stored objects, in a topic of its own (spec/remote-wal.md 10).
+//! The events about stored objects that brokers exchange through an internal topic
+//! (spec/remote-wal.md 10).
 
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition};
 
-/// Its partitions have a replica on every broker, and each broker appends to one that it leads.
+/// The topic of events. Its partitions have a replica on every broker, and each broker appends to
+/// one that it leads.
 pub const METADATA_TOPIC: &str = "__remote_wal_log_metadata";
 
-/// One record of the topic. Nothing may be assumed of the order in which events of several brokers are
-/// read.
+/// One record of the topic. Events from different brokers may be read in any order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// An object was stored.
     Add(Added),
-    /// A new leader holds other records: what earlier ones stored from an offset on is void.
+    /// A new leader's log diverges: what earlier leaders stored from an offset on is invalid.
     DeleteRange(Ranges<Voided>),
     /// Every replica has the records below an offset.
     Released(Ranges<Released>),
-    /// The slow tier has more.
+    /// An object was added to the slow tier.
     TierAdd(Ranges<Tiered>),
 }
 
 impl Event {
-    /// The same in two events, each of half the slices or ranges; `None` of one that has a single one.
+    /// Splits the event in two, each with half the slices or ranges; `None` if it has only one.
     pub fn halves(&self) -> Option<[Event; 2]> {
         Some(match self {
             Event::Add(added) => {
@@ -41,57 +42,57 @@ fn halves<T: Clone>(all: &[T]) -> Option<[Vec<T>; 2]> {
 /// A stored object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Added {
-    /// Who stored it.
+    /// The uploading broker.
     pub broker: BrokerId,
-    /// In which life.
+    /// Its broker epoch.
     pub broker_epoch: BrokerEpoch,
-    /// Which of its shards.
+    /// The uploading shard.
     pub shard: u8,
-    /// From 0 in each life of the shard.
+    /// The object's sequence number, from 0 each time the shard starts.
     pub sequence: u64,
-    /// Whose bucket; empty where brokers have no zones.
+    /// The zone of the bucket; empty if brokers have no zones.
     pub zone: String,
-    /// The object's name there.
+    /// The object key.
     pub key: String,
-    /// Its length.
+    /// The object's size.
     pub bytes: u32,
-    /// When this was said, in milliseconds of the Unix epoch.
+    /// When the event was created, in Unix milliseconds.
     pub event_ms: i64,
     /// When the first of its batches was appended, in milliseconds of the Unix epoch.
     pub first_append_ms: i64,
-    /// In order of partition.
+    /// Its slices, sorted by partition.
     pub slices: Vec<AddedSlice>,
 }
 
 /// Batches of one partition in a stored object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AddedSlice {
-    /// Whose.
+    /// The partition.
     pub partition: TopicPartition,
-    /// The epoch under which the publisher led.
+    /// The publisher's leader epoch.
     pub publisher_epoch: LeaderEpoch,
     /// First offset.
     pub base_offset: Offset,
-    /// Exclusive.
+    /// The offset after its last record.
     pub end_offset: Offset,
-    /// From the object's start.
+    /// Its byte position in the object.
     pub position: u32,
-    /// Of its bytes.
+    /// Its length in bytes.
     pub length: u32,
-    /// Of its bytes.
+    /// Its CRC-32C.
     pub crc32c: u32,
     /// Leader epochs of its batches, and the first offset of each.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
 }
 
-/// What a leader says of several partitions.
+/// A leader's event about several partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ranges<T> {
     /// The leader.
     pub broker: BrokerId,
-    /// When it said so, in milliseconds of the Unix epoch.
+    /// When the event was created, in Unix milliseconds.
     pub event_ms: i64,
-    /// By partition.
+    /// One entry per partition.
     pub ranges: Vec<T>,
 }
 
@@ -102,25 +103,25 @@ impl<T: Clone> Ranges<T> {
     }
 }
 
-/// Of one partition.
+/// The published offsets of one partition that a new leader invalidates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Voided {
-    /// Which.
+    /// The partition.
     pub partition: TopicPartition,
-    /// The new leader's epoch: objects that were published under it stand.
+    /// The new leader's epoch. Objects published under it stay valid.
     pub epoch: LeaderEpoch,
-    /// The first offset that is void.
+    /// The first invalid offset.
     pub from: Offset,
-    /// The last one that was published, inclusive.
+    /// The last published offset, inclusive.
     pub to: Offset,
 }
 
-/// Of one partition.
+/// The offsets of one partition that all replicas have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Released {
-    /// Which.
+    /// The partition.
     pub partition: TopicPartition,
-    /// The leader's.
+    /// The sender's leader epoch.
     pub epoch: LeaderEpoch,
     /// The first offset that some replica lacks.
     pub below: Offset,
@@ -129,8 +130,8 @@ pub struct Released {
 /// An object of the slow tier: batches of one partition, and nothing else.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tiered {
-    /// Its name there.
+    /// The object key.
     pub key: String,
-    /// What it has; its position is 0.
+    /// Its only slice, at position 0.
     pub slice: AddedSlice,
 }

@@ -1,5 +1,5 @@
-//! Which object may serve an offset: a record is identified by its leader epoch and its offset, and
-//! nothing else decides.
+//! Finds the objects that hold an offset. A record is identified by its leader epoch and offset
+//! alone.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -12,33 +12,33 @@ pub type Epochs<'a> = &'a [(LeaderEpoch, Offset)];
 /// A partition's slice of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry<T> {
-    /// The epoch under which its publisher led.
+    /// The publisher's leader epoch.
     pub publisher_epoch: LeaderEpoch,
     /// Its first offset.
     pub base_offset: Offset,
-    /// Exclusive.
+    /// The offset after its last record.
     pub end_offset: Offset,
     /// Leader epochs of its batches.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
-    /// Where its bucket is.
+    /// The zone of its bucket.
     pub zone: Option<String>,
-    /// What a reader needs to know.
+    /// Where to read it.
     pub location: T,
 }
 
-/// Entries of one partition.
+/// The entries of one partition.
 ///
-/// What holds an offset begins at most the longest entry before it: as objects of a partition are about
-/// equally long, one short look for each publisher's epoch finds it.
+/// An entry that holds an offset starts at most `longest` records before it. A partition's objects
+/// are of similar length, so a lookup is one short range scan per publisher epoch.
 #[derive(Clone, Debug)]
 pub struct Index<T> {
-    /// By the publisher's epoch, the first offset, and the order in which they were read.
+    /// Keyed by publisher epoch, base offset and insertion order.
     entries: BTreeMap<(LeaderEpoch, Offset, u64), Entry<T>>,
     read: u64,
-    /// Records of the longest entry so far.
+    /// The record count of the longest entry so far.
     longest: i64,
-    /// From where on what was published under earlier epochs than this one is void. Of two, the newer
-    /// has the higher offset: else it says all.
+    /// For each epoch, the offset from which entries of earlier epochs are invalid. Offsets rise
+    /// with the epoch, since a newer epoch with a lower offset subsumes an older one.
     voided: BTreeMap<LeaderEpoch, Offset>,
 }
 
@@ -57,7 +57,8 @@ impl<T> Index<T> {
         self.entries.insert((entry.publisher_epoch, entry.base_offset, self.read), entry);
     }
 
-    /// Forgets the oldest entries if it has more than so many, and gives them; not those that stay.
+    /// Removes and returns the oldest entries beyond `entries_max`, except those for which `stays`
+    /// holds.
     pub fn shrink(
         &mut self,
         entries_max: usize,
@@ -69,8 +70,8 @@ impl<T> Index<T> {
         oldest.into_iter().filter_map(|key| self.entries.remove(&key)).collect()
     }
 
-    /// The leader of `epoch` holds other records from an offset on: what was published under earlier
-    /// epochs is void there, whether it was read before this or will be.
+    /// Invalidates offsets from `from` on in all entries published before `epoch`, including
+    /// entries added later.
     pub fn delete_range(&mut self, epoch: LeaderEpoch, from: Offset) {
         let known = self.voided.range(epoch..).next();
         if known.is_none_or(|(_, known)| from < *known) {
@@ -79,21 +80,21 @@ impl<T> Index<T> {
         }
     }
 
-    /// The last offset of what was published under earlier epochs than `epoch`, and still stands.
+    /// The last valid offset published before `epoch`.
     pub fn last_before(&self, epoch: LeaderEpoch) -> Option<Offset> {
         let earlier = self.entries.range(..(epoch, Offset(i64::MIN), 0));
         let ends = earlier.map(|(_, entry)| self.end_of(entry));
         ends.max().map(|end| end.plus(-1))
     }
 
-    /// The end of what still stands of an entry.
+    /// The end of the valid part of `entry`.
     fn end_of(&self, entry: &Entry<T>) -> Offset {
         let voided = self.voided.range(LeaderEpoch(entry.publisher_epoch.0 + 1)..).next();
         voided.map_or(entry.end_offset, |(_, from)| entry.end_offset.min(*from))
     }
 
-    /// Forgets the entries that are void or not to be kept, and gives them. `is_kept` is told the end of
-    /// what still stands of an entry.
+    /// Removes and returns the entries that are invalid or rejected by `is_kept`, which also gets
+    /// the end of the entry's valid part.
     pub fn retain(&mut self, mut is_kept: impl FnMut(&Entry<T>, Offset) -> bool) -> Vec<Entry<T>> {
         let mut is_gone = |entry: &Entry<T>| {
             let end = self.end_of(entry);
@@ -104,18 +105,18 @@ impl<T> Index<T> {
         gone.into_iter().filter_map(|key| self.entries.remove(&key)).collect()
     }
 
-    /// Whether it knows nothing.
+    /// Whether it has neither entries nor invalidations.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty() && self.voided.is_empty()
     }
 
-    /// What it knows of objects.
+    /// All entries.
     pub fn entries(&self) -> impl Iterator<Item = &Entry<T>> {
         self.entries.values()
     }
 
-    /// Those of `offsets` at which no entry holds what the leader has there, ascending. Entries of zones
-    /// that are lost do not count.
+    /// The ranges of `offsets`, ascending, for which no entry matches the leader's log. Entries in
+    /// lost zones do not count.
     pub fn missing(
         &self,
         offsets: Range<Offset>,
@@ -130,7 +131,7 @@ impl<T> Index<T> {
                 at = until;
                 continue;
             }
-            // The next offset from which on an entry may be the leader's.
+            // The next offset at which an entry could match the leader's log.
             let entries = self.entries.values().filter(is_there);
             let starts = entries.flat_map(|entry| &entry.epochs).chain(leader);
             let next = starts.map(|(_, start)| *start).filter(|start| *start > at).min();
@@ -144,8 +145,8 @@ impl<T> Index<T> {
         missing
     }
 
-    /// The entries that hold what the leader has at `offset`, each with the end up to which it does;
-    /// the best first: of the newest publisher, in the own `zone`, read last.
+    /// The entries that match the leader's log at `offset`, each with the end of the match. Ordered
+    /// by preference: newest publisher, then the local `zone`, then most recently added.
     pub fn candidates<'a>(
         &'a self,
         offset: Offset,
@@ -173,7 +174,7 @@ impl<T> Index<T> {
 }
 
 impl<T> Entry<T> {
-    /// Whether it has any of the records that the leader has at `offsets`.
+    /// Whether it holds any of the leader's records in `offsets`.
     pub fn serves_any(&self, offsets: &Range<Offset>, leader: Epochs<'_>) -> bool {
         let from = self.base_offset.max(offsets.start);
         let changes = self.epochs.iter().chain(leader).map(|&(_, start)| start);
@@ -181,7 +182,7 @@ impl<T> Entry<T> {
         starts.any(|at| at < offsets.end && self.serves_until(at, leader).is_some())
     }
 
-    /// The end of what is the leader's from `offset` on; `None` if the record there is another.
+    /// Where its match with the leader's log from `offset` ends; `None` if there is no match.
     fn serves_until(&self, offset: Offset, leader: Epochs<'_>) -> Option<Offset> {
         if !(self.base_offset..self.end_offset).contains(&offset) {
             return None;
@@ -199,13 +200,13 @@ impl<T> Entry<T> {
     }
 }
 
-/// Where the log of the leader of `epoch` ended when it came to lead.
+/// The leader's log end offset at the start of `epoch`.
 pub fn end_at_election(epochs: Epochs<'_>, epoch: LeaderEpoch, log_end: Offset) -> Offset {
     let own = epochs.last().filter(|(last, _)| *last == epoch);
     own.map_or(log_end, |(_, start)| *start)
 }
 
-/// Under which leader epoch the record was appended.
+/// The leader epoch of the record at `offset`.
 pub(super) fn epoch_at(epochs: Epochs<'_>, offset: Offset) -> Option<LeaderEpoch> {
     epochs.iter().rev().find(|(_, start)| *start <= offset).map(|(epoch, _)| *epoch)
 }

@@ -1,16 +1,16 @@
-//! The order in which objects become visible: that of the shard's sequence, however their PUTs end,
-//! so that a reader never meets a gap that fills later. Brokers use that order. A caller that declares
-//! the partitions of its objects gets the weaker order of each partition.
+//! Publishes objects in the shard's sequence order, whatever order their PUTs complete in, so that
+//! a reader never sees a gap that is filled later. Brokers use that order. A caller that declares
+//! each object's partitions gets the weaker order per partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::types::TopicPartition;
 
-/// See the module. `T` is what is told of an object.
+/// The reorder buffer for completed PUTs. `T` describes a stored object.
 #[derive(Debug)]
 pub struct Publisher<T> {
     next: u64,
-    /// Ended before an earlier one did; nothing for what was given up.
+    /// PUTs that completed ahead of an earlier one; `None` if abandoned.
     ended: BTreeMap<u64, Option<T>>,
     declared: BTreeMap<u64, Vec<TopicPartition>>,
 }
@@ -28,8 +28,8 @@ impl<T> Publisher<T> {
         self.declared.insert(sequence, partitions);
     }
 
-    /// The PUT of object `sequence` has ended: stored, or given up for good. Gives what is published
-    /// by that, in order.
+    /// Completes the PUT of object `sequence`; `stored` is `None` if it was abandoned. Returns the
+    /// objects that are now published, in order.
     pub fn ended(&mut self, sequence: u64, stored: Option<T>) -> Vec<T> {
         self.ended.insert(sequence, stored);
         let mut published = Vec::new();

@@ -1,5 +1,5 @@
-//! What a leader's shard stores, and what a follower that asks is told: where the batches are, to wait
-//! for them, or to take them from the leader.
+//! A leader shard's uploads, and how a follower's fetch is served: from objects, by waiting for an
+//! upload, or directly from the leader.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -11,9 +11,10 @@ use super::index::Epochs;
 use super::publisher::Publisher;
 use crate::types::{LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 
-/// Stored objects that other brokers could not be told of: beyond so many, they count as given up.
+/// The limit on stored objects not yet announced to other brokers. Further PUTs count as abandoned.
 const UNTOLD_MAX: usize = 1_000;
-/// So many slices of objects are told of at once, or one object: the first do not wait for the last.
+/// The limit on slices per announcement, so that the first objects do not wait for the last. A
+/// larger object is announced alone.
 const SLICES_MAX: usize = 2_000;
 
 /// How a shard uploads.
@@ -25,12 +26,12 @@ pub struct Settings {
     pub in_flight_max: usize,
     /// `upload.unsent.max.bytes`: beyond it, new batches are not stored.
     pub unsent_bytes_max: usize,
-    /// `recover.successes`: after a PUT was given up, so many in a row must end well before followers
-    /// are sent to the store again.
+    /// `recover.successes`: the consecutive successful PUTs needed after an abandoned one before
+    /// followers use the store again.
     pub recover_successes: u32,
-    /// Where the bucket is.
+    /// The zone of the bucket.
     pub zone: Option<String>,
-    /// Whether other brokers are told of an object before any follower is.
+    /// Whether an object is announced to other brokers before it is offered to followers.
     pub is_told_first: bool,
 }
 
@@ -39,41 +40,41 @@ pub struct Settings {
 pub struct Batch<D> {
     /// Its first offset.
     pub base_offset: Offset,
-    /// Exclusive.
+    /// The offset after its last record.
     pub end_offset: Offset,
-    /// The leader's that appended it.
+    /// The epoch of the leader that appended it.
     pub leader_epoch: LeaderEpoch,
-    /// The leader's that stores it.
+    /// The epoch of the leader that uploads it.
     pub publisher_epoch: LeaderEpoch,
     /// Length of `data`.
     pub bytes: usize,
-    /// What it is made of.
+    /// Its bytes.
     pub data: D,
 }
 
 /// An object to be stored.
 #[derive(Debug)]
 pub struct Object<D> {
-    /// From 0 in each life of the shard.
+    /// Its sequence number, from 0 each time the shard starts.
     pub sequence: u64,
     /// When its first batch was appended.
     pub since: MonotonicTime,
-    /// In order of partition.
+    /// Its batches, sorted by partition.
     pub slices: Vec<(TopicPartition, Vec<Batch<D>>)>,
 }
 
 /// A stored object and where its slices lie.
 #[derive(Debug)]
 pub struct Stored<T> {
-    /// From 0 in each life of the shard.
+    /// Its sequence number, from 0 each time the shard starts.
     pub sequence: u64,
     /// When its first batch was appended.
     pub since: MonotonicTime,
-    /// In order of partition.
+    /// Its slices and their locations, sorted by partition.
     pub slices: Vec<(Slice, T)>,
 }
 
-/// An object on its way to the store.
+/// An object whose PUT is in flight.
 #[derive(Debug)]
 struct InFlight {
     bytes: usize,
@@ -81,7 +82,7 @@ struct InFlight {
     slices: Vec<Slice>,
 }
 
-/// See the module. `D` is what batches are made of, `T` what leads to a slice of a stored object.
+/// The upload state of one shard. `D` holds a batch's bytes; `T` locates a stored slice.
 #[derive(Debug)]
 pub struct Uploads<D, T> {
     settings: Settings,
@@ -91,15 +92,15 @@ pub struct Uploads<D, T> {
     in_flight: BTreeMap<u64, InFlight>,
     unsent_bytes: usize,
     publisher: Publisher<Stored<T>>,
-    /// Stored, and other brokers are yet to be told.
+    /// Stored objects not yet announced to other brokers.
     untold: VecDeque<Stored<T>>,
-    /// How many of them they are being told of.
+    /// How many of them the announcement in flight covers.
     announcing: usize,
-    /// They could not be told.
+    /// The last announcement failed.
     is_silent: bool,
-    /// What followers may be told of.
+    /// The objects that can be offered to followers.
     pub catalogue: Catalogue<T>,
-    /// Offsets that are neither published nor given up, ascending.
+    /// The offsets that are neither published nor abandoned, ascending.
     pending: BTreeMap<TopicPartition, Vec<Range<Offset>>>,
     successes_missing: u32,
     /// No object from this sequence number on holds republished batches.
@@ -135,7 +136,8 @@ impl<D, T> Uploads<D, T> {
         self.unsent_bytes += batch.bytes;
         let last = self.pending.get(&partition).and_then(|pending| pending.last());
         if last.is_some_and(|last| last.end != batch.base_offset) {
-            // Something was not stored, or others led meanwhile: a slice has no gap and one history.
+            // A batch was skipped or another broker led in between. A slice must be contiguous and
+            // of one history, so start a new object.
             let closed = self.batcher.take();
             closed.into_iter().for_each(|closed| self.close(closed));
             self.settle(partition, &(batch.base_offset..Offset(i64::MAX)));
@@ -150,8 +152,8 @@ impl<D, T> Uploads<D, T> {
         }
     }
 
-    /// Stores batches again that an earlier leader appended: in order, without a gap, and before all that
-    /// this one has appended. Not if they do not fit beside what waits; says whether they did.
+    /// Queues an earlier leader's batches for upload. They must be contiguous, in order, and
+    /// precede this leader's own. Returns false if they exceed the unsent limit.
     pub fn republish(
         &mut self,
         now: MonotonicTime,
@@ -188,12 +190,12 @@ impl<D, T> Uploads<D, T> {
             || self.catalogue.copies.has_republishing()
     }
 
-    /// When [`Uploads::tick`] or something of the catalogue is wanted.
+    /// When to call [`Uploads::tick`] or service the catalogue.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         [self.batcher.deadline(), self.catalogue.deadline()].into_iter().flatten().min()
     }
 
-    /// Time has passed.
+    /// Closes the open object if its interval has expired.
     pub fn tick(&mut self, now: MonotonicTime) {
         let due = self.batcher.take_due(now);
         due.into_iter().for_each(|closed| self.close(closed));
@@ -212,7 +214,7 @@ impl<D, T> Uploads<D, T> {
         self.ready.push_back(Object { sequence, since, slices: slices.into_iter().collect() });
     }
 
-    /// The next object to be stored, if one may be. [`Uploads::ended`] must follow.
+    /// The next object to PUT, if the in-flight limit allows. [`Uploads::ended`] must follow.
     pub fn next_put(&mut self) -> Option<Object<D>> {
         if self.in_flight.len() >= self.settings.in_flight_max {
             return None;
@@ -226,7 +228,8 @@ impl<D, T> Uploads<D, T> {
         Some(object)
     }
 
-    /// Object `sequence` is stored, with its slices at `locations`, or was given up.
+    /// Completes the PUT of object `sequence`. `locations` are its slices; `None` if it was
+    /// abandoned.
     pub fn ended(&mut self, now: MonotonicTime, sequence: u64, locations: Option<Vec<T>>) {
         let Some(InFlight { bytes, since, slices }) = self.in_flight.remove(&sequence) else {
             return;
@@ -262,8 +265,8 @@ impl<D, T> Uploads<D, T> {
         }
     }
 
-    /// What other brokers are to be told of next, in order. [`Uploads::told`] must follow before this is
-    /// asked again, unless it is nothing.
+    /// The next objects to announce to other brokers, in order. Unless there are none,
+    /// [`Uploads::told`] must follow before the next call.
     pub fn tell(&mut self) -> impl Iterator<Item = &Stored<T>> {
         let mut slices = 0;
         let fits = |stored: &&Stored<T>| {
@@ -275,7 +278,7 @@ impl<D, T> Uploads<D, T> {
         self.untold.iter().take(self.announcing)
     }
 
-    /// Other brokers will hear of what they were to be told, or could not be told.
+    /// Completes the announcement in flight; `is_told` is whether it succeeded.
     pub fn told(&mut self, now: MonotonicTime, is_told: bool) {
         let announcing = std::mem::take(&mut self.announcing);
         self.is_silent = !is_told;
@@ -285,19 +288,19 @@ impl<D, T> Uploads<D, T> {
         }
     }
 
-    /// Whether followers are told of objects: not after a PUT was given up, until enough ended well, and
-    /// not while other brokers cannot be told.
+    /// Whether followers are referred to objects: not after an abandoned PUT until enough have
+    /// succeeded, nor while announcements fail.
     pub fn is_well(&self) -> bool {
         self.successes_missing == 0 && !self.is_silent
     }
 
-    /// Whether what is appended leaves the store time for more.
+    /// Whether the store has spare capacity for copies.
     pub fn has_room(&self) -> bool {
         self.ready.is_empty() && 2 * self.in_flight.len() < self.settings.in_flight_max
     }
 
-    /// What a follower is told that wants `offsets`, of which the end is what may be served, from a
-    /// leader with these `epochs`.
+    /// How to serve a follower's fetch of `offsets`, which end at the served end, from a leader
+    /// with these `epochs`.
     pub fn find(
         &self,
         now: MonotonicTime,
@@ -317,7 +320,7 @@ impl<D, T> Uploads<D, T> {
         }
     }
 
-    /// These offsets are not on their way any more.
+    /// Removes `offsets` from the pending ones.
     fn settle(&mut self, partition: TopicPartition, offsets: &Range<Offset>) {
         let Some(pending) = self.pending.get_mut(&partition) else { return };
         let Range { start, end } = *offsets;
@@ -329,7 +332,7 @@ impl<D, T> Uploads<D, T> {
 }
 
 impl Slice {
-    /// These batches, which follow one another; `None` without any.
+    /// The slice of these contiguous batches; `None` if there are none.
     pub fn of<D>(partition: TopicPartition, batches: &[Batch<D>]) -> Option<Slice> {
         let mut epochs: Vec<(LeaderEpoch, Offset)> = Vec::new();
         for batch in batches {

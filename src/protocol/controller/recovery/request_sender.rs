@@ -1,17 +1,16 @@
-//! The broker request sender: whose logs are asked of which broker, and when. A queue per broker;
-//! one question in flight per broker; whatever waits goes along with the next one.
-//!
-//! Questions are values, carried by the shell away from the controller's thread; nothing here waits.
+//! Schedules GetReplicaLogInfo requests. Each broker has a queue and at most one request in flight;
+//! waiting partitions are batched into the next. The caller sends the requests, so nothing here
+//! blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::protocol::controller::QueryId;
 use crate::types::{BrokerId, MonotonicTime, TopicPartition};
 
-/// Most partitions of one question: what a broker answers at once (spec/kip966.md 2.12).
+/// The partition limit of one request (spec/kip966.md 2.12).
 pub(super) const PARTITIONS_MAX: usize = 1000;
 
-/// One question, about to leave.
+/// A GetReplicaLogInfo request to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Question {
     pub(super) query: QueryId,
@@ -20,7 +19,7 @@ pub(super) struct Question {
     pub(super) partitions: Vec<TopicPartition>,
 }
 
-/// All queues. Invariant: no partition waits for a broker that is just being asked for it.
+/// Invariant: a partition is never both queued and in flight for the same broker.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct RequestSender {
     next_query: u64,
@@ -31,18 +30,18 @@ pub(super) struct RequestSender {
 struct Queue {
     waiting: BTreeSet<TopicPartition>,
     in_flight: Option<(QueryId, BTreeSet<TopicPartition>)>,
-    /// After a question that came to nothing.
+    /// The end of the retry delay.
     not_before: Option<MonotonicTime>,
 }
 
 impl RequestSender {
-    /// A sender whose questions are numbered from `first_query`.
+    /// Query ids start at `first_query`.
     pub(super) fn new(first_query: u64) -> RequestSender {
         RequestSender { next_query: first_query, queues: BTreeMap::new() }
     }
 
-    /// Asks `broker` for its log of `partition`, once: a second wish is the same one. An answer that
-    /// is on its way serves too; if it turns out to be stale, its reader asks again.
+    /// Queues a query of `partition` at `broker`, unless one is queued or in flight. If that one's
+    /// response is stale, its handler queues another.
     pub(super) fn ask(&mut self, broker: BrokerId, partition: TopicPartition) {
         let queue = self.queues.entry(broker).or_default();
         let asked = queue.in_flight.as_ref().is_some_and(|(_, asked)| asked.contains(&partition));
@@ -51,20 +50,19 @@ impl RequestSender {
         }
     }
 
-    /// Nobody wants to know about `partition` any more.
+    /// Drops the queued queries of `partition`.
     pub(super) fn forget(&mut self, partition: TopicPartition) {
         for queue in self.queues.values_mut() {
             queue.waiting.remove(&partition);
         }
     }
 
-    /// The broker is gone; what it may still answer is not listened to.
+    /// Drops an unregistered broker's queue. Late responses are ignored.
     pub(super) fn forget_broker(&mut self, broker: BrokerId) {
         self.queues.remove(&broker);
     }
 
-    /// Question `query` came back, with an answer or without. Gives what had been asked; `None` if
-    /// it is not the question in flight.
+    /// Completes request `query` and returns its partitions; `None` if it is not the one in flight.
     pub(super) fn came_back(
         &mut self,
         broker: BrokerId,
@@ -75,19 +73,19 @@ impl RequestSender {
         Some(asked)
     }
 
-    /// Leaves the broker alone until then.
+    /// Delays requests to `broker`.
     pub(super) fn hold(&mut self, broker: BrokerId, until: MonotonicTime) {
         self.queues.entry(broker).or_default().not_before = Some(until);
     }
 
-    /// The broker gave a sign of life: no use in waiting any longer.
+    /// Ends the delay for `broker`.
     pub(super) fn release(&mut self, broker: BrokerId) {
         if let Some(queue) = self.queues.get_mut(&broker) {
             queue.not_before = None;
         }
     }
 
-    /// The questions that may leave now.
+    /// Takes the requests that may be sent now.
     pub(super) fn take_questions(&mut self, now: MonotonicTime) -> Vec<Question> {
         let mut questions = Vec::new();
         for (&broker, queue) in &mut self.queues {
@@ -107,7 +105,7 @@ impl RequestSender {
         questions
     }
 
-    /// When a broker that was left alone may be asked again.
+    /// The earliest end of a delay with partitions waiting.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         let held = self.queues.values().filter(|queue| queue.wants_to_ask());
         held.filter_map(|queue| queue.not_before).min()

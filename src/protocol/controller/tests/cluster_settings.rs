@@ -1,4 +1,4 @@
-//! Features, configuration and topics as requests ask for them: what is refused, what is written.
+//! Feature, configuration and topic requests: what is rejected and what is written.
 
 use super::world::{World, brokers, registered, settings};
 use crate::protocol::controller::*;

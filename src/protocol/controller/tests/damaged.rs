@@ -24,7 +24,7 @@ struct Given<'a> {
     leader: Option<i32>,
 }
 
-/// Nobody leads; broker 1 may.
+/// A leaderless partition for which broker 1 is the last candidate.
 const LAST: Given<'_> =
     Given { replicas: &[1, 2, 3], isr: &[], elr: &[1], last_known_elr: &[], leader: None };
 
@@ -86,8 +86,8 @@ fn only_the_damaged_partitions_are_left_as_after_an_unclean_stop() {
     assert_eq!(found, [kept.clone(), lost.clone(), kept, lost]);
 }
 
-/// At level 0 the last one stays in the ISR, at level 1 it is the last known leader, at both the ELR
-/// may name it: none of these makes a damaged replica lead, as others would cut theirs to it.
+/// The last candidate is kept in the ISR (level 0), as last known leader (level 1) or in the ELR.
+/// None of these may elect a damaged replica, because the others would truncate to its log.
 #[test]
 fn the_last_replica_that_may_lead_does_so_unless_it_is_damaged() {
     let last_leader = Given { elr: &[], last_known_elr: &[1], ..LAST };
@@ -128,7 +128,7 @@ fn the_only_replica_leads_though_damaged() {
     }
 }
 
-/// Its last registration still counts as active while it registers anew: it may not be elected by it.
+/// Its old registration is still active while it registers again, and must not get it elected.
 #[test]
 fn a_damaged_replica_is_not_elected_uncleanly_to_become_eligible_after_it() {
     let led = Given { isr: &[1], elr: &[], leader: Some(1), ..LAST };

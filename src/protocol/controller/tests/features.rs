@@ -71,7 +71,7 @@ fn a_level_is_refused_with_what_is_allowed() {
             [elr(0, Downgrade), elr(1, Upgrade)].concat(),
             format!("{is_at_1}1: the request names this feature twice"),
         ),
-        // What is allowed beside it is not done either.
+        // A valid update in the same request is not applied either.
         (
             [elr(0, Downgrade), vec![update("group.version", 1, Upgrade)]].concat(),
             "feature group.version = 1: no such feature; there are metadata.version, \
@@ -104,7 +104,7 @@ fn levels_go_down_and_up_and_a_check_changes_nothing() {
     // The cluster's min ISR must be in the log by now.
     let min_isr = world.metadata().config(&ConfigResource::Cluster, topic_config::MIN_ISR);
     assert_eq!(min_isr, Some("1"));
-    // What is so already stays, whichever way it is asked for, as does what nobody knows.
+    // Unchanged levels, in either direction, and unknown features at level 0 write nothing.
     world.written.clear();
     let same = [
         up(Downgrade),

@@ -77,7 +77,7 @@ fn propose(
     }
 }
 
-/// What an election was answered.
+/// The result of an election.
 type Outcome = Result<(), (ErrorCode, String)>;
 
 fn elect(world: &mut World, kind: ElectionKind, partitions: Option<&[i32]>) -> Vec<(i32, Outcome)> {
@@ -153,7 +153,7 @@ fn a_proposal_names_each_member_once() {
     }
 }
 
-/// While it recovers a leader may only be alone, and only a partition that recovers may go on to.
+/// A recovering proposal must have a single member, and the partition must already be recovering.
 #[test]
 fn a_proposal_that_recovers_has_one_member() {
     let invalid = Err(ErrorCode::InvalidRequest);
@@ -249,7 +249,7 @@ fn without_the_recovery_manager_an_election_by_name_says_why_there_is_none() {
     }
 }
 
-/// The pointer to the last known leader is no way around the ISR, and names a live replica or nobody.
+/// The last known leader never takes precedence over the ISR, and must be a live replica.
 #[test]
 fn the_last_known_leader_is_elected_only_where_nobody_else_may_be_and_if_it_is_a_live_replica() {
     for (isr, remembered, leader) in
@@ -283,7 +283,7 @@ fn a_reassignment_takes_the_directories_along() {
     let mut world = world(2, false, &[], &[partition(&[1, 2, 3])]);
     let [one, two, three] = [1, 2, 3].map(|id| directory(BrokerId(id)));
     let new = DirectoryId::UNASSIGNED;
-    // Asked for twice: what is being added still is.
+    // A repeated request keeps the adding replicas.
     for _ in 0..2 {
         assert_eq!(reassign(&mut world, 0, &[4, 2, 1]), Ok(()));
         let partition = world.partition(0);
@@ -330,7 +330,7 @@ fn a_directory_is_assigned_by_the_replica_that_has_it() {
     assert_eq!(world.partition(0).directories, [none, chosen, none]);
 }
 
-/// A leader writes what the members remembered do not hold, and level 0 takes nobody off the list.
+/// A new leader writes records that the last known ELR lacks, and level 0 would never clear it.
 #[test]
 fn a_leader_at_level_0_ends_the_memory_of_lost_members() {
     let state =

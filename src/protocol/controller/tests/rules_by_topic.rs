@@ -309,7 +309,7 @@ fn set_level(world: &mut World, level: i16) {
     assert!(matches!(answer, Response::UpdateFeatures(Ok(_))), "{answer:?}");
 }
 
-/// What the one keeps in the list of last known members is something else than what the other does.
+/// The last known ELR has a different meaning under each rule set.
 #[test]
 fn a_list_of_last_known_members_is_not_read_under_other_rules() {
     let mut world = two_topics(1, &[1], &[2], &[3]);
@@ -332,7 +332,7 @@ fn at_level_0_the_elr_becomes_the_isr_where_that_is_empty_and_nothing_else_is_ke
     assert_eq!(after.last_known_elr, []);
 }
 
-/// Level 0 takes nobody off the list, so that who is on it may lack what was written since.
+/// Level 0 never clears the list, so its members may lack later records.
 #[test]
 fn a_list_from_level_0_names_nobody_at_level_1() {
     let mut world = two_topics(0, &[1], &[], &[3]);

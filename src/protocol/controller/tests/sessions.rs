@@ -1,4 +1,4 @@
-//! Sessions: who is heard, who is fenced first, and who may stop.
+//! Broker sessions: heartbeats, fencing order and controlled shutdown.
 
 use std::time::Duration;
 
@@ -69,7 +69,7 @@ fn a_registered_process_keeps_its_id_while_it_is_heard() {
     assert_eq!(register(&mut world, true), duplicate, "it has registered once more");
 }
 
-/// It may not have seen a handover that its last process had.
+/// A restarted broker may not have applied a handover that its previous process had.
 #[test]
 fn what_an_earlier_life_had_applied_says_nothing_of_the_next() {
     let mut world = three_brokers(&[3]);

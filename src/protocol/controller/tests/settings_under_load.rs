@@ -1,6 +1,5 @@
-//! Settings that change while a leader commits: the controller's machine and the leader's, on two
-//! replicas, of which the follower lacks the leader's last record. Whatever the leader committed must
-//! not be lost to a follower that is elected as if it held everything.
+//! Settings changes during commits, with a real controller and leader. The follower lacks the
+//! leader's last record; if that record is committed, the follower must not be elected cleanly.
 
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ use crate::types::{Acks, BrokerId, ErrorCode, MonotonicTime, Offset};
 const LEADER: BrokerId = BrokerId(1);
 const FOLLOWER: BrokerId = BrokerId(2);
 const LAG: Duration = Duration::from_millis(10);
-/// Where the log of `World` goes on.
+/// The offset at which the metadata log of `World` continues.
 const LOG_START: i64 = 1000;
 
 /// Two live brokers, broker 1 leading, and the machine of its replica. Its log is durable at once.
@@ -170,7 +169,7 @@ impl Cluster {
         assert_eq!(answer, Response::UpdateFeatures(Ok(vec![ELR_FEATURE.to_owned()])));
     }
 
-    /// The leader gets all that it has not read in one answer.
+    /// The leader applies all unread metadata in one batch.
     fn leader_reads(&mut self) {
         let mut touched = Touched::default();
         for (index, record) in self.world.written.iter().enumerate().skip(self.read) {
@@ -191,8 +190,8 @@ impl Cluster {
         self.world.heartbeat(broker, false, false);
     }
 
-    /// The leader is gone. Whether something it committed is gone with it: the follower, which holds
-    /// no record, leads.
+    /// Kills the leader. Returns whether a committed record is lost because the empty follower is
+    /// elected.
     fn loses(mut self) -> bool {
         self.unfence(FOLLOWER);
         self.fence(LEADER);
@@ -213,7 +212,7 @@ fn raised_before_a_shrink(compat: Compat) -> Cluster {
     cluster
 }
 
-/// b: the new min ISR and the loss of the follower come in one answer.
+/// b: the new min ISR and the follower's removal arrive in one batch.
 fn raised_with_a_shrink(compat: Compat) -> Cluster {
     let mut cluster = Cluster::start(compat, 2, "1", &[1, 2], &[]);
     cluster.write(Acks::All);
@@ -259,8 +258,8 @@ fn no_change_of_settings_loses_what_a_leader_committed() {
     type History = fn(Compat) -> Cluster;
     const DONE: Result<Offset, ErrorCode> = Ok(Offset(0));
     const TOO_FEW: Result<Offset, ErrorCode> = Err(ErrorCode::NotEnoughReplicasAfterAppend);
-    // What the producer is told under kip, and whether shipped Kafka loses it. That has the gate at
-    // every level, and with it nothing to lose in the last history.
+    // The produce result under `kip`, and whether Kafka's rules lose the record. Kafka has the gate
+    // at every level, so it loses nothing in the last history.
     let cases: [(&str, History, Result<Offset, ErrorCode>, bool); 5] = [
         ("a: min ISR raised, then a shrink", raised_before_a_shrink, TOO_FEW, true),
         ("b: min ISR raised and a shrink, in one answer", raised_with_a_shrink, TOO_FEW, true),
@@ -278,7 +277,8 @@ fn no_change_of_settings_loses_what_a_leader_committed() {
     }
 }
 
-/// What the histories turn on: the old partition epoch is refused in a way that has the leader read on.
+/// The key step: the stale partition epoch is rejected with an error that makes the leader wait for
+/// metadata.
 #[test]
 fn a_leader_that_has_not_read_a_change_gets_no_isr_change_committed() {
     let mut cluster = Cluster::start(Compat::Kip, 2, "1", &[1, 2], &[]);
@@ -293,7 +293,7 @@ fn a_leader_that_has_not_read_a_change_gets_no_isr_change_committed() {
     assert_eq!(cluster.answers, [Err(ErrorCode::NotEnoughReplicasAfterAppend)]);
 }
 
-/// Whose leaders' rule a change leaves as it is, those partitions stay as they are.
+/// A change that does not affect commits bumps no partition epoch.
 #[test]
 fn only_what_a_leader_commits_by_re_issues_partitions() {
     let set = |cluster: &mut Cluster, key: &str, value: &str| {

@@ -15,7 +15,7 @@ const TOMBSTONES_PER_BATCH: usize = 256;
 /// Drops the offsets of deleted topics, including those that are being appended.
 pub(super) fn drop_offsets(
     group: &mut Group,
-    at: &mut Scope<'_>,
+    cx: &mut Scope<'_>,
     is_deleted: impl Fn(&str) -> bool,
 ) {
     let mut orphans = BTreeSet::new();
@@ -25,7 +25,7 @@ pub(super) fn drop_offsets(
             offsets.retain(|(partition, _)| keep(partition, &is_deleted, &mut orphans));
         }
     }
-    append_tombstones(group, at, orphans);
+    append_tombstones(group, cx, orphans);
 }
 
 /// As [`drop_offsets`], while the log is being read.
@@ -35,11 +35,11 @@ pub(super) fn drop_replayed(group: &mut Replayed, is_deleted: impl Fn(&str) -> b
 
 pub(super) fn append_tombstones(
     group: &mut Group,
-    at: &mut Scope<'_>,
+    cx: &mut Scope<'_>,
     orphans: BTreeSet<GroupPartition>,
 ) {
     for partitions in Vec::from_iter(orphans).chunks(TOMBSTONES_PER_BATCH) {
-        let append = at.append(tombstones(&group.name, partitions));
+        let append = cx.append(tombstones(&group.name, partitions));
         group.appending.insert(append, Appending::Emptied);
     }
 }

@@ -1,30 +1,28 @@
-//! One group: its state, who may speak for which member, and what is told of it. How members come is
-//! in `join`, how a round runs in `round`, how assignments are handed out in `sync`, offsets in
-//! `offsets`.
+//! One group: its state, member validation and responses. Source: spec/rebalancing.md 3.2.
 //!
-//! Source: spec/rebalancing.md 3.2.
+//! The rest of its rules are in `join`, `rebalance`, `sync` and `offsets`.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
 use super::groups::Replayed;
-use super::member::{Member, Waiting};
+use super::member::{Member, Parked};
 use super::members::Members;
 use super::message::{
     Answer, AppendId, Description, Details, Joined, MemberIdentity, Output, Request, Settings,
     Synced,
 };
 use super::offsets::{Appending, Offsets};
+use super::rebalance::JoinPhase;
 use super::reconciling::{self, Reconciling};
 use super::record::{Change, Record, StoredGroup};
-use super::round::Barrier;
 use crate::protocol::group::topics::Topics;
 use crate::protocol::group::{Generation, GroupPartition, MemberId};
 use crate::protocol::partition::RequestId;
 use crate::types::{ErrorCode, MonotonicTime};
 
-/// What a rule may use beside the group.
+/// The time, settings and outputs of one step.
 pub(super) struct Scope<'a> {
     pub(super) now: MonotonicTime,
     pub(super) settings: &'a Settings,
@@ -38,7 +36,7 @@ impl Scope<'_> {
         self.topics.is_none_or(|topics| topics.contains(partition))
     }
 
-    pub(super) fn answer(&mut self, request: RequestId, answer: Answer) {
+    pub(super) fn respond(&mut self, request: RequestId, answer: Answer) {
         self.out.push(Output::Answer(request, answer));
     }
 
@@ -52,42 +50,42 @@ impl Scope<'_> {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    /// No members; perhaps offsets.
+    /// No members, but possibly offsets.
     Empty,
-    /// Members join; whoever has joined waits.
-    PreparingRebalance(Barrier),
-    /// The group leader is to hand in the assignment, which is then stored.
+    /// Waiting for all members to rejoin.
+    PreparingRebalance(JoinPhase),
+    /// Waiting for the group leader's assignment, then for its append.
     CompletingRebalance,
-    /// Every member can have its part.
+    /// The assignment is committed.
     Stable,
     /// Another broker coordinates it now.
     Dead,
 }
 
-/// See the module.
+/// The state of one consumer group.
 #[derive(Clone, Debug)]
 pub struct Group {
     pub(super) name: String,
     pub(super) state: State,
     pub(super) generation: Generation,
-    /// Empty until the first member comes.
+    /// Empty until the first member joins.
     pub(super) protocol_type: String,
     /// `None` without members.
     pub(super) protocol: Option<String>,
-    /// `None` if it left.
+    /// `None` if the leader has left.
     pub(super) leader: Option<MemberId>,
     pub(super) members: Members,
-    /// Ids that were given out and have not joined, with when they expire.
+    /// Ids returned with MEMBER_ID_REQUIRED that have not joined yet, and when they expire.
     pub(super) pending: BTreeMap<MemberId, MonotonicTime>,
-    /// When members must have asked for their assignment; `None` once all have.
+    /// The deadline for SyncGroup requests; `None` once all members have sent one.
     pub(super) sync_ends_at: Option<MonotonicTime>,
-    /// The append that makes the group stable, or a replaced static member known.
+    /// The in-flight append that makes the group stable or stores a replaced static member.
     pub(super) storing: Option<AppendId>,
     pub(super) appending: BTreeMap<AppendId, Appending>,
     pub(super) offsets: Offsets,
-    /// Its members if it has no rounds; there are none in `members` then.
+    /// The KIP-848 state. If it has members, `members` is empty.
     pub(super) reconciling: Reconciling,
-    /// No timer is due before this: when [`Group::tick`] is wanted.
+    /// When to call [`Group::tick`]; no timer is due earlier.
     pub(super) wakes_at: Option<MonotonicTime>,
 }
 
@@ -111,7 +109,7 @@ impl Group {
         }
     }
 
-    /// As its records tell. Sessions begin anew (spec/rebalancing.md 4.3 item 3).
+    /// Restores a group from its records. Sessions restart (spec/rebalancing.md 4.3 item 3).
     pub(super) fn loaded(now: MonotonicTime, name: String, replayed: Replayed) -> Group {
         let group = Group {
             offsets: Offsets(replayed.offsets),
@@ -133,58 +131,58 @@ impl Group {
         }
     }
 
-    pub(super) fn take(
+    pub(super) fn handle(
         &mut self,
-        at: &mut Scope<'_>,
+        cx: &mut Scope<'_>,
         request: RequestId,
-        asked: Request,
+        body: Request,
         details: Details,
     ) {
-        match asked {
-            Request::Join(join) => self.join(at, request, join),
+        match body {
+            Request::Join(join) => self.join(cx, request, join),
             Request::Sync(sync) => {
-                if let Err(error) = self.sync(at, request, sync) {
-                    at.answer(request, Answer::Sync(Err(error)));
+                if let Err(error) = self.sync(cx, request, sync) {
+                    cx.respond(request, Answer::Sync(Err(error)));
                 }
             }
             Request::Heartbeat { identity, generation } => {
-                let error = self.heartbeat(at.now, &identity, generation).err();
+                let error = self.heartbeat(cx.now, &identity, generation).err();
                 let is_joined =
                     self.members.get(&identity.member).is_some_and(|member| member.has_joined());
                 let error = error.unwrap_or(ErrorCode::None);
-                at.answer(request, Answer::Heartbeat { error, is_joined });
+                cx.respond(request, Answer::Heartbeat { error, is_joined });
             }
-            Request::Reconcile(asked) => {
-                reconciling::take(self, at, request, &asked, details.subscription)
+            Request::Reconcile(body) => {
+                reconciling::handle(self, cx, request, &body, details.subscription)
             }
-            Request::Leave(leaving) => self.leave(at, request, leaving),
-            Request::Commit(commit) => self.commit(at, request, commit),
+            Request::Leave(leaving) => self.leave(cx, request, leaving),
+            Request::Commit(commit) => self.commit(cx, request, commit),
             Request::Fetch(partitions) => {
                 let member = details.member.filter(|_| self.reconciling.has_members());
                 let allowed = member
-                    .map_or(Ok(()), |(id, epoch)| self.reconciling.commit(at.now, &id, epoch));
-                at.answer(request, Answer::Fetch(allowed.map(|()| self.offsets.find(partitions))));
+                    .map_or(Ok(()), |(id, epoch)| self.reconciling.commit(cx.now, &id, epoch));
+                cx.respond(request, Answer::Fetch(allowed.map(|()| self.offsets.find(partitions))));
             }
             Request::DeleteOffsets(partitions) => {
-                self.delete_offsets(at, request, partitions, details.subscribed_topics)
+                self.delete_offsets(cx, request, partitions, details.subscribed_topics)
             }
             Request::Describe => {
-                at.answer(request, Answer::Describe(Ok(Some(self.describe()))));
+                cx.respond(request, Answer::Describe(Ok(Some(self.describe()))));
             }
-            Request::Delete => self.delete(at, request),
+            Request::Delete => self.delete(cx, request),
         }
     }
 
-    // --- who speaks ------------------------------------------------------------------------------
+    // --- validation ------------------------------------------------------------------------------
 
-    /// The member of the current generation that `identity` speaks for.
+    /// The member that `identity` names, if `generation` is the current one.
     pub(super) fn current_member(
         &mut self,
         identity: &MemberIdentity,
         generation: Generation,
     ) -> Result<&mut Member, ErrorCode> {
         let current = self.generation;
-        let member = self.members.speaker(identity)?;
+        let member = self.members.validate(identity)?;
         if generation == current { Ok(member) } else { Err(ErrorCode::IllegalGeneration) }
     }
 
@@ -204,37 +202,37 @@ impl Group {
 
     // --- members ---------------------------------------------------------------------------------
 
-    /// Has a member wait for an answer. An earlier request of its is answered: it has given that up.
-    pub(super) fn wait(&mut self, at: &mut Scope<'_>, id: &MemberId, waiting: Waiting) {
+    /// Parks a member's request. One parked earlier is superseded and gets REBALANCE_IN_PROGRESS.
+    pub(super) fn park(&mut self, cx: &mut Scope<'_>, id: &MemberId, parked: Parked) {
         let Some(member) = self.members.get_mut(id) else { return };
-        if let Some(earlier) = member.waiting.replace(waiting) {
-            refuse(at, earlier, ErrorCode::RebalanceInProgress);
+        if let Some(earlier) = member.parked.replace(parked) {
+            refuse(cx, earlier, ErrorCode::RebalanceInProgress);
         }
     }
 
-    /// What a member waited for is answered now: from here on it has to show that it lives.
-    pub(super) fn release(&mut self, now: MonotonicTime, id: &MemberId) -> Option<Waiting> {
+    /// Takes a member's parked request for completion, and restarts its session timeout.
+    pub(super) fn unpark(&mut self, now: MonotonicTime, id: &MemberId) -> Option<Parked> {
         let member = self.members.get_mut(id)?;
-        let waiting = member.waiting.take()?;
-        member.is_newcomer = false;
+        let parked = member.parked.take()?;
+        member.is_new_member = false;
         let expires_at = member.restart_session(now);
         self.wake_at(expires_at);
-        Some(waiting)
+        Some(parked)
     }
 
-    /// Takes a member out; whatever it waits for is answered.
-    pub(super) fn remove(&mut self, at: &mut Scope<'_>, id: &MemberId) {
+    /// Removes a member and fails its parked request.
+    pub(super) fn remove(&mut self, cx: &mut Scope<'_>, id: &MemberId) {
         let Some(member) = self.members.remove(id) else { return };
         if self.leader.as_ref() == Some(id) {
             self.leader = None;
         }
-        if let Some(waiting) = member.waiting {
-            refuse(at, waiting, ErrorCode::UnknownMemberId);
+        if let Some(parked) = member.parked {
+            refuse(cx, parked, ErrorCode::UnknownMemberId);
         }
     }
 
-    /// Members go, or are removed by name.
-    fn leave(&mut self, at: &mut Scope<'_>, request: RequestId, leaving: Vec<MemberIdentity>) {
+    /// LeaveGroup.
+    fn leave(&mut self, cx: &mut Scope<'_>, request: RequestId, leaving: Vec<MemberIdentity>) {
         let mut gone = Vec::new();
         let errors = leaving.into_iter().map(|identity| {
             let error = match self.leaving(&identity) {
@@ -247,64 +245,67 @@ impl Group {
             (identity, error)
         });
         let errors = errors.collect();
-        at.answer(request, Answer::Leave(Ok(errors)));
+        cx.respond(request, Answer::Leave(Ok(errors)));
         for id in &gone {
             self.pending.remove(id);
-            self.remove(at, id);
+            self.remove(cx, id);
         }
         if !gone.is_empty() {
-            self.changed(at);
+            self.on_membership_change(cx);
         }
     }
 
-    /// Whose leaving `identity` means: an operator names a static member by its instance alone.
+    /// The id of the member to remove. An administrator names a static member by instance id alone.
     fn leaving(&mut self, identity: &MemberIdentity) -> Result<MemberId, ErrorCode> {
         match &identity.instance {
             Some(instance) if identity.member.0.is_empty() => {
                 self.members.of_instance(instance).cloned().ok_or(ErrorCode::UnknownMemberId)
             }
             None if self.pending.contains_key(&identity.member) => Ok(identity.member.clone()),
-            _ => self.members.speaker(identity).map(|member| member.identity.member.clone()),
+            _ => self.members.validate(identity).map(|member| member.identity.member.clone()),
         }
     }
 
-    /// Whoever asked has closed its connection. A newcomer cannot show otherwise that it is gone.
-    pub(super) fn abandoned(&mut self, at: &mut Scope<'_>, request: RequestId) {
+    /// Removes a new member whose connection closed during JoinGroup. It sends no heartbeats yet,
+    /// so nothing else would show that it is gone.
+    pub(super) fn abandoned(&mut self, cx: &mut Scope<'_>, request: RequestId) {
         let waits =
-            |member: &Member| member.is_newcomer && member.waiting == Some(Waiting::Join(request));
+            |member: &Member| member.is_new_member && member.parked == Some(Parked::Join(request));
         for id in self.members.ids(waits) {
-            self.remove(at, &id);
-            self.changed(at);
+            self.remove(cx, &id);
+            self.on_membership_change(cx);
         }
     }
 
-    /// Another broker coordinates the group: whoever waits is told.
-    pub(super) fn unload(&mut self, at: &mut Scope<'_>) {
-        for waiting in self.members.in_order().into_iter().filter_map(|member| member.waiting) {
-            refuse(at, waiting, ErrorCode::NotCoordinator);
+    /// Fails all pending requests with NOT_COORDINATOR.
+    pub(super) fn unload(&mut self, cx: &mut Scope<'_>) {
+        for parked in self.members.in_join_order().into_iter().filter_map(|member| member.parked) {
+            refuse(cx, parked, ErrorCode::NotCoordinator);
         }
         self.members.clear();
         self.reconciling = Reconciling::default();
         for (_, appending) in std::mem::take(&mut self.appending) {
-            appending.refuse(at, ErrorCode::NotCoordinator);
+            appending.refuse(cx, ErrorCode::NotCoordinator);
         }
         self.state = State::Dead;
     }
 
-    // --- what is told ----------------------------------------------------------------------------
+    // --- responses -------------------------------------------------------------------------------
 
-    /// Answers a JoinGroup with the current generation.
-    pub(super) fn tell_round(&self, at: &mut Scope<'_>, request: RequestId, id: &MemberId) {
+    /// Completes a JoinGroup with the current generation.
+    pub(super) fn respond_to_join(&self, cx: &mut Scope<'_>, request: RequestId, id: &MemberId) {
         let Some(member) = self.members.get(id) else { return };
         let protocol = self.protocol.clone().unwrap_or_default();
         let is_stable = self.state == State::Stable;
-        // A group leader that would assign although nothing is to be assigned is told that it does not
-        // lead.
+        // In a stable group, a leader that cannot skip the assignment is treated as a follower, so
+        // that it does not compute one.
         let is_leader =
             self.leader.as_ref() == Some(id) && (!is_stable || member.may_skip_assignment);
         let leader = self.leader.clone().filter(|leader| is_leader || leader != id);
         let members = match is_leader {
-            true => self.members.in_order().iter().map(|member| member.joined(&protocol)).collect(),
+            true => {
+                self.members.in_join_order().iter().map(|member| member.joined(&protocol)).collect()
+            }
             false => Vec::new(),
         };
         let joined = Joined {
@@ -316,21 +317,21 @@ impl Group {
             members,
             skip_assignment: is_leader && is_stable,
         };
-        at.answer(request, Answer::Join(Ok(joined)));
+        cx.respond(request, Answer::Join(Ok(joined)));
     }
 
-    /// Answers a SyncGroup with the member's assignment.
-    pub(super) fn tell_assignment(&self, at: &mut Scope<'_>, request: RequestId, id: &MemberId) {
+    /// Completes a SyncGroup with the member's assignment.
+    pub(super) fn respond_to_sync(&self, cx: &mut Scope<'_>, request: RequestId, id: &MemberId) {
         let Some(member) = self.members.get(id) else { return };
         let synced = Synced {
             protocol_type: self.protocol_type.clone(),
             protocol: self.protocol.clone().unwrap_or_default(),
             assignment: member.assignment.clone(),
         };
-        at.answer(request, Answer::Sync(Ok(synced)));
+        cx.respond(request, Answer::Sync(Ok(synced)));
     }
 
-    /// Kafka's name of the state.
+    /// The group state, as Kafka names it.
     pub fn state(&self) -> &'static str {
         match self.state {
             State::Empty if self.reconciling.has_members() => self.reconciling.state(),
@@ -347,7 +348,7 @@ impl Group {
             return self.reconciling.describe();
         }
         let protocol = self.protocol.as_deref().filter(|_| self.state == State::Stable);
-        let members = self.members.in_order();
+        let members = self.members.in_join_order();
         Description {
             state: self.state(),
             protocol_type: self.protocol_type.clone(),
@@ -356,7 +357,7 @@ impl Group {
         }
     }
 
-    /// What is stored of the group, with these assignments.
+    /// The group's metadata record with these assignments.
     pub(super) fn record(&self, assignments: &BTreeMap<MemberId, Bytes>) -> Record {
         let member = |member: &Member| {
             let assignment = assignments.get(&member.identity.member).cloned().unwrap_or_default();
@@ -367,26 +368,26 @@ impl Group {
             generation: self.generation,
             protocol: self.protocol.clone(),
             leader: self.leader.clone(),
-            members: self.members.in_order().into_iter().map(member).collect(),
+            members: self.members.in_join_order().into_iter().map(member).collect(),
         };
         Record { group: self.name.clone(), change: Change::Members(Some(stored)) }
     }
 
-    /// Whether nothing would be lost with it, in memory or in the log.
-    pub(super) fn is_void(&self) -> bool {
+    /// Whether the group has no state in memory or in the log, and can be dropped.
+    pub(super) fn is_unused(&self) -> bool {
         self.generation == Generation(0)
             && self.state == State::Empty
             && self.pending.is_empty()
             && self.appending.is_empty()
             && self.offsets.0.is_empty()
-            && self.reconciling.is_void()
+            && self.reconciling.is_unused()
     }
 }
 
-/// Answers a waiting request with an error.
-pub(super) fn refuse(at: &mut Scope<'_>, waiting: Waiting, error: ErrorCode) {
-    match waiting {
-        Waiting::Join(request) => at.answer(request, Answer::Join(Err((error, None)))),
-        Waiting::Sync(request) => at.answer(request, Answer::Sync(Err(error))),
+/// Fails a parked request.
+pub(super) fn refuse(cx: &mut Scope<'_>, parked: Parked, error: ErrorCode) {
+    match parked {
+        Parked::Join(request) => cx.respond(request, Answer::Join(Err((error, None)))),
+        Parked::Sync(request) => cx.respond(request, Answer::Sync(Err(error))),
     }
 }

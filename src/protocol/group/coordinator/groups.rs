@@ -1,4 +1,4 @@
-//! All groups of one partition of the offsets topic, as long as this broker leads it.
+//! The groups of one offsets-topic partition: loading, unloading and request routing.
 //!
 //! Source: spec/rebalancing.md 4.3.
 
@@ -17,30 +17,30 @@ use crate::protocol::group::{GroupPartition, reconcile};
 use crate::protocol::partition::RequestId;
 use crate::types::{ErrorCode, MonotonicTime};
 
-/// What happened.
+/// An event for a [`Coordinator`].
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// This broker leads the partition now; its log is being read.
+    /// This broker became the partition's leader and starts reading its log.
     BeginLoad,
-    /// One record of the log, in order.
+    /// The next record of the log.
     Replay(Record),
-    /// The log was read, and all that was read is committed.
+    /// The whole log has been read and is committed.
     EndLoad,
-    /// This broker leads the partition no longer.
+    /// This broker is no longer the partition's leader.
     Unload,
-    /// A client asks the group of this name.
+    /// A request to the group with this id.
     Ask(RequestId, String, Request),
-    /// A client asks for all groups.
+    /// ListGroups.
     List(RequestId),
-    /// The client that asked has closed its connection.
+    /// The connection of this pending request has closed.
     Abandoned(RequestId),
-    /// What became of an append.
+    /// The result of an append.
     Appended(AppendId, Result<(), ErrorCode>),
-    /// [`Coordinator::deadline`] has come.
+    /// [`Coordinator::deadline`] has passed.
     Tick,
 }
 
-/// What the records of one group say so far.
+/// One group's state during replay.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Replayed {
     pub(super) members: Option<StoredGroup>,
@@ -53,13 +53,12 @@ pub(super) struct Replayed {
 
 #[derive(Clone, Debug)]
 enum Phase {
-    /// Another broker coordinates, or none.
-    Away,
+    Unloaded,
     Loading(BTreeMap<String, Replayed>),
     Serving,
 }
 
-/// See the module.
+/// The group coordinator for one partition of the offsets topic.
 #[derive(Clone, Debug)]
 pub struct Coordinator {
     settings: Settings,
@@ -67,7 +66,7 @@ pub struct Coordinator {
     topics: Option<Arc<Topics>>,
     phase: Phase,
     groups: BTreeMap<String, Group>,
-    /// Whose append it is.
+    /// The group id of each in-flight append.
     appending: BTreeMap<AppendId, String>,
     last_append: u64,
     /// No group's timer is due before this.
@@ -75,12 +74,12 @@ pub struct Coordinator {
 }
 
 impl Coordinator {
-    /// One that coordinates nothing yet.
+    /// A coordinator in the unloaded state.
     pub fn new(settings: Settings) -> Coordinator {
         Coordinator {
             settings,
             topics: None,
-            phase: Phase::Away,
+            phase: Phase::Unloaded,
             groups: BTreeMap::new(),
             appending: BTreeMap::new(),
             last_append: 0,
@@ -88,42 +87,42 @@ impl Coordinator {
         }
     }
 
-    /// Takes in what happened at `now`, and pushes what is to be done to `out`, in order.
+    /// Handles one input at `now` and appends the resulting actions to `out`, in order.
     pub fn step(&mut self, now: MonotonicTime, input: Input, out: &mut Vec<Output>) {
         match input {
             Input::BeginLoad => self.phase = Phase::Loading(BTreeMap::new()),
             Input::Replay(record) => self.replay(record, Annotation::None),
             Input::EndLoad => self.end_load(now, out),
             Input::Unload => self.unload(now, out),
-            Input::Ask(request, group, asked) => {
-                self.ask(now, request, group, asked, Details::default(), out)
+            Input::Ask(request, group, body) => {
+                self.ask(now, request, group, body, Details::default(), out)
             }
             Input::List(request) => out.push(Output::Answer(request, Answer::List(self.list()))),
             Input::Appended(append, result) => {
                 let Some(group) = self.appending.remove(&append) else { return };
-                self.with_group(now, group, out, |group, at| group.appended(at, append, result));
+                self.with_group(now, group, out, |group, cx| group.appended(cx, append, result));
             }
             Input::Abandoned(request) => {
-                self.with_all(now, out, |group, at| group.abandoned(at, request));
+                self.with_all(now, out, |group, cx| group.abandoned(cx, request));
             }
             Input::Tick => {
-                self.with_all(now, out, |group, at| group.tick(at));
+                self.with_all(now, out, |group, cx| group.tick(cx));
                 self.wakes_at = self.groups.values().filter_map(|group| group.wakes_at).min();
             }
         }
     }
 
-    /// When [`Input::Tick`] is wanted.
+    /// When to send [`Input::Tick`].
     pub fn deadline(&self) -> Option<MonotonicTime> {
         self.wakes_at
     }
 
-    /// The groups, by name; none while they are read.
+    /// The groups by id; empty while loading.
     pub fn groups(&self) -> impl Iterator<Item = (&str, &Group)> {
         self.groups.iter().map(|(name, group)| (name.as_str(), group))
     }
 
-    /// The cluster has these topics now.
+    /// Updates the cluster's topics, and drops the offsets and assignments of deleted ones.
     pub(crate) fn set_topics(
         &mut self,
         now: MonotonicTime,
@@ -135,8 +134,8 @@ impl Coordinator {
         if let Phase::Loading(groups) = &mut self.phase {
             groups.values_mut().for_each(|group| deleted_topics::drop_replayed(group, is_deleted));
         }
-        self.with_all(now, out, |group, at| {
-            deleted_topics::drop_offsets(group, at, is_deleted);
+        self.with_all(now, out, |group, cx| {
+            deleted_topics::drop_offsets(group, cx, is_deleted);
             group.reconciling.group.follow_topics(topics, is_deleted);
         });
     }
@@ -169,7 +168,7 @@ impl Coordinator {
             }
         };
         match self.phase {
-            Phase::Away => Err(ErrorCode::NotCoordinator),
+            Phase::Unloaded => Err(ErrorCode::NotCoordinator),
             Phase::Loading(_) => Err(ErrorCode::CoordinatorLoadInProgress),
             Phase::Serving => Ok(self.groups.iter().map(listed).collect()),
         }
@@ -215,19 +214,19 @@ impl Coordinator {
             let orphans = std::mem::take(&mut replayed.orphans);
             let subscriptions = std::mem::take(&mut replayed.subscriptions);
             self.groups.insert(name.clone(), Group::loaded(now, name.clone(), replayed));
-            self.with_group(now, name, out, |group, at| {
-                if let Some(topics) = at.topics {
+            self.with_group(now, name, out, |group, cx| {
+                if let Some(topics) = cx.topics {
                     group.reconciling.group.restore_subscriptions(&subscriptions, topics);
                 }
-                deleted_topics::append_tombstones(group, at, orphans);
+                deleted_topics::append_tombstones(group, cx, orphans);
             });
         }
         self.wakes_at = self.groups.values().filter_map(|group| group.wakes_at).min();
     }
 
     fn unload(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
-        self.with_all(now, out, |group, at| group.unload(at));
-        self.phase = Phase::Away;
+        self.with_all(now, out, |group, cx| group.unload(cx));
+        self.phase = Phase::Unloaded;
         self.groups.clear();
         self.appending.clear();
         self.wakes_at = None;
@@ -241,37 +240,37 @@ impl Coordinator {
         now: MonotonicTime,
         request: RequestId,
         group: String,
-        asked: Request,
+        body: Request,
         details: Details,
         out: &mut Vec<Output>,
     ) {
         let answer = if group.is_empty() || group.len() > STRING_BYTES_MAX {
-            asked.refused(ErrorCode::InvalidGroupId)
+            body.refused(ErrorCode::InvalidGroupId)
         } else {
-            match (&self.phase, asked) {
-                (Phase::Away, asked) => asked.refused(ErrorCode::NotCoordinator),
-                // Kafka's clients take an error to mean that they are out of the group.
+            match (&self.phase, body) {
+                (Phase::Unloaded, body) => body.refused(ErrorCode::NotCoordinator),
+                // Kafka's clients would take an error to mean that they are no longer members.
                 (Phase::Loading(_), Request::Heartbeat { .. }) => {
                     Answer::Heartbeat { error: ErrorCode::None, is_joined: false }
                 }
-                (Phase::Loading(_), asked) => asked.refused(ErrorCode::CoordinatorLoadInProgress),
+                (Phase::Loading(_), body) => body.refused(ErrorCode::CoordinatorLoadInProgress),
                 (Phase::Serving, Request::Describe) if !self.groups.contains_key(&group) => {
                     Answer::Describe(Ok(None))
                 }
-                (Phase::Serving, asked @ (Request::Delete | Request::DeleteOffsets(_)))
+                (Phase::Serving, body @ (Request::Delete | Request::DeleteOffsets(_)))
                     if !self.groups.contains_key(&group) =>
                 {
-                    asked.refused(ErrorCode::GroupIdNotFound)
+                    body.refused(ErrorCode::GroupIdNotFound)
                 }
                 (Phase::Serving, Request::Join(join)) if !join.fits_a_record() => {
                     Request::Join(join).refused(ErrorCode::InvalidRequest)
                 }
-                (Phase::Serving, Request::Reconcile(asked)) if !asked.fits_a_record() => {
-                    Request::Reconcile(asked).refused(ErrorCode::InvalidRequest)
+                (Phase::Serving, Request::Reconcile(body)) if !body.fits_a_record() => {
+                    Request::Reconcile(body).refused(ErrorCode::InvalidRequest)
                 }
-                (Phase::Serving, asked) => {
-                    return self.with_group(now, group, out, |group, at| {
-                        group.take(at, request, asked, details);
+                (Phase::Serving, body) => {
+                    return self.with_group(now, group, out, |group, cx| {
+                        group.handle(cx, request, body, details);
                     });
                 }
             }
@@ -279,7 +278,7 @@ impl Coordinator {
         out.push(Output::Answer(request, answer));
     }
 
-    /// Lets a group do something. One that has nothing to keep comes and goes with it.
+    /// Runs `act` on a group. The group is created on demand, and dropped again if it has no state.
     fn with_group(
         &mut self,
         now: MonotonicTime,
@@ -293,7 +292,7 @@ impl Coordinator {
         act(group, &mut Scope { now, settings, topics: self.topics.as_deref(), last_append, out });
         let wakes_at = group.wakes_at;
         self.wakes_at = self.wakes_at.into_iter().chain(wakes_at).min();
-        if group.is_void() {
+        if group.is_unused() {
             self.groups.remove(&name);
         }
         self.appending

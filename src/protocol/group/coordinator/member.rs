@@ -10,87 +10,84 @@ use crate::protocol::group::MemberId;
 use crate::protocol::partition::RequestId;
 use crate::types::MonotonicTime;
 
-/// A newcomer's JoinGroup waits, so that it cannot show that it lives: Kafka's limit to that.
-const NEWCOMER_WAIT_MAX: Duration = Duration::from_secs(300);
+/// Kafka's join timeout for a new member, which cannot heartbeat yet.
+const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// An answer that a member waits for. It does not expire meanwhile.
+/// A member's parked request. Its session does not expire meanwhile, unless it is new.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Waiting {
-    /// To its JoinGroup.
+pub(super) enum Parked {
     Join(RequestId),
-    /// To its SyncGroup.
     Sync(RequestId),
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Member {
     pub(super) identity: MemberIdentity,
-    /// Its place in the order of joining.
-    pub(super) place: u64,
+    pub(super) join_order: u64,
     client: ClientIdentity,
     pub(super) session_timeout: Duration,
     pub(super) rebalance_timeout: Duration,
     pub(super) protocols: Vec<(String, Bytes)>,
     pub(super) assignment: Bytes,
-    pub(super) waiting: Option<Waiting>,
-    /// When its session ends.
+    pub(super) parked: Option<Parked>,
+    /// The end of its session.
     expires_at: MonotonicTime,
     /// It has never been part of a generation.
-    pub(super) is_newcomer: bool,
-    /// It has asked for its assignment of this generation.
+    pub(super) is_new_member: bool,
+    /// It has sent SyncGroup in this generation.
     pub(super) has_synced: bool,
     pub(super) may_skip_assignment: bool,
 }
 
 impl Member {
-    /// A newcomer, whose JoinGroup is `request`.
+    /// A new member with its JoinGroup `request` parked.
     pub(super) fn new(
         now: MonotonicTime,
         id: MemberId,
-        place: u64,
+        join_order: u64,
         join: Join,
         request: RequestId,
     ) -> Member {
         Member {
             identity: MemberIdentity { member: id, instance: join.identity.instance },
-            place,
+            join_order,
             client: join.client,
             session_timeout: join.session_timeout,
             rebalance_timeout: join.rebalance_timeout,
             protocols: join.protocols,
             assignment: Bytes::new(),
-            waiting: Some(Waiting::Join(request)),
-            expires_at: now.plus(NEWCOMER_WAIT_MAX),
-            is_newcomer: true,
+            parked: Some(Parked::Join(request)),
+            expires_at: now.plus(NEW_MEMBER_JOIN_TIMEOUT),
+            is_new_member: true,
             has_synced: false,
             may_skip_assignment: join.may_skip_assignment,
         }
     }
 
-    /// As it was stored, with a new session.
+    /// A member restored from the log, with a new session.
     pub(super) fn stored(
         now: MonotonicTime,
-        place: u64,
+        join_order: u64,
         protocol: &str,
         stored: StoredMember,
     ) -> Member {
         Member {
             expires_at: now.plus(stored.session_timeout),
             identity: stored.identity,
-            place,
+            join_order,
             client: stored.client,
             session_timeout: stored.session_timeout,
             rebalance_timeout: stored.rebalance_timeout,
             protocols: vec![(protocol.to_owned(), stored.subscription)],
             assignment: stored.assignment,
-            waiting: None,
-            is_newcomer: false,
+            parked: None,
+            is_new_member: false,
             has_synced: true,
             may_skip_assignment: false,
         }
     }
 
-    /// What it says of itself when it joins again.
+    /// Takes over the settings in a repeated JoinGroup.
     pub(super) fn update(&mut self, join: Join) {
         self.client = join.client;
         self.session_timeout = join.session_timeout;
@@ -100,18 +97,18 @@ impl Member {
     }
 
     pub(super) fn has_joined(&self) -> bool {
-        matches!(self.waiting, Some(Waiting::Join(_)))
+        matches!(self.parked, Some(Parked::Join(_)))
     }
 
-    /// It has shown that it lives; gives when its session ends now.
+    /// Returns the new end of the session.
     pub(super) fn restart_session(&mut self, now: MonotonicTime) -> MonotonicTime {
         self.expires_at = now.plus(self.session_timeout);
         self.expires_at
     }
 
-    /// When its session ends, if it can.
+    /// The end of its session; `None` while an existing member's request is parked.
     pub(super) fn expires_at(&self) -> Option<MonotonicTime> {
-        (self.waiting.is_none() || self.is_newcomer).then_some(self.expires_at)
+        (self.parked.is_none() || self.is_new_member).then_some(self.expires_at)
     }
 
     pub(super) fn supports(&self, protocol: &str) -> bool {
@@ -131,7 +128,7 @@ impl Member {
         }
     }
 
-    /// Without `protocol` neither subscription nor assignment mean anything.
+    /// Subscription and assignment are empty without a `protocol`.
     pub(super) fn describe(&self, protocol: Option<&str>) -> MemberDescription {
         MemberDescription {
             identity: self.identity.clone(),

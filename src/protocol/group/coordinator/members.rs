@@ -1,4 +1,4 @@
-//! The members of a group, in the order in which they came, and what they have in common.
+//! The members of a classic group, their join order, and protocol selection.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,18 +13,17 @@ use crate::types::{ErrorCode, MonotonicTime};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Members {
     by_id: BTreeMap<MemberId, Member>,
-    /// Static members' ids, by instance.
+    /// The member id of each static member, by instance id.
     instances: BTreeMap<Arc<str>, MemberId>,
-    /// Members that ever came: the place of the next.
-    places: u64,
+    next_join_order: u64,
 }
 
 impl Members {
-    /// As they were stored, with new sessions.
+    /// Members restored from the log, with new sessions.
     pub(super) fn stored(now: MonotonicTime, protocol: &str, stored: Vec<StoredMember>) -> Members {
         let mut members = Members::default();
         for member in stored {
-            members.insert(Member::stored(now, members.places, protocol, member));
+            members.insert(Member::stored(now, members.next_join_order, protocol, member));
         }
         members
     }
@@ -53,28 +52,26 @@ impl Members {
         self.by_id.values_mut()
     }
 
-    /// In the order in which they came.
-    pub(super) fn in_order(&self) -> Vec<&Member> {
+    pub(super) fn in_join_order(&self) -> Vec<&Member> {
         let mut members: Vec<&Member> = self.by_id.values().collect();
-        members.sort_unstable_by_key(|member| member.place);
+        members.sort_unstable_by_key(|member| member.join_order);
         members
     }
 
-    /// Ids of those that `are_wanted`, in the order in which they came.
+    /// The ids of the matching members, in join order.
     pub(super) fn ids(&self, are_wanted: impl Fn(&Member) -> bool) -> Vec<MemberId> {
-        let wanted = self.in_order().into_iter().filter(|member| are_wanted(member));
+        let wanted = self.in_join_order().into_iter().filter(|member| are_wanted(member));
         wanted.map(|member| member.identity.member.clone()).collect()
     }
 
-    /// The place of the next who comes.
-    pub(super) fn next_place(&self) -> u64 {
-        self.places
+    pub(super) fn next_join_order(&self) -> u64 {
+        self.next_join_order
     }
 
-    /// Takes in a newcomer, or one under a new id.
+    /// Adds a new member, or a static member under its new id.
     pub(super) fn insert(&mut self, member: Member) {
         let id = member.identity.member.clone();
-        self.places = self.places.max(member.place + 1);
+        self.next_join_order = self.next_join_order.max(member.join_order + 1);
         if let Some(instance) = &member.identity.instance {
             self.instances.insert(instance.clone(), id.clone());
         }
@@ -98,8 +95,8 @@ impl Members {
         self.instances.get(instance)
     }
 
-    /// The member that `identity` speaks for.
-    pub(super) fn speaker(&mut self, identity: &MemberIdentity) -> Result<&mut Member, ErrorCode> {
+    /// The member that `identity` names, unless it is unknown or its instance id is fenced.
+    pub(super) fn validate(&mut self, identity: &MemberIdentity) -> Result<&mut Member, ErrorCode> {
         if let Some(instance) = &identity.instance {
             match self.instances.get(instance) {
                 None => return Err(ErrorCode::UnknownMemberId),
@@ -110,13 +107,13 @@ impl Members {
         self.by_id.get_mut(&identity.member).ok_or(ErrorCode::UnknownMemberId)
     }
 
-    /// Whether some protocol of `join` is supported by all.
+    /// Whether all members support one of the protocols in `join`.
     pub(super) fn share_a_protocol_with(&self, join: &Join) -> bool {
         join.protocols.iter().any(|(name, _)| self.iter().all(|member| member.supports(name)))
     }
 
-    /// The protocol of the next generation: each member votes for its first one that all support.
-    /// Ties go to the first by name.
+    /// Selects the next generation's protocol. Each member votes for its most preferred one among
+    /// those that all support; ties go to the first by name.
     pub(super) fn vote(&self) -> Option<String> {
         let by_all = |name: &&str| self.iter().all(|member| member.supports(name));
         let first = self.iter().next()?;
@@ -132,7 +129,7 @@ impl Members {
         votes.into_iter().find(|(_, count)| *count == most).map(|(name, _)| name.to_owned())
     }
 
-    /// The largest of theirs.
+    /// The longest rebalance timeout of any member.
     pub(super) fn rebalance_timeout(&self) -> Duration {
         self.iter().map(|member| member.rebalance_timeout).max().unwrap_or_default()
     }

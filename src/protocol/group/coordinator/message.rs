@@ -1,4 +1,4 @@
-//! What goes into and comes out of a coordinator. Plain values; no rule lives here.
+//! The coordinator's requests, responses and outputs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,39 +10,39 @@ use crate::protocol::group::{Generation, GroupPartition, MemberId, reconcile};
 use crate::protocol::partition::RequestId;
 use crate::types::ErrorCode;
 
-/// Longest string of a record.
+/// The longest string that a record can store.
 pub(super) const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
-/// Numbers the appends of one coordinator, over all its lives.
+/// Identifies an append. Unique within a coordinator, across loads and unloads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AppendId(pub u64);
 
-/// What steers the rules: broker settings.
+/// The broker settings for groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Settings {
-    /// `group.initial.rebalance.delay.ms`: how long a group that was empty waits for company.
+    /// `group.initial.rebalance.delay.ms`: how long an empty group waits for more members.
     pub initial_rebalance_delay: Duration,
     /// `group.min.session.timeout.ms`.
     pub session_timeout_min: Duration,
     /// `group.max.session.timeout.ms`.
     pub session_timeout_max: Duration,
-    /// `group.max.size`: members of one group.
+    /// `group.max.size`: the maximum number of members per group.
     pub size_max: usize,
 }
 
-/// A client as groups are described with it.
+/// A client as DescribeGroups shows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ClientIdentity {
-    /// As the client calls itself.
+    /// `client.id`.
     pub id: String,
-    /// Where it is, as far as is known.
+    /// The client's host, if known.
     pub host: String,
 }
 
-/// Who speaks for a member.
+/// The member id and instance id in a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct MemberIdentity {
-    /// The id that the coordinator gave; empty if it has not.
+    /// The member id; empty if the coordinator has not assigned one yet.
     pub member: MemberId,
     /// `group.instance.id` of a static member.
     pub instance: Option<Arc<str>>,
@@ -51,23 +51,23 @@ pub struct MemberIdentity {
 /// JoinGroup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Join {
-    /// Who joins.
+    /// The joining member.
     pub identity: MemberIdentity,
-    /// The id it gets if it has none.
+    /// The member id to assign if it has none.
     pub new_id: MemberId,
     /// Its client.
     pub client: ClientIdentity,
-    /// Silent for so long, it is out.
+    /// The member is removed after this long without a heartbeat.
     pub session_timeout: Duration,
-    /// How long a round may wait for it.
+    /// How long a rebalance may wait for it to rejoin.
     pub rebalance_timeout: Duration,
-    /// The kind of group, for example `consumer`.
+    /// The protocol type, such as `consumer`.
     pub protocol_type: String,
-    /// What it supports, the best first, each with its subscription.
+    /// The supported protocols in order of preference, each with its subscription.
     pub protocols: Vec<(String, Bytes)>,
-    /// A newcomer is to come back with the id it is given (from version 4 on).
+    /// A new member gets MEMBER_ID_REQUIRED and must rejoin with its id (version 4 and later).
     pub returns_with_id: bool,
-    /// The answer can tell a group leader to assign nothing (from version 9 on).
+    /// The response can set `SkipAssignment` (version 9 and later).
     pub may_skip_assignment: bool,
 }
 
@@ -86,72 +86,72 @@ impl Join {
 /// SyncGroup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sync {
-    /// Who asks.
+    /// The requesting member.
     pub identity: MemberIdentity,
-    /// Of which generation.
+    /// Its generation.
     pub generation: Generation,
-    /// The kind of group it believes in, if it says so.
+    /// The protocol type it expects, if sent.
     pub protocol_type: Option<String>,
-    /// The protocol it believes in, if it says so.
+    /// The protocol it expects, if sent.
     pub protocol: Option<String>,
-    /// The group leader's: member and assignment.
+    /// Each member's assignment; sent only by the group leader.
     pub assignments: Vec<(MemberId, Bytes)>,
 }
 
 /// OffsetCommit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommitOffsets {
-    /// Who commits; nobody for a client that is in no group.
+    /// The committing member; empty for a standalone consumer.
     pub identity: MemberIdentity,
-    /// Of which generation; negative for a client that is in no group.
+    /// Its generation; negative for a standalone consumer.
     pub generation: Generation,
-    /// In the order of the answer.
+    /// The offsets to commit. The response has the same order.
     pub offsets: Vec<(GroupPartition, CommittedOffset)>,
 }
 
 /// ConsumerGroupHeartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reconcile {
-    /// Who, and how far it is.
+    /// The member, its epoch and its owned partitions.
     pub heartbeat: reconcile::Heartbeat,
-    /// All partitions of the topics that it subscribes to, in order; `None`: it does not say.
+    /// All partitions of its subscribed topics, sorted; `None` if unchanged.
     pub partitions: Option<Vec<GroupPartition>>,
 }
 
 impl Reconcile {
-    /// Whether the id that the member chose is one, and can be stored.
+    /// Whether the member id is non-empty and short enough to store.
     pub(super) fn fits_a_record(&self) -> bool {
         (1..=STRING_BYTES_MAX).contains(&self.heartbeat.member.0.len())
     }
 }
 
-/// What is asked of one group.
+/// A request to one group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Take part in the next generation.
+    /// JoinGroup.
     Join(Join),
-    /// Get, and the group leader hand in, an assignment.
+    /// SyncGroup.
     Sync(Sync),
-    /// I live.
+    /// Heartbeat.
     Heartbeat {
-        /// Who.
+        /// The member.
         identity: MemberIdentity,
-        /// Of which generation.
+        /// Its generation.
         generation: Generation,
     },
-    /// Say what to process; in a group without rounds.
+    /// ConsumerGroupHeartbeat (KIP-848).
     Reconcile(Reconcile),
-    /// These go, or are removed.
+    /// LeaveGroup, from a member or an administrator.
     Leave(Vec<MemberIdentity>),
-    /// Remember offsets.
+    /// OffsetCommit.
     Commit(CommitOffsets),
-    /// Tell the offsets of these partitions; of all that have one if `None`.
+    /// OffsetFetch for these partitions; `None` for all with a committed offset.
     Fetch(Option<Vec<GroupPartition>>),
-    /// Forget the offsets of these partitions.
+    /// OffsetDelete.
     DeleteOffsets(Vec<GroupPartition>),
-    /// Tell what the group is.
+    /// DescribeGroups.
     Describe,
-    /// Forget the group.
+    /// DeleteGroups.
     Delete,
 }
 
@@ -160,7 +160,7 @@ pub enum Request {
 pub struct Details {
     /// With [`Request::Reconcile`], in place of its partitions.
     pub(crate) subscription: Option<reconcile::Subscription>,
-    /// With [`Request::Fetch`]: the KIP-848 member that asks, and its epoch.
+    /// With [`Request::Fetch`]: the requesting KIP-848 member and its epoch.
     pub(crate) member: Option<(MemberId, Generation)>,
     /// With [`Request::DeleteOffsets`]: reads the topics out of a classic consumer's subscription.
     pub(crate) subscribed_topics: Option<TopicsOf>,
@@ -169,62 +169,62 @@ pub struct Details {
 /// `None` if the subscription is malformed.
 pub(super) type TopicsOf = fn(&Bytes) -> Option<Vec<Arc<str>>>;
 
-/// One member, as the group leader is told of it.
+/// A member as listed in the group leader's JoinGroup response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinedMember {
-    /// Who.
+    /// Its member id and instance id.
     pub identity: MemberIdentity,
     /// Its subscription under the chosen protocol.
     pub subscription: Bytes,
 }
 
-/// The answer to [`Request::Join`].
+/// A successful response to [`Request::Join`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Joined {
     /// The member's id.
     pub member: MemberId,
-    /// The generation it is part of.
+    /// The new generation.
     pub generation: Generation,
-    /// The kind of group.
+    /// The protocol type.
     pub protocol_type: String,
     /// The chosen protocol.
     pub protocol: String,
     /// The group leader's id.
     pub leader: MemberId,
-    /// For the group leader: all members, in the order in which they came.
+    /// All members in join order; empty except for the group leader.
     pub members: Vec<JoinedMember>,
-    /// The group leader need not assign anything.
+    /// The group leader must not compute an assignment.
     pub skip_assignment: bool,
 }
 
-/// The answer to [`Request::Sync`].
+/// A successful response to [`Request::Sync`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Synced {
-    /// The kind of group.
+    /// The protocol type.
     pub protocol_type: String,
     /// The chosen protocol.
     pub protocol: String,
-    /// The member's part.
+    /// The member's assignment.
     pub assignment: Bytes,
 }
 
-/// The answer to [`Request::Describe`].
+/// The response to [`Request::Describe`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Description {
-    /// Kafka's name of the state.
+    /// The group state, as Kafka names it.
     pub state: &'static str,
-    /// The kind of group; empty if it never had members.
+    /// The protocol type; empty if the group never had members.
     pub protocol_type: String,
     /// The chosen protocol, in a stable group.
     pub protocol: String,
-    /// In the order in which they came.
+    /// The members, in join order.
     pub members: Vec<MemberDescription>,
 }
 
-/// One member, as tools are told of it.
+/// A member in a [`Description`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberDescription {
-    /// Who.
+    /// Its member id and instance id.
     pub identity: MemberIdentity,
     /// Its client.
     pub client: ClientIdentity,
@@ -234,65 +234,65 @@ pub struct MemberDescription {
     pub assignment: Bytes,
 }
 
-/// A group, as it is listed.
+/// A group in a ListGroups response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedGroup {
-    /// Its name.
+    /// The group id.
     pub group: String,
-    /// The kind of group; empty if it never had members.
+    /// The protocol type; empty if the group never had members.
     pub protocol_type: String,
-    /// Kafka's name of the state.
+    /// The group state, as Kafka names it.
     pub state: &'static str,
-    /// It has no rounds: the coordinator assigns.
+    /// It is a KIP-848 group.
     pub is_reconciled: bool,
 }
 
-/// An error for each partition of a request, in its order.
+/// An error code per partition, in request order.
 pub type ByPartition = Vec<(GroupPartition, ErrorCode)>;
 
-/// What is answered.
+/// A response to a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// To a join; with MEMBER_ID_REQUIRED the id to come back with.
+    /// JoinGroup. MEMBER_ID_REQUIRED comes with the id to rejoin with.
     Join(Result<Joined, (ErrorCode, Option<MemberId>)>),
-    /// To a sync.
+    /// SyncGroup.
     Sync(Result<Synced, ErrorCode>),
-    /// To a heartbeat.
+    /// Heartbeat.
     Heartbeat {
-        /// The error.
+        /// The error code.
         error: ErrorCode,
-        /// The member's JoinGroup has arrived, and waits for the others.
+        /// The member's JoinGroup has arrived and is waiting for the other members.
         is_joined: bool,
     },
-    /// To a member of a group without rounds.
+    /// ConsumerGroupHeartbeat.
     Reconcile(Result<reconcile::Told, ErrorCode>),
-    /// To a leave: an error for the group, or one for each that goes.
+    /// LeaveGroup: an error code per member, or one for the group.
     Leave(Result<Vec<(MemberIdentity, ErrorCode)>, ErrorCode>),
-    /// To a commit.
+    /// OffsetCommit.
     Commit(ByPartition),
-    /// To a fetch: `None` where nothing is committed.
+    /// OffsetFetch; `None` for a partition without a committed offset.
     Fetch(Result<Vec<(GroupPartition, Option<CommittedOffset>)>, ErrorCode>),
-    /// To a deletion of offsets.
+    /// OffsetDelete.
     DeleteOffsets(Result<ByPartition, ErrorCode>),
-    /// To a description; `None` for a group that is not there.
+    /// DescribeGroups; `None` for an unknown group.
     Describe(Result<Option<Description>, ErrorCode>),
-    /// To a deletion.
+    /// DeleteGroups.
     Delete(ErrorCode),
-    /// To a question for all groups.
+    /// ListGroups.
     List(Result<Vec<ListedGroup>, ErrorCode>),
 }
 
-/// What a coordinator wants done.
+/// An action for the broker to carry out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Answer a request; each gets exactly one answer.
+    /// Send a response. Each request gets exactly one.
     Answer(RequestId, Answer),
-    /// Append these records as one batch, as `acks=all` does, and say what became of it.
+    /// Append these records as one `acks=all` batch, then report the result as an input.
     Append(AppendId, Vec<Record>),
 }
 
 impl Request {
-    /// The answer that says nothing but an error.
+    /// The error response to this request.
     pub fn refused(self, error: ErrorCode) -> Answer {
         match self {
             Request::Join(_) => Answer::Join(Err((error, None))),

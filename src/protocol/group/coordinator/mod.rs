@@ -1,14 +1,15 @@
-//! The group coordinator: who is in a group, under which generation, and how far it has got.
+//! The group coordinator: membership, generations and committed offsets.
 //!
-//! A [`Coordinator`] holds the groups of one partition of the offsets topic; its broker leads that
-//! partition. Members' subscriptions and assignments are bytes that it never looks into. In reading
-//! order: `message` and `record` (what goes in, out, and into the log), `groups` (loading, and to
-//! which group a request goes), `group` (its state, who may speak), `join`, `round`, `sync`, `offsets`;
-//! `reconciling` is for groups without rounds.
+//! A [`Coordinator`] holds the groups of one offsets-topic partition that its broker leads.
+//! Subscriptions and assignments are opaque bytes to it.
 //!
-//! What must outlive the broker is decided, appended, and holds once the append is committed: until then
-//! nobody is answered and nothing is visible, so that the next coordinator, which reads the log, knows
-//! everything that anybody was told. Time, ids and the outcomes of appends are inputs.
+//! A durable change takes effect only when its append is committed. Until then it is invisible and
+//! its response is held back, so the next coordinator finds in the log everything that a client has
+//! seen. Time, ids and append results are inputs.
+//!
+//! Reading order: `message` and `record` (inputs, outputs, log records), `groups` (loading and
+//! routing), `group` (one group's state), `join`, `rebalance`, `sync`, `offsets`, and `reconciling`
+//! for KIP-848 groups.
 //!
 //! Source: spec/rebalancing.md 3 and 4.
 
@@ -21,9 +22,9 @@ mod members;
 mod message;
 mod offsets;
 mod placement;
+mod rebalance;
 mod reconciling;
 mod record;
-mod round;
 mod sync;
 
 pub use group::Group;

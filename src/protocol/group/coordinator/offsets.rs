@@ -1,7 +1,7 @@
-//! Committed offsets, and what becomes of appends. Nothing that is being appended is visible: what a
-//! record says holds once it is committed, as it does for the next coordinator, which reads it.
+//! Committed offsets, and the completion of appends.
 //!
-//! Source: spec/rebalancing.md 3.2, rules 7 and 11.
+//! A record takes effect only once it is committed, so this coordinator and the next see the same
+//! state. Source: spec/rebalancing.md 3.2, rules 7 and 11.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,30 +19,30 @@ use crate::types::ErrorCode;
 /// `offset.metadata.max.bytes`.
 const METADATA_BYTES_MAX: usize = 4_096;
 
-/// What an append in flight is for.
+/// The purpose of an in-flight append.
 #[derive(Clone, Debug)]
 pub(super) enum Appending {
-    /// A generation without members, or tombstones for a deleted topic: nobody waits for it.
+    /// An empty generation, or tombstones for a deleted topic. No request waits for it.
     Emptied,
-    /// The members, with these assignments.
+    /// The group's metadata with these assignments.
     Assignments(BTreeMap<MemberId, Bytes>),
-    /// Offsets; with what is refused already.
+    /// An offset commit. `errors` includes the partitions already rejected.
     Offsets {
         request: RequestId,
         offsets: Vec<(GroupPartition, CommittedOffset)>,
         errors: ByPartition,
     },
-    /// A group without rounds as of so many changes; what is told then.
-    Reconciled { request: RequestId, told: reconcile::Told, changes: u64 },
-    /// Tombstones of offsets.
+    /// A KIP-848 group as of `changes`, and the response to send once it is committed.
+    Reconciled { request: RequestId, response: reconcile::Told, changes: u64 },
+    /// Tombstones for OffsetDelete.
     DeletedOffsets { request: RequestId, partitions: Vec<GroupPartition>, errors: ByPartition },
-    /// Tombstones of everything.
+    /// Tombstones for the whole group.
     Deleted { request: RequestId, partitions: Vec<GroupPartition> },
 }
 
 impl Appending {
-    /// Tells whoever waits that it is not to be.
-    pub(super) fn refuse(self, at: &mut Scope<'_>, error: ErrorCode) {
+    /// Fails the request that waits for this append, if any.
+    pub(super) fn refuse(self, cx: &mut Scope<'_>, error: ErrorCode) {
         let (request, answer) = match self {
             Appending::Emptied | Appending::Assignments(_) => return,
             Appending::Offsets { request, mut errors, .. } => {
@@ -56,16 +56,15 @@ impl Appending {
             }
             Appending::Deleted { request, .. } => (request, Answer::Delete(error)),
         };
-        at.answer(request, answer);
+        cx.respond(request, answer);
     }
 }
 
-/// The offsets that are committed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Offsets(pub(super) BTreeMap<GroupPartition, CommittedOffset>);
 
 impl Offsets {
-    /// Those of these partitions, or all there are.
+    /// The offsets of `partitions`, or all offsets if `None`.
     pub(super) fn find(
         &self,
         partitions: Option<Vec<GroupPartition>>,
@@ -101,13 +100,13 @@ fn offset_record(
 }
 
 impl Group {
-    pub(super) fn commit(&mut self, at: &mut Scope<'_>, request: RequestId, commit: CommitOffsets) {
-        if let Err(error) = self.may_commit(at, &commit) {
+    pub(super) fn commit(&mut self, cx: &mut Scope<'_>, request: RequestId, commit: CommitOffsets) {
+        if let Err(error) = self.may_commit(cx, &commit) {
             let refused = super::message::Request::Commit(commit).refused(error);
-            return at.answer(request, refused);
+            return cx.respond(request, refused);
         }
         let error_of = |partition: &GroupPartition, committed: &CommittedOffset| {
-            if !at.exists(partition) {
+            if !cx.exists(partition) {
                 ErrorCode::UnknownTopicOrPartition
             } else if committed.metadata.len() > METADATA_BYTES_MAX {
                 ErrorCode::OffsetMetadataTooLarge
@@ -123,25 +122,25 @@ impl Group {
         let mut offsets = commit.offsets;
         offsets.retain(|(partition, committed)| error_of(partition, committed) == ErrorCode::None);
         if offsets.is_empty() {
-            return at.answer(request, Answer::Commit(errors));
+            return cx.respond(request, Answer::Commit(errors));
         }
         let record = |(partition, committed): &(GroupPartition, CommittedOffset)| {
             offset_record(&self.name, partition, Some(committed.clone()))
         };
-        let append = at.append(offsets.iter().map(record).collect());
+        let append = cx.append(offsets.iter().map(record).collect());
         self.appending.insert(append, Appending::Offsets { request, offsets, errors });
     }
 
-    /// A client without a group may commit for one that has no members.
-    fn may_commit(&mut self, at: &Scope<'_>, commit: &CommitOffsets) -> Result<(), ErrorCode> {
+    /// Validates the committing member. A standalone consumer may commit to an empty group.
+    fn may_commit(&mut self, cx: &Scope<'_>, commit: &CommitOffsets) -> Result<(), ErrorCode> {
         let identity = &commit.identity;
         if self.reconciling.has_members() {
-            return self.reconciling.commit(at.now, &identity.member, commit.generation);
+            return self.reconciling.commit(cx.now, &identity.member, commit.generation);
         }
         if commit.generation.0 < 0 && self.members.is_empty() {
             return Ok(());
         }
-        self.current_member(identity, commit.generation)?.restart_session(at.now);
+        self.current_member(identity, commit.generation)?.restart_session(cx.now);
         match self.state {
             State::CompletingRebalance => Err(ErrorCode::RebalanceInProgress),
             _ => Ok(()),
@@ -150,14 +149,14 @@ impl Group {
 
     pub(super) fn delete_offsets(
         &mut self,
-        at: &mut Scope<'_>,
+        cx: &mut Scope<'_>,
         request: RequestId,
         mut partitions: Vec<GroupPartition>,
         topics_of: Option<TopicsOf>,
     ) {
         let topics_of = topics_of.filter(|_| self.protocol_type == RECONCILED_TYPE);
         if !self.members.is_empty() && topics_of.is_none() {
-            return at.answer(request, Answer::DeleteOffsets(Err(ErrorCode::NonEmptyGroup)));
+            return cx.respond(request, Answer::DeleteOffsets(Err(ErrorCode::NonEmptyGroup)));
         }
         let subscriptions = self.members.iter().flat_map(|member| &member.protocols);
         // A subscription that cannot be read may name any topic.
@@ -166,7 +165,7 @@ impl Group {
         let error_of = |partition: &GroupPartition| {
             let is_read = subscribed.as_ref().is_none_or(|all| all.contains(&partition.topic))
                 || self.reconciling.group.subscribes_to(&partition.topic);
-            match (at.exists(partition), is_read) {
+            match (cx.exists(partition), is_read) {
                 (false, _) => ErrorCode::UnknownTopicOrPartition,
                 (true, true) => ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
                 (true, false) => ErrorCode::None,
@@ -175,71 +174,71 @@ impl Group {
         let errors = partitions.iter().map(|it| (it.clone(), error_of(it))).collect();
         partitions.retain(|partition| error_of(partition) == ErrorCode::None);
         if partitions.is_empty() {
-            return at.answer(request, Answer::DeleteOffsets(Ok(errors)));
+            return cx.respond(request, Answer::DeleteOffsets(Ok(errors)));
         }
-        let append = at.append(tombstones(&self.name, &partitions));
+        let append = cx.append(tombstones(&self.name, &partitions));
         self.appending.insert(append, Appending::DeletedOffsets { request, partitions, errors });
     }
 
-    pub(super) fn delete(&mut self, at: &mut Scope<'_>, request: RequestId) {
+    pub(super) fn delete(&mut self, cx: &mut Scope<'_>, request: RequestId) {
         if !self.members.is_empty() || self.reconciling.has_members() {
-            return at.answer(request, Answer::Delete(ErrorCode::NonEmptyGroup));
+            return cx.respond(request, Answer::Delete(ErrorCode::NonEmptyGroup));
         }
         let partitions: Vec<GroupPartition> = self.offsets.0.keys().cloned().collect();
         let mut records = tombstones(&self.name, &partitions);
         records.push(Record { group: self.name.clone(), change: Change::Members(None) });
-        if !self.reconciling.is_void() {
+        if !self.reconciling.is_unused() {
             records.push(Record { group: self.name.clone(), change: Change::Reconciled(None) });
         }
-        let append = at.append(records);
+        let append = cx.append(records);
         self.appending.insert(append, Appending::Deleted { request, partitions });
     }
 
-    /// What became of an append.
+    /// Handles the result of an append.
     pub(super) fn appended(
         &mut self,
-        at: &mut Scope<'_>,
+        cx: &mut Scope<'_>,
         append: AppendId,
         result: Result<(), ErrorCode>,
     ) {
         match (self.appending.remove(&append), result) {
             (Some(Appending::Assignments(assignments)), result) => {
                 if self.storing == Some(append) {
-                    self.stored(at, assignments, result);
+                    self.stored(cx, assignments, result);
                 }
             }
-            (Some(appending), Ok(())) => self.committed(at, appending),
+            (Some(appending), Ok(())) => self.committed(cx, appending),
             (Some(appending), Err(ErrorCode::MessageTooLarge)) => {
-                appending.refuse(at, ErrorCode::InvalidCommitOffsetSize);
+                appending.refuse(cx, ErrorCode::InvalidCommitOffsetSize);
             }
-            (Some(appending), Err(error)) => appending.refuse(at, append_error(error)),
+            (Some(appending), Err(error)) => appending.refuse(cx, append_error(error)),
             (None, _) => {}
         }
     }
 
-    fn committed(&mut self, at: &mut Scope<'_>, appending: Appending) {
+    fn committed(&mut self, cx: &mut Scope<'_>, appending: Appending) {
         match appending {
             Appending::Emptied | Appending::Assignments(_) => {}
             Appending::Offsets { request, offsets, errors } => {
                 self.offsets.0.extend(offsets);
-                at.answer(request, Answer::Commit(errors));
+                cx.respond(request, Answer::Commit(errors));
             }
-            Appending::Reconciled { request, told, changes } => {
+            Appending::Reconciled { request, response, changes } => {
                 self.reconciling.stored(changes);
-                at.answer(request, Answer::Reconcile(Ok(told)));
+                cx.respond(request, Answer::Reconcile(Ok(response)));
             }
             Appending::DeletedOffsets { request, partitions, errors } => {
                 self.offsets.forget(&partitions);
-                at.answer(request, Answer::DeleteOffsets(Ok(errors)));
+                cx.respond(request, Answer::DeleteOffsets(Ok(errors)));
             }
             Appending::Deleted { request, partitions } => {
                 self.offsets.forget(&partitions);
                 if self.state == State::Empty && !self.reconciling.has_members() {
-                    // Nothing of it is in the log any more.
+                    // The group's records are all deleted.
                     self.generation = Generation(0);
                     self.reconciling = Reconciling::default();
                 }
-                at.answer(request, Answer::Delete(ErrorCode::None));
+                cx.respond(request, Answer::Delete(ErrorCode::None));
             }
         }
     }

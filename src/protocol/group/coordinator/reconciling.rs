@@ -1,5 +1,5 @@
-//! Groups without rounds, as a coordinator keeps them: what [`reconcile`] decides is stored before
-//! anybody is told of it.
+//! KIP-848 groups in the coordinator: a change made by [`reconcile`] is committed to the log before
+//! any member sees it.
 //!
 //! Source: spec/rebalancing.md 8.
 
@@ -13,14 +13,14 @@ use crate::protocol::group::{Generation, MemberId, reconcile};
 use crate::protocol::partition::RequestId;
 use crate::types::{ErrorCode, MonotonicTime};
 
-/// The kind of group that it is to Kafka's tools.
+/// The protocol type reported for KIP-848 groups.
 pub(super) const RECONCILED_TYPE: &str = "consumer";
 
-/// See the file.
+/// A KIP-848 group and how much of it is committed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reconciling {
     pub(super) group: reconcile::Group,
-    /// So many of its changes are committed.
+    /// The group's change counter as of the last committed append.
     stored: u64,
 }
 
@@ -33,12 +33,12 @@ impl Reconciling {
         Reconciling { group: group.unwrap_or_default(), stored: 0 }
     }
 
-    /// Everything up to `changes` is committed.
+    /// Records that the changes up to `changes` are committed.
     pub(super) fn stored(&mut self, changes: u64) {
         self.stored = self.stored.max(changes);
     }
 
-    /// Removes who is silent or does not give up.
+    /// Removes members whose session or rebalance timeout has expired.
     pub(super) fn expire(&mut self, now: MonotonicTime) {
         while self.group.expire(now).is_some() {}
     }
@@ -61,7 +61,7 @@ impl Reconciling {
         if self.group.members().all(is_stable) { "Stable" } else { "Reconciling" }
     }
 
-    /// What each member has is told by ConsumerGroupDescribe alone, which nobody serves here.
+    /// Omits assignments: only ConsumerGroupDescribe reports them, and it is not implemented.
     pub(super) fn describe(&self) -> Description {
         let member = |id: &MemberId| MemberDescription {
             identity: MemberIdentity { member: id.clone(), instance: None },
@@ -78,7 +78,7 @@ impl Reconciling {
     }
 
     /// Whether it never had members.
-    pub(super) fn is_void(&self) -> bool {
+    pub(super) fn is_unused(&self) -> bool {
         self.group.epoch() == 0
     }
 
@@ -88,51 +88,51 @@ impl Reconciling {
 
     fn heartbeat(
         &mut self,
-        at: &Scope<'_>,
-        asked: &Reconcile,
+        cx: &Scope<'_>,
+        body: &Reconcile,
         subscription: Option<reconcile::Subscription>,
     ) -> Result<reconcile::Told, ErrorCode> {
-        let (group, beat) = (&mut self.group, &asked.heartbeat);
+        let (group, beat) = (&mut self.group, &body.heartbeat);
         let is_new = beat.epoch == reconcile::JOINS && group.state(&beat.member).is_none();
         let instance = subscription.as_ref().and_then(|it| group.instance(it.instance.as_ref()?));
-        if is_new && instance.is_none() && group.members().len() >= at.settings.size_max {
+        if is_new && instance.is_none() && group.members().len() >= cx.settings.size_max {
             return Err(ErrorCode::GroupMaxSizeReached);
         }
-        if let (Some(update), Some(topics)) = (subscription, at.topics) {
-            return group.subscribed_heartbeat(at.now, beat, update, topics);
+        if let (Some(update), Some(topics)) = (subscription, cx.topics) {
+            return group.subscribed_heartbeat(cx.now, beat, update, topics);
         }
-        if let Some(partitions) = &asked.partitions {
+        if let Some(partitions) = &body.partitions {
             group.set_partitions(partitions);
         }
-        group.heartbeat(at.now, beat)
+        group.heartbeat(cx.now, beat)
     }
 }
 
 /// ConsumerGroupHeartbeat.
-pub(super) fn take(
+pub(super) fn handle(
     group: &mut Group,
-    at: &mut Scope<'_>,
+    cx: &mut Scope<'_>,
     request: RequestId,
-    asked: &Reconcile,
+    body: &Reconcile,
     subscription: Option<reconcile::Subscription>,
 ) {
-    let has_rounds = !group.members.is_empty() || !group.pending.is_empty();
-    let told = match has_rounds {
+    let is_classic = !group.members.is_empty() || !group.pending.is_empty();
+    let response = match is_classic {
         true => Err(ErrorCode::GroupIdNotFound),
-        false => group.reconciling.heartbeat(at, asked, subscription),
+        false => group.reconciling.heartbeat(cx, body, subscription),
     };
     if let Some(deadline) = group.reconciling.deadline() {
         group.wake_at(deadline);
     }
     let Reconciling { group: reconciled, stored } = &group.reconciling;
     let changes = reconciled.changes();
-    match told {
-        Ok(told) if changes > *stored => {
-            // Also if all of it is being appended already: that may come to nothing.
+    match response {
+        Ok(response) if changes > *stored => {
+            // Append even if the same state is already in flight, because that append may fail.
             let change = Change::Reconciled(Some(reconciled.to_stored()));
-            let append = at.append(vec![Record { group: group.name.clone(), change }]);
-            group.appending.insert(append, Appending::Reconciled { request, told, changes });
+            let append = cx.append(vec![Record { group: group.name.clone(), change }]);
+            group.appending.insert(append, Appending::Reconciled { request, response, changes });
         }
-        told => at.answer(request, Answer::Reconcile(told)),
+        response => cx.respond(request, Answer::Reconcile(response)),
     }
 }

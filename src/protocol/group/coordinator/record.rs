@@ -1,5 +1,5 @@
-//! What a coordinator appends to its partition of the offsets topic, and reads there when it takes
-//! over. Plain values; their bytes are `wire`'s business (spec/rebalancing.md 4.2).
+//! The records that a coordinator appends to the offsets topic and replays when it takes over.
+//! `wire` encodes them (spec/rebalancing.md 4.2).
 
 use std::time::Duration;
 
@@ -9,21 +9,21 @@ use super::message::{ClientIdentity, MemberIdentity};
 use crate::protocol::group::{Generation, GroupPartition, MemberId, reconcile};
 use crate::types::{Offset, TopicId};
 
-/// How far a group has got in a partition.
+/// A group's committed offset for one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CommittedOffset {
     /// The next record to process.
     pub offset: Offset,
-    /// Leader epoch of the last record processed; -1 if the client did not say.
+    /// Leader epoch of the last record processed; -1 if the client sent none.
     pub leader_epoch: i32,
-    /// The client's own note.
+    /// Opaque metadata from the client.
     pub metadata: String,
 }
 
-/// A member, as it is stored.
+/// A member of a [`StoredGroup`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredMember {
-    /// Who.
+    /// Its member id and instance id.
     pub identity: MemberIdentity,
     /// Its client.
     pub client: ClientIdentity,
@@ -33,42 +33,42 @@ pub struct StoredMember {
     pub session_timeout: Duration,
     /// Its subscription under the group's protocol.
     pub subscription: Bytes,
-    /// Its part.
+    /// Its assignment.
     pub assignment: Bytes,
 }
 
-/// A generation with its assignment, or with no members.
+/// A classic group's metadata record: a generation with its assignment, or an empty group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredGroup {
-    /// The kind of group.
+    /// The protocol type.
     pub protocol_type: String,
-    /// Its number.
+    /// The generation id.
     pub generation: Generation,
     /// The chosen protocol; `None` without members.
     pub protocol: Option<String>,
     /// The group leader's id; `None` without members.
     pub leader: Option<MemberId>,
-    /// In the order in which they came.
+    /// The members, in join order.
     pub members: Vec<StoredMember>,
 }
 
-/// What changes. `None` is forgotten.
+/// The content of a record. `None` is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// An offset.
+    /// A committed offset.
     Offset(GroupPartition, Option<CommittedOffset>),
-    /// The members.
+    /// The metadata of a classic group.
     Members(Option<StoredGroup>),
-    /// A group without rounds.
+    /// The state of a KIP-848 group.
     Reconciled(Option<reconcile::StoredGroup>),
 }
 
-/// One record; the last one of a key counts.
+/// A record of the offsets topic. The latest record of each key wins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Of which group.
+    /// The group id.
     pub group: String,
-    /// What of it.
+    /// The rest of the key, and the value.
     pub change: Change,
 }
 

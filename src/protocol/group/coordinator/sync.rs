@@ -1,4 +1,4 @@
-//! Assignments: handed in by the group leader, stored, and only then handed out.
+//! SyncGroup: the leader's assignment is committed to the log before members receive it.
 //!
 //! Source: spec/rebalancing.md 3.2, rules 4, 5 and 11.
 
@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::group::{Group, Scope, State, refuse};
-use super::member::Waiting;
+use super::member::Parked;
 use super::message::Sync;
 use super::offsets::Appending;
 use crate::protocol::group::MemberId;
@@ -17,18 +17,18 @@ use crate::types::ErrorCode;
 impl Group {
     pub(super) fn sync(
         &mut self,
-        at: &mut Scope<'_>,
+        cx: &mut Scope<'_>,
         request: RequestId,
         sync: Sync,
     ) -> Result<(), ErrorCode> {
         let state = self.state.clone();
-        let differs = |believed: &Option<String>, known: Option<&str>| {
-            believed.as_deref().is_some_and(|believed| Some(believed) != known)
+        let differs = |expected: &Option<String>, known: Option<&str>| {
+            expected.as_deref().is_some_and(|expected| Some(expected) != known)
         };
-        let is_of_another_kind = differs(&sync.protocol_type, Some(&self.protocol_type))
+        let is_inconsistent = differs(&sync.protocol_type, Some(&self.protocol_type))
             || differs(&sync.protocol, self.protocol.as_deref());
         let member = self.current_member(&sync.identity, sync.generation)?;
-        if is_of_another_kind {
+        if is_inconsistent {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let id = member.identity.member.clone();
@@ -37,14 +37,14 @@ impl Group {
             State::PreparingRebalance(_) => return Err(ErrorCode::RebalanceInProgress),
             State::Stable => {
                 member.has_synced = true;
-                member.restart_session(at.now);
-                self.tell_assignment(at, request, &id);
+                member.restart_session(cx.now);
+                self.respond_to_sync(cx, request, &id);
             }
             State::CompletingRebalance => {
                 member.has_synced = true;
-                self.wait(at, &id, Waiting::Sync(request));
+                self.park(cx, &id, Parked::Sync(request));
                 if self.leader.as_ref() == Some(&id) && self.storing.is_none() {
-                    self.store(at, sync.assignments.into_iter().collect());
+                    self.store(cx, sync.assignments.into_iter().collect());
                 }
             }
         }
@@ -54,17 +54,17 @@ impl Group {
         Ok(())
     }
 
-    /// Appends the group with these assignments. Members without one get nothing.
-    pub(super) fn store(&mut self, at: &mut Scope<'_>, assignments: BTreeMap<MemberId, Bytes>) {
-        let append = at.append(vec![self.record(&assignments)]);
+    /// Appends the group's metadata. Members missing from `assignments` get an empty assignment.
+    pub(super) fn store(&mut self, cx: &mut Scope<'_>, assignments: BTreeMap<MemberId, Bytes>) {
+        let append = cx.append(vec![self.record(&assignments)]);
         self.storing = Some(append);
         self.appending.insert(append, Appending::Assignments(assignments));
     }
 
-    /// The group is stored, or is not: whoever waits for that is answered.
+    /// Completes the parked requests with the result of the metadata append.
     pub(super) fn stored(
         &mut self,
-        at: &mut Scope<'_>,
+        cx: &mut Scope<'_>,
         mut assignments: BTreeMap<MemberId, Bytes>,
         result: Result<(), ErrorCode>,
     ) {
@@ -76,21 +76,21 @@ impl Group {
                 member.assignment = assignment.unwrap_or_default();
             }
         }
-        for id in self.members.ids(|member| member.waiting.is_some()) {
-            let Some(waiting) = self.release(at.now, &id) else { continue };
-            match (result, waiting) {
-                (Ok(()), Waiting::Sync(request)) => self.tell_assignment(at, request, &id),
-                (Ok(()), Waiting::Join(request)) => self.tell_round(at, request, &id),
-                (Err(error), waiting) => refuse(at, waiting, group_error(error)),
+        for id in self.members.ids(|member| member.parked.is_some()) {
+            let Some(parked) = self.unpark(cx.now, &id) else { continue };
+            match (result, parked) {
+                (Ok(()), Parked::Sync(request)) => self.respond_to_sync(cx, request, &id),
+                (Ok(()), Parked::Join(request)) => self.respond_to_join(cx, request, &id),
+                (Err(error), parked) => refuse(cx, parked, group_error(error)),
             }
         }
         if result.is_err() && self.state == State::CompletingRebalance {
-            self.begin_round(at);
+            self.prepare_rebalance(cx);
         }
     }
 }
 
-/// What members are told of a failed append of their group.
+/// The error that members get when the metadata append fails.
 fn group_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::MessageTooLarge => ErrorCode::UnknownServerError,
@@ -98,7 +98,7 @@ fn group_error(error: ErrorCode) -> ErrorCode {
     }
 }
 
-/// What clients are told of a failed append: the offsets topic is not their business.
+/// Maps an append error to a coordinator error, since clients do not know the offsets topic.
 pub(super) fn append_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::NotEnoughReplicas

@@ -1,5 +1,5 @@
-//! What an assignment means to a member that owns something already. Source: spec/rebalancing.md 6.2,
-//! steps 4 and 5.
+//! Compares a new assignment with the owned partitions. Source: spec/rebalancing.md 6.2, steps 4
+//! and 5.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,32 +7,31 @@ use std::time::Duration;
 use crate::protocol::group::GroupPartition;
 use crate::protocol::group::subscription::Assignment;
 
-/// The way from what is owned to what is assigned.
+/// The difference between the owned and the assigned partitions.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Change {
-    /// To be given up: what the assignment revokes, and what it does not name.
+    /// Owned partitions that are revoked or no longer assigned.
     pub(super) stop: Vec<GroupPartition>,
-    /// Not owned yet.
+    /// Newly assigned partitions.
     pub(super) start: Vec<GroupPartition>,
-    /// Of `stop`, what the assignment does not name at all.
+    /// Those in `stop` that the assignment does not list at all.
     pub(super) violations: Vec<GroupPartition>,
     pub(super) then: Then,
 }
 
-/// What follows once an assignment is in force.
+/// What to do after applying an assignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Then {
-    /// Nothing, until the coordinator says otherwise.
+    /// Wait for the coordinator to start a rebalance.
     Nothing,
-    /// Join again as soon as everything in `stop` is released.
+    /// Rejoin as soon as everything in `stop` is released.
     JoinWhenReleased,
-    /// Others give something up: the next round is near.
+    /// Other members are revoking, so heartbeat more often to notice the next rebalance.
     PollForNextRound,
-    /// Join again when this has passed.
+    /// Rejoin after this delay.
     JoinAfter(Duration),
 }
 
-/// Compares what is owned, in order, with an assignment.
 pub(super) fn compare<'a>(
     owned: impl Iterator<Item = &'a GroupPartition>,
     assignment: &Assignment,

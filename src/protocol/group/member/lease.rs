@@ -1,45 +1,43 @@
-//! Until when a member may process: before the coordinator can have given its partitions away.
+//! The lease: how long a member may process before the coordinator could reassign its partitions.
 //!
-//! Two terms, both counted from when a request was sent, since the coordinator cannot have seen it
-//! earlier. A session after the last sign of life it may remove the member; a rebalance timeout after
-//! the group was last known to wait for nothing from this member, too. Source: spec/rebalancing.md
-//! 6.3, "Leases".
+//! The coordinator may remove a member one session timeout after its last heartbeat, or one
+//! rebalance timeout after it began to wait for the member. Both terms run from when a request was
+//! sent, since the coordinator cannot have seen it earlier. Source: spec/rebalancing.md 6.3,
+//! "Leases".
 
 use std::time::Duration;
 
 use crate::types::{ErrorCode, MonotonicTime};
 
-/// What is known of the time left.
 #[derive(Clone, Debug)]
 pub(super) struct Lease {
     session_timeout: Duration,
     rebalance_timeout: Duration,
-    /// When the last request was sent that the coordinator took for a sign of life.
+    /// The send time of the last request that renewed the session.
     alive: Option<MonotonicTime>,
-    /// When the last request was sent that it cannot have answered so while it waited for this
-    /// member to join or to sync.
+    /// The send time of the last request whose response shows that the coordinator was not waiting
+    /// for this member to join or sync.
     settled: Option<MonotonicTime>,
-    /// The outstanding JoinGroup is with the coordinator, which thus waits for others: the last
-    /// heartbeat that said so.
+    /// The send time of the last heartbeat whose response confirmed that the in-flight JoinGroup
+    /// has arrived. The coordinator is then waiting for other members.
     joined: Option<MonotonicTime>,
-    round: Round,
+    phase: Phase,
 }
 
-/// Where the member is in a round, as far as heartbeats mean something else there.
+/// The part of a rebalance that determines what a heartbeat response proves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Round {
-    /// Nothing is outstanding, or SyncGroup.
+enum Phase {
+    /// No request is in flight, or SyncGroup is.
     Settled,
-    /// JoinGroup is outstanding, or answered and SyncGroup not sent. The coordinator answers NONE
-    /// once the barrier is over, although it waits for this member.
-    Owing,
+    /// From sending JoinGroup until sending SyncGroup. After the join phase, heartbeats succeed
+    /// although the coordinator is waiting for this member.
+    Joining,
 }
 
-/// A heartbeat that has been sent.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SentHeartbeat {
     pub(super) at: MonotonicTime,
-    round: Round,
+    phase: Phase,
 }
 
 impl Lease {
@@ -50,11 +48,11 @@ impl Lease {
             alive: None,
             settled: None,
             joined: None,
-            round: Round::Settled,
+            phase: Phase::Settled,
         }
     }
 
-    /// The first instant at which the member may not process. `None`: it never might.
+    /// The first instant at which the member must not process. `None` if it has no lease yet.
     pub(super) fn until(&self) -> Option<MonotonicTime> {
         let session = self.alive?.plus(self.session_timeout);
         let barrier = self.settled?.plus(self.rebalance_timeout);
@@ -66,10 +64,10 @@ impl Lease {
     }
 
     pub(super) fn send_heartbeat(&self, now: MonotonicTime) -> SentHeartbeat {
-        SentHeartbeat { at: now, round: self.round }
+        SentHeartbeat { at: now, phase: self.phase }
     }
 
-    pub(super) fn heartbeat_answered(
+    pub(super) fn on_heartbeat_response(
         &mut self,
         sent: SentHeartbeat,
         error: ErrorCode,
@@ -78,62 +76,62 @@ impl Lease {
         match error {
             ErrorCode::None => {
                 self.alive = self.alive.max(Some(sent.at));
-                if sent.round == Round::Settled {
+                if sent.phase == Phase::Settled {
                     self.settled = self.settled.max(Some(sent.at));
                 }
             }
             ErrorCode::RebalanceInProgress => self.alive = self.alive.max(Some(sent.at)),
             _ => {}
         }
-        if joined && self.round == Round::Owing {
+        if joined && self.phase == Phase::Joining {
             self.joined = Some(sent.at);
         }
     }
 
-    /// A refused commit is no sign of life.
-    pub(super) fn commit_answered(&mut self, sent: MonotonicTime, error: ErrorCode) {
+    /// Only a successful commit renews the session.
+    pub(super) fn on_commit_response(&mut self, sent: MonotonicTime, error: ErrorCode) {
         if error == ErrorCode::None {
             self.alive = self.alive.max(Some(sent));
         }
     }
 
-    /// A heartbeat of a group without rounds, which was sent at `sent`, was answered. While the
-    /// member owes partitions that it was told to give up, the second term runs from when it was.
-    pub(super) fn reconciled(&mut self, sent: MonotonicTime, owes: bool) {
+    /// Handles the response to a KIP-848 heartbeat sent at `sent`. While a revocation is pending,
+    /// the rebalance term is not renewed.
+    pub(super) fn reconciled(&mut self, sent: MonotonicTime, is_revoking: bool) {
         self.alive = self.alive.max(Some(sent));
-        if !owes {
+        if !is_revoking {
             self.settled = self.settled.max(Some(sent));
         }
     }
 
     pub(super) fn send_join(&mut self) {
-        self.round = Round::Owing;
+        self.phase = Phase::Joining;
     }
 
-    /// The JoinGroup that was sent at `sent` made it into a generation.
-    pub(super) fn join_answered(&mut self, sent: MonotonicTime) {
+    /// The JoinGroup sent at `sent` succeeded.
+    pub(super) fn on_join_response(&mut self, sent: MonotonicTime) {
         self.alive = self.alive.max(Some(sent));
         self.settled = self.settled.max(Some(sent));
         self.join_ended();
     }
 
     pub(super) fn send_sync(&mut self) {
-        self.round = Round::Settled;
+        self.phase = Phase::Settled;
     }
 
-    /// The round came to nothing, for this member at least.
-    pub(super) fn round_failed(&mut self) {
+    /// The rebalance failed for this member.
+    pub(super) fn rebalance_failed(&mut self) {
         self.join_ended();
-        self.round = Round::Settled;
+        self.phase = Phase::Settled;
     }
 
-    /// The coordinator does not know the member.
+    /// Drops the lease after the coordinator has removed the member.
     pub(super) fn lose(&mut self) {
         *self = Lease::new(self.session_timeout, self.rebalance_timeout);
     }
 
-    /// The barrier was not over when the last heartbeat was sent that said so, and only its end
-    /// makes the coordinator wait for this member again.
+    /// The join phase was still open when the last confirming heartbeat was sent, and the
+    /// coordinator waits for this member again only once it closes.
     fn join_ended(&mut self) {
         self.settled = self.settled.max(self.joined.take());
     }

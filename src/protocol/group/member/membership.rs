@@ -1,18 +1,19 @@
-//! A member and its coordinator: finding it, signs of life, the lapse of a lease, refusals, and the
-//! end. Source: spec/rebalancing.md 6.2, 6.3.
+//! Coordinator discovery, heartbeats, lease expiry, error handling and leaving. Source:
+//! spec/rebalancing.md 6.2, 6.3.
 
 use super::lease::SentHeartbeat;
 use super::reconciled::Reconciled;
 use super::{Failure, Member, Output, Request, RequestId};
 use crate::types::{ErrorCode, MonotonicTime};
 
-/// What is known of the coordinator.
+/// The state of coordinator discovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Coordinator {
-    /// Nothing; to be looked for then.
-    Unknown { retry_at: MonotonicTime },
-    /// The shell looks for it.
-    Sought,
+    Unknown {
+        retry_at: MonotonicTime,
+    },
+    /// The caller is looking it up.
+    Discovering,
     /// Its connections are open.
     Known,
 }
@@ -23,33 +24,33 @@ impl Default for Coordinator {
     }
 }
 
-/// Signs of life, sent and due.
+/// The heartbeat in flight and the time of the next.
 #[derive(Debug, Default)]
 pub(super) struct Heartbeats {
     in_flight: Option<(RequestId, SentHeartbeat, Sent)>,
     next: Option<MonotonicTime>,
 }
 
-/// What a heartbeat's answer is about.
+/// The member's state when a heartbeat was sent.
 #[derive(Clone, Copy, Debug)]
 struct Sent {
-    /// No round was under way.
+    /// No rebalance was under way.
     idle: bool,
-    /// Assignments in force by then.
+    /// The number of assignments applied until then.
     applied_count: u64,
 }
 
 impl Heartbeats {
-    /// The next one leaves at `at`, or earlier.
-    pub(super) fn hurry(&mut self, at: MonotonicTime) {
+    /// Schedules the next heartbeat no later than `at`.
+    pub(super) fn schedule_by(&mut self, at: MonotonicTime) {
         self.next = Some(self.next.map_or(at, |next| next.min(at)));
     }
 }
 
-/// On its way out.
+/// A leave in progress.
 #[derive(Debug)]
 pub(super) struct Leaving {
-    /// By then it goes, whatever is not released.
+    /// The deadline, after which unreleased partitions are abandoned.
     pub(super) by: MonotonicTime,
     failure: Option<Failure>,
     /// LeaveGroup, once it is sent.
@@ -60,53 +61,53 @@ impl Member {
     pub(super) fn find_coordinator_if_due(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
         match self.coordinator {
             Coordinator::Unknown { retry_at } if retry_at <= now => {
-                self.coordinator = Coordinator::Sought;
+                self.coordinator = Coordinator::Discovering;
                 out.push(Output::FindCoordinator);
             }
-            Coordinator::Unknown { .. } | Coordinator::Sought | Coordinator::Known => {}
+            Coordinator::Unknown { .. } | Coordinator::Discovering | Coordinator::Known => {}
         }
     }
 
     pub(super) fn lose_coordinator(&mut self, now: MonotonicTime) {
         let retry_at = match self.coordinator {
             Coordinator::Known => now,
-            Coordinator::Sought => now.plus(self.settings.retry_backoff),
+            Coordinator::Discovering => now.plus(self.settings.retry_backoff),
             Coordinator::Unknown { .. } => return,
         };
         self.coordinator = Coordinator::Unknown { retry_at };
-        self.rounds.coordinator_lost(&mut self.lease, now);
+        self.rebalance.coordinator_lost(&mut self.lease, now);
         self.offsets.coordinator_lost();
         self.heartbeats = Heartbeats::default();
         if let Some(reconciled) = &mut self.reconciled {
-            reconciled.begin_anew();
+            reconciled.reset();
         }
         if let Some(leaving) = &mut self.leaving {
             leaving.request = None;
         }
     }
 
-    /// When a coordinator that does not answer counts as lost: its host may be stopped, and the
-    /// connections stay. A newcomer has no heartbeats to notice by.
-    pub(super) fn next_loss(&self) -> Option<MonotonicTime> {
+    /// When an unresponsive coordinator counts as lost; a paused host keeps its connections open. A
+    /// new member sends no heartbeats, so its JoinGroup is timed instead.
+    pub(super) fn coordinator_timeout_at(&self) -> Option<MonotonicTime> {
         let session = self.settings.session_timeout;
         let heartbeat =
             self.heartbeats.in_flight.as_ref().map(|(_, sent, _)| sent.at.plus(session));
-        let newcomer = self.rounds.joining_since().filter(|_| self.known.is_none());
+        let newcomer = self.rebalance.joining_since().filter(|_| self.known.is_none());
         let barrier = newcomer.map(|sent| sent.plus(session + self.settings.rebalance_timeout));
         let beat = self.reconciled.as_ref().and_then(Reconciled::waits_since);
         let beat = beat.map(|sent| sent.plus(session));
         [heartbeat, barrier, beat].into_iter().flatten().min()
     }
 
-    pub(super) fn give_up_on_silence(&mut self, now: MonotonicTime) {
-        if self.next_loss().is_some_and(|at| at <= now) {
+    pub(super) fn check_coordinator_timeout(&mut self, now: MonotonicTime) {
+        if self.coordinator_timeout_at().is_some_and(|at| at <= now) {
             self.lose_coordinator(now);
         }
     }
 
     pub(super) fn next_heartbeat(&self) -> Option<MonotonicTime> {
-        let has_rounds = self.reconciled.is_none();
-        let may = has_rounds && self.heartbeats.in_flight.is_none() && self.membership().is_some();
+        let is_classic = self.reconciled.is_none();
+        let may = is_classic && self.heartbeats.in_flight.is_none() && self.membership().is_some();
         may.then(|| self.heartbeats.next.unwrap_or(MonotonicTime::ZERO))
     }
 
@@ -117,9 +118,9 @@ impl Member {
         let membership = self.membership().expect("heartbeats are due in a generation only");
         let request = self.send(Request::Heartbeat(membership), out);
         let about =
-            Sent { idle: self.rounds.is_idle(), applied_count: self.rounds.applied_count() };
+            Sent { idle: self.rebalance.is_idle(), applied_count: self.rebalance.applied_count() };
         self.heartbeats.in_flight = Some((request, self.lease.send_heartbeat(now), about));
-        let interval = if self.rounds.followed_soon() {
+        let interval = if self.rebalance.expects_followup() {
             self.settings.followup_poll
         } else {
             self.settings.heartbeat_interval
@@ -127,7 +128,7 @@ impl Member {
         self.heartbeats.next = Some(now.plus(interval));
     }
 
-    pub(super) fn heartbeat_answered(
+    pub(super) fn on_heartbeat_response(
         &mut self,
         now: MonotonicTime,
         request: RequestId,
@@ -137,59 +138,59 @@ impl Member {
     ) {
         let in_flight = self.heartbeats.in_flight.take_if(|(sent, ..)| *sent == request);
         let Some((_, sent, about)) = in_flight else { return };
-        self.lease.heartbeat_answered(sent, error, joined);
+        self.lease.on_heartbeat_response(sent, error, joined);
         self.confirm(now, sent.at, error, out);
         match error {
             ErrorCode::None => {}
             ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration => {
-                // In a round, and as of an earlier one, it means nothing.
-                if about.idle && about.applied_count == self.rounds.applied_count() {
-                    self.rounds.join_soon(now);
+                // Stale if the heartbeat was sent during a rebalance or before the last assignment.
+                if about.idle && about.applied_count == self.rebalance.applied_count() {
+                    self.rebalance.join_soon(now);
                 }
             }
             error => self.refused(now, error, out),
         }
     }
 
-    /// Stops everything once the lease is over, and joins again under the same id.
-    pub(super) fn lapse_if_due(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
+    /// Abandons all partitions once the lease has expired, and rejoins with the same id.
+    pub(super) fn expire_lease_if_due(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
         let is_over = self.runs_until().is_some_and(|until| until <= now);
         if self.applied.is_some() && is_over {
-            self.drop_everything(out);
-            self.rounds.join_soon(now);
+            self.abandon_partitions(out);
+            self.rebalance.join_soon(now);
         }
     }
 
-    pub(super) fn drop_everything(&mut self, out: &mut Vec<Output>) {
-        self.work.abandon(out);
+    pub(super) fn abandon_partitions(&mut self, out: &mut Vec<Output>) {
+        self.partitions.abandon(out);
         self.applied = None;
-        self.rounds.forget();
+        self.rebalance.forget();
         if let Some(reconciled) = &mut self.reconciled {
-            reconciled.ask_for_everything();
+            reconciled.require_full_heartbeat();
         }
     }
 
-    /// What an error means whatever it answers.
+    /// Handles the errors that mean the same for every request.
     pub(super) fn refused(&mut self, now: MonotonicTime, error: ErrorCode, out: &mut Vec<Output>) {
         match error {
             ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch => {
-                self.drop_everything(out);
+                self.abandon_partitions(out);
                 self.lease.lose();
                 self.id = None;
                 self.known = None;
-                self.rounds.end_by_expulsion(&mut self.lease, now);
+                self.rebalance.abort_after_removal(&mut self.lease, now);
             }
             ErrorCode::FencedInstanceId => {
-                self.drop_everything(out);
+                self.abandon_partitions(out);
                 self.finish(Some(Failure::Refused(error)), out);
             }
             ErrorCode::NotCoordinator => self.lose_coordinator(now),
-            error if is_final(error) => self.leave(now, Some(Failure::Refused(error))),
+            error if is_fatal(error) => self.leave(now, Some(Failure::Refused(error))),
             _ => {}
         }
     }
 
-    /// Begins to leave; after `failure` because it must.
+    /// Starts leaving the group; `failure` is the fatal error that forces it, if any.
     pub(super) fn leave(&mut self, now: MonotonicTime, failure: Option<Failure>) {
         if self.leaving.is_none() {
             let by = now.plus(self.settings.rebalance_timeout);
@@ -197,31 +198,31 @@ impl Member {
         }
     }
 
-    pub(super) fn leave_if_asked(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
+    pub(super) fn continue_leaving(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
         let Some(leaving) = &self.leaving else { return };
-        let (is_late, is_asked) = (leaving.by <= now, leaving.request.is_some());
-        self.work.stop_all(out);
-        let is_stuck = self.offsets.is_refused() && self.rounds.is_idle();
-        if is_late || (is_stuck && !self.work.is_draining()) {
-            self.work.abandon(out);
+        let (is_late, is_leave_sent) = (leaving.by <= now, leaving.request.is_some());
+        self.partitions.stop_all(out);
+        let is_stuck = self.offsets.is_refused() && self.rebalance.is_idle();
+        if is_late || (is_stuck && !self.partitions.is_draining()) {
+            self.partitions.abandon(out);
         }
         let beat = self.reconciled.as_ref().and_then(Reconciled::waits_since);
-        let waits_for_id = self.id.is_none() && self.rounds.joining_since().or(beat).is_some();
-        if !is_late && (!self.work.is_empty() || waits_for_id || is_asked) {
+        let waits_for_id = self.id.is_none() && self.rebalance.joining_since().or(beat).is_some();
+        if !is_late && (!self.partitions.is_empty() || waits_for_id || is_leave_sent) {
             return;
         }
-        // A static member is expected back.
-        let goodbye = self.id.clone().filter(|_| self.settings.instance_id.is_none());
-        let Some(member) = goodbye.filter(|_| !is_asked) else {
+        // A static member sends no leave request, so that it keeps its partitions across a restart.
+        let leave_request = self.id.clone().filter(|_| self.settings.instance_id.is_none());
+        let Some(member) = leave_request.filter(|_| !is_leave_sent) else {
             self.finish_leaving(out);
             return;
         };
         if self.coordinator == Coordinator::Known {
-            let goodbye = match &mut self.reconciled {
-                Some(reconciled) => reconciled.goodbye(&self.settings),
+            let leave_request = match &mut self.reconciled {
+                Some(reconciled) => reconciled.leave_request(&self.settings),
                 None => Request::LeaveGroup(member),
             };
-            let request = self.send(goodbye, out);
+            let request = self.send(leave_request, out);
             if let Some(leaving) = &mut self.leaving {
                 leaving.request = Some(request);
             }
@@ -231,7 +232,7 @@ impl Member {
         }
     }
 
-    pub(super) fn leave_answered(&mut self, request: RequestId, out: &mut Vec<Output>) {
+    pub(super) fn on_leave_response(&mut self, request: RequestId, out: &mut Vec<Output>) {
         if self.leaving.as_ref().is_some_and(|leaving| leaving.request == Some(request)) {
             self.finish_leaving(out);
         }
@@ -248,15 +249,15 @@ impl Member {
     }
 }
 
-/// Errors that no waiting cures.
-fn is_final(error: ErrorCode) -> bool {
+/// Whether retrying cannot help.
+fn is_fatal(error: ErrorCode) -> bool {
     matches!(
         error,
         ErrorCode::InconsistentGroupProtocol
             | ErrorCode::InvalidGroupId
             | ErrorCode::InvalidSessionTimeout
             | ErrorCode::GroupMaxSizeReached
-            // The group has rounds, and this member knows none.
+            // A KIP-848 member tried to join a classic group.
             | ErrorCode::GroupIdNotFound
             | ErrorCode::UnsupportedVersion
     )

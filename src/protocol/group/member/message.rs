@@ -1,4 +1,4 @@
-//! What a member and its coordinator say to each other. Bytes are the shell's, with `wire`. Source:
+//! A member's requests and responses. The caller encodes them with `wire`. Source:
 //! spec/rebalancing.md 3.1, 6.1.
 
 use std::sync::Arc;
@@ -8,42 +8,43 @@ use crate::protocol::group::subscription::{Assignment, EmbeddedProtocol, Subscri
 use crate::protocol::group::{Generation, GroupPartition, MemberId, reconcile};
 use crate::types::{ErrorCode, Offset};
 
-/// Names a request of one member.
+/// Identifies a request of one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
 /// One of a member's connections to its coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Connection {
-    /// JoinGroup and SyncGroup: their answers wait for other members.
+    /// JoinGroup and SyncGroup, whose responses wait for other members; also
+    /// ConsumerGroupHeartbeat.
     Rounds,
-    /// OffsetCommit: its answer waits for an append.
+    /// OffsetCommit, whose response waits for an append.
     Commits,
-    /// Heartbeat, LeaveGroup and OffsetFetch: answered at once.
+    /// Heartbeat, LeaveGroup and OffsetFetch, whose responses are immediate.
     Heartbeats,
 }
 
-/// What is asked of the coordinator. The shell adds the group's id.
+/// A request to the coordinator. The caller adds the group id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// To be in the next generation.
+    /// Joins the next generation.
     JoinGroup(JoinGroup),
-    /// For this member's assignment; the group leader brings everybody's.
+    /// Gets this member's assignment. The group leader also submits all assignments.
     SyncGroup(SyncGroup),
-    /// A sign of life.
+    /// Renews the session in a classic group.
     Heartbeat(Membership),
-    /// A sign of life in a group without rounds, and a question for what to process.
+    /// ConsumerGroupHeartbeat (KIP-848).
     Reconcile(Reconcile),
-    /// That this member is removed now. Never of a static one.
+    /// Leaves the group. Static members never send it.
     LeaveGroup(MemberId),
     /// Next offset to read, per partition.
     OffsetCommit(Membership, Vec<(GroupPartition, Offset)>),
-    /// Committed offsets of these.
+    /// Gets the committed offsets of these partitions.
     OffsetFetch(Vec<GroupPartition>),
 }
 
 impl Request {
-    /// Which connection it goes by.
+    /// The connection to send it on.
     pub fn connection(&self) -> Connection {
         match self {
             Request::JoinGroup(_) | Request::SyncGroup(_) | Request::Reconcile(_) => {
@@ -57,65 +58,65 @@ impl Request {
     }
 }
 
-/// Who asks, as of which generation.
+/// The member and generation in a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Membership {
-    /// The member.
+    /// The member id.
     pub member: MemberId,
-    /// Its name if it is static.
+    /// `group.instance.id` of a static member.
     pub instance_id: Option<Arc<str>>,
-    /// The last generation it knows of.
+    /// The newest generation it has received.
     pub generation: Generation,
 }
 
 /// A JoinGroup request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinGroup {
-    /// `None`: the coordinator has not given it an id yet.
+    /// The member id; `None` until the coordinator assigns one.
     pub member: Option<MemberId>,
-    /// Its name if it is static.
+    /// `group.instance.id` of a static member.
     pub instance_id: Option<Arc<str>>,
     /// As in [`Settings`](super::Settings).
     pub session_timeout: Duration,
     /// As in [`Settings`](super::Settings).
     pub rebalance_timeout: Duration,
-    /// What it offers, most wanted first; their protocol type is that of the first.
+    /// The offered protocols in order of preference. The first determines the protocol type.
     pub protocols: Vec<(EmbeddedProtocol, Subscription)>,
 }
 
 /// A SyncGroup request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncGroup {
-    /// Who asks.
+    /// The requesting member.
     pub membership: Membership,
-    /// The round's protocol.
+    /// The selected protocol.
     pub protocol: EmbeddedProtocol,
-    /// From the group leader: what each member gets. Else empty.
+    /// Each member's assignment; empty except from the group leader.
     pub assignments: Vec<(MemberId, Assignment)>,
 }
 
 /// A ConsumerGroupHeartbeat request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reconcile {
-    /// Who, and how far it is.
+    /// The member, its epoch and its owned partitions.
     pub heartbeat: reconcile::Heartbeat,
-    /// As in [`Settings`](super::Settings); `None`: as it said before.
+    /// The subscribed topics; `None` if unchanged.
     pub topics: Option<Vec<Arc<str>>>,
 }
 
-/// What the coordinator answered.
+/// A response from the coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// To [`Request::JoinGroup`].
     JoinGroup(Result<Joined, JoinRefused>),
-    /// To [`Request::SyncGroup`]. Empty bytes are an empty assignment; bytes that cannot be read
-    /// are an [`ErrorCode::InconsistentGroupProtocol`].
+    /// To [`Request::SyncGroup`]. Empty bytes are an empty assignment; malformed bytes are
+    /// [`ErrorCode::InconsistentGroupProtocol`].
     SyncGroup(Result<Assignment, ErrorCode>),
     /// To [`Request::Heartbeat`].
     Heartbeat {
         /// Its error code.
         error: ErrorCode,
-        /// The tagged field `Joined`: the JoinGroup that is outstanding has arrived.
+        /// The tagged field `Joined`: the in-flight JoinGroup has reached the coordinator.
         joined: bool,
     },
     /// To [`Request::Reconcile`].
@@ -124,32 +125,32 @@ pub enum Answer {
     LeaveGroup(ErrorCode),
     /// To [`Request::OffsetCommit`], for each partition.
     OffsetCommit(Vec<(GroupPartition, ErrorCode)>),
-    /// To [`Request::OffsetFetch`], for each partition; no offset: none is committed.
+    /// To [`Request::OffsetFetch`]; `None` for a partition without a committed offset.
     OffsetFetch(Result<Vec<(GroupPartition, Option<Offset>)>, ErrorCode>),
 }
 
-/// A round's barrier is over.
+/// A successful JoinGroup response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Joined {
-    /// The round's generation.
+    /// The new generation.
     pub generation: Generation,
     /// This member's id.
     pub member: MemberId,
-    /// The round's protocol, by name: it may be none of those that this product knows.
+    /// The name of the selected protocol, which may be unknown to ackmark.
     pub protocol: String,
-    /// Who plans.
+    /// The group leader.
     pub leader: MemberId,
-    /// For the group leader: the assignment stands already, plan nothing.
+    /// For the group leader: the group already has an assignment, so do not compute one.
     pub skip_assignment: bool,
-    /// For the group leader: what each member said. `None`: bytes that cannot be read.
+    /// For the group leader: each member's subscription; `None` if malformed.
     pub members: Vec<(MemberId, Option<Subscription>)>,
 }
 
-/// A JoinGroup that was refused.
+/// A JoinGroup error response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinRefused {
-    /// Why.
+    /// The error code.
     pub error: ErrorCode,
-    /// With MEMBER_ID_REQUIRED: the id to come back with.
+    /// With MEMBER_ID_REQUIRED: the id to rejoin with.
     pub member: Option<MemberId>,
 }

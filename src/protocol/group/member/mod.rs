@@ -1,35 +1,35 @@
-//! One member of a consumer group: when it joins, what it starts, stops and commits, and until when
-//! it may process at all.
+//! A consumer group member: joining, starting and revoking partitions, committing offsets, and the
+//! lease that fences it.
 //!
-//! Shape. The shell feeds [`Input`]s and acts on [`Output`]s in order; time is an argument.
+//! The caller feeds [`Input`]s with the time, and carries out the [`Output`]s in order.
 //!
 //! ```text
 //! Partitions (metadata), FindCoordinator -> CoordinatorFound      three connections are open
-//! Send(JoinGroup) -> Answered    Send(SyncGroup) -> Answered      a round
-//! Start(partition, offset)       read from there on               processed() after each record
-//! Stop(partition) -> Drained     take no more, finish             then it commits: Released
-//! Abandon                        drop everything this instant     nothing is finished or committed
-//! Leave -> ... -> Left           the machine is at its end
+//! Send(JoinGroup) -> Answered    Send(SyncGroup) -> Answered      a rebalance
+//! Start(partition, offset)       consume from there               processed() after each record
+//! Stop(partition) -> Drained     finish the records taken         final commit, then Released
+//! Abandon                        stop immediately                 nothing is drained or committed
+//! Leave -> ... -> Left           the last output
 //! ```
 //!
-//! * Each [`Request`] names its [`Connection`], since answers on one connection keep their order.
-//!   A request gets one `Answered` or none; after `FindCoordinator` no answer to an older request
-//!   counts, and the shell closes its three connections.
-//! * [`Member::runs_until`] is looked at before every record: from that instant on none may be
-//!   processed, whatever the shell has not got round to yet. The `Tick` due then says `Abandon`.
-//! * [`Member::deadline`] says when to step with `Tick`.
+//! - Each [`Request`] names its [`Connection`], because responses on a connection are ordered. A
+//!   request gets at most one `Answered`. On `FindCoordinator` the caller closes all three
+//!   connections, and responses to older requests are ignored.
+//! - The caller checks [`Member::runs_until`] before every record and processes none from that time
+//!   on, even before the `Tick` that emits `Abandon`.
+//! - [`Member::deadline`] is when to send `Tick`.
 //!
-//! Source of the rules: spec/rebalancing.md 6.
+//! Source: spec/rebalancing.md 6.
 
 mod apply;
 mod lease;
 mod membership;
 mod message;
 mod offsets;
+mod owned;
 mod planning;
+mod rebalance;
 mod reconciled;
-mod rounds;
-mod work;
 
 #[cfg(test)]
 mod tests;
@@ -45,138 +45,139 @@ pub use message::{
 use lease::Lease;
 use membership::{Coordinator, Heartbeats, Leaving};
 use offsets::Offsets;
+use owned::OwnedPartitions;
+use rebalance::Rebalance;
 use reconciled::Reconciled;
-use rounds::Rounds;
-use work::Work;
 
 use super::policy::Offer;
 use super::{Generation, GroupPartition, MemberId};
 use crate::types::{ErrorCode, MonotonicTime, Offset};
 
-/// What is fixed for a member's life.
+/// A member's configuration.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Topics it reads; the same for all members of a group.
+    /// The subscribed topics; the same for all members of a group.
     pub topics: Vec<Arc<str>>,
-    /// Static membership: the name under which it comes back.
+    /// `group.instance.id`, for static membership.
     pub instance_id: Option<Arc<str>>,
-    /// What it offers, most wanted first; at least one, all of one protocol type. Of no meaning in a
-    /// group without rounds.
+    /// The offered protocols in order of preference: at least one, all of one protocol type. Unused
+    /// in a KIP-848 group.
     pub offers: Vec<Offer>,
-    /// Its id in a group without rounds, where no other member ever has it; `None`: the group has
-    /// rounds.
+    /// Its member id in a KIP-848 group, which must never be reused; `None` for a classic group.
     pub reconciled_as: Option<MemberId>,
-    /// Without a sign of life for so long the coordinator removes it.
+    /// `session.timeout.ms`.
     pub session_timeout: Duration,
-    /// How long a round waits for it to join and to sync.
+    /// How long a rebalance waits for its JoinGroup and its SyncGroup.
     pub rebalance_timeout: Duration,
     /// Time between heartbeats.
     pub heartbeat_interval: Duration,
-    /// How long after an assignment the first of them is due; less than the time between them.
-    /// Members get their assignments together: with one value for all they would go on in step.
+    /// The delay from an assignment to the next heartbeat, below `heartbeat_interval`. It should
+    /// differ between members, which would otherwise heartbeat in lockstep.
     pub heartbeat_phase: Duration,
-    /// Time between heartbeats while a round is known to follow.
+    /// Time between heartbeats while a follow-up rebalance is expected.
     pub followup_poll: Duration,
     /// Time between commits.
     pub commit_interval: Duration,
-    /// Pause before something that failed is tried again.
+    /// The delay before a failed request is retried.
     pub retry_backoff: Duration,
-    /// Whether it stops by itself when the coordinator may have given its partitions away.
+    /// Whether it stops processing once the coordinator may have reassigned its partitions.
     pub fencing: Fencing,
 }
 
-/// What keeps two members from processing one partition.
+/// What prevents two members from processing the same partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fencing {
-    /// Leases: a member stops before the coordinator can have removed it.
+    /// A member stops before the coordinator can have removed it.
     Lease,
-    /// Nothing, as Kafka's consumer: a member that was paused goes on until it is told.
+    /// No fencing, as in Kafka's consumer: a paused member continues until it gets an error.
     None,
 }
 
-/// What happened.
+/// An event for a [`Member`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// All partitions that the subscribed topics have now. The member joins after the first of these;
-    /// to be repeated as often as metadata is looked at.
+    /// All partitions of the subscribed topics, sent after each metadata refresh. The member joins
+    /// after the first.
     Partitions(Vec<GroupPartition>),
-    /// To [`Output::FindCoordinator`]: its three connections are open.
+    /// Completes [`Output::FindCoordinator`]: the three connections are open.
     CoordinatorFound,
     /// The coordinator cannot be found or reached, or one of its connections broke.
     CoordinatorLost,
-    /// A request was answered.
+    /// A response arrived.
     Answered(RequestId, Answer),
-    /// To [`Output::Stop`]: every record taken from the partition is processed.
+    /// Completes [`Output::Stop`]: every record taken from the partition is processed.
     Drained(GroupPartition),
-    /// Leave the group in an orderly way.
+    /// Leave the group gracefully.
     Leave,
     /// The deadline passed.
     Tick,
 }
 
-/// What the shell must do, in order.
+/// An action for the caller. Actions are carried out in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Close the connections to the coordinator, if any, find it, and open three.
+    /// Close any connections to the coordinator, look it up, and open three new ones.
     FindCoordinator,
-    /// Send this.
+    /// Send this request.
     Send(RequestId, Request),
     /// Process the partition from this offset on; `None`: from the start of its log.
     Start(GroupPartition, Option<Offset>),
-    /// Take no more records of the partition; say [`Input::Drained`] once those taken are processed.
+    /// Take no more records from the partition; send [`Input::Drained`] once those taken are
+    /// processed.
     Stop(GroupPartition),
-    /// The partition was given up and its last offset is committed: another member may have it.
+    /// The partition is revoked and its last offset committed, so another member may take it.
     Released(GroupPartition),
-    /// Stop processing everything this instant. Nothing is finished, committed or said of it.
+    /// Stop processing all partitions immediately, without draining or committing.
     Abandon,
-    /// An assignment is in force.
+    /// An assignment has taken effect.
     Applied {
         /// Its generation.
         generation: Generation,
-        /// Partitions that were owned and that it did not name; they count as revoked.
+        /// Owned partitions that it listed neither as assigned nor as revoked; they are revoked.
         protocol_violations: usize,
     },
-    /// The member has left; the machine does nothing more.
+    /// The member has left. This is the last output.
     Left,
-    /// The member cannot be in this group and has left it; the machine does nothing more.
+    /// The member has left after a fatal error. This is the last output.
     Failed(Failure),
 }
 
-/// Why a member cannot be in its group.
+/// A fatal error of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// The coordinator refuses it, and no waiting cures that.
+    /// The coordinator returned a non-retriable error.
     Refused(ErrorCode),
-    /// As group leader it found a member that subscribes to other topics.
+    /// As group leader, it found a member with a different subscription.
     Subscriptions {
-        /// This member's.
+        /// This member's topics.
         own: Vec<Arc<str>>,
-        /// Whose differ.
+        /// The other member.
         member: MemberId,
-        /// That one's.
+        /// The other member's topics.
         theirs: Vec<Arc<str>>,
     },
 }
 
-/// See the module.
+/// The state machine of one group member.
 ///
-/// Invariants: at most one request of each kind is in flight; nothing is owned without an assignment
-/// that was applied; JoinGroup is sent only while nothing is being given up.
+/// Invariants: at most one request of each kind is in flight; partitions are owned only under an
+/// applied assignment; JoinGroup is not sent while a partition is being drained.
 #[derive(Debug)]
 pub struct Member {
     settings: Settings,
     coordinator: Coordinator,
     next_request: u64,
-    /// As the coordinator calls it. Survives a lapse: a new id would leave a ghost in the group.
+    /// Kept when the lease expires: a new id would leave the old one in the group until it timed
+    /// out.
     id: Option<MemberId>,
-    /// The newest generation it was told of: by that its requests go.
+    /// The newest generation received, which requests carry.
     known: Option<Generation>,
-    /// The generation whose assignment is in force: by that its claims go.
+    /// The generation of the applied assignment, which subscriptions carry.
     applied: Option<Generation>,
     lease: Lease,
-    work: Work,
-    rounds: Rounds,
-    /// In a group without rounds: in place of `rounds` and `heartbeats`.
+    partitions: OwnedPartitions,
+    rebalance: Rebalance,
+    /// The KIP-848 state, used instead of `rebalance` and `heartbeats`.
     reconciled: Option<Reconciled>,
     heartbeats: Heartbeats,
     offsets: Offsets,
@@ -189,7 +190,7 @@ impl Member {
     /// A member that has not joined yet.
     ///
     /// # Panics
-    /// If `settings` offer nothing.
+    /// If `settings.offers` is empty.
     pub fn new(settings: Settings) -> Member {
         assert!(!settings.offers.is_empty(), "a member offers a protocol");
         Member {
@@ -199,8 +200,8 @@ impl Member {
             known: None,
             applied: None,
             lease: Lease::new(settings.session_timeout, settings.rebalance_timeout),
-            work: Work::default(),
-            rounds: Rounds::new(&settings.offers),
+            partitions: OwnedPartitions::default(),
+            rebalance: Rebalance::new(&settings.offers),
             reconciled: settings.reconciled_as.clone().map(Reconciled::new),
             heartbeats: Heartbeats::default(),
             offsets: Offsets::default(),
@@ -210,7 +211,7 @@ impl Member {
         }
     }
 
-    /// Until when records may be processed, exclusive. `None`: no end is known.
+    /// The end of the lease, from which no record may be processed. `None` without a lease.
     pub fn runs_until(&self) -> Option<MonotonicTime> {
         match self.settings.fencing {
             Fencing::Lease => self.lease.until(),
@@ -218,17 +219,17 @@ impl Member {
         }
     }
 
-    /// The generation whose assignment is in force.
+    /// The generation of the applied assignment.
     pub fn generation(&self) -> Option<Generation> {
         self.applied
     }
 
-    /// Says that everything of `partition` before `next` is processed.
+    /// Records that all offsets of `partition` before `next` are processed.
     pub fn processed(&mut self, partition: &GroupPartition, next: Offset) {
-        self.work.processed(partition, next);
+        self.partitions.processed(partition, next);
     }
 
-    /// When [`Input::Tick`] is due; `None` at the member's end.
+    /// When [`Input::Tick`] is due; `None` once the member has left.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         if self.is_over {
             return None;
@@ -239,49 +240,51 @@ impl Member {
             Coordinator::Known => [
                 self.next_join(),
                 self.next_heartbeat(),
-                self.reconciled.as_ref().and_then(|reconciled| reconciled.next_beat(&self.work)),
-                self.offsets.next_commit(&self.work),
-                self.offsets.next_fetch(&self.work),
-                self.next_loss(),
+                self.reconciled
+                    .as_ref()
+                    .and_then(|reconciled| reconciled.next_heartbeat(&self.partitions)),
+                self.offsets.next_commit(&self.partitions),
+                self.offsets.next_fetch(&self.partitions),
+                self.coordinator_timeout_at(),
             ]
             .into_iter()
             .flatten()
             .min(),
-            Coordinator::Sought => None,
+            Coordinator::Discovering => None,
             Coordinator::Unknown { retry_at } => Some(retry_at),
         };
         [lapse, leave, requests].into_iter().flatten().min()
     }
 
-    /// Takes one input.
+    /// Handles one input at `now` and appends the resulting actions to `out`.
     pub fn step(&mut self, now: MonotonicTime, input: Input, out: &mut Vec<Output>) {
         if self.is_over {
             return;
         }
-        // Before anything else: whatever the input is, it comes too late for what is owned.
-        self.lapse_if_due(now, out);
+        // This comes first: no input can save the partitions of an expired lease.
+        self.expire_lease_if_due(now, out);
         match input {
             Input::Partitions(partitions) => match &mut self.reconciled {
                 Some(reconciled) => reconciled.take_partitions(partitions),
-                None => self.rounds.take_partitions(now, partitions),
+                None => self.rebalance.take_partitions(now, partitions),
             },
             Input::CoordinatorFound => self.coordinator = Coordinator::Known,
             Input::CoordinatorLost => self.lose_coordinator(now),
-            Input::Answered(request, answer) => self.answered(now, request, answer, out),
-            Input::Drained(partition) => self.work.drained(&partition, out),
+            Input::Answered(request, answer) => self.on_response(now, request, answer, out),
+            Input::Drained(partition) => self.partitions.drained(&partition, out),
             Input::Leave => self.leave(now, None),
             Input::Tick => {}
         }
         self.advance(now, out);
     }
 
-    /// Does what is due: everything that this machine does by itself starts here.
+    /// Starts everything that is due. All timer-driven actions begin here.
     fn advance(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
-        self.leave_if_asked(now, out);
+        self.continue_leaving(now, out);
         if self.is_over {
             return;
         }
-        self.give_up_on_silence(now);
+        self.check_coordinator_timeout(now);
         self.find_coordinator_if_due(now, out);
         if self.coordinator != Coordinator::Known {
             return;
@@ -290,10 +293,10 @@ impl Member {
         self.join_if_due(now, out);
         self.commit_if_due(now, out);
         self.heartbeat_if_due(now, out);
-        reconciled::beat_if_due(self, now, out);
+        reconciled::heartbeat_if_due(self, now, out);
     }
 
-    fn answered(
+    fn on_response(
         &mut self,
         now: MonotonicTime,
         request: RequestId,
@@ -301,15 +304,15 @@ impl Member {
         out: &mut Vec<Output>,
     ) {
         match answer {
-            Answer::JoinGroup(answer) => self.join_answered(now, request, answer, out),
-            Answer::SyncGroup(answer) => self.sync_answered(now, request, answer, out),
+            Answer::JoinGroup(answer) => self.on_join_response(now, request, answer, out),
+            Answer::SyncGroup(answer) => self.on_sync_response(now, request, answer, out),
             Answer::Heartbeat { error, joined } => {
-                self.heartbeat_answered(now, request, error, joined, out);
+                self.on_heartbeat_response(now, request, error, joined, out);
             }
-            Answer::Reconcile(answer) => reconciled::answered(self, now, request, answer, out),
-            Answer::LeaveGroup(_) => self.leave_answered(request, out),
-            Answer::OffsetCommit(answers) => self.commit_answered(now, request, answers, out),
-            Answer::OffsetFetch(answer) => self.fetch_answered(now, request, answer, out),
+            Answer::Reconcile(answer) => reconciled::on_response(self, now, request, answer, out),
+            Answer::LeaveGroup(_) => self.on_leave_response(request, out),
+            Answer::OffsetCommit(answers) => self.on_commit_response(now, request, answers, out),
+            Answer::OffsetFetch(answer) => self.on_fetch_response(now, request, answer, out),
         }
     }
 
@@ -320,7 +323,7 @@ impl Member {
         id
     }
 
-    /// Who asks; `None`: it has been in no generation.
+    /// The identity for requests; `None` before the first generation.
     fn membership(&self) -> Option<Membership> {
         Some(Membership {
             member: self.id.clone()?,

@@ -1,23 +1,23 @@
-//! Offsets: where to start, and what is committed when. At most one request of each kind is in
-//! flight. Source: spec/rebalancing.md 6.1, 6.2 step 3.
+//! OffsetFetch and OffsetCommit. At most one request of each kind is in flight. Source:
+//! spec/rebalancing.md 6.1, 6.2 step 3.
 
 use std::collections::BTreeMap;
 
-use super::work::Work;
+use super::owned::OwnedPartitions;
 use super::{Member, Output, Request, RequestId};
 use crate::protocol::group::GroupPartition;
 use crate::types::{ErrorCode, MonotonicTime, Offset};
 
-/// Requests about offsets that are in flight or due.
+/// The offset requests in flight or due.
 #[derive(Debug, Default)]
 pub(super) struct Offsets {
     commit: Option<Commit>,
-    /// When to commit next, if nothing hurries.
+    /// The time of the next periodic commit.
     commit_at: Option<MonotonicTime>,
-    /// The last commit was refused as of another generation: the next one follows the next round.
+    /// The last commit failed because of a rebalance; the next waits for the new assignment.
     refused: bool,
     fetch: Option<RequestId>,
-    /// Neither request before this: one has failed.
+    /// The end of the retry back-off, for both kinds of request.
     retry_at: Option<MonotonicTime>,
 }
 
@@ -29,53 +29,53 @@ struct Commit {
 }
 
 impl Offsets {
-    /// Whether what is being given up cannot be committed before the next round.
+    /// Whether commits are blocked until the next assignment.
     pub(super) fn is_refused(&self) -> bool {
         self.refused
     }
 
-    /// Nothing in flight will be answered.
+    /// Forgets the in-flight requests, which will get no response.
     pub(super) fn coordinator_lost(&mut self) {
         self.commit = None;
         self.fetch = None;
     }
 
-    /// What was refused may be committed, and offsets that were asked for before may be of an earlier
-    /// turn with the partition.
-    pub(super) fn round_over(&mut self, now: MonotonicTime) {
+    /// Unblocks commits. An in-flight OffsetFetch is discarded, because it may date from an earlier
+    /// ownership of the partition.
+    pub(super) fn on_assignment(&mut self, now: MonotonicTime) {
         if std::mem::take(&mut self.refused) {
             self.commit_at = Some(now);
         }
         self.fetch = None;
     }
 
-    /// When committed offsets are to be asked for.
-    pub(super) fn next_fetch(&self, work: &Work) -> Option<MonotonicTime> {
-        let due = self.fetch.is_none() && work.is_fetching();
+    /// When the next OffsetFetch is due.
+    pub(super) fn next_fetch(&self, partitions: &OwnedPartitions) -> Option<MonotonicTime> {
+        let due = self.fetch.is_none() && partitions.is_fetching();
         due.then(|| self.retry_at.unwrap_or(MonotonicTime::ZERO))
     }
 
-    /// When offsets are to be committed.
-    pub(super) fn next_commit(&self, work: &Work) -> Option<MonotonicTime> {
-        if self.commit.is_some() || self.refused || work.is_empty() {
+    /// When the next OffsetCommit is due.
+    pub(super) fn next_commit(&self, partitions: &OwnedPartitions) -> Option<MonotonicTime> {
+        if self.commit.is_some() || self.refused || partitions.is_empty() {
             return None;
         }
-        // The last offset of what is given up holds up a round: it does not wait for its turn.
-        let planned = self.commit_at.filter(|_| !work.waits_for_commit());
+        // The final commit of a revoked partition delays the rebalance, so it is sent at once.
+        let planned = self.commit_at.filter(|_| !partitions.waits_for_commit());
         Some(planned.max(self.retry_at).unwrap_or(MonotonicTime::ZERO))
     }
 }
 
 impl Member {
     pub(super) fn fetch_if_due(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
-        self.work.end_waits();
-        if self.offsets.next_fetch(&self.work).is_some_and(|at| at <= now) {
-            let partitions = self.work.to_fetch();
+        self.partitions.end_waits();
+        if self.offsets.next_fetch(&self.partitions).is_some_and(|at| at <= now) {
+            let partitions = self.partitions.to_fetch();
             self.offsets.fetch = Some(self.send(Request::OffsetFetch(partitions), out));
         }
     }
 
-    pub(super) fn fetch_answered(
+    pub(super) fn on_fetch_response(
         &mut self,
         now: MonotonicTime,
         request: RequestId,
@@ -89,7 +89,7 @@ impl Member {
         match answer {
             Ok(offsets) => {
                 for (partition, committed) in offsets {
-                    self.work.start(partition, committed, out);
+                    self.partitions.start(partition, committed, out);
                 }
             }
             Err(error) => {
@@ -100,11 +100,11 @@ impl Member {
     }
 
     pub(super) fn commit_if_due(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
-        if self.offsets.next_commit(&self.work).is_none_or(|at| now < at) {
+        if self.offsets.next_commit(&self.partitions).is_none_or(|at| now < at) {
             return;
         }
         self.offsets.commit_at = Some(now.plus(self.settings.commit_interval));
-        let offsets = self.work.to_commit();
+        let offsets = self.partitions.to_commit();
         if offsets.is_empty() {
             return;
         }
@@ -113,7 +113,7 @@ impl Member {
         self.offsets.commit = Some(Commit { request, sent: now, offsets });
     }
 
-    pub(super) fn commit_answered(
+    pub(super) fn on_commit_response(
         &mut self,
         now: MonotonicTime,
         request: RequestId,
@@ -127,9 +127,9 @@ impl Member {
         let mut failed = None;
         for (partition, offset) in commit.offsets {
             let error = answers.get(&partition).copied().unwrap_or(ErrorCode::UnknownServerError);
-            self.lease.commit_answered(commit.sent, error);
+            self.lease.on_commit_response(commit.sent, error);
             match error {
-                ErrorCode::None => self.work.committed(&partition, offset, out),
+                ErrorCode::None => self.partitions.committed(&partition, offset, out),
                 error => failed = Some(error),
             }
         }
@@ -137,7 +137,7 @@ impl Member {
             None => self.offsets.retry_at = None,
             Some(ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration) => {
                 self.offsets.refused = true;
-                self.rounds.join_soon(now);
+                self.rebalance.join_soon(now);
             }
             Some(error) => {
                 self.offsets.retry_at = Some(now.plus(self.settings.retry_backoff));

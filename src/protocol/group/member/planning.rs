@@ -1,4 +1,4 @@
-//! What a member does when it leads its group: the assignments of a round, from what all members say.
+//! A member's role as group leader: computing the assignment after JoinGroup.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,16 +9,15 @@ use crate::protocol::group::subscription::{Assignment, Subscription};
 use crate::protocol::group::{GroupPartition, MemberId};
 use crate::types::MonotonicTime;
 
-/// See the file.
 #[derive(Debug)]
 pub(super) struct Planning {
-    /// What is planned with, by offer.
+    /// One assignor per offered protocol.
     leaders: Vec<GroupLeader>,
-    /// This member planned the last round.
+    /// This member led the last rebalance.
     leads: bool,
-    /// Of the subscribed topics, ascending; `None`: not told yet.
+    /// The partitions of the subscribed topics, sorted; `None` before the first metadata.
     partitions: Option<Vec<GroupPartition>>,
-    /// The last plan was made from other partitions.
+    /// The partitions have changed since the last assignment was computed.
     has_changed: bool,
 }
 
@@ -32,17 +31,17 @@ impl Planning {
         }
     }
 
-    /// Whether the partitions are known: whoever joins may have to lead.
+    /// Whether the partitions are known. Any member that joins may become leader and need them.
     pub(super) fn can_begin(&self) -> bool {
         self.partitions.is_some()
     }
 
-    /// The group has a plan of this member's that was made from other partitions.
+    /// Whether this member's assignment for the group is based on outdated partitions.
     pub(super) fn is_outdated(&self) -> bool {
         self.leads && self.has_changed
     }
 
-    /// These are all partitions there are. Gives whether the group needs another plan for it.
+    /// Updates the subscribed partitions. Returns whether this member must trigger a rebalance.
     pub(super) fn take_partitions(&mut self, mut partitions: Vec<GroupPartition>) -> bool {
         partitions.sort_unstable();
         partitions.dedup();
@@ -54,8 +53,8 @@ impl Planning {
         self.leads
     }
 
-    /// What the group leader brings to SyncGroup; others bring nothing. `offer` is the one whose
-    /// protocol the group has chosen.
+    /// The assignments for SyncGroup; empty unless this member is the leader. `offer` is the index
+    /// of the selected protocol.
     pub(super) fn plan(
         &mut self,
         now: MonotonicTime,
@@ -71,11 +70,13 @@ impl Planning {
         if joined.skip_assignment {
             return Ok(Vec::new());
         }
-        // Who cannot be understood gets nothing, and disturbs nobody.
-        let readable =
-            joined.members.iter().filter_map(|(member, told)| Some((member, told.as_ref()?)));
+        // A member with a malformed subscription gets nothing and does not affect the others.
+        let readable = joined
+            .members
+            .iter()
+            .filter_map(|(member, subscription)| Some((member, subscription.as_ref()?)));
         let members: BTreeMap<MemberId, Subscription> =
-            readable.map(|(member, told)| (member.clone(), told.clone())).collect();
+            readable.map(|(member, subscription)| (member.clone(), subscription.clone())).collect();
         check_topics(topics, &members)?;
         self.has_changed = false;
         let round = Round {
@@ -93,13 +94,14 @@ fn check_topics(
     members: &BTreeMap<MemberId, Subscription>,
 ) -> Result<(), Failure> {
     let set: BTreeSet<_> = own.iter().collect();
-    let differs = |told: &Subscription| told.topics.iter().collect::<BTreeSet<_>>() != set;
-    match members.iter().find(|(_, told)| differs(told)) {
+    let differs =
+        |subscription: &Subscription| subscription.topics.iter().collect::<BTreeSet<_>>() != set;
+    match members.iter().find(|(_, subscription)| differs(subscription)) {
         None => Ok(()),
-        Some((member, told)) => Err(Failure::Subscriptions {
+        Some((member, subscription)) => Err(Failure::Subscriptions {
             own: own.to_vec(),
             member: member.clone(),
-            theirs: told.topics.clone(),
+            theirs: subscription.topics.clone(),
         }),
     }
 }

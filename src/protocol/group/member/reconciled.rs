@@ -1,25 +1,25 @@
-//! A member of a group without rounds: each heartbeat says what it processes, each answer what it is to
-//! process. Source: spec/rebalancing.md 8.
+//! A member of a KIP-848 group: heartbeats report the owned partitions, and responses carry the
+//! assignment. Source: spec/rebalancing.md 8.
 
 use super::{Member, Output, Reconcile, Request, RequestId, Settings};
 use crate::protocol::group::reconcile::{self, Heartbeat, Patience, Told};
 use crate::protocol::group::{Generation, GroupPartition, MemberId};
 use crate::types::{ErrorCode, MonotonicTime};
 
-/// What the coordinator is told, and when.
+/// The state of the heartbeat exchange.
 #[derive(Debug)]
 pub(super) struct Reconciled {
     id: MemberId,
-    /// Of the subscribed topics.
+    /// The partitions of the subscribed topics.
     partitions: Vec<GroupPartition>,
-    /// What the coordinator knows to be owned; `None`: it is told everything, and tells everything.
+    /// The owned partitions as last acknowledged; `None` makes the next heartbeat a full one.
     reported: Option<Vec<GroupPartition>>,
     in_flight: Option<Beat>,
-    /// When the next is due if there is nothing to report.
+    /// When the next heartbeat is due if nothing changes.
     next: MonotonicTime,
-    /// None before this: one was refused.
+    /// The end of the retry back-off.
     retry_at: MonotonicTime,
-    /// It has said that it leaves, and says no more.
+    /// The leave heartbeat has been sent; no other follows.
     has_left: bool,
 }
 
@@ -28,14 +28,13 @@ struct Beat {
     request: RequestId,
     sent: MonotonicTime,
     owned: Vec<GroupPartition>,
-    /// Something was being given up.
-    owes: bool,
-    /// Everything was to be asked for since: its answer makes up for nothing.
+    /// A revocation was in progress when it was sent.
+    is_revoking: bool,
+    /// A full heartbeat became necessary after this one was sent, and is still needed.
     is_outdated: bool,
 }
 
 impl Reconciled {
-    /// One that calls itself `id` and has not joined.
     pub(super) fn new(id: MemberId) -> Reconciled {
         Reconciled {
             id,
@@ -48,48 +47,50 @@ impl Reconciled {
         }
     }
 
-    /// The coordinator looks which partitions there are when it is told everything.
+    /// A change forces a full heartbeat, which makes the coordinator look up the partitions.
     pub(super) fn take_partitions(&mut self, partitions: Vec<GroupPartition>) {
         if self.partitions != partitions {
             self.partitions = partitions;
-            self.ask_for_everything();
+            self.require_full_heartbeat();
         }
     }
 
-    /// What is known of the coordinator's view, or of its own, is void, also what a heartbeat says that
-    /// is on its way.
-    pub(super) fn ask_for_everything(&mut self) {
+    /// Makes the next heartbeat a full one, whatever the response to the one in flight.
+    pub(super) fn require_full_heartbeat(&mut self) {
         self.reported = None;
         if let Some(beat) = &mut self.in_flight {
             beat.is_outdated = true;
         }
     }
 
-    /// Another coordinator: nothing in flight will be answered.
-    pub(super) fn begin_anew(&mut self) {
-        self.ask_for_everything();
+    /// Starts over with a new coordinator; the heartbeat in flight will get no response.
+    pub(super) fn reset(&mut self) {
+        self.require_full_heartbeat();
         self.in_flight = None;
         self.next = MonotonicTime::ZERO;
     }
 
-    /// When the heartbeat was sent that is not answered.
+    /// When the in-flight heartbeat was sent.
     pub(super) fn waits_since(&self) -> Option<MonotonicTime> {
         self.in_flight.as_ref().map(|beat| beat.sent)
     }
 
-    /// When the next heartbeat is due. What changes hands waits for those that report it: at once, but
-    /// only when all of it is released.
-    pub(super) fn next_beat(&self, work: &super::work::Work) -> Option<MonotonicTime> {
+    /// When the next heartbeat is due. Other members wait for revoked partitions, so an ownership
+    /// change is reported at once, but only after all revocations are complete.
+    pub(super) fn next_heartbeat(
+        &self,
+        partitions: &super::owned::OwnedPartitions,
+    ) -> Option<MonotonicTime> {
         if self.in_flight.is_some() || self.partitions.is_empty() || self.has_left {
             return None;
         }
-        let is_reported = self.reported.as_ref().is_some_and(|known| work.owned().eq(known));
-        let next = if is_reported || work.is_releasing() { self.next } else { MonotonicTime::ZERO };
+        let is_reported = self.reported.as_ref().is_some_and(|known| partitions.owned().eq(known));
+        let next =
+            if is_reported || partitions.is_releasing() { self.next } else { MonotonicTime::ZERO };
         Some(next.max(self.retry_at))
     }
 
-    /// What a member that leaves says.
-    pub(super) fn goodbye(&mut self, settings: &Settings) -> Request {
+    pub(super) fn leave_request(&mut self, settings: &Settings) -> Request {
         self.has_left = true;
         let heartbeat = self.heartbeat(settings, reconcile::LEAVES, None);
         Request::Reconcile(Reconcile { heartbeat, topics: None })
@@ -110,75 +111,74 @@ impl Reconciled {
     }
 }
 
-/// Sends a heartbeat if it is time.
-pub(super) fn beat_if_due(member: &mut Member, now: MonotonicTime, out: &mut Vec<Output>) {
+pub(super) fn heartbeat_if_due(member: &mut Member, now: MonotonicTime, out: &mut Vec<Output>) {
     let Some(reconciled) = &member.reconciled else { return };
-    if reconciled.next_beat(&member.work).is_none_or(|at| now < at) {
+    if reconciled.next_heartbeat(&member.partitions).is_none_or(|at| now < at) {
         return;
     }
     let (settings, is_full) = (&member.settings, reconciled.reported.is_none());
-    let owned: Vec<GroupPartition> = member.work.owned().cloned().collect();
-    let is_news = reconciled.reported.as_ref() != Some(&owned);
+    let owned: Vec<GroupPartition> = member.partitions.owned().cloned().collect();
+    let has_changed = reconciled.reported.as_ref() != Some(&owned);
     let epoch = member.known.map_or(reconcile::JOINS, |known| known.0);
-    let heartbeat = reconciled.heartbeat(settings, epoch, is_news.then(|| owned.clone()));
+    let heartbeat = reconciled.heartbeat(settings, epoch, has_changed.then(|| owned.clone()));
     let topics = is_full.then(|| settings.topics.clone());
-    // Members that join together do not go on in step.
+    // Keeps members that join together from heartbeating in lockstep.
     let pause = if is_full { settings.heartbeat_phase } else { settings.heartbeat_interval };
     let request = member.send(Request::Reconcile(Reconcile { heartbeat, topics }), out);
-    let owes = member.work.is_releasing();
+    let is_revoking = member.partitions.is_releasing();
     if let Some(reconciled) = &mut member.reconciled {
         reconciled.next = now.plus(pause);
-        reconciled.in_flight = Some(Beat { request, sent: now, owned, owes, is_outdated: false });
+        reconciled.in_flight =
+            Some(Beat { request, sent: now, owned, is_revoking, is_outdated: false });
     }
 }
 
-/// The coordinator has answered.
-pub(super) fn answered(
+pub(super) fn on_response(
     member: &mut Member,
     now: MonotonicTime,
     request: RequestId,
     answer: Result<Told, ErrorCode>,
     out: &mut Vec<Output>,
 ) {
-    member.leave_answered(request, out);
+    member.on_leave_response(request, out);
     let Some(reconciled) = &mut member.reconciled else { return };
     let Some(beat) = reconciled.in_flight.take_if(|beat| beat.request == request) else { return };
     match answer {
-        Ok(told) => {
+        Ok(response) => {
             reconciled.reported = (!beat.is_outdated).then_some(beat.owned);
             member.id = Some(reconciled.id.clone());
-            member.known = Some(Generation(told.epoch));
-            member.lease.reconciled(beat.sent, beat.owes);
+            member.known = Some(Generation(response.epoch));
+            member.lease.reconciled(beat.sent, beat.is_revoking);
             if member.may_apply(now) {
-                apply(member, now, told, out);
+                apply(member, now, response, out);
             } else {
-                member.drop_everything(out);
+                member.abandon_partitions(out);
             }
         }
         Err(error) => {
             reconciled.retry_at = now.plus(member.settings.retry_backoff);
-            reconciled.ask_for_everything();
+            reconciled.require_full_heartbeat();
             member.refused(now, error, out);
         }
     }
 }
 
-fn apply(member: &mut Member, now: MonotonicTime, told: Told, out: &mut Vec<Output>) {
-    let generation = Generation(told.epoch);
-    // Without an assignment in force there is none to which "as before" could refer.
-    if told.assignment.is_none() && member.applied.is_none_or(|applied| applied == generation) {
+fn apply(member: &mut Member, now: MonotonicTime, response: Told, out: &mut Vec<Output>) {
+    let generation = Generation(response.epoch);
+    // "Unchanged" means nothing without an applied assignment.
+    if response.assignment.is_none() && member.applied.is_none_or(|applied| applied == generation) {
         return;
     }
     member.applied = Some(generation);
     out.push(Output::Applied { generation, protocol_violations: 0 });
-    let Some(assigned) = told.assignment else { return };
-    member.offsets.round_over(now);
-    let owned: Vec<GroupPartition> = member.work.owned().cloned().collect();
+    let Some(assigned) = response.assignment else { return };
+    member.offsets.on_assignment(now);
+    let owned: Vec<GroupPartition> = member.partitions.owned().cloned().collect();
     for partition in owned.iter().filter(|mine| !assigned.contains(mine)) {
-        member.work.stop(partition, out);
+        member.partitions.stop(partition, out);
     }
     if member.leaving.is_none() {
         let new = assigned.into_iter().filter(|partition| !owned.contains(partition));
-        member.work.add(new.collect(), false);
+        member.partitions.add(new.collect(), false);
     }
 }

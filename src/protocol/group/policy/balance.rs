@@ -1,11 +1,11 @@
-//! Even shares. Members are numbered in order of their ids, partitions in their order; all of it is
-//! O((partitions + members) log members). Source: spec/rebalancing.md 5.3.
+//! Balanced assignment in O((partitions + members) log members). Members are numbered in order of
+//! their ids, and partitions in sorted order. Source: spec/rebalancing.md 5.3.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 
-/// The placement with loads that differ by one at most for which the fewest partitions change
-/// hands. `kept` says who has each partition now; the result, who is to have it.
+/// The assignment with the fewest moves in which loads differ by at most one. `kept` is each
+/// partition's current owner; the result is its target.
 pub(in crate::protocol::group) fn sticky(
     kept: &[Option<usize>],
     member_count: usize,
@@ -21,12 +21,12 @@ pub(in crate::protocol::group) fn sticky(
         targets.push(stays);
     }
     let share = kept.len() / member_count;
-    let mut places = places_below(&loads, share);
+    let mut places = recipients_below(&loads, share);
     targets.into_iter().map(|target| target.unwrap_or_else(|| places.take())).collect()
 }
 
-/// How many of its partitions each member may keep: the share, and one more for those that have the
-/// most of it.
+/// How many partitions each member may keep: the even share, plus one for the most loaded members
+/// until the remainder is used up.
 fn caps(kept: &[Option<usize>], member_count: usize) -> Vec<usize> {
     let (share, extra) = (kept.len() / member_count, kept.len() % member_count);
     let mut claims = vec![0usize; member_count];
@@ -43,25 +43,25 @@ fn caps(kept: &[Option<usize>], member_count: usize) -> Vec<usize> {
     caps
 }
 
-/// Where the next partition goes that nobody keeps.
-struct Places {
+/// The members that receive the partitions which are not kept.
+struct Recipients {
     share: usize,
     below: BinaryHeap<Reverse<(usize, usize)>>,
-    /// Members at exactly the share once nobody is below it, by descending id.
+    /// Members at the even share once none is below it, by descending id.
     at_share: Vec<usize>,
 }
 
-fn places_below(loads: &[usize], share: usize) -> Places {
+fn recipients_below(loads: &[usize], share: usize) -> Recipients {
     let below = loads.iter().enumerate().filter(|&(_, &load)| load < share);
-    Places {
+    Recipients {
         share,
         below: below.map(|(member, &load)| Reverse((load, member))).collect(),
         at_share: (0..loads.len()).rev().filter(|&member| loads[member] <= share).collect(),
     }
 }
 
-impl Places {
-    /// The least loaded below the share; after them each member at the share, once.
+impl Recipients {
+    /// The least loaded member below the even share; after those, each member at the share once.
     fn take(&mut self) -> usize {
         let Some(Reverse((load, member))) = self.below.pop() else {
             return self.at_share.pop().expect("shares add up to all partitions");
@@ -73,15 +73,14 @@ impl Places {
     }
 }
 
-/// Contiguous blocks in order of member ids; the first members have one more where it does not
-/// come out even.
+/// Contiguous blocks in order of member ids. The first members take the remainder.
 pub(super) fn range(partition_count: usize, member_count: usize) -> impl Iterator<Item = usize> {
     let (share, extra) = (partition_count / member_count, partition_count % member_count);
     (0..member_count)
         .flat_map(move |member| std::iter::repeat_n(member, share + usize::from(member < extra)))
 }
 
-/// How many partitions each member has, and who has the fewest and the most.
+/// The partition count of each member, ordered by load.
 #[derive(Debug)]
 pub(super) struct Loads {
     loads: Vec<usize>,
@@ -89,7 +88,7 @@ pub(super) struct Loads {
 }
 
 impl Loads {
-    /// The loads of `member_count` members, at least one.
+    /// `member_count` must be at least 1.
     pub(super) fn count(holders: &[Option<usize>], member_count: usize) -> Loads {
         let mut loads = vec![0; member_count];
         for &member in holders.iter().flatten() {
@@ -99,35 +98,34 @@ impl Loads {
         Loads { loads, order }
     }
 
-    /// What `member` has.
     pub(super) fn of(&self, member: usize) -> usize {
         self.loads[member]
     }
 
-    /// The member with the fewest; of several the first.
+    /// The least loaded member; the first on a tie.
     pub(super) fn least(&self) -> usize {
         self.order.first().expect("a group has members").1
     }
 
-    /// The member with the most; of several the first.
+    /// The most loaded member; the first on a tie.
     pub(super) fn most(&self) -> usize {
         let &(load, _) = self.order.last().expect("a group has members");
         self.order.range((load, 0)..).next().expect("the last is one of them").1
     }
 
-    /// Whether they differ by one at most.
+    /// Whether loads differ by at most one.
     pub(super) fn are_even(&self) -> bool {
         self.of(self.most()) < self.of(self.least()) + 2
     }
 
-    /// Gives one more to the member with the fewest, and says which that is.
+    /// Adds a partition to the least loaded member and returns that member.
     pub(super) fn place(&mut self) -> usize {
         let member = self.least();
         self.set(member, self.loads[member] + 1);
         member
     }
 
-    /// Counts one less for `from` and one more for `to`.
+    /// Moves one partition's load between members.
     pub(super) fn shift(&mut self, from: usize, to: usize) {
         self.set(from, self.loads[from] - 1);
         self.set(to, self.loads[to] + 1);

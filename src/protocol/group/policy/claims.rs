@@ -1,35 +1,35 @@
-//! Who may go on with which partition, by what members say as they join. Source: spec/rebalancing.md
+//! Resolves the members' claims of partition ownership in JoinGroup. Source: spec/rebalancing.md
 //! 5.1.
 
 use crate::protocol::group::subscription::Subscription;
 use crate::protocol::group::{Generation, GroupPartition};
 use crate::types::PartitionId;
 
-/// What a round's claims to one partition come to. Members are numbered in order of their ids.
+/// The ownership of one partition. Members are numbered in order of their ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Claim {
-    /// No member says that it processes the partition.
+    /// No member claims it.
     Nobody,
-    /// This member goes on. Others may claim it too, as of older generations.
+    /// This member owns it. Any other claims are from older generations.
     Valid(usize),
-    /// Several claim it as of the same generation: nobody keeps it.
+    /// Several members claim it with the same generation, so none keeps it.
     Contested,
 }
 
-/// All claims of a round.
+/// The claims of one rebalance.
 #[derive(Debug)]
 pub(super) struct Claims {
     /// By partition.
     pub(super) outcomes: Vec<Claim>,
     /// By member: the partitions that it claims, each once, ascending.
     pub(super) by_member: Vec<Vec<usize>>,
-    /// By member: claims to partitions that are no more.
+    /// By member: claimed partitions that no longer exist.
     pub(super) gone: Vec<Vec<GroupPartition>>,
 }
 
 impl Claims {
-    /// Weighs the claims of `members`, in order of their ids, to `partitions`, in order.
-    pub(super) fn weigh(partitions: &[GroupPartition], members: &[&Subscription]) -> Claims {
+    /// `members` must be sorted by id and `partitions` ascending.
+    pub(super) fn resolve(partitions: &[GroupPartition], members: &[&Subscription]) -> Claims {
         let mut best = vec![(None, Claim::Nobody); partitions.len()];
         let mut by_member = Vec::with_capacity(members.len());
         let mut gone = Vec::with_capacity(members.len());
@@ -45,7 +45,7 @@ impl Claims {
         Claims { outcomes, by_member, gone }
     }
 
-    /// By partition: who goes on with it.
+    /// The owner of each partition.
     pub(super) fn valid(&self) -> Vec<Option<usize>> {
         let valid = |outcome: &Claim| match outcome {
             Claim::Valid(member) => Some(*member),
@@ -54,13 +54,13 @@ impl Claims {
         self.outcomes.iter().map(valid).collect()
     }
 
-    /// Whether the member says that it processes nothing.
+    /// Whether the member claims no partition.
     pub(super) fn is_idle(&self, member: usize) -> bool {
         self.by_member[member].is_empty() && self.gone[member].is_empty()
     }
 }
 
-/// The positions of `owned` in `partitions`, ascending and once each, and those that are not there.
+/// Splits `owned` into sorted, distinct indexes into `partitions`, and those not in it.
 fn known(
     partitions: &[GroupPartition],
     owned: &[GroupPartition],
@@ -84,8 +84,8 @@ fn known(
     (claimed, gone)
 }
 
-/// Where `partition` stands in `partitions`. A topic's partitions have no gaps between them: it is as
-/// far from the one `found` before as their numbers are apart, or must be searched for.
+/// The index of `partition`. A topic's partitions are contiguous, so it is first guessed from the
+/// previous match `found`; binary search is the fallback.
 fn position(
     partitions: &[GroupPartition],
     partition: &GroupPartition,
@@ -97,7 +97,7 @@ fn position(
     near.or_else(|| partitions.binary_search(partition).ok())
 }
 
-/// The newest generation wins; a newcomer's claim is the oldest there is.
+/// The newest generation wins. A claim without a generation is the oldest.
 fn claim(best: &mut (Option<Generation>, Claim), member: usize, generation: Option<Generation>) {
     match best.1 {
         Claim::Valid(_) | Claim::Contested if generation < best.0 => {}

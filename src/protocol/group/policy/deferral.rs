@@ -1,5 +1,6 @@
-//! Lost partitions wait for the member that had them. Decides what waits, until when, and who gets it
-//! back; not what else moves. Source: spec/rebalancing.md 5.4, "Memory" and steps 1 to 4 and 6.
+//! Delayed reassignment: a departed member's partitions are *lost*, and stay unassigned in case it
+//! returns. Decides which are deferred, until when, and who then gets them. Source:
+//! spec/rebalancing.md 5.4, "Memory" and steps 1 to 4 and 6.
 
 use std::collections::BTreeMap;
 
@@ -8,51 +9,50 @@ use super::{Deferral, ReturnMode, StateLoss};
 use crate::protocol::group::{GroupPartition, MemberId};
 use crate::types::MonotonicTime;
 
-/// Who had a partition that waits.
+/// The previous owner of a deferred partition.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Origin {
-    /// This member.
+enum PreviousOwner {
     Member(MemberId),
-    /// Somebody, before this group leader led.
+    /// It was lost before this member became group leader.
     Unknown,
 }
 
-/// What a group leader remembers of one round, to tell lost partitions from new ones.
+/// What the group leader keeps from one rebalance, to distinguish lost partitions from new ones.
 #[derive(Clone, Debug)]
 pub(super) struct Memory {
-    /// Who has each partition after the round, by partition. Those that wait stay their origin's;
-    /// what was given up for another member is nobody's.
-    holders: Vec<(GroupPartition, Option<Origin>)>,
-    /// Who was in the round, in order.
+    /// Each partition's owner after the rebalance, sorted by partition. A deferred partition keeps
+    /// its previous owner; a revoked one has none.
+    holders: Vec<(GroupPartition, Option<PreviousOwner>)>,
+    /// The members of the rebalance, sorted.
     members: Vec<MemberId>,
-    /// Whose partitions wait, in order of their departure.
-    departed: Vec<Origin>,
-    /// When the wait ends.
+    /// The previous owners of the deferred partitions, in order of departure.
+    departed: Vec<PreviousOwner>,
+    /// The end of the delay.
     deadline: Option<MonotonicTime>,
-    /// Members that owned nothing in some round of the wait.
+    /// Members that owned nothing in some rebalance during the delay.
     candidates: Vec<MemberId>,
-    /// The wait is for the group to form.
+    /// The delay is the initial delay of a new group.
     forming: bool,
 }
 
-/// A round as this file sees it.
-pub(super) struct Situation<'a> {
+/// The inputs of one rebalance.
+pub(super) struct Inputs<'a> {
     pub(super) now: MonotonicTime,
-    /// In order.
+    /// Sorted.
     pub(super) members: &'a [&'a MemberId],
     pub(super) partitions: &'a [GroupPartition],
     pub(super) claims: &'a Claims,
-    /// When the timers run out that members spoke of, as far as the policy listens to them.
+    /// The end of the delay according to the members' subscriptions, if the policy uses that.
     pub(super) hint: Option<MonotonicTime>,
 }
 
-/// What becomes of partitions that nobody owns.
+/// The outcome for unowned partitions.
 pub(super) struct Decision {
-    /// By partition: who validly claims it, or gets it back.
+    /// By partition: its valid claimant, or the member it is returned to.
     pub(super) kept: Vec<Option<usize>>,
-    /// What waits on.
+    /// The partitions that remain deferred.
     waiting: Vec<Bundle>,
-    /// When the wait ends; `None`: nothing waits.
+    /// The end of the delay; `None` if nothing is deferred.
     pub(super) deadline: Option<MonotonicTime>,
     candidates: Vec<MemberId>,
     forming: bool,
@@ -60,24 +60,24 @@ pub(super) struct Decision {
 
 /// The lost partitions of one origin.
 struct Bundle {
-    origin: Origin,
+    origin: PreviousOwner,
     partitions: Vec<usize>,
 }
 
 impl Decision {
-    /// By partition: whether it waits.
-    pub(super) fn postponed(&self) -> Vec<bool> {
-        let mut postponed = vec![false; self.kept.len()];
+    /// By partition: whether it is deferred.
+    pub(super) fn deferred(&self) -> Vec<bool> {
+        let mut deferred = vec![false; self.kept.len()];
         for &partition in self.waiting.iter().flat_map(|bundle| &bundle.partitions) {
-            postponed[partition] = true;
+            deferred[partition] = true;
         }
-        postponed
+        deferred
     }
 
-    /// What to remember once `owners` have been found for the rest.
-    pub(super) fn memory(self, round: &Situation<'_>, owners: &[Option<usize>]) -> Memory {
+    /// The state to keep, given the final `owners`.
+    pub(super) fn memory(self, round: &Inputs<'_>, owners: &[Option<usize>]) -> Memory {
         let member = |owner: &Option<usize>| {
-            owner.map(|member| Origin::Member(round.members[member].clone()))
+            owner.map(|member| PreviousOwner::Member(round.members[member].clone()))
         };
         let holders = owners.iter().map(member);
         let mut holders: Vec<_> = round.partitions.iter().cloned().zip(holders).collect();
@@ -99,11 +99,12 @@ impl Decision {
     }
 }
 
-/// Decides what waits in this round. `last` is the memory of the round that members come from.
-pub(super) fn decide(rule: &Deferral, round: &Situation<'_>, last: Option<&Memory>) -> Decision {
+/// Decides what to defer. `last` is the state kept from the members' previous generation.
+pub(super) fn decide(rule: &Deferral, round: &Inputs<'_>, last: Option<&Memory>) -> Decision {
     let kept = round.claims.valid();
     if let Some(deadline) = forming_until(rule, round, last) {
-        let everything = Bundle { origin: Origin::Unknown, partitions: (0..kept.len()).collect() };
+        let everything =
+            Bundle { origin: PreviousOwner::Unknown, partitions: (0..kept.len()).collect() };
         return Decision {
             kept,
             waiting: vec![everything],
@@ -116,7 +117,7 @@ pub(super) fn decide(rule: &Deferral, round: &Situation<'_>, last: Option<&Memor
         Some(memory) => lost_since(round, memory),
         None => lost_before(rule, round),
     };
-    let nothing_waits = lost.is_empty() || rule.delay_max.is_zero();
+    let defers_nothing = lost.is_empty() || rule.delay_max.is_zero();
     let deadline = last.map_or(round.hint, |memory| memory.deadline);
     let mut decision = Decision {
         kept,
@@ -125,11 +126,11 @@ pub(super) fn decide(rule: &Deferral, round: &Situation<'_>, last: Option<&Memor
         candidates: Vec::new(),
         forming: false,
     };
-    if nothing_waits {
+    if defers_nothing {
         return decision;
     }
     if deadline.is_some_and(|deadline| deadline <= round.now) {
-        hand_out(&mut decision.kept, &lost, &takers(rule, round, last));
+        hand_out(&mut decision.kept, &lost, &recipients(rule, round, last));
         return decision;
     }
     decision.waiting = match rule.return_mode {
@@ -143,14 +144,14 @@ pub(super) fn decide(rule: &Deferral, round: &Situation<'_>, last: Option<&Memor
     decision
 }
 
-/// Until when a group that owns nothing yet waits for more members.
+/// The end of the initial delay, if no member owns anything yet and the delay is still running.
 fn forming_until(
     rule: &Deferral,
-    round: &Situation<'_>,
+    round: &Inputs<'_>,
     last: Option<&Memory>,
 ) -> Option<MonotonicTime> {
-    let nobody_owns = (0..round.members.len()).all(|member| round.claims.is_idle(member));
-    if rule.initial_delay.is_zero() || !nobody_owns {
+    let owns_nothing = (0..round.members.len()).all(|member| round.claims.is_idle(member));
+    if rule.initial_delay.is_zero() || !owns_nothing {
         return None;
     }
     let until = match last {
@@ -160,10 +161,10 @@ fn forming_until(
     (round.now < until).then_some(until)
 }
 
-/// What is unowned because its holder has left the group, by holder: those first that went first.
-/// What else is unowned is new.
-fn lost_since(round: &Situation<'_>, memory: &Memory) -> Vec<Bundle> {
-    let mut by_origin: BTreeMap<&Origin, Vec<usize>> = BTreeMap::new();
+/// The unowned partitions whose owner has left, grouped by owner in order of departure. Other
+/// unowned partitions are new.
+fn lost_since(round: &Inputs<'_>, memory: &Memory) -> Vec<Bundle> {
+    let mut by_origin: BTreeMap<&PreviousOwner, Vec<usize>> = BTreeMap::new();
     for partition in unowned(round) {
         let holder = memory.holder(&round.partitions[partition]);
         if let Some(origin) = holder.filter(|origin| !origin.is_among(round.members)) {
@@ -172,29 +173,31 @@ fn lost_since(round: &Situation<'_>, memory: &Memory) -> Vec<Bundle> {
     }
     let before = memory.departed.iter().filter_map(|origin| by_origin.remove_entry(origin));
     let before: Vec<_> = before.collect();
-    let bundle = |(origin, partitions): (&Origin, _)| Bundle { origin: origin.clone(), partitions };
+    let bundle =
+        |(origin, partitions): (&PreviousOwner, _)| Bundle { origin: origin.clone(), partitions };
     before.into_iter().chain(by_origin).map(bundle).collect()
 }
 
-/// A group leader without memory cannot tell lost from new, nor whose it was.
-fn lost_before(rule: &Deferral, round: &Situation<'_>) -> Vec<Bundle> {
+/// A new group leader knows neither which partitions are lost nor who owned them.
+fn lost_before(rule: &Deferral, round: &Inputs<'_>) -> Vec<Bundle> {
     let anybody_owns = (0..round.members.len()).any(|member| !round.claims.is_idle(member));
     let partitions: Vec<usize> = unowned(round).collect();
     match rule.on_state_loss {
         StateLoss::RestartTimer if anybody_owns && !partitions.is_empty() => {
-            vec![Bundle { origin: Origin::Unknown, partitions }]
+            vec![Bundle { origin: PreviousOwner::Unknown, partitions }]
         }
         StateLoss::RestartTimer | StateLoss::AssignNow => Vec::new(),
     }
 }
 
-fn unowned(round: &Situation<'_>) -> impl Iterator<Item = usize> {
+fn unowned(round: &Inputs<'_>) -> impl Iterator<Item = usize> {
     let outcomes = round.claims.outcomes.iter().enumerate();
     outcomes.filter(|(_, claim)| **claim == Claim::Nobody).map(|(partition, _)| partition)
 }
 
-/// Who shares what is lost once the wait is over; nobody: it counts as new.
-fn takers(rule: &Deferral, round: &Situation<'_>, last: Option<&Memory>) -> Vec<usize> {
+/// The members that share the lost partitions when the delay expires. If there are none, the
+/// partitions are assigned like new ones.
+fn recipients(rule: &Deferral, round: &Inputs<'_>, last: Option<&Memory>) -> Vec<usize> {
     let takes = |&member: &usize| match rule.return_mode {
         ReturnMode::Immediate => round.claims.is_idle(member),
         ReturnMode::AtExpiry => {
@@ -204,15 +207,15 @@ fn takers(rule: &Deferral, round: &Situation<'_>, last: Option<&Memory>) -> Vec<
     (0..round.members.len()).filter(takes).collect()
 }
 
-fn hand_out(kept: &mut [Option<usize>], lost: &[Bundle], takers: &[usize]) {
+fn hand_out(kept: &mut [Option<usize>], lost: &[Bundle], recipients: &[usize]) {
     let partitions = lost.iter().flat_map(|bundle| &bundle.partitions);
-    for (&partition, &taker) in partitions.zip(takers.iter().cycle()) {
-        kept[partition] = Some(taker);
+    for (&partition, &recipient) in partitions.zip(recipients.iter().cycle()) {
+        kept[partition] = Some(recipient);
     }
 }
 
-/// Members that look like one that was away: they own nothing and are new.
-fn returned(round: &Situation<'_>, last: Option<&Memory>) -> Vec<usize> {
+/// Members presumed to be returning: they are new and own nothing.
+fn returned(round: &Inputs<'_>, last: Option<&Memory>) -> Vec<usize> {
     let is_new = |member: usize| {
         last.is_none_or(|memory| memory.members.binary_search(round.members[member]).is_err())
     };
@@ -220,7 +223,7 @@ fn returned(round: &Situation<'_>, last: Option<&Memory>) -> Vec<usize> {
     idle.filter(|&member| is_new(member)).collect()
 }
 
-/// Gives each of `returned` one bundle, the oldest first. Returns those that are left.
+/// Gives each of `returned` one bundle, oldest first, and returns the remaining bundles.
 fn give_back(kept: &mut [Option<usize>], mut lost: Vec<Bundle>, returned: &[usize]) -> Vec<Bundle> {
     let left = lost.split_off(returned.len().min(lost.len()));
     for (bundle, &member) in lost.iter().zip(returned) {
@@ -231,7 +234,7 @@ fn give_back(kept: &mut [Option<usize>], mut lost: Vec<Bundle>, returned: &[usiz
     left
 }
 
-fn candidates(round: &Situation<'_>, last: Option<&Memory>) -> Vec<MemberId> {
+fn candidates(round: &Inputs<'_>, last: Option<&Memory>) -> Vec<MemberId> {
     let before = last.map_or(&[][..], |memory| &memory.candidates);
     let is_candidate =
         |&member: &usize| round.claims.is_idle(member) || before.contains(round.members[member]);
@@ -239,17 +242,17 @@ fn candidates(round: &Situation<'_>, last: Option<&Memory>) -> Vec<MemberId> {
     members.map(|member| round.members[member].clone()).collect()
 }
 
-impl Origin {
+impl PreviousOwner {
     fn is_among(&self, members: &[&MemberId]) -> bool {
         match self {
-            Origin::Member(member) => members.binary_search(&member).is_ok(),
-            Origin::Unknown => false,
+            PreviousOwner::Member(member) => members.binary_search(&member).is_ok(),
+            PreviousOwner::Unknown => false,
         }
     }
 }
 
 impl Memory {
-    fn holder(&self, partition: &GroupPartition) -> Option<&Origin> {
+    fn holder(&self, partition: &GroupPartition) -> Option<&PreviousOwner> {
         let position = self.holders.binary_search_by(|(known, _)| known.cmp(partition)).ok()?;
         self.holders[position].1.as_ref()
     }

@@ -1,41 +1,40 @@
-//! The group leader: from what members say to what they get. Source: spec/rebalancing.md 5.
+//! The group leader: computes assignments from subscriptions. Source: spec/rebalancing.md 5.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::balance::{self, Loads};
 use super::claims::{Claim, Claims};
-use super::deferral::{self, Situation};
+use super::deferral::{self, Inputs};
 use super::moves::{Backoff, Moves, Pause};
 use super::{Assignor, Deferral, Offer, Pace, Policy};
 use crate::protocol::group::subscription::{Assignment, Subscription, whole_milliseconds};
 use crate::protocol::group::{Generation, GroupPartition, MemberId};
 use crate::types::MonotonicTime;
 
-/// What a round is planned from.
+/// The inputs of one rebalance.
 #[derive(Clone, Copy, Debug)]
 pub struct Round<'a> {
-    /// The generation that it makes.
+    /// The new generation.
     pub generation: Generation,
-    /// Who plans it; one of the members.
+    /// The group leader; one of `members`.
     pub leader: &'a MemberId,
-    /// What the members said.
+    /// Each member's subscription.
     pub members: &'a BTreeMap<MemberId, Subscription>,
     /// All partitions of the subscribed topics, ascending.
     pub partitions: &'a [GroupPartition],
 }
 
-/// Plans a group's rounds under one offer. What it remembers counts as long as its member goes on
-/// leading the group.
+/// The assignor for one offered protocol. Its state is valid while its member stays group leader.
 #[derive(Clone, Debug)]
 pub struct GroupLeader {
     offer: Offer,
-    /// Of the last round planned, and of the one that its members came from: which of them was
-    /// carried out last is told by the members of the next.
+    /// The state of the last planned rebalance and of the generation before it. The next
+    /// subscriptions show which of the two took effect.
     memories: Vec<Memory>,
 }
 
-/// What is remembered of one round.
+/// The state kept from one rebalance.
 #[derive(Clone, Debug)]
 struct Memory {
     generation: Generation,
@@ -44,41 +43,41 @@ struct Memory {
     backoff: Backoff,
 }
 
-/// A cooperative round's outcome before it is put into lists.
+/// The target assignment of a cooperative rebalance.
 struct Plan {
-    /// By partition: who is to have it; `None`: it waits.
+    /// By partition: its target member; `None` if deferred.
     targets: Vec<Option<usize>>,
-    /// When the group is to come back by itself.
+    /// The time of the scheduled rebalance.
     timer: Option<MonotonicTime>,
 }
 
 impl GroupLeader {
-    /// A group leader that has seen no round.
+    /// A group leader without previous state.
     pub fn new(offer: Offer) -> GroupLeader {
         GroupLeader { offer, memories: Vec::new() }
     }
 
-    /// The offer by which it plans.
+    /// The protocol and policy that it runs.
     pub fn offer(&self) -> &Offer {
         &self.offer
     }
 
-    /// Another member leads: what is remembered here is history.
+    /// Discards the state because another member has become group leader.
     pub fn forget(&mut self) {
         self.memories.clear();
     }
 
-    /// What each member gets.
+    /// Computes each member's assignment.
     ///
     /// # Panics
-    /// If the round has no members.
+    /// If `round` has no members.
     pub fn plan(
         &mut self,
         now: MonotonicTime,
         round: &Round<'_>,
     ) -> BTreeMap<MemberId, Assignment> {
         let subscriptions: Vec<&Subscription> = round.members.values().collect();
-        let claims = Claims::weigh(round.partitions, &subscriptions);
+        let claims = Claims::resolve(round.partitions, &subscriptions);
         let lists = match self.offer.policy {
             Policy::Eager(assignor) => divide(assignor, round.partitions, &claims),
             Policy::Immediate | Policy::Deferred(_) | Policy::Incremental(..) => {
@@ -100,15 +99,15 @@ impl GroupLeader {
         let (mut moves, mut backoff) =
             last.map_or_else(Default::default, |last| (last.moves, last.backoff));
         let rule = self.offer.policy.deferral();
-        let situation = Situation {
+        let inputs = Inputs {
             now,
             members: &members,
             partitions: round.partitions,
             claims,
-            hint: rule.and_then(|rule| timer_told(rule, now, round)),
+            hint: rule.and_then(|rule| reported_deadline(rule, now, round)),
         };
         let decision = rule.map(|rule| {
-            deferral::decide(rule, &situation, last.and_then(|last| last.deferral.as_ref()))
+            deferral::decide(rule, &inputs, last.and_then(|last| last.deferral.as_ref()))
         });
         let mut plan = match &decision {
             Some(decision) if decision.deadline.is_some() => wait(decision, members.len()),
@@ -116,7 +115,7 @@ impl GroupLeader {
             None => self.balance(now, claims, &claims.valid(), members.len(), &mut moves),
         };
         if let Some(pause_max) = self.offer.backoff
-            && plan.hold_back(now, claims, pause_max, &mut backoff)
+            && plan.apply_backoff(now, claims, pause_max, &mut backoff)
         {
             moves = last.map_or_else(Moves::default, |last| last.moves);
         }
@@ -124,20 +123,21 @@ impl GroupLeader {
         check(&owners, claims);
         self.memories.push(Memory {
             generation: round.generation,
-            deferral: decision.map(|decision| decision.memory(&situation, &owners)),
+            deferral: decision.map(|decision| decision.memory(&inputs, &owners)),
             moves,
             backoff,
         });
         lists(round.partitions, claims, &owners, plan.timer.map(|timer| timer.since(now)))
     }
 
-    /// Keeps the memory of the round that the members come from, and no other.
+    /// Keeps only the state of the newest generation that members report.
     fn recall(&mut self, round: &Round<'_>) {
-        let newest = round.members.values().filter_map(|told| told.generation).max();
+        let newest =
+            round.members.values().filter_map(|subscription| subscription.generation).max();
         self.memories.retain(|memory| Some(memory.generation) == newest);
     }
 
-    /// Targets where nothing waits.
+    /// The targets when nothing is deferred.
     fn balance(
         &self,
         now: MonotonicTime,
@@ -171,30 +171,35 @@ impl Policy {
     }
 }
 
-/// When the timers run out that a group leader without memory goes by: the first of all, or its own.
-fn timer_told(rule: &Deferral, now: MonotonicTime, round: &Round<'_>) -> Option<MonotonicTime> {
+/// The end of the delay for a new group leader: the earliest that any member reports with
+/// `delay_hint`, otherwise its own.
+fn reported_deadline(
+    rule: &Deferral,
+    now: MonotonicTime,
+    round: &Round<'_>,
+) -> Option<MonotonicTime> {
     let remaining = if rule.delay_hint {
-        round.members.values().filter_map(|told| told.remaining_delay).min()
+        round.members.values().filter_map(|subscription| subscription.remaining_delay).min()
     } else {
         round.members[round.leader].remaining_delay
     };
     remaining.map(|remaining| now.plus(remaining))
 }
 
-/// Targets while something waits: nothing is moved, what is new goes to the least loaded.
+/// The targets during a delay: nothing moves, and new partitions go to the least loaded members.
 fn wait(decision: &deferral::Decision, member_count: usize) -> Plan {
     let mut loads = Loads::count(&decision.kept, member_count);
-    let place = |(kept, postponed): (&Option<usize>, bool)| match *kept {
-        None if !postponed => Some(loads.place()),
+    let place = |(kept, deferred): (&Option<usize>, bool)| match *kept {
+        None if !deferred => Some(loads.place()),
         kept => kept,
     };
-    let targets = decision.kept.iter().zip(decision.postponed()).map(place).collect();
+    let targets = decision.kept.iter().zip(decision.deferred()).map(place).collect();
     Plan { targets, timer: decision.deadline }
 }
 
 impl Plan {
-    /// Moves nothing while the back-off runs. Gives whether it does.
-    fn hold_back(
+    /// Cancels all moves during a back-off. Returns whether it did.
+    fn apply_backoff(
         &mut self,
         now: MonotonicTime,
         claims: &Claims,
@@ -205,7 +210,7 @@ impl Plan {
         let moves =
             |(target, valid): (&Option<usize>, &Option<usize>)| valid.is_some() && target != valid;
         if !self.targets.iter().zip(&valid).any(moves) {
-            backoff.rest();
+            backoff.reset();
             return false;
         }
         let Pause::Until(until) = backoff.ask(now, pause_max) else { return false };
@@ -217,8 +222,8 @@ impl Plan {
     }
 }
 
-/// By partition: who has it after this round. Nobody gets what another still has, or what several
-/// believe to have (spec/rebalancing.md 5.2).
+/// Each partition's owner after this rebalance. A partition that another member still owns, or that
+/// is contested, stays unassigned until it is revoked (spec/rebalancing.md 5.2).
 fn owners(targets: &[Option<usize>], claims: &Claims) -> Vec<Option<usize>> {
     let owner = |(target, claim): (&Option<usize>, &Claim)| match claim {
         Claim::Nobody => *target,
@@ -228,7 +233,8 @@ fn owners(targets: &[Option<usize>], claims: &Claims) -> Vec<Option<usize>> {
     targets.iter().zip(&claims.outcomes).map(owner).collect()
 }
 
-/// Nobody gets what another claims, unless its own claim is the valid one.
+/// Asserts that no member gets a partition that another claims, unless its own claim is the valid
+/// one.
 fn check(owners: &[Option<usize>], claims: &Claims) {
     for (member, claimed) in claims.by_member.iter().enumerate() {
         for &partition in claimed {
@@ -241,8 +247,8 @@ fn check(owners: &[Option<usize>], claims: &Claims) {
     }
 }
 
-/// What each member is told. A revocation, whoever's it is, takes the timer's place: the round that
-/// follows it is near.
+/// Builds the assignments. If any member revokes, no rebalance is scheduled, because the revocation
+/// triggers one.
 fn lists(
     partitions: &[GroupPartition],
     claims: &Claims,
@@ -273,7 +279,7 @@ fn lists(
     assignments
 }
 
-/// Everybody's share where nobody owns anything.
+/// The assignments of an eager rebalance.
 fn divide(assignor: Assignor, partitions: &[GroupPartition], claims: &Claims) -> Vec<Assignment> {
     let member_count = claims.by_member.len();
     let targets: Vec<usize> = match assignor {

@@ -1,5 +1,5 @@
-//! The policies by which a group leader plans a round, and what can be set of them. Source:
-//! spec/rebalancing.md 5.4, 5.7.
+//! The assignment policies of a group leader, and their settings. Source: spec/rebalancing.md 5.4,
+//! 5.7.
 
 mod balance;
 mod claims;
@@ -17,80 +17,81 @@ pub(super) use balance::sticky as sticky_balance;
 
 use super::subscription::EmbeddedProtocol;
 
-/// How the group leader turns what members say into what they get.
+/// How the group leader computes assignments from subscriptions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Policy {
-    /// Everybody gives everything up before a round and gets a share in it.
+    /// Members revoke all partitions before each rebalance.
     Eager(Assignor),
-    /// Design I: what is owned by the wrong member moves at once, what nobody owns is handed out at
-    /// once.
+    /// Design I: cooperative; partitions are moved and unowned ones assigned without delay.
     Immediate,
-    /// Design II: what a departed member had waits for its return.
+    /// Design II: a departed member's partitions stay unassigned for a while, in case it returns.
     Deferred(Deferral),
-    /// Design III: losses as `Deferred`; what moves does so a few partitions at a time.
+    /// Design III: as `Deferred`, but only a few partitions move per rebalance.
     Incremental(Deferral, Pace),
 }
 
-/// How an eager group leader divides.
+/// The assignor of an eager policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Assignor {
     /// Contiguous blocks in order of member ids, topic by topic.
     Range,
-    /// Everybody gets back what it had, as far as loads allow.
+    /// Members keep their previous partitions as far as balance allows.
     Sticky,
 }
 
-/// How long lost partitions wait, and for whom.
+/// How the reassignment of a departed member's partitions is delayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deferral {
-    /// Longest time that a lost partition waits for its owner's return. Zero: it does not.
+    /// The longest delay, like Kafka Connect's `scheduled.rebalance.max.delay.ms`. Zero disables
+    /// it.
     pub delay_max: Duration,
-    /// When a returning member gets what waits.
+    /// When a returning member gets the deferred partitions.
     pub return_mode: ReturnMode,
-    /// What a group leader without memory does with what nobody owns.
+    /// What a new group leader does with unowned partitions.
     pub on_state_loss: StateLoss,
-    /// Whether a group leader without memory goes by what is left on the members' timers.
+    /// Whether a new group leader resumes the delay from the time left that members report.
     pub delay_hint: bool,
-    /// How long a group that forms waits for more members before anybody gets anything.
+    /// How long a new group waits for more members before its first assignment.
     pub initial_delay: Duration,
 }
 
-/// When a returning member gets what waits.
+/// When a returning member gets the deferred partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReturnMode {
-    /// In the round in which it joins.
+    /// In the rebalance in which it joins.
     Immediate,
-    /// When the wait is over, as Kafka Connect does.
+    /// When the delay expires, as in Kafka Connect.
     AtExpiry,
 }
 
-/// What a group leader without memory does with what nobody owns.
+/// What a new group leader, which does not know the previous assignment, does with unowned
+/// partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StateLoss {
-    /// It takes it for lost and waits.
+    /// Treats them as lost and starts the delay.
     RestartTimer,
-    /// It hands it out, as Kafka Connect does.
+    /// Assigns them at once, as Kafka Connect does.
     AssignNow,
 }
 
 /// How fast partitions move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
-    /// Most partitions that move in one round; at least 1.
+    /// The maximum number of partitions moved per rebalance; at least 1.
     pub moves_max: usize,
-    /// Time between two rounds that move; zero: the next follows at once.
+    /// The pause between rebalances that move partitions; may be zero.
     pub interval: Duration,
 }
 
-/// A protocol that a member offers, and how it plans when it leads a group that runs it.
+/// A protocol that a member offers, and the policy it runs as leader if the group selects it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Offer {
     /// The protocol.
     pub protocol: EmbeddedProtocol,
-    /// An eager policy with an eager protocol, a cooperative one with a cooperative protocol; timers
-    /// need [`EmbeddedProtocol::Cooperative2`].
+    /// Must be eager if and only if the protocol is. Delays need
+    /// [`EmbeddedProtocol::Cooperative2`].
     pub policy: Policy,
-    /// Revocations right after others wait, each time longer, up to this; `None`: they do not.
-    /// Cooperative policies only.
+    /// The cap of the exponential back-off between consecutive revoking rebalances; `None` disables
+    /// it. Cooperative policies only.
     pub backoff: Option<Duration>,
 }

@@ -1,6 +1,6 @@
-//! Which partitions change hands though their owners are there, and when: a few at a time (Design
-//! III), and with a pause between revocations that follow each other (back-off). Source:
-//! spec/rebalancing.md 5.4 "coop-incremental", 5.5.
+//! Rate limits on moving partitions between live members: a few per rebalance (Design III), and a
+//! back-off between consecutive revocations. Source: spec/rebalancing.md 5.4 "coop-incremental",
+//! 5.5.
 
 use std::time::Duration;
 
@@ -9,21 +9,21 @@ use super::balance::Loads;
 use super::claims::Claim;
 use crate::types::MonotonicTime;
 
-/// First pause of the back-off; each further one is longer by this factor.
+/// The first back-off in milliseconds, and the factor by which it grows.
 const BACKOFF_BASE_MS: u64 = 40;
 
-/// Where an incremental group leader is with its moves.
+/// The progress of incremental moves.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Moves {
-    /// The last round took partitions away: this one hands them out.
+    /// The previous rebalance revoked partitions, and this one assigns them.
     moved: bool,
-    /// No move before this.
+    /// The earliest time of the next move.
     next: Option<MonotonicTime>,
 }
 
 impl Moves {
-    /// Places everything that `kept` leaves open, and then moves what `pace` allows now. `outcomes`
-    /// tells what is owned and cannot be placed anew without being moved.
+    /// Assigns the partitions that `kept` leaves open, then makes the moves that `pace` allows now.
+    /// `outcomes` shows which partitions are owned and would need a revocation.
     pub(super) fn place(
         &mut self,
         now: MonotonicTime,
@@ -46,14 +46,14 @@ impl Moves {
         targets
     }
 
-    /// When this round's members are to come back for the next move.
+    /// When members should rejoin for the next move.
     pub(super) fn deadline(self) -> Option<MonotonicTime> {
         self.next
     }
 }
 
-/// What nobody owns goes to the least loaded; what was handed to a returning member as well, as far
-/// as that member would have two more than another.
+/// Assigns unowned partitions to the least loaded members. Those reserved for a returning member
+/// are redirected too while it has at least two more than another.
 fn place_unowned(outcomes: &[Claim], kept: &[Option<usize>], loads: &mut Loads) -> Vec<usize> {
     let place = |target: &Option<usize>| target.unwrap_or_else(|| loads.place());
     let mut targets: Vec<usize> = kept.iter().map(place).collect();
@@ -71,8 +71,8 @@ fn is_free(claim: &Claim) -> bool {
     !matches!(claim, Claim::Valid(_))
 }
 
-/// The last partition of the most loaded member goes to the least loaded, `moves_max` times or until
-/// loads differ by one at most.
+/// Moves the most loaded member's last partition to the least loaded, up to `moves_max` times or
+/// until loads differ by at most one.
 fn take_from_the_most_loaded(
     moves_max: usize,
     outcomes: &[Claim],
@@ -97,31 +97,31 @@ fn take_from_the_most_loaded(
     }
 }
 
-/// Whether revocations may follow each other.
+/// The back-off between consecutive revoking rebalances.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Backoff {
     revoked: bool,
-    /// Rounds in a row that would have revoked right after another.
+    /// How many consecutive revocations have been delayed.
     count: u32,
     until: Option<MonotonicTime>,
 }
 
-/// What the back-off says to a round that wants to revoke.
+/// Whether a rebalance may revoke.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Pause {
-    /// Revoke.
+    /// It may revoke now.
     Over,
-    /// Revoke nothing before this.
+    /// It must not revoke before this time.
     Until(MonotonicTime),
 }
 
 impl Backoff {
-    /// Takes note of a round that has nothing to revoke.
-    pub(super) fn rest(&mut self) {
+    /// Resets the back-off after a rebalance with nothing to revoke.
+    pub(super) fn reset(&mut self) {
         *self = Backoff::default();
     }
 
-    /// Asks for a round that wants to revoke. No pause is longer than `pause_max`.
+    /// Decides whether this rebalance may revoke. The back-off is capped at `pause_max`.
     pub(super) fn ask(&mut self, now: MonotonicTime, pause_max: Duration) -> Pause {
         if self.until.is_none() && self.revoked && !pause_max.is_zero() {
             self.count += 1;

@@ -1,4 +1,4 @@
-//! What a coordinator stores of a group without rounds, and how its successor goes on from that.
+//! The stored form of a KIP-848 group, from which the next coordinator restores it.
 
 use std::collections::BTreeMap;
 
@@ -6,45 +6,45 @@ use super::{Group, Member, PartitionState, Patience, State, Subscriber};
 use crate::protocol::group::{GroupPartition, MemberId};
 use crate::types::MonotonicTime;
 
-/// A group as it is stored.
+/// A KIP-848 group in the offsets topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredGroup {
     /// See [`Group::epoch`].
     pub epoch: i32,
-    /// In order of their ids.
+    /// Sorted by member id.
     pub members: Vec<StoredMember>,
-    /// In order.
+    /// Sorted by partition.
     pub partitions: Vec<StoredPartition>,
 }
 
-/// A member as it is stored.
+/// A member of a [`StoredGroup`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredMember {
-    /// Who.
+    /// The member id.
     pub member: MemberId,
-    /// Its epoch.
+    /// The member epoch.
     pub epoch: i32,
-    /// The one before.
+    /// The previous member epoch.
     pub previous_epoch: i32,
     /// Its timeouts.
     pub patience: Patience,
 }
 
-/// A partition as it is stored; members by their positions.
+/// A partition of a [`StoredGroup`]. Members are indexes into [`StoredGroup::members`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredPartition {
-    /// Which.
+    /// The partition.
     pub partition: GroupPartition,
-    /// Who is to have it.
+    /// Its member in the target assignment.
     pub target: Option<usize>,
-    /// Who was told that it has it.
+    /// The member it is currently assigned to.
     pub holder: Option<usize>,
-    /// The holder was told to give it up.
+    /// Its revocation is pending.
     pub is_revoked: bool,
 }
 
 impl Group {
-    /// What a successor has to know.
+    /// The state to store for the next coordinator.
     pub fn to_stored(&self) -> StoredGroup {
         let member = |(id, member): (&MemberId, &Member)| StoredMember {
             member: id.clone(),
@@ -67,7 +67,7 @@ impl Group {
         StoredGroup { epoch: self.epoch, members, partitions }
     }
 
-    /// As it was stored. Members' times begin anew.
+    /// Restores a group. Session and rebalance timeouts restart at `now`.
     pub fn loaded(now: MonotonicTime, stored: StoredGroup) -> Group {
         let id = |position: Option<usize>| Some(stored.members.get(position?)?.member.clone());
         let place = |one: &StoredPartition| {
@@ -87,7 +87,7 @@ impl Group {
             let member = Member {
                 epoch: one.epoch,
                 previous_epoch: one.previous_epoch,
-                // What is free and to be had is found with the next heartbeat.
+                // The member's next heartbeat assigns any target partitions that are free.
                 state: if is_revoking { State::Unrevoked(revoked_at) } else { State::Unreleased },
                 patience: one.patience,
                 expires_at: now.plus(one.patience.session_timeout),

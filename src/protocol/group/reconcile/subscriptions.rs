@@ -57,7 +57,7 @@ impl Subscription {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Subscriber {
     subscription: Subscription,
-    /// `None`: whatever [`Group::set_partitions`] gave.
+    /// `None`: the partitions passed to [`Group::set_partitions`].
     topics: Option<BTreeSet<Arc<str>>>,
     /// Its assignment may name a topic id that is gone: the next response repeats it.
     pub(super) is_outdated: bool,

@@ -1,4 +1,4 @@
-//! The conformance vectors with scope reconcile, and what they leave out.
+//! The conformance vectors of scope `reconcile`, and further cases.
 
 use serde_json::{Value, json};
 
@@ -40,7 +40,7 @@ fn run(vector: &Value) -> Result<(), String> {
     if last == vector["final"] { Ok(()) } else { Err(format!("in the end {last}")) }
 }
 
-/// Removes members whose time is over, each at its instant.
+/// Removes expired members, each at its own deadline.
 fn expire(group: &mut Group, now_ms: i64) -> Vec<Value> {
     let mut expired = Vec::new();
     while let Some(due) = group.deadline().filter(|due| *due <= at_ms(now_ms)) {
@@ -123,7 +123,7 @@ fn at_ms(ms: i64) -> MonotonicTime {
 const TIMEOUTS: Patience =
     Patience { session_timeout: Duration::from_secs(1), rebalance_timeout: Duration::from_secs(3) };
 
-/// One without members.
+/// An empty group.
 fn group(partitions: &[GroupPartition]) -> Group {
     let mut group = Group::default();
     group.set_partitions(partitions);
@@ -143,7 +143,7 @@ fn a(epoch: i32, owned: Option<&[i32]>) -> Heartbeat {
 }
 
 #[test]
-fn another_epoch_is_fenced_unless_an_answer_was_lost() {
+fn stale_epoch_is_fenced_unless_a_response_was_lost() {
     let mut group = group(&[1, 2].map(partition));
     let mut beat = |beat: Heartbeat| group.heartbeat(at_ms(0), &beat).map(|told| told.epoch);
     assert_eq!(beat(a(0, Some(&[]))), Ok(1));
@@ -158,7 +158,7 @@ fn another_epoch_is_fenced_unless_an_answer_was_lost() {
 }
 
 #[test]
-fn partitions_that_are_no_more_are_given_up_and_new_ones_shared_out() {
+fn deleted_partitions_are_revoked_and_new_ones_assigned() {
     let mut group = group(&[1, 2].map(partition));
     let beat = |group: &mut Group, beat| {
         let told = group.heartbeat(at_ms(0), &beat).expect("it is a member");
@@ -172,9 +172,9 @@ fn partitions_that_are_no_more_are_given_up_and_new_ones_shared_out() {
     assert_eq!(group.places.len(), 2, "nobody speaks of the first any more");
 }
 
-/// A coordinator that is gone has a successor that tells members the same.
+/// A restored group gives its members the same responses.
 #[test]
-fn a_group_goes_on_from_what_is_stored_of_it() {
+fn restored_group_behaves_like_the_original() {
     let mut group = group(&[1, 2, 3, 4].map(partition));
     let b = |epoch| Heartbeat { member: member("B"), ..a(epoch, None) };
     let told = |group: &mut Group, beat| {

@@ -1,9 +1,9 @@
-//! Who may be proposed for the ISR: the life of the broker that fetches must be the life that
-//! metadata knows, unfenced and not on its way out. Source: spec/kip966.md 1.3, `eligible`.
+//! ISR eligibility: a follower must fetch with its registered broker epoch, and be neither fenced
+//! nor in controlled shutdown. Source: spec/kip966.md 1.3, `eligible`.
 
 use super::*;
 
-/// What metadata says of broker 2, and the epoch its caught-up fetch carries.
+/// Whether broker 2 is proposed, given its registration and the epoch in its caught-up fetch.
 fn proposes_2(registered: Option<i64>, fetching: Option<i64>, fenced: bool, leaving: bool) -> bool {
     let mut machine = Machine::leader(settings(1), &[1, 2], &[1]);
     let peer = Peer {
@@ -36,8 +36,8 @@ fn only_the_registered_life_of_an_active_broker_is_proposed_for_the_isr() {
     assert!(!proposes_2(Some(7), Some(7), false, true), "in controlled shutdown");
 }
 
-/// The follower restarts after its last fetch: what the earlier life held makes no candidate of the
-/// later one, so that a high watermark does not wait for it either.
+/// The follower restarts after its last fetch. That fetch does not make the new incarnation a
+/// candidate, so the high watermark does not wait for it.
 #[test]
 fn a_high_watermark_does_not_wait_for_a_candidate_of_an_earlier_life() {
     for (known_epoch, expected) in [(102, 10), (202, 15)] {
@@ -58,8 +58,8 @@ fn a_high_watermark_does_not_wait_for_a_candidate_of_an_earlier_life() {
     }
 }
 
-/// The follower was killed, is back under a later epoch and fetches before its leader has read what
-/// became of the ISR when it registered: committed with it, a record would have one replica.
+/// The follower restarts and fetches before the leader has read the resulting ISR change. A record
+/// committed on that fetch would have only one ISR replica.
 #[test]
 fn a_life_that_metadata_does_not_know_moves_no_high_watermark() {
     let mut machine = Machine::leader_in_sync(settings(2), &[1, 2], &[1, 2]);

@@ -1,4 +1,4 @@
-//! What a leader makes of metadata and fetches from other epochs, and when its clocks run.
+//! How a leader handles metadata and fetches from other epochs, and how epochs reset lag.
 
 use super::*;
 use crate::protocol::partition::Ignored;
@@ -11,7 +11,7 @@ fn in_epoch(epoch: i32, partition_epoch: i32, isr: &[i32]) -> Input {
     })
 }
 
-/// Between two epochs of its own somebody else may have led, for whom the followers cut their logs.
+/// Another broker may have led in the skipped epoch and made the followers truncate.
 #[test]
 fn after_a_skipped_leader_epoch_nothing_is_known_of_the_followers() {
     for (epoch, high_watermark) in [(6, 15), (7, 10)] {
@@ -86,8 +86,8 @@ fn what_a_replica_outside_the_isr_held_in_the_epoch_before_does_not_make_it_caug
     }
 }
 
-/// A classic follower is caught up as of its last fetch once it holds what there was then, and not
-/// before.
+/// A classic follower counts as caught up at its previous fetch only once it has the leader's end
+/// as of that fetch.
 #[test]
 fn a_classic_follower_that_never_holds_what_there_was_at_its_last_fetch_leaves_the_isr() {
     for (third, leaves) in [(150, true), (200, false)] {
@@ -144,7 +144,8 @@ fn a_fetch_at_the_very_log_start_is_served() {
     assert_eq!((answer.error, answer.until), (ErrorCode::None, Offset(10)));
 }
 
-/// The high watermark of the legacy gate will pass the record: only then is its producer told.
+/// With the legacy gate, the producer gets its error only when the high watermark passes the
+/// record.
 #[test]
 fn the_legacy_gate_fails_nobody_before_the_high_watermark_has_passed() {
     let produce_under_min_isr = ProduceUnderMinIsr::Fail;

@@ -1,4 +1,4 @@
-//! Fetch answers: who sees what, who is parked, what wakes a parked fetch, who is refused.
+//! Fetch responses: visibility, parking, completion and errors.
 
 use super::*;
 
@@ -99,8 +99,8 @@ fn a_forgotten_fetch_is_never_answered() {
     assert_eq!(fetch_answer(&out, parked), None);
 }
 
-/// A fetch that itself moves the high watermark still carries the one from before if it is answered
-/// at once, and the one of the later moment if it was parked (spec/kip966.md 1.7).
+/// A fetch that advances the high watermark carries the old one if it completes at once, and the
+/// new one if it was parked (spec/kip966.md 1.7).
 #[test]
 fn the_high_watermark_in_an_answer_is_from_before_the_fetch_counts() {
     let mut machine = Machine::leader_in_sync(settings(1), &[1, 2], &[1, 2]);
@@ -142,7 +142,7 @@ fn who_is_refused_and_why() {
         (Fetcher::Consumer, -1, None, None, OffsetOutOfRange),
         (follower(2, known), 10, None, Some(LeaderEpoch(9)), OffsetOutOfRange),
         (follower(2, Some(BrokerEpoch(101))), 10, None, None, NotLeaderOrFollower),
-        // The fence of leader epochs comes first, the range before the broker epoch.
+        // The leader epoch is checked first, then the offset range, then the broker epoch.
         (follower(7, None), 99, older, None, FencedLeaderEpoch),
         (follower(2, Some(BrokerEpoch(101))), 11, None, None, OffsetOutOfRange),
     ];
@@ -199,7 +199,7 @@ fn a_removed_replica_is_told_so() {
     assert_eq!(error, Some(ErrorCode::NotLeaderOrFollower));
 }
 
-/// Its fetch may have stood for long, and it joins again by fetching.
+/// Its fetch may have been parked for long, and it can rejoin only by fetching again.
 #[test]
 fn a_follower_that_leaves_the_isr_is_answered() {
     let mut machine = Machine::leader_in_sync(settings(1), &[1, 2, 3], &[1, 2, 3]);

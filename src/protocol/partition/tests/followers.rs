@@ -76,7 +76,7 @@ fn an_empty_response_is_followed_by_the_next_fetch_at_once() {
     assert_eq!(out[0], Output::HighWatermark(Offset(10)));
     let next = next_fetch(&out).expect("at once");
     assert_eq!((out.len(), next.offset, next.not_before), (2, Offset(10), machine.now()));
-    // The same once more is no news.
+    // The same high watermark again produces no output.
     assert_eq!(machine.step(response(10, &[], 10)), [Output::FetchFromLeader(next)]);
 }
 
@@ -205,7 +205,7 @@ fn a_fetch_restarts_in_a_new_epoch_only() {
     let out = machine.step(new_epoch(3, 6));
     let next = next_fetch(&out).expect("a new epoch");
     assert_eq!((next.leader, next.leader_epoch), (BrokerId(3), LeaderEpoch(6)));
-    // The old leader's late error is not the new leader's business.
+    // The old leader's late error does not affect the fetch to the new one.
     assert!(matches!(machine.step(failed(ErrorCode::FencedLeaderEpoch))[..], [Output::Ignored(_)]));
     let stale = Input::Metadata(metadata(2, &[1, 2, 3], &[2]));
     assert_eq!(machine.step(stale), [Output::Ignored(Ignored::MetadataOutdated)]);
@@ -264,7 +264,7 @@ fn while_the_leader_is_asked_for_its_offsets_no_answer_to_a_fetch_counts() {
     machine.step(failed(ErrorCode::OffsetOutOfRange));
     let ignored = [Output::Ignored(Ignored::AnswerOutdated)];
     assert_eq!(machine.step(response(10, &[batch(10, 12, 5)], 10)), ignored);
-    // The question is answered with the same error: no second question, but a fetch, later.
+    // The offsets request fails with the same error: it is not repeated, and a fetch follows later.
     let out = machine.step(failed(ErrorCode::OffsetOutOfRange));
     let next = next_fetch(&out).expect("it tries again");
     assert_eq!((out.len(), next.not_before), (1, at_ms(START_MS + BACKOFF_MS)));

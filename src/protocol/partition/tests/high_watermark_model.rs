@@ -22,7 +22,7 @@ struct State {
     proposed: Option<BTreeSet<i32>>,
 }
 
-/// The rule as one would say it aloud: spec/kip966.md 1.4 with plain sets.
+/// The reference model: spec/kip966.md 1.4 with plain sets.
 fn naive(state: &State) -> Option<i64> {
     let proposed = state.proposed.as_ref().unwrap_or(&state.committed);
     let (counted, mut waited) = match state.wait {

@@ -4,7 +4,7 @@ use super::*;
 use crate::protocol::partition::Ignored;
 use crate::protocol::partition::high_watermark::{HighWatermark, Hold};
 
-/// Under min ISR, a record nobody else holds: the gate alone decides.
+/// Under min ISR, only the gate decides whether a record that the leader alone holds is committed.
 #[test]
 fn hwm_gate_legacy_commits_under_min_isr_and_kip966_does_not() {
     for (hwm_gate, expected) in [(HwmGate::Kip966, 10), (HwmGate::Legacy, 15)] {
@@ -134,7 +134,7 @@ fn what_the_leader_makes_of_each_error() {
         assert_eq!(machine.partition.isr_counters().failed_updates, 1, "{error}");
         let waited_for = if expected == Reverts { ids(&[1]) } else { ids(&[1, 2]) };
         assert_eq!(machine.partition.maximal_isr(), waited_for, "{error}");
-        // News of the partition always ends a pending change.
+        // Newer partition metadata always ends a pending change.
         machine.step(Input::Metadata(PartitionMetadata {
             partition_epoch: PartitionEpoch(2),
             ..metadata(1, &[1, 2], &[1])
@@ -143,7 +143,7 @@ fn what_the_leader_makes_of_each_error() {
     }
 }
 
-/// The record of a change and the reply to its proposal come over two connections.
+/// A change's metadata record and its AlterPartition response arrive on different connections.
 #[test]
 fn a_change_counts_once_whether_metadata_or_the_reply_tells_of_it_first() {
     for metadata_first in [true, false] {
@@ -228,7 +228,7 @@ fn a_new_epoch_of_the_same_leader_restarts_the_lag_clocks_of_the_isr_only() {
     machine.produce(Acks::Leader, 1);
     machine.durable(11);
     machine.fetch(2, 11);
-    // 3 was caught up a moment ago, but the new epoch forgot that.
+    // Follower 3 was caught up a moment ago, but the new epoch reset that.
     assert_eq!(machine.high_watermark(), 11);
 }
 
@@ -294,7 +294,7 @@ fn when_each_gate_lets_the_high_watermark_pass() {
         machine.fetch(2, 15);
         assert!(machine.last_proposal().is_some(), "{hwm_gate:?}");
         let pending = machine.high_watermark();
-        // Whatever the gate, admission asks for the committed ISR.
+        // With any gate, admission uses the committed ISR.
         let (request, out) = machine.produce(Acks::All, 1);
         let refused = Some(Err(ErrorCode::NotEnoughReplicas));
         assert_eq!(produce_answer(&out, request), refused, "{hwm_gate:?}");
@@ -346,7 +346,7 @@ fn a_soft_gate_keeps_lagging_members_that_min_isr_needs() {
     }
 }
 
-/// What an observer is told of a pending change: who, and since when it was to be seen.
+/// A pending change reports its members and when it was detected.
 #[test]
 fn a_pending_change_tells_since_when_it_was_due() {
     let mut machine = Machine::leader(settings(2), &[1, 2, 3], &[1]);
@@ -392,7 +392,7 @@ fn an_isr_that_was_not_proposed_is_no_change_of_this_leaders() {
     }
 }
 
-/// Replies may come late and twice; the pending member keeps counting until its own is in.
+/// Responses may be late or duplicated; the pending member counts until its own arrives.
 #[test]
 fn a_reply_to_another_proposal_leaves_the_pending_one() {
     let mut machine = Machine::leader(settings(1), &[1, 2, 3], &[1]);
@@ -477,8 +477,7 @@ fn a_member_that_is_no_replica_leaves_the_isr() {
     assert_eq!(pending.members, ids(&[3]));
 }
 
-/// A setting that decides whom the high watermark waits for counts at once, whatever becomes of the
-/// metadata that came with it.
+/// A new `isr.wait` takes effect at once, even if the metadata that came with it is ignored.
 #[test]
 fn a_new_isr_wait_counts_at_once() {
     let without = Settings { isr_wait: IsrWait::None, ..settings(2) };

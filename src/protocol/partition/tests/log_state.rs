@@ -1,4 +1,4 @@
-//! The ends of a log and its leader epochs, where they meet.
+//! How a log's offsets and leader epochs are kept consistent.
 
 use super::*;
 use crate::protocol::partition::leader_epochs::truncation;

@@ -152,7 +152,7 @@ impl Machine {
         self.step(Input::Durable(Offset(end)))
     }
 
-    /// A follower's fetch that is content to wait for half a second.
+    /// A follower's fetch with a maximum wait of 500 ms.
     fn fetch(&mut self, id: i32, offset: i64) -> (RequestId, Vec<Output>) {
         let fetcher = Fetcher::Follower {
             id: BrokerId(id),
@@ -224,7 +224,7 @@ impl Machine {
     }
 }
 
-/// What a produce was answered, if it was.
+/// The produce response in `out`, if any.
 fn produce_answer(out: &[Output], wanted: RequestId) -> Option<Result<Offset, ErrorCode>> {
     out.iter().find_map(|output| match output {
         Output::AnswerProduce { request, result } if *request == wanted => Some(*result),
@@ -232,7 +232,7 @@ fn produce_answer(out: &[Output], wanted: RequestId) -> Option<Result<Offset, Er
     })
 }
 
-/// What a fetch was answered, if it was.
+/// The fetch response in `out`, if any.
 fn fetch_answer(out: &[Output], wanted: RequestId) -> Option<FetchAnswer> {
     out.iter().find_map(|output| match output {
         Output::AnswerFetch { request, answer } if *request == wanted => Some(*answer),

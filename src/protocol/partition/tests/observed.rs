@@ -1,4 +1,4 @@
-//! What a replica says of itself, in each role.
+//! A replica's read-only queries in each role.
 
 use super::*;
 

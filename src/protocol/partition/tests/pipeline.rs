@@ -143,8 +143,8 @@ fn a_diverging_acknowledgement_counts_nothing() {
     assert_eq!(machine.high_watermark(), 10);
 }
 
-/// Under load a pipelined follower's durable end never meets the leader's end, and what it lacks at
-/// one fetch is not all durable by the next.
+/// Under load a pipelined follower's durable offset never reaches the leader's end, nor even the
+/// end as of its previous fetch.
 #[test]
 fn a_pipelined_follower_that_keeps_up_stays_in_the_isr() {
     let run = |served: i64| {
@@ -187,8 +187,8 @@ fn after_its_own_sync_a_leader_serves_what_is_durable() {
     assert_eq!(fetch_answer(&out, parked).map(|answer| answer.until), Some(Offset(15)));
 }
 
-/// A follower can only be as far as it was served: that is what it must have reached to be in sync,
-/// although the log itself is always two syncs ahead.
+/// A follower is in sync once it has what it was served, although the log is always two syncs
+/// ahead.
 #[test]
 fn a_follower_served_after_the_sync_is_caught_up_at_the_durable_end() {
     let after = Settings { serve_followers: ServeFollowers::AfterSync, ..settings(1) };
@@ -208,7 +208,7 @@ fn a_follower_served_after_the_sync_is_caught_up_at_the_durable_end() {
 fn a_fetch_that_waits_is_left_alone_until_there_is_something_for_it() {
     let after = Settings { serve_followers: ServeFollowers::AfterSync, ..settings(1) };
     let mut machine = Machine::leader(after, &[1, 2, 3], &[1]);
-    // Nobody whom the high watermark would wait for.
+    // Fence the other follower, so that the high watermark does not wait for it.
     machine.step(Input::Peers(peers(&[2])));
     machine.produce(Acks::Leader, 5);
     let (follower, _) = machine.fetch(2, 12);

@@ -1,4 +1,4 @@
-//! Produce answers: admission, what each `acks` waits for, time-outs, step-down, output order.
+//! Produce responses: admission, what each `acks` waits for, timeouts, step-down and output order.
 
 use super::*;
 
@@ -85,9 +85,8 @@ fn acks_all_waits_for_the_leaders_own_durability() {
     );
 }
 
-/// After the append the ISR shrinks under min ISR. With the gate the high watermark cannot pass the
-/// record: by the KIP the waiter is told at once, as shipped it times out. Without the gate the high
-/// watermark passes it, and the waiter is told then.
+/// The ISR shrinks under min ISR after the append. With the gate, the request fails at once under
+/// the KIP and times out in Kafka. Without it, it fails when the high watermark passes the record.
 #[test]
 fn an_isr_that_shrinks_after_the_append_is_told_by_error_20_or_by_the_timeout() {
     use {HwmGate::*, ProduceUnderMinIsr::*};
@@ -207,7 +206,7 @@ fn the_append_comes_first_then_parked_follower_fetches_then_the_rest() {
     assert_eq!(kinds, ["append at 10", "serve 10 to 15", "answer"]);
 }
 
-/// Before metadata, and as a follower, there is nobody to take a record.
+/// Produce fails before the first metadata and on a follower.
 #[test]
 fn only_a_leader_takes_records() {
     let mut machine = Machine::new(settings(1), LogState::empty());

@@ -1,5 +1,4 @@
-//! Idempotent producers: which batch is next, which is here already, and what each is answered
-//! when.
+//! Idempotent producers: new, duplicate and out-of-order batches, and their responses.
 
 use super::*;
 
@@ -40,7 +39,7 @@ fn what_becomes_of_a_batch() {
     let mut cut = LastBatches::after(Some(EPOCH));
     assert!(cut.truncate(Offset(0)), "older batches are there");
     let cut = KnownProducer::Known(cut);
-    // What the log says, epoch and sequence of the batch, where it is in the end.
+    // Producer state, the batch's epoch and sequence, and its resulting offset.
     let rows = [
         (KnownProducer::New, (0, 0), Ok(10)),
         (KnownProducer::New, (0, 5), Err(OutOfOrderSequenceNumber)),

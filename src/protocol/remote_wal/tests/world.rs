@@ -1,6 +1,6 @@
-//! The conformance vectors with scope world: brokers that store, tell, read and take over. Replicas are
-//! the machines of `protocol::partition`, what a broker knows of objects is its [`Catalogue`]; here are
-//! their logs, the buckets and the topic of events between them.
+//! The conformance vectors of scope `world`: uploads, announcements, reads and failovers. Replicas
+//! are `protocol::partition` state machines with a [`Catalogue`]; this file simulates their logs,
+//! the buckets and the event topic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -36,7 +36,7 @@ fn world_vectors_hold() {
         for (index, step) in vector["steps"].as_array().expect("a list").iter().enumerate() {
             let wrong = |why| format!("step {index}, {}: {why}", step["op"]);
             let mut expected = step["out"].clone();
-            // How many entries a broker keeps is its own affair.
+            // The number of retained entries is an implementation detail.
             expected.as_object_mut().and_then(|out| out.remove("entries"));
             same(&world.act(step), &expected).map_err(wrong)?;
             same(&world.state(), &step["state"]).map_err(wrong)?;
@@ -77,17 +77,17 @@ struct Broker {
     catalogue: Catalogue<String>,
     /// Events read.
     position: usize,
-    /// What the leader said of its epochs, and under which it did.
+    /// The leader's epoch cache as last reported, and its leader epoch then.
     agreed: Option<(LeaderEpoch, Vec<(LeaderEpoch, Offset)>)>,
     puts: usize,
 }
 
-/// Rules that are known to be wrong, to see that it shows.
+/// Deliberately wrong rules, as negative controls.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Flaw {
-    /// A follower reads what it hears of first, and what comes next if that cannot be read.
+    /// A follower reads the first announced object, and the next if that is unreadable.
     SeedOrder,
-    /// Whoever published under an epoch is believed up to where the next one begins.
+    /// An epoch's objects are trusted up to the start of the next epoch.
     Limit,
     /// A new leader cuts its log to the high watermark that it knows.
     TruncateToHighWatermark,
@@ -100,7 +100,7 @@ struct World {
     /// First offset of every leader's log, and the end of the slow tier.
     local_start: Offset,
     tier_end: Offset,
-    /// Who took in a record that the leader does not have.
+    /// The brokers that appended a record which the leader does not have.
     diverged: BTreeSet<String>,
     /// Removed from the ISR by the controller. The high watermark would wait for an unfenced replica
     /// that was caught up within the lag limit.
@@ -226,7 +226,7 @@ impl World {
         self.metadata.leader.expect("somebody leads")
     }
 
-    /// One input, carried out; `fetched` are the records that it speaks of.
+    /// Steps a replica and carries out its outputs; `fetched` are the input's records.
     fn step(&mut self, id: BrokerId, input: Input, fetched: &[Record]) -> Option<FetchAnswer> {
         let peer = |&id: &BrokerId| Peer {
             id,
@@ -286,7 +286,7 @@ impl World {
                 let agreed = Some((self.metadata.leader_epoch, epochs));
                 let high_watermark = from.machine.high_watermark();
                 self.brokers.get_mut(&id).expect("it exists").agreed = agreed;
-                // What an acknowledgement moves the next answer tells.
+                // The next response carries the high watermark that this acknowledgement advanced.
                 if answer.high_watermark == high_watermark {
                     return high_watermark;
                 }
@@ -316,7 +316,7 @@ impl World {
         self.step(id, input, records);
     }
 
-    /// Takes records in behind the own log; gives how many.
+    /// Appends records to the broker's log and returns how many.
     fn take(&mut self, id: BrokerId, records: &[Record]) -> usize {
         let broker = self.brokers.get_mut(&id).expect("it exists");
         let next = broker.next_fetch.take().expect("it follows");
@@ -496,7 +496,7 @@ impl World {
         }
     }
 
-    /// What the leader would tell others now.
+    /// The events that the leader would announce now.
     fn look(&mut self) -> Vec<Notice> {
         let (leader, epoch) = (self.leader(), self.metadata.leader_epoch);
         self.consume(leader, self.events.len());
@@ -513,7 +513,7 @@ impl World {
         zones.iter().for_each(|zone| reach.learn(self.now, zone, known(zone)));
     }
 
-    /// Stores and tells again what the planner says.
+    /// Republishes and announces what the planner selects.
     fn republish(&mut self, followers: &[BrokerId], log_end: Offset) -> Vec<[i64; 2]> {
         let (leader, down) = (self.leader(), self.down.clone());
         self.learn(leader, |zone| if down.contains(zone) { Known::Lost } else { Known::There });
@@ -670,7 +670,7 @@ impl World {
         json!({"copied": copied, "tried": tried, "log_end_offset": self.brokers[&id].end().0})
     }
 
-    /// As [`World::copy`], by a rule that takes another leader's records in.
+    /// As [`World::copy`], with a flawed rule that accepts another leader's records.
     fn copy_believing(
         &mut self,
         id: BrokerId,
@@ -713,7 +713,7 @@ impl World {
         json!({"copied": copied, "tried": tried, "log_end_offset": self.brokers[&id].end().0})
     }
 
-    /// All that are up hear of it, but for whoever led until now.
+    /// Elects `id`. All live brokers but the previous leader learn of it.
     fn elect(&mut self, id: BrokerId, isr: &Value) -> Value {
         let mut truncated = 0;
         if self.flaw == Some(Flaw::TruncateToHighWatermark) {
@@ -762,7 +762,7 @@ impl World {
         let log = |broker: &Broker| {
             let records: Vec<String> = broker.log.iter().enumerate().map(record).collect();
             match &records[..] {
-                // Of a long one the vectors have the ends.
+                // For a long log the vectors give only its ends.
                 [first, .., last] if records.len() >= 100 => {
                     json!({"count": records.len(), "first": first, "last": last})
                 }

@@ -1,5 +1,5 @@
-//! Random histories: brokers fenced, unfenced and restarted, answers late, stale and lost. Whoever is
-//! elected must be the one that the logs seen speak for.
+//! Random histories with fencing, restarts, and late, stale or lost responses. The elected replica
+//! must be the best among the reported logs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,13 +16,13 @@ use crate::types::{BrokerEpoch, BrokerId, UncleanRecovery};
 const SEEDS: u64 = 600;
 const STEPS: usize = 60;
 
-/// Brokers with logs that only a new life may shorten; answers late, stale, lost.
+/// Brokers whose logs shrink only at a restart.
 struct History {
     scene: Scene,
     strategy: UncleanRecovery,
     random: ChaCha8Rng,
     logs: BTreeMap<BrokerId, (Option<i32>, i64)>,
-    /// Lives in which each broker has told its log since the partition lost its leader.
+    /// The broker epoch with which each broker last reported its log since the leader was lost.
     told: BTreeMap<BrokerId, BrokerEpoch>,
     last_known: Vec<BrokerId>,
 }
@@ -117,7 +117,7 @@ impl History {
         }
     }
 
-    /// A new life, which may have lost a part of its log.
+    /// Restarts a broker, which may lose part of its log.
     fn restart(&mut self, broker: BrokerId) {
         let log = self.logs.get_mut(&broker).unwrap();
         log.1 = self.random.random_range(0..=log.1);
@@ -155,7 +155,7 @@ impl History {
         true
     }
 
-    /// Faults end: every broker is unfenced and answers. Then there must be a leader soon.
+    /// Stops the faults and unfences all brokers. A leader must then be elected soon.
     fn heal(&mut self) {
         for _ in 0..4 {
             for broker in 1..=3 {

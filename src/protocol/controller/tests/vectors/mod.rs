@@ -84,7 +84,7 @@ fn ids(value: &Value) -> Vec<BrokerId> {
     super::world::brokers(&list(value).unwrap_or_default())
 }
 
-/// Whether a state is RECOVERING; without a word it is not.
+/// Whether a state is RECOVERING; false by default.
 fn is_recovering(state: &Value) -> bool {
     match state.as_str() {
         Some("RECOVERING") => true,

@@ -1,4 +1,4 @@
-//! What each step of a vector with scope controller asks of the controller.
+//! Turns the steps of `controller` vectors into requests.
 
 use super::given::topic;
 use super::*;
@@ -7,7 +7,7 @@ use crate::protocol::metadata::{ConfigResource, ELR_FEATURE, topic_config};
 use crate::protocol::partition::IsrProposal;
 use crate::types::{BrokerEpoch, LeaderEpoch, PartitionEpoch};
 
-/// Takes one step and says how the controller answered.
+/// Runs one step and returns the controller's error code.
 pub(super) fn take(world: &mut World, step: &Value) -> ErrorCode {
     let knows = |fields: &[&str]| refuse_unknown(step, &[&["type"], fields].concat());
     let broker = || BrokerId(int32(&step["b"]).expect("a broker b"));
@@ -81,7 +81,7 @@ fn first_refused<T>(answers: Vec<(T, Result<(), Refusal>)>) -> Option<ErrorCode>
     answers.into_iter().find_map(|(_, outcome)| outcome.err()).map(|refusal| refusal.error)
 }
 
-/// A broker in controlled shutdown is past asking for it: its session expires.
+/// A broker in controlled shutdown cannot request fencing, so its session is expired instead.
 fn fence(world: &mut World, broker: BrokerId) -> ErrorCode {
     let error = error_of(world.heartbeat(broker, true, false));
     let is_unfenced =
@@ -148,7 +148,7 @@ fn register(world: &mut World, step: &Value) -> ErrorCode {
     error_of(world.register(broker, previous, is_new))
 }
 
-/// The kinds of the wire, by name or number; another one is refused before it is an election.
+/// Election types by name or wire value; an unknown one is rejected before the controller.
 fn elect(world: &mut World, step: &Value) -> ErrorCode {
     refuse_unknown(step, &["type", "kind", "leader"]);
     let kind = &step["kind"];

@@ -1,4 +1,4 @@
-//! The coordinator against its vectors, and what they leave open.
+//! Tests of the coordinator: conformance vectors and further cases.
 
 mod requests;
 mod vectors;

@@ -1,5 +1,4 @@
-//! What the vectors leave open: names that no record can hold, clients that go away, groups that are
-//! deleted.
+//! Cases that the vectors omit: oversized names, closed connections, deleted groups.
 
 mod topics;
 
@@ -43,7 +42,7 @@ impl World {
         self.step(Input::Ask(RequestId(self.requests), group.to_owned(), request))
     }
 
-    /// Asks something that is answered at once, and alone.
+    /// Sends a request whose only output is an immediate response.
     fn answer(&mut self, group: &str, request: Request) -> Answer {
         let mut out = self.ask(group, request);
         match (out.pop(), out.is_empty()) {
@@ -52,7 +51,7 @@ impl World {
         }
     }
 
-    /// Everything that was to be appended is.
+    /// Completes all appends in `out` successfully.
     fn commit(&mut self, out: Vec<Output>) -> Vec<Output> {
         let appends = out.into_iter().filter_map(|output| match output {
             Output::Append(append, _) => Some(append),
@@ -90,7 +89,7 @@ fn heartbeat(member: &str, generation: i32) -> Request {
     Request::Heartbeat { identity, generation: Generation(generation) }
 }
 
-/// A member of a group without rounds, on one partition.
+/// A KIP-848 heartbeat for a topic with one partition.
 fn beat(member: &str, epoch: i32) -> Request {
     let second = Duration::from_secs(1);
     let patience = Patience { session_timeout: second, rebalance_timeout: second };
@@ -133,7 +132,7 @@ fn error_of(answer: &Answer) -> ErrorCode {
 }
 
 #[test]
-fn names_that_no_record_can_hold_are_refused_and_disturb_nobody() {
+fn oversized_names_are_rejected_without_side_effects() {
     let mut world = world();
     world.ask("sound", Request::Join(join("m")));
     let longest = "g".repeat(32_767);
@@ -166,7 +165,7 @@ fn names_that_no_record_can_hold_are_refused_and_disturb_nobody() {
 }
 
 #[test]
-fn a_note_that_is_too_long_keeps_only_its_own_offset_out() {
+fn oversized_offset_metadata_fails_only_its_partition() {
     let mut world = world();
     let refused = world.answer("g", commit(1, &"n".repeat(4_097)));
     assert_eq!(error_of(&refused), ErrorCode::OffsetMetadataTooLarge);
@@ -177,16 +176,17 @@ fn a_note_that_is_too_long_keeps_only_its_own_offset_out() {
         if errors[0].1 == ErrorCode::None));
 }
 
-/// A newcomer cannot send heartbeats while it waits; its connection tells that it is gone.
+/// A new member cannot heartbeat during JoinGroup; only the closed connection shows that it is
+/// gone.
 #[test]
-fn a_newcomer_whose_connection_closes_holds_nobody_up() {
+fn disconnected_new_member_does_not_delay_the_rebalance() {
     let mut world = world();
     world.ask("g", Request::Join(join("first")));
     assert_eq!(world.ask("g", Request::Join(join("gone"))), []);
     let gone = RequestId(world.requests);
     let again =
         Join { identity: MemberIdentity { member: id("first"), instance: None }, ..join("unused") };
-    // Nobody is missing any more but the one that is gone.
+    // All members but the disconnected one have joined.
     world.step(Input::Abandoned(gone));
     let joined = world.answer("g", Request::Join(again));
     let Answer::Join(Ok(joined)) = joined else { panic!("{joined:?}") };
@@ -214,7 +214,7 @@ fn a_deleted_group_is_forgotten_with_its_offsets_once_that_is_committed() {
 }
 
 #[test]
-fn a_member_of_a_group_without_rounds_is_told_what_the_next_coordinator_knows() {
+fn kip848_response_waits_for_its_commit() {
     let mut world = world();
     let lost = world.ask("g", beat("m", 0));
     let [Output::Append(append, _)] = lost[..] else { panic!("{lost:?}") };
@@ -222,7 +222,7 @@ fn a_member_of_a_group_without_rounds_is_told_what_the_next_coordinator_knows() 
     let [Output::Answer(_, refused)] = &refused[..] else { panic!("{refused:?}") };
     assert_eq!(error_of(refused), ErrorCode::CoordinatorNotAvailable);
 
-    // Nothing has changed since, and nothing of it is stored.
+    // The change is still uncommitted, so a repeated heartbeat appends it again.
     let stored = world.ask("g", beat("m", 0));
     let [Output::Append(_, records)] = &stored[..] else { panic!("{stored:?}") };
     let record = records[0].clone();
@@ -239,7 +239,7 @@ fn a_member_of_a_group_without_rounds_is_told_what_the_next_coordinator_knows() 
     assert!(matches!(world.answer("g", beat("m", 1)), Answer::Reconcile(Ok(_))));
 }
 
-/// Rounds and no rounds do not mix.
+/// Classic and KIP-848 members cannot share a group.
 #[test]
 fn a_group_is_of_one_kind_as_long_as_it_has_members() {
     let mut world = world();

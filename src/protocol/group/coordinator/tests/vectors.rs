@@ -1,7 +1,7 @@
-//! The conformance vectors with scope coordinator, against one [`Coordinator`] with one group.
+//! The conformance vectors of scope `coordinator`, run against a [`Coordinator`] with one group.
 //!
-//! A step without a member stands for a client in no group. The vectors' sessions are a second long:
-//! the least that is allowed is set to a tenth of that.
+//! A step without a member is a standalone consumer. The vectors use one-second sessions, so the
+//! minimum session timeout is set to 100 ms.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,10 +25,10 @@ fn coordinator_vectors_hold() {
 
 struct World {
     coordinator: Coordinator,
-    /// Who asked, by request.
+    /// The sender of each request.
     askers: BTreeMap<RequestId, String>,
     out: Vec<Value>,
-    /// As of before the group was unloaded.
+    /// The group's description just before it was unloaded.
     unloaded: Option<Value>,
 }
 
@@ -72,7 +72,7 @@ fn run(vector: &Value) -> Result<(), String> {
 }
 
 impl World {
-    /// One step of a vector, with the timers that are due before it; gives what came out.
+    /// Fires the due timers, runs one step, and returns the outputs.
     fn take(&mut self, step: &Value) -> Value {
         let now = int(&step["t_ms"]).expect("a step has a time").unsigned_abs();
         while let Some(due) = self.coordinator.deadline().filter(|due| due.0 <= now * 1_000_000) {
@@ -209,14 +209,14 @@ impl World {
         }
     }
 
-    /// The group as `final` has it.
+    /// The group in the format of the vector's `final`.
     fn describe(&self) -> Value {
         let Some((_, group)) = self.coordinator.groups().next() else {
             return json!({
                 "state": "Empty", "generation": 0, "leader": null, "members": [], "pending": [],
             });
         };
-        let members = group.members.in_order().into_iter();
+        let members = group.members.in_join_order().into_iter();
         let members: Vec<&str> = members.map(|member| &*member.identity.member.0).collect();
         let leader = group.leader.as_ref().map(|id| &*id.0).filter(|_| group.state != State::Empty);
         json!({
@@ -229,7 +229,7 @@ impl World {
     }
 }
 
-/// An answered request keeps its asker under a mark, so that a second answer shows.
+/// Marks a request as completed, so that a second response is detected.
 fn answer_is_first(askers: &mut BTreeMap<RequestId, String>, request: RequestId) -> bool {
     let asker = askers.get_mut(&request).expect("it was asked");
     let is_first = !asker.starts_with('\0');

@@ -25,8 +25,7 @@ fn planning() -> Planning {
     Planning::new(&[Offer { protocol, policy: Policy::Deferred(deferral), backoff: None }])
 }
 
-/// Has member `a`, alone in its group, plan a round that `leader` leads; gives how long the group is
-/// to wait for whoever had what nobody owns.
+/// Runs a rebalance led by `leader` with the single member `a`; returns the scheduled delay.
 fn wait(planning: &mut Planning, generation: i32, leader: &str, owned: i32) -> Option<Duration> {
     let told = Subscription {
         topics: vec!["t".into()],
@@ -46,10 +45,10 @@ fn wait(planning: &mut Planning, generation: i32, leader: &str, owned: i32) -> O
     plan.first().map(|(_, assignment)| assignment.scheduled_rebalance)
 }
 
-/// To a group leader that remembers the last round a partition that nobody had is new. Any other
-/// cannot know, and waits for its owner.
+/// A leader that remembers the last rebalance knows that an unowned partition is new. A new leader
+/// must assume that it is lost, and delays it.
 #[test]
-fn a_group_leader_forgets_its_rounds_once_another_leads() {
+fn group_leader_drops_its_state_when_another_member_leads() {
     for (another_led, waits) in [(false, Duration::ZERO), (true, DELAY)] {
         let mut planning = planning();
         planning.take_partitions(partitions(1));

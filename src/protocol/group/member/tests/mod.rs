@@ -1,8 +1,7 @@
-//! A member against the conformance vectors of leases and assignments, in a round, and
-//! as a group leader.
+//! Tests of the member: conformance vectors, rebalances, and the group leader's role.
 
 mod leading;
-mod rounds;
+mod rebalance;
 mod vectors;
 
 use super::*;

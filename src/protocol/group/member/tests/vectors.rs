@@ -1,5 +1,5 @@
-//! The vectors of scope `member`: until when a member may process after a row of exchanges, and what
-//! an assignment makes it do.
+//! The vectors of scope `member`: lease expiry after a series of requests, and applying
+//! assignments.
 
 use serde_json::{Value, json};
 
@@ -29,14 +29,13 @@ fn run(vector: &Value) -> Result<(), String> {
     Err(format!("{actual} is not {}", vector["expect"]))
 }
 
-/// Something that happens to the lease.
+/// An event that affects the lease.
 enum Event<'a> {
     Sent,
     Answered(&'a str, bool),
 }
 
-/// Plays the exchanges in order of time. As in the member, a lease that is over stays over for what
-/// the member owned.
+/// Replays the requests in time order. As in the member, a later response does not undo an expiry.
 fn stop_at_ms(given: &Value) -> Option<u64> {
     refuse_unknown(given, &["session_timeout_ms", "rebalance_timeout_ms", "exchanges", "now_ms"]);
     let milliseconds = |value: &Value| int(value).map(|value| value as u64);
@@ -48,10 +47,10 @@ fn stop_at_ms(given: &Value) -> Option<u64> {
     for exchange in exchanges {
         refuse_unknown(exchange, &["sent", "answered", "api", "error", "joined"]);
         events.push((milliseconds(&exchange["sent"]).expect("sent"), exchange, Event::Sent));
-        if let Some(answered) = milliseconds(&exchange["answered"]) {
+        if let Some(on_response) = milliseconds(&exchange["answered"]) {
             let error = exchange["error"].as_str().expect("an error");
             let answer = Event::Answered(error, flag(&exchange["joined"], false));
-            events.push((answered, exchange, answer));
+            events.push((on_response, exchange, answer));
         }
     }
     events.sort_by_key(|&(at, ..)| at);
@@ -64,17 +63,19 @@ fn stop_at_ms(given: &Value) -> Option<u64> {
         let sent = at_ms(milliseconds(&exchange["sent"]).expect("sent"));
         match (exchange["api"].as_str().expect("an api"), event) {
             ("JoinGroup", Event::Sent) => lease.send_join(),
-            ("JoinGroup", Event::Answered("NONE", _)) => lease.join_answered(sent),
+            ("JoinGroup", Event::Answered("NONE", _)) => lease.on_join_response(sent),
             ("SyncGroup", Event::Sent) => lease.send_sync(),
             ("SyncGroup", Event::Answered("NONE", _)) => owns = true,
             ("Heartbeat", Event::Sent) => heartbeats.push(lease.send_heartbeat(sent)),
             ("Heartbeat", Event::Answered("UNKNOWN_MEMBER_ID", _)) => lease.lose(),
             ("Heartbeat", Event::Answered(error, joined)) => {
                 let heartbeat = heartbeats.iter().find(|heartbeat| heartbeat.at == sent);
-                lease.heartbeat_answered(*heartbeat.expect("it was sent"), code(error), joined);
+                lease.on_heartbeat_response(*heartbeat.expect("it was sent"), code(error), joined);
             }
             ("OffsetCommit", Event::Sent) => {}
-            ("OffsetCommit", Event::Answered(error, _)) => lease.commit_answered(sent, code(error)),
+            ("OffsetCommit", Event::Answered(error, _)) => {
+                lease.on_commit_response(sent, code(error))
+            }
             (api, _) => panic!("unknown exchange of {api}: {exchange}"),
         }
         if owns && !lease.holds(at_ms(now)) {
@@ -107,7 +108,7 @@ fn applied(given: &Value) -> Value {
         "stop": names(change.stop.iter()),
         "start": names(change.start.iter()),
         "keep": names(kept),
-        // Whatever the assignment says: the timer was the last one's.
+        // Any assignment cancels the previous one's timer.
         "cancel_timer": given["timer_running"],
         "violations": names(change.violations.iter()),
         "then": match change.then {

@@ -1,5 +1,5 @@
-//! The same vectors as whole histories: members come, go and do what they are told, rounds take no
-//! time, and the figures of the reference model come out.
+//! Replays the vectors as whole histories with instantaneous rebalances, and compares the totals
+//! with the reference model's.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::vectors::Group;
 use super::*;
 use crate::protocol::conformance::{check_scope, int};
 
-/// A member between rounds.
+/// A member's state between rebalances.
 #[derive(Clone, Debug, Default)]
 struct State {
     owned: Vec<GroupPartition>,
@@ -17,7 +17,7 @@ struct State {
     timer_at: Option<i64>,
 }
 
-/// Where a partition is, or was.
+/// A partition's current or last owner.
 #[derive(Clone, Debug)]
 struct LastOwner {
     member: String,
@@ -34,7 +34,7 @@ struct History {
     unowned_ms_max: i64,
 }
 
-/// Members that come and go, and nothing else.
+/// Whether the vector has only joins and leaves.
 fn is_plain(vector: &Value) -> bool {
     let plain = |event: &Value| {
         let known = ["t_ms", "type", "members", "force_leader"];
@@ -78,7 +78,7 @@ fn play(vector: &Value) -> Result<(), String> {
                 history.happen(now, events.next().expect("it was seen"));
             }
         }
-        // An empty group has no round until a member joins.
+        // An empty group does not rebalance until a member joins.
         while history.members.is_empty() {
             let event = events.next().ok_or("a round without members")?;
             now = int(&event["t_ms"]).expect("a time");
@@ -131,7 +131,7 @@ impl History {
         self.places.get_mut(partition).expect("it was owned").unowned_since = Some(now);
     }
 
-    /// What members say is what the vector has them say.
+    /// Checks that the members' subscriptions match the vector's.
     fn compare(&self, now: i64, round: &Value) -> Result<(), String> {
         for (id, member) in &self.members {
             let told = &round["subscriptions"][id];

@@ -1,5 +1,5 @@
-//! Tests of the group leader: the conformance vectors round by round, the same histories as whole
-//! groups with the reference model's figures, and the invariants of plans.
+//! Tests of the group leader: the conformance vectors as single rebalances and as whole histories,
+//! and the invariants of assignments.
 
 mod histories;
 mod plans;

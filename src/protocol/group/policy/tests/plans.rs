@@ -1,4 +1,4 @@
-//! What holds of every plan, whatever members claim, and how large groups come to rest.
+//! Properties of every assignment under arbitrary claims, and convergence of large groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,7 +41,7 @@ fn leader(policy: Policy) -> GroupLeader {
     GroupLeader::new(Offer { protocol: EmbeddedProtocol::Cooperative2, policy, backoff: None })
 }
 
-/// Members that claim anything, also twice, stale, and what is no more.
+/// Members with arbitrary claims, including duplicate, stale and deleted partitions.
 fn members() -> impl Strategy<Value = BTreeMap<MemberId, Subscription>> {
     let generation = prop::option::of(0..3);
     let claims = prop::collection::vec(0..14_usize, 0..6);
@@ -55,7 +55,7 @@ fn members() -> impl Strategy<Value = BTreeMap<MemberId, Subscription>> {
 }
 
 proptest! {
-    /// spec/rebalancing.md 5.2, read off the lists alone.
+    /// spec/rebalancing.md 5.2, checked from the assignments alone.
     #[test]
     fn claims_are_respected(members in members(), policy in prop::sample::select(policies().to_vec())) {
         let partitions = topic(12);
@@ -94,7 +94,7 @@ proptest! {
         }
     }
 
-    /// spec/rebalancing.md 5.3: loads within one, and nobody loses more than it has above its share.
+    /// spec/rebalancing.md 5.3: loads differ by at most one, and a member loses only its excess.
     #[test]
     fn sticky_shares_move_the_minimum(
         kept in prop::collection::vec(prop::option::of(0..7_usize), 0..60),
@@ -120,7 +120,7 @@ proptest! {
     }
 }
 
-/// Rounds until nobody gives anything up, and what was given up on the way.
+/// Rebalances until nothing is revoked, counting rebalances and revocations.
 fn settle(
     leader: &mut GroupLeader,
     partitions: &[GroupPartition],
@@ -145,7 +145,7 @@ fn settle(
 }
 
 #[test]
-fn large_groups_settle_in_two_rounds() {
+fn large_groups_converge_in_two_rebalances() {
     for (member_count, partition_count) in [(100, 1_000), (1_000, 10_000), (1_000, 1_000)] {
         let partitions = topic(partition_count);
         let mut leader = leader(Policy::Immediate);

@@ -1,4 +1,4 @@
-//! The vectors of scope `group`, each round given to the machine of its group leader.
+//! The vectors of scope `group`: each rebalance is run by its leader's assignor.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,17 +41,17 @@ fn run(vector: &Value) -> Result<(), String> {
     Ok(())
 }
 
-/// The machines of whoever leads, one for each protocol that the group may run.
+/// The leader's assignors, one per protocol that the group may select.
 pub(super) struct Group {
     leader: Option<MemberId>,
     cooperative: GroupLeader,
     eager: GroupLeader,
-    /// The cooperative rounds that `leader` has planned.
+    /// The generations of the cooperative rebalances that `leader` has run.
     planned: BTreeSet<Option<Generation>>,
 }
 
 impl Group {
-    /// The group leader remembers generation 0, which made `initial`.
+    /// A group whose leader remembers `initial` as the assignment of generation 0.
     pub(super) fn new(vector: &Value) -> Group {
         let (initial, offer) = (&vector["initial"], offer(&vector["config"]));
         refuse_unknown(initial, &["members", "leader"]);

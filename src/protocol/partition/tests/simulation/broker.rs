@@ -1,4 +1,4 @@
-//! One broker of the simulation: the machine, its records, and what the shell keeps for it.
+//! One simulated broker: its state machine, its records and its pending requests.
 
 use std::collections::VecDeque;
 
@@ -21,17 +21,17 @@ pub(super) struct Broker {
     pub(super) log: Vec<Record>,
     /// Metadata not yet read, in order.
     pub(super) changes: VecDeque<Change>,
-    /// The machine's wish, not sent yet.
+    /// The next fetch, not sent yet.
     pub(super) next_fetch: Option<FollowerFetch>,
     /// Leader a fetch is in flight to; one at a time per leader.
     pub(super) in_flight: Vec<BrokerId>,
-    /// Fetches of others this broker has not answered.
+    /// Other brokers' fetches that await a response.
     pub(super) unanswered: Vec<FetchRequest>,
     /// Batches of the response being handled.
     pub(super) fetched: Vec<Record>,
 }
 
-/// A follower's fetch as its leader's shell remembers it.
+/// A follower's fetch, pending at the leader.
 #[derive(Clone, Copy)]
 pub(super) struct FetchRequest {
     pub(super) request: RequestId,
@@ -75,7 +75,7 @@ impl Broker {
         self.log.len() > durable && self.log.len() - started < batch_length(last.value)
     }
 
-    /// Starts a new life from what the disk holds.
+    /// Restarts from the disk's contents with a new broker epoch.
     pub(super) fn restart(&mut self, life: BrokerEpoch, settings: Settings, random: &mut Random) {
         let end = self.log.len();
         let starts =
@@ -110,7 +110,7 @@ impl Broker {
         self.log.extend_from_slice(&self.fetched[..taken]);
     }
 
-    /// What a fetch answer carries: whole batches, perhaps not all of them.
+    /// The records of a fetch response: whole batches, possibly not all.
     pub(super) fn read(&self, answer: &FetchAnswer, random: &mut Random) -> Vec<Record> {
         let start = usize::try_from(answer.offset.0).unwrap();
         let until = usize::try_from(answer.until.0).unwrap();
@@ -124,7 +124,7 @@ impl Broker {
     }
 }
 
-/// Batches of 1 to 3 records; the value tells which.
+/// The record count of a batch, 1 to 3, derived from its value.
 pub(super) fn batch_length(value: u64) -> usize {
     usize::try_from(value % 3).unwrap() + 1
 }

@@ -49,7 +49,7 @@ impl Controller {
         }
     }
 
-    /// A new life of a broker: fenced until it asks.
+    /// Registers a new incarnation, initially fenced.
     pub(super) fn register(&mut self, id: BrokerId) -> BrokerEpoch {
         self.fence(id);
         self.next_broker_epoch += 1;
@@ -94,7 +94,8 @@ impl Controller {
         }
     }
 
-    /// `None` if the sender's life is over: the whole request fails and is not answered here.
+    /// `None` if the sender's broker epoch is stale: the whole request fails without a response
+    /// here.
     pub(super) fn alter_partition(
         &mut self,
         (sender, life): (BrokerId, BrokerEpoch),

@@ -105,7 +105,7 @@ fn no_acknowledged_record_is_lost_and_the_replicas_heal() {
     assert!(expands > SEEDS && shrinks > SEEDS, "{expands} expands, {shrinks} shrinks");
 }
 
-/// The oracle has teeth: a leader that does not wait for the controller loses records.
+/// Negative control: a leader that does not wait for the controller loses records.
 #[test]
 fn without_waiting_for_the_controller_acknowledged_records_are_lost() {
     let lost = |seed| {

@@ -1,5 +1,5 @@
-//! The simulation's shell: carries out outputs, delivers messages in any order, injects faults.
-//! What must hold is in `oracle`.
+//! Drives the simulation: carries out outputs, delivers messages in any order and injects faults.
+//! The invariants are in `oracle`.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ pub(super) struct Faults {
     pub(super) election_percent: usize,
 }
 
-/// On the wire. `life` is the broker life an answer is for; a later life never sees it.
+/// A message in flight. `life` is the addressee's broker epoch; a later incarnation never gets it.
 pub(super) enum Message {
     Fetch {
         from: BrokerId,
@@ -29,7 +29,7 @@ pub(super) enum Message {
         fetch: FollowerFetch,
         result: Response,
     },
-    /// Beside a fetch in flight: it is never answered.
+    /// Sent while a fetch is in flight; it gets no response.
     Acknowledge {
         from: BrokerId,
         life: BrokerEpoch,
@@ -48,7 +48,7 @@ pub(super) enum Message {
     },
 }
 
-/// What a fetch got: the answer's header and the records, or an error.
+/// A fetch response with its records, or an error.
 pub(super) type Response = Result<(FetchAnswer, Vec<Record>), ErrorCode>;
 
 pub(super) struct World {
@@ -116,7 +116,7 @@ impl World {
         self.counters
     }
 
-    /// Different runs differ in this.
+    /// A summary that distinguishes runs.
     pub(super) fn fingerprint(&self) -> String {
         format!("{} {:?} {:?}", self.now_ms, self.acknowledged, self.committed)
     }
@@ -424,7 +424,7 @@ impl World {
         self.messages.push(Message::Answer { to, life, fetch, result });
     }
 
-    /// A machine's counters end with its life.
+    /// Collects a replica's counters, which a restart resets.
     fn count_isr_changes(&mut self, broker: usize) {
         let IsrCounters { expands, shrinks, failed_updates } =
             self.brokers[broker].partition.isr_counters();

@@ -1,4 +1,4 @@
-//! Vectors with scope leader: the start that `given` describes, and what each step does.
+//! The vectors of scope `leader`: their initial state and their steps.
 
 use std::collections::BTreeMap;
 
@@ -6,17 +6,17 @@ use super::*;
 use crate::protocol::partition::leader::Leader;
 use crate::protocol::partition::replica_progress::FetchEpoch;
 
-/// Produces time out only where a step says so, the first of them then.
+/// Produce deadlines start here, far enough away that they expire only when a step demands it.
 const TIMEOUTS_FROM_MS: u64 = 1_000_000_000_000;
 
-/// A leader under test, and what the steps leave beside it.
+/// A leader under test and the state of the vector's run.
 pub(super) struct Run {
     pub(super) machine: Machine,
-    /// Produces that get an answer.
+    /// The produce requests that expect a response.
     pub(super) requests: BTreeMap<String, RequestId>,
     pub(super) refused_by_shell: BTreeMap<String, ErrorCode>,
     pub(super) last_fetch: Option<RequestId>,
-    /// As metadata last had it; of a leader the ISR may be a newer one.
+    /// The latest metadata; the leader's own ISR may be newer.
     metadata: PartitionMetadata,
     /// Produces that will time out, in that order.
     timeouts: Vec<String>,
@@ -34,7 +34,7 @@ pub(super) fn run_leader(vector: &Value) -> Result<(), String> {
     differences(expect, |key| run.observed(key, &expect[key]))
 }
 
-/// The leader a vector's `given` describes, with the parts no input can bring about set directly.
+/// Builds the leader of `given`, setting directly what no input can produce.
 fn given(vector: &Value) -> Run {
     let given = &vector["given"];
     let shape = ["local", "replicas", "isr", "minISR", "leaderEpoch", "partitionEpoch"];
@@ -98,7 +98,7 @@ fn give_progress(leader: &mut Leader, id: i32, known: &Value) {
     }
 }
 
-/// The epoch a fetch of broker `id` carries: -1 is none, and without a word it is the registered one.
+/// The broker epoch in a fetch from `id`: none for -1, the registered one by default.
 fn carried_epoch(id: i32, value: &Value) -> Option<BrokerEpoch> {
     match int(value) {
         Some(-1) => None,
@@ -107,7 +107,7 @@ fn carried_epoch(id: i32, value: &Value) -> Option<BrokerEpoch> {
     }
 }
 
-/// The brokers as known, but for what `change` says of them.
+/// The current brokers with `change` applied.
 fn changed_peers(machine: &Machine, change: &Value) -> Vec<Peer> {
     let mut brokers = machine.partition.local.peers.clone();
     let (fenced, leaving) = (list(&change["fenced"]), list(&change["shuttingDown"]));
@@ -147,7 +147,7 @@ impl Run {
         }
     }
 
-    /// The lag timer looks if `due` has come, whatever its timetable.
+    /// Forces a lag check at `due`, regardless of its schedule.
     fn tick_with_shrink_check(&mut self, due: MonotonicTime) {
         if let Some(leader) = leader(&mut self.machine) {
             leader.shrink_check_at = due;
@@ -167,7 +167,7 @@ impl Run {
         let record_count = u32::try_from(int(&step["records"]).unwrap()).unwrap();
         let deadline = at_ms(self.times_out_at_ms(&id));
         self.machine.step(Input::Produce { request, acks, record_count, sequence: None, deadline });
-        // Without acks the shell tells nobody.
+        // `acks=0` gets no response.
         if acks != Acks::None {
             self.requests.insert(id, request);
         }
@@ -179,7 +179,7 @@ impl Run {
         TIMEOUTS_FROM_MS + u64::try_from(place.unwrap_or(self.timeouts.len())).unwrap()
     }
 
-    /// The produce named, else all: waiting is over, and nothing else happens meanwhile.
+    /// Times out the named produce, or all of them, without other effects.
     fn time_out(&mut self, step: &Value) {
         refuse_unknown(step, &["type", "atMs", "id"]);
         let id = step["id"].as_str();
@@ -216,7 +216,7 @@ impl Run {
         self.last_fetch = Some(request);
     }
 
-    /// What a reply does not say is as proposed, and as known.
+    /// Fields that the step omits default to the proposal and the current state.
     fn commit(&mut self, step: &Value) {
         refuse_unknown(step, &["type", "atMs", "leader", "leaderEpoch", "partitionEpoch", "isr"]);
         let proposal = self.machine.last_proposal().expect("a proposal was sent").clone();
@@ -257,7 +257,7 @@ impl Run {
         }
     }
 
-    /// The partition as known, but for what the step says. Every change has a partition epoch.
+    /// The current partition with the step's changes. Every change bumps the partition epoch.
     fn changed_partition(&self, step: &Value) -> PartitionMetadata {
         let partition = &self.machine.partition;
         let known = &self.metadata;

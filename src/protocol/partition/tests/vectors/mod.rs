@@ -1,7 +1,7 @@
-//! The conformance vectors with scope leader, divergence or follower.
+//! The conformance vectors of scope `leader`, `divergence` and `follower`.
 //!
-//! The vectors model a page cache, so each append is made durable right after it. `acks` other than
-//! 0, 1 and -1 never reaches the machine: that answer is `Acks::from_wire`'s and the shell's.
+//! The vectors model a page cache, so each append is made durable at once. An invalid `acks` never
+//! reaches the state machine: `Acks::from_wire` rejects it.
 
 mod expectations;
 mod leader;
@@ -44,7 +44,7 @@ fn l13_under_the_kip_proposes_nothing() {
     assert_eq!(run_leader(&vector), Ok(()));
 }
 
-/// The rules a vector asks for. Vectors for both assume the two of shipped Kafka that differ.
+/// The settings for a vector. Vectors for both modes assume Kafka's two differing rules.
 fn settings_of(vector: &Value, min_isr: usize) -> Settings {
     match compat(vector) {
         Some(Compat::Kip) => Settings {

@@ -72,8 +72,8 @@ pub(super) fn run_follower(vector: &Value) -> Result<(), String> {
     })
 }
 
-/// A follower of broker 2. Where the vector answers a request of an older leader epoch, it has sent
-/// one in that epoch before the current one began.
+/// A follower of broker 2. If the vector responds to a fetch of an older leader epoch, it has sent
+/// one in that epoch.
 fn given_follower(vector: &Value) -> Machine {
     let given = &vector["given"];
     refuse_unknown(given, &["epochCache", "leo", "hwm", "logStart", "leaderEpoch"]);
@@ -109,7 +109,7 @@ fn follower_step(
     let answered = Answered {
         offset: int(&step["requestOffset"]).map_or(machine.partition.log_end_offset(), Offset),
         claimed,
-        // As `out_of_range` calls what the leader says of its log.
+        // The field names are those of `out_of_range` steps.
         log_start: Offset(int(&step["leaderStart"]).unwrap_or(0)),
         high_watermark: int(&step["leaderHwm"]).map(Offset),
     };
@@ -156,12 +156,12 @@ fn follower_step(
     }
 }
 
-/// A fetch and what its answer says of the leader's log.
+/// A fetch and the leader's offsets in its response.
 struct Answered {
     offset: Offset,
     claimed: LeaderEpoch,
     log_start: Offset,
-    /// `None`: what the follower knows already.
+    /// `None` keeps the follower's current value.
     high_watermark: Option<Offset>,
 }
 

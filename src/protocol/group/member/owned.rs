@@ -1,5 +1,5 @@
-//! The partitions that a member owns: what is read from where, what is being given up, and which
-//! offsets have to be committed. Source: spec/rebalancing.md 6.2, steps 2 to 5.
+//! A member's owned partitions: their positions, revocations and uncommitted offsets. Source:
+//! spec/rebalancing.md 6.2, steps 2 to 5.
 
 use std::collections::BTreeMap;
 
@@ -7,46 +7,44 @@ use super::Output;
 use crate::protocol::group::GroupPartition;
 use crate::types::Offset;
 
-/// One partition that is owned.
 #[derive(Clone, Copy, Debug)]
 struct Owned {
     stage: Stage,
-    /// Everything before it is processed.
+    /// The next offset to process.
     processed: Option<Offset>,
-    /// As the coordinator confirmed it last.
+    /// The last commit that the coordinator acknowledged.
     committed: Option<Offset>,
 }
 
 /// ```text
-/// Waiting -> Fetching: what had to be released first is
+/// Waiting -> Fetching: all revocations are complete
 /// Fetching -> Running: its committed offset is known
-/// Running -> Draining: it is to be given up
-/// Draining -> Drained: the shell says so
-/// Drained -> Running: the group leaves it here after all
-/// any -> gone: released, or dropped
+/// Running -> Draining: it is revoked
+/// Draining -> Drained: the caller has finished its records
+/// Drained -> Running: it is assigned to this member again
+/// any -> removed: released or abandoned
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// Starts once everything that is being given up is released.
+    /// Starts once all revoked partitions are released.
     Waiting,
-    /// Where to start is not known yet.
+    /// Waiting for its committed offset.
     Fetching,
-    /// The shell processes it.
+    /// The caller is processing it.
     Running,
-    /// The shell processes what it has taken, and takes no more.
+    /// The caller finishes the records it has taken, and takes no more.
     Draining,
-    /// Nothing is processed any more; the last offset may have to be committed.
+    /// Processing has stopped; the last offset may still need a commit.
     Drained,
 }
 
-/// See the file.
-/// Invariant: `processed` and `committed` never go back while a partition is owned.
+/// Invariant: `processed` and `committed` never decrease while a partition is owned.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Work {
+pub(super) struct OwnedPartitions {
     partitions: BTreeMap<GroupPartition, Owned>,
 }
 
-impl Work {
+impl OwnedPartitions {
     pub(super) fn is_empty(&self) -> bool {
         self.partitions.is_empty()
     }
@@ -55,29 +53,29 @@ impl Work {
         self.partitions.keys()
     }
 
-    /// Whether something is being given up.
+    /// Whether a revocation is in progress.
     pub(super) fn is_releasing(&self) -> bool {
         self.partitions.values().any(|owned| owned.stage.is_ending())
     }
 
-    /// Whether the shell is still busy with something that is being given up.
+    /// Whether the caller is still processing a revoked partition.
     pub(super) fn is_draining(&self) -> bool {
         self.partitions.values().any(|owned| owned.stage == Stage::Draining)
     }
 
-    /// Whether something is only held by its last offset, which is not committed.
+    /// Whether a revoked partition waits only for its final commit.
     pub(super) fn waits_for_commit(&self) -> bool {
         self.partitions.values().any(|owned| owned.stage == Stage::Drained)
     }
 
-    /// Takes partitions over. Those that wait begin once nothing is being given up.
+    /// Adds newly assigned partitions. With `wait`, they start after all revocations.
     pub(super) fn add(&mut self, partitions: Vec<GroupPartition>, wait: bool) {
         let stage = if wait { Stage::Waiting } else { Stage::Fetching };
         let owned = Owned { stage, processed: None, committed: None };
         self.partitions.extend(partitions.into_iter().map(|partition| (partition, owned)));
     }
 
-    /// Lets those begin that waited for releases, once there are none.
+    /// Starts the waiting partitions if no revocation is in progress.
     pub(super) fn end_waits(&mut self) {
         if self.is_releasing() {
             return;
@@ -87,7 +85,7 @@ impl Work {
         }
     }
 
-    /// Goes on with those of `assigned` that were being given up and could not be committed.
+    /// Restarts those of `assigned` that were drained but whose final commit failed.
     pub(super) fn resume(&mut self, assigned: &[GroupPartition], out: &mut Vec<Output>) {
         for partition in assigned {
             let Some(owned) = self.partitions.get_mut(partition) else { continue };
@@ -102,13 +100,13 @@ impl Work {
         self.partitions.values().any(|owned| owned.stage == Stage::Fetching)
     }
 
-    /// Partitions whose committed offset has to be asked for.
+    /// The partitions that need an OffsetFetch.
     pub(super) fn to_fetch(&self) -> Vec<GroupPartition> {
         let fetching = self.partitions.iter().filter(|(_, owned)| owned.stage == Stage::Fetching);
         fetching.map(|(partition, _)| partition.clone()).collect()
     }
 
-    /// A committed offset is known: the partition runs from there.
+    /// Starts a partition at its committed offset.
     pub(super) fn start(
         &mut self,
         partition: GroupPartition,
@@ -128,7 +126,7 @@ impl Work {
         }
     }
 
-    /// Begins to give a partition up.
+    /// Starts revoking a partition.
     pub(super) fn stop(&mut self, partition: &GroupPartition, out: &mut Vec<Output>) {
         let Some(owned) = self.partitions.get_mut(partition) else { return };
         match owned.stage {
@@ -141,7 +139,7 @@ impl Work {
         }
     }
 
-    /// Begins to give everything up.
+    /// Starts revoking all partitions.
     pub(super) fn stop_all(&mut self, out: &mut Vec<Output>) {
         let all: Vec<GroupPartition> = self.partitions.keys().cloned().collect();
         for partition in all {
@@ -157,7 +155,7 @@ impl Work {
         }
     }
 
-    /// Offsets that the coordinator has not confirmed.
+    /// The processed offsets that are not committed yet.
     pub(super) fn to_commit(&self) -> Vec<(GroupPartition, Offset)> {
         let dirty = |(partition, owned): (&GroupPartition, &Owned)| {
             let offset = owned.processed.filter(|_| owned.is_dirty())?;
@@ -177,7 +175,7 @@ impl Work {
         self.release_if_committed(partition, out);
     }
 
-    /// Drops everything, uncommitted.
+    /// Drops all partitions without committing.
     pub(super) fn abandon(&mut self, out: &mut Vec<Output>) {
         if !self.partitions.is_empty() {
             self.partitions.clear();
@@ -199,8 +197,8 @@ impl Work {
 }
 
 impl Owned {
-    /// A late answer to an earlier owner's commit may be ahead of what is processed again: committed
-    /// offsets do not go back for that.
+    /// A late response to a commit from an earlier ownership can put `committed` ahead of
+    /// `processed`. Committing then would move the offset backwards.
     fn is_dirty(&self) -> bool {
         self.processed > self.committed
     }

@@ -1,11 +1,11 @@
-//! A member's rounds: JoinGroup, for the group leader the plan, SyncGroup, and the assignment that
-//! comes of it. Source: spec/rebalancing.md 6.2.
+//! A member's side of a classic rebalance: JoinGroup, the leader's assignment, SyncGroup, and
+//! applying the result. Source: spec/rebalancing.md 6.2.
 //!
 //! ```text
-//! Idle -> Joining: the member wants to join, and has given up what it must before
-//! Joining -> Syncing: the barrier is over
-//! Syncing -> Unconfirmed: the answer came under a lapsed lease
-//! Syncing, Unconfirmed -> Idle: the assignment is in force, or the round came to nothing
+//! Idle -> Joining: a join is due and the required revocations are done
+//! Joining -> Syncing: the JoinGroup response arrived
+//! Syncing -> Unconfirmed: the SyncGroup response arrived after the lease expired
+//! Syncing, Unconfirmed -> Idle: the assignment is applied, or the rebalance failed
 //! ```
 
 use std::collections::BTreeSet;
@@ -23,48 +23,48 @@ use crate::protocol::group::subscription::{
 use crate::protocol::group::{Generation, GroupPartition};
 use crate::types::{ErrorCode, MonotonicTime};
 
-/// Where a member is with its rounds.
+/// A member's rebalance state.
 #[derive(Debug)]
-pub(super) struct Rounds {
+pub(super) struct Rebalance {
     phase: Phase,
-    /// When to join again; `None`: not by itself.
+    /// When to rejoin; `None` if there is no reason to.
     join_at: Option<MonotonicTime>,
-    /// When the group leader wants everybody back. Stays, as a hint for its successor, until the next
-    /// assignment is in force.
+    /// The rebalance that the group leader scheduled. Kept until the next assignment is applied, as
+    /// a hint for a new leader.
     timer: Option<MonotonicTime>,
     planning: Planning,
-    /// What an eager member had before it joined.
-    given_up: Vec<GroupPartition>,
-    /// Assignments that came into force, to tell what was sent before the last.
+    /// The partitions that an eager member revoked before joining.
+    previously_owned: Vec<GroupPartition>,
+    /// The number of applied assignments, to recognise heartbeats sent before the latest.
     applied_count: u64,
-    /// Others are giving something up: the next round is near.
-    followed_soon: bool,
+    /// Other members are revoking, so a follow-up rebalance is expected.
+    expects_followup: bool,
 }
 
 #[derive(Debug)]
 enum Phase {
     Idle,
     Joining { request: RequestId, sent: MonotonicTime },
-    Syncing { request: RequestId, sent: MonotonicTime, round: RoundFacts },
-    Unconfirmed { since: MonotonicTime, round: RoundFacts, assignment: Assignment },
+    Syncing { request: RequestId, sent: MonotonicTime, round: JoinedGeneration },
+    Unconfirmed { since: MonotonicTime, round: JoinedGeneration, assignment: Assignment },
 }
 
 #[derive(Clone, Copy, Debug)]
-struct RoundFacts {
+struct JoinedGeneration {
     generation: Generation,
     protocol: EmbeddedProtocol,
 }
 
-impl Rounds {
-    pub(super) fn new(offers: &[Offer]) -> Rounds {
-        Rounds {
+impl Rebalance {
+    pub(super) fn new(offers: &[Offer]) -> Rebalance {
+        Rebalance {
             phase: Phase::Idle,
             join_at: Some(MonotonicTime::ZERO),
             timer: None,
             planning: Planning::new(offers),
-            given_up: Vec::new(),
+            previously_owned: Vec::new(),
             applied_count: 0,
-            followed_soon: false,
+            expects_followup: false,
         }
     }
 
@@ -76,11 +76,11 @@ impl Rounds {
         self.applied_count
     }
 
-    pub(super) fn followed_soon(&self) -> bool {
-        self.followed_soon
+    pub(super) fn expects_followup(&self) -> bool {
+        self.expects_followup
     }
 
-    /// The JoinGroup that is outstanding, and since when.
+    /// When the in-flight JoinGroup was sent.
     pub(super) fn joining_since(&self) -> Option<MonotonicTime> {
         match self.phase {
             Phase::Joining { sent, .. } => Some(sent),
@@ -88,41 +88,41 @@ impl Rounds {
         }
     }
 
-    /// Everything told by the group is void.
+    /// Discards the state of the previous assignment.
     pub(super) fn forget(&mut self) {
         self.timer = None;
-        self.given_up.clear();
-        self.followed_soon = false;
+        self.previously_owned.clear();
+        self.expects_followup = false;
     }
 
     fn join_at(&mut self, at: MonotonicTime) {
         self.join_at = Some(self.join_at.map_or(at, |planned| planned.min(at)));
     }
 
-    /// Joins again, unless a round is under way: what comes of that is newer than the reason.
+    /// Schedules a rejoin, unless a rebalance is under way, whose result supersedes the reason.
     pub(super) fn join_soon(&mut self, at: MonotonicTime) {
         if self.is_idle() {
             self.join_at(at);
         }
     }
 
-    /// These are all partitions there are: a group leader plans anew if they have changed.
+    /// Updates the subscribed partitions. A group leader rejoins if they changed.
     pub(super) fn take_partitions(&mut self, now: MonotonicTime, partitions: Vec<GroupPartition>) {
         if self.planning.take_partitions(partitions) {
             self.join_soon(now);
         }
     }
 
-    /// The round came to nothing. What is owned, the timer and the old generation stay.
+    /// Aborts the rebalance. The owned partitions, the timer and the old generation are kept.
     fn fail(&mut self, lease: &mut Lease, join_at: MonotonicTime) {
-        lease.round_failed();
+        lease.rebalance_failed();
         self.phase = Phase::Idle;
         self.join_at(join_at);
     }
 
-    /// The member is out of the group, and out of what it was about to be assigned: no heartbeat can
-    /// confirm that any more. A JoinGroup that is outstanding has an answer of its own.
-    pub(super) fn end_by_expulsion(&mut self, lease: &mut Lease, now: MonotonicTime) {
+    /// Aborts the rebalance after the member was removed, since no heartbeat can confirm its
+    /// assignment now. An in-flight JoinGroup is left to its own response.
+    pub(super) fn abort_after_removal(&mut self, lease: &mut Lease, now: MonotonicTime) {
         match self.phase {
             Phase::Joining { .. } => {}
             Phase::Idle | Phase::Syncing { .. } | Phase::Unconfirmed { .. } => {
@@ -131,9 +131,9 @@ impl Rounds {
         }
     }
 
-    /// The coordinator is gone: what it was asked it will not answer. Nor can its successor confirm an
-    /// assignment whose lease has lapsed: while it reads its log it answers every heartbeat without an
-    /// error, those of generations that are over too.
+    /// Aborts the rebalance, since in-flight requests will get no response. The next coordinator
+    /// cannot confirm an assignment either: while loading, it accepts every heartbeat, even of an
+    /// old generation.
     pub(super) fn coordinator_lost(&mut self, lease: &mut Lease, now: MonotonicTime) {
         if !self.is_idle() {
             self.fail(lease, now);
@@ -144,14 +144,14 @@ impl Rounds {
 impl Member {
     pub(super) fn next_join(&self) -> Option<MonotonicTime> {
         let waits = if self.offsets.is_refused() {
-            self.work.is_draining()
+            self.partitions.is_draining()
         } else {
-            self.work.is_releasing()
+            self.partitions.is_releasing()
         };
-        let has_rounds = self.reconciled.is_none();
+        let is_classic = self.reconciled.is_none();
         let ready =
-            has_rounds && self.rounds.is_idle() && self.rounds.planning.can_begin() && !waits;
-        let wants = [self.rounds.join_at, self.rounds.timer].into_iter().flatten().min();
+            is_classic && self.rebalance.is_idle() && self.rebalance.planning.can_begin() && !waits;
+        let wants = [self.rebalance.join_at, self.rebalance.timer].into_iter().flatten().min();
         wants.filter(|_| ready && self.leaving.is_none())
     }
 
@@ -160,40 +160,40 @@ impl Member {
             return;
         }
         let eager = self.settings.offers.iter().any(|offer| offer.protocol.is_eager());
-        if eager && !self.work.is_empty() {
-            self.give_everything_up(out);
-            if !self.work.is_empty() {
+        if eager && !self.partitions.is_empty() {
+            self.revoke_all(out);
+            if !self.partitions.is_empty() {
                 return;
             }
         }
         let join = self.join_group(now);
         let request = self.send(Request::JoinGroup(join), out);
         self.lease.send_join();
-        self.rounds.phase = Phase::Joining { request, sent: now };
-        self.rounds.join_at = None;
-        self.rounds.followed_soon = false;
+        self.rebalance.phase = Phase::Joining { request, sent: now };
+        self.rebalance.join_at = None;
+        self.rebalance.expects_followup = false;
     }
 
-    /// Who offers an eager protocol at all cannot know that it will not be chosen.
-    fn give_everything_up(&mut self, out: &mut Vec<Output>) {
+    /// A member that offers any eager protocol must assume that it will be selected.
+    fn revoke_all(&mut self, out: &mut Vec<Output>) {
         if self.offsets.is_refused() {
-            // What is left cannot be committed as of the generation that was missed.
-            self.work.abandon(out);
+            // The remaining offsets cannot be committed, because the member missed a generation.
+            self.partitions.abandon(out);
             return;
         }
-        self.rounds.given_up = self.work.owned().cloned().collect();
-        self.work.stop_all(out);
+        self.rebalance.previously_owned = self.partitions.owned().cloned().collect();
+        self.partitions.stop_all(out);
     }
 
     fn join_group(&self, now: MonotonicTime) -> JoinGroup {
         let subscription = |protocol: EmbeddedProtocol| Subscription {
             topics: self.settings.topics.clone(),
             owned: match protocol.is_eager() {
-                true => self.rounds.given_up.clone(),
-                false => self.work.owned().cloned().collect(),
+                true => self.rebalance.previously_owned.clone(),
+                false => self.partitions.owned().cloned().collect(),
             },
             generation: self.applied,
-            remaining_delay: self.rounds.timer.map(|timer| whole_milliseconds(timer.since(now))),
+            remaining_delay: self.rebalance.timer.map(|timer| whole_milliseconds(timer.since(now))),
         };
         let offers = self.settings.offers.iter().map(|offer| offer.protocol);
         JoinGroup {
@@ -205,30 +205,30 @@ impl Member {
         }
     }
 
-    pub(super) fn join_answered(
+    pub(super) fn on_join_response(
         &mut self,
         now: MonotonicTime,
         request: RequestId,
         answer: Result<Joined, JoinRefused>,
         out: &mut Vec<Output>,
     ) {
-        let Phase::Joining { request: awaited, sent } = self.rounds.phase else { return };
+        let Phase::Joining { request: awaited, sent } = self.rebalance.phase else { return };
         if awaited != request {
             return;
         }
         match answer {
             Ok(joined) => {
-                self.lease.join_answered(sent);
+                self.lease.on_join_response(sent);
                 self.id = Some(joined.member.clone());
                 self.known = Some(joined.generation);
                 self.sync(now, joined, out);
             }
             Err(JoinRefused { error: ErrorCode::MemberIdRequired, member: Some(member) }) => {
                 self.id = Some(member);
-                self.rounds.fail(&mut self.lease, now);
+                self.rebalance.fail(&mut self.lease, now);
             }
             Err(refused) => {
-                self.rounds.fail(&mut self.lease, now.plus(self.settings.retry_backoff));
+                self.rebalance.fail(&mut self.lease, now.plus(self.settings.retry_backoff));
                 self.refused(now, refused.error, out);
             }
         }
@@ -241,7 +241,7 @@ impl Member {
             self.leave(now, Some(Failure::Refused(ErrorCode::InconsistentGroupProtocol)));
             return;
         };
-        let planned = self.rounds.planning.plan(now, &self.settings.topics, offer, &joined);
+        let planned = self.rebalance.planning.plan(now, &self.settings.topics, offer, &joined);
         let assignments = match planned {
             Ok(assignments) => assignments,
             Err(failure) => {
@@ -249,7 +249,7 @@ impl Member {
                 return;
             }
         };
-        let round = RoundFacts {
+        let round = JoinedGeneration {
             generation: joined.generation,
             protocol: self.settings.offers[offer].protocol,
         };
@@ -257,39 +257,39 @@ impl Member {
         let sync = SyncGroup { membership, protocol: round.protocol, assignments };
         let request = self.send(Request::SyncGroup(sync), out);
         self.lease.send_sync();
-        self.heartbeats.hurry(now);
-        self.rounds.phase = Phase::Syncing { request, sent: now, round };
+        self.heartbeats.schedule_by(now);
+        self.rebalance.phase = Phase::Syncing { request, sent: now, round };
     }
 
-    pub(super) fn sync_answered(
+    pub(super) fn on_sync_response(
         &mut self,
         now: MonotonicTime,
         request: RequestId,
         answer: Result<Assignment, ErrorCode>,
         out: &mut Vec<Output>,
     ) {
-        let Phase::Syncing { request: awaited, sent, round } = self.rounds.phase else { return };
+        let Phase::Syncing { request: awaited, sent, round } = self.rebalance.phase else { return };
         if awaited != request {
             return;
         }
         match answer {
             Ok(assignment) if self.may_apply(now) => self.apply(now, round, assignment, out),
             Ok(assignment) => {
-                self.rounds.phase = Phase::Unconfirmed { since: sent, round, assignment };
-                self.heartbeats.hurry(now);
+                self.rebalance.phase = Phase::Unconfirmed { since: sent, round, assignment };
+                self.heartbeats.schedule_by(now);
             }
             Err(ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration) => {
-                self.rounds.fail(&mut self.lease, now);
+                self.rebalance.fail(&mut self.lease, now);
             }
             Err(error) => {
-                self.rounds.fail(&mut self.lease, now.plus(self.settings.retry_backoff));
+                self.rebalance.fail(&mut self.lease, now.plus(self.settings.retry_backoff));
                 self.refused(now, error, out);
             }
         }
     }
 
-    /// A heartbeat sent at `sent` was answered: an assignment that waits for a lease may have one now,
-    /// or be void.
+    /// Handles the response to a heartbeat sent at `sent`: an unconfirmed assignment is applied if
+    /// the lease now holds, or dropped if it is obsolete.
     pub(super) fn confirm(
         &mut self,
         now: MonotonicTime,
@@ -297,7 +297,7 @@ impl Member {
         error: ErrorCode,
         out: &mut Vec<Output>,
     ) {
-        let Phase::Unconfirmed { since, round, .. } = self.rounds.phase else { return };
+        let Phase::Unconfirmed { since, round, .. } = self.rebalance.phase else { return };
         let is_void = match error {
             ErrorCode::UnknownMemberId => true,
             ErrorCode::IllegalGeneration => sent >= since,
@@ -305,11 +305,11 @@ impl Member {
             _ => false,
         };
         if is_void {
-            self.rounds.fail(&mut self.lease, now);
+            self.rebalance.fail(&mut self.lease, now);
         } else if !self.may_apply(now) {
-            self.heartbeats.hurry(now);
+            self.heartbeats.schedule_by(now);
         } else if let Phase::Unconfirmed { assignment, .. } =
-            std::mem::replace(&mut self.rounds.phase, Phase::Idle)
+            std::mem::replace(&mut self.rebalance.phase, Phase::Idle)
         {
             self.apply(now, round, assignment, out);
         }
@@ -325,52 +325,52 @@ impl Member {
     fn apply(
         &mut self,
         now: MonotonicTime,
-        round: RoundFacts,
+        round: JoinedGeneration,
         mut assignment: Assignment,
         out: &mut Vec<Output>,
     ) {
         let kafka = round.protocol == EmbeddedProtocol::KafkaCooperativeSticky;
         if kafka {
-            name_revocations(self.work.owned(), &mut assignment);
+            add_revocations(self.partitions.owned(), &mut assignment);
         }
-        let change = apply::compare(self.work.owned(), &assignment);
+        let change = apply::compare(self.partitions.owned(), &assignment);
         self.applied = Some(round.generation);
-        self.rounds.phase = Phase::Idle;
-        self.rounds.applied_count += 1;
-        self.rounds.forget();
-        self.rounds.join_at = None;
-        self.offsets.round_over(now);
-        self.heartbeats.hurry(now.plus(self.settings.heartbeat_phase));
+        self.rebalance.phase = Phase::Idle;
+        self.rebalance.applied_count += 1;
+        self.rebalance.forget();
+        self.rebalance.join_at = None;
+        self.offsets.on_assignment(now);
+        self.heartbeats.schedule_by(now.plus(self.settings.heartbeat_phase));
         out.push(Output::Applied {
             generation: round.generation,
             protocol_violations: change.violations.len(),
         });
         for partition in &change.stop {
-            self.work.stop(partition, out);
+            self.partitions.stop(partition, out);
         }
-        self.work.resume(&assignment.assigned, out);
+        self.partitions.resume(&assignment.assigned, out);
         if self.leaving.is_none() {
-            // Kafka's consumer hears of what it lost before it hears of what it got.
-            let wait = kafka && self.work.is_releasing();
-            self.work.add(change.start, wait);
+            // Kafka's consumer completes revocations before it starts new partitions.
+            let wait = kafka && self.partitions.is_releasing();
+            self.partitions.add(change.start, wait);
         }
         match change.then {
             Then::Nothing => {}
-            Then::JoinWhenReleased => self.rounds.join_at(now),
+            Then::JoinWhenReleased => self.rebalance.join_at(now),
             Then::PollForNextRound => {
-                self.rounds.followed_soon = true;
-                self.heartbeats.hurry(now.plus(self.settings.followup_poll));
+                self.rebalance.expects_followup = true;
+                self.heartbeats.schedule_by(now.plus(self.settings.followup_poll));
             }
-            Then::JoinAfter(delay) => self.rounds.timer = Some(now.plus(delay)),
+            Then::JoinAfter(delay) => self.rebalance.timer = Some(now.plus(delay)),
         }
-        if self.rounds.planning.is_outdated() {
-            self.rounds.join_at(now);
+        if self.rebalance.planning.is_outdated() {
+            self.rebalance.join_at(now);
         }
     }
 }
 
-/// Kafka's assignments have no list of revocations: what is not assigned is revoked.
-fn name_revocations<'a>(
+/// Kafka's assignments list no revocations: owned partitions that are not assigned are revoked.
+fn add_revocations<'a>(
     owned: impl Iterator<Item = &'a GroupPartition>,
     assignment: &mut Assignment,
 ) {

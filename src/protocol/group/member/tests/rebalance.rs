@@ -1,4 +1,4 @@
-//! A member that joins a group which another one leads.
+//! A member that is not the group leader.
 
 use super::*;
 use crate::protocol::group::policy::Policy;
@@ -35,7 +35,7 @@ struct Scene {
     member: Member,
     now: MonotonicTime,
     sent: Vec<(RequestId, Request)>,
-    /// Where partitions were started.
+    /// The offsets at which partitions were started.
     started: Vec<Option<Offset>>,
 }
 
@@ -52,13 +52,14 @@ impl Scene {
         }
     }
 
-    /// Takes out the oldest request like this that was sent.
+    /// Removes the oldest sent request that matches.
     fn take(&mut self, is_meant: fn(&Request) -> bool) -> RequestId {
         let position = self.sent.iter().position(|(_, request)| is_meant(request));
         self.sent.remove(position.expect("it was sent")).0
     }
 
-    /// It has joined at 10 ms and waits for its first assignment; its heartbeat was answered.
+    /// A member that joined at 10 ms, has had a heartbeat response, and awaits its first
+    /// assignment.
     fn syncing(heartbeat_phase: Duration) -> (Scene, RequestId) {
         let member = Member::new(settings(heartbeat_phase));
         let mut scene = Scene { member, now: at_ms(10), sent: Vec::new(), started: Vec::new() };
@@ -68,7 +69,7 @@ impl Scene {
         (scene, sync)
     }
 
-    /// The round of `generation` up to its SyncGroup.
+    /// Runs the rebalance of `generation` up to its SyncGroup request.
     fn join(&mut self, generation: i32) -> RequestId {
         let join = self.take(|request| matches!(request, Request::JoinGroup(_)));
         let joined = Joined {
@@ -94,8 +95,7 @@ impl Scene {
         self.step(Input::Answered(heartbeat, Answer::Heartbeat { error, joined: false }));
     }
 
-    /// Answers the oldest heartbeat of a group without rounds, which asks for everything if it is told
-    /// an assignment.
+    /// Responds to the oldest KIP-848 heartbeat, which must be a full one if `assignment` is given.
     fn answer_reconcile(&mut self, assignment: Option<Vec<GroupPartition>>) {
         let is_beat = |(_, sent): &(RequestId, Request)| matches!(sent, Request::Reconcile(_));
         let (id, request) = self.sent.remove(self.sent.iter().position(is_beat).expect("it beats"));
@@ -109,7 +109,7 @@ impl Scene {
         self.step(Input::Answered(asked, Answer::OffsetFetch(Ok(committed))));
     }
 
-    /// When the next two heartbeats leave.
+    /// The send times of the next two heartbeats.
     fn heartbeats(mut self) -> [u64; 2] {
         [(); 2].map(|()| {
             let is_heartbeat =
@@ -124,10 +124,10 @@ impl Scene {
     }
 }
 
-/// An eager round stands from the first member that hears of it to the last: members in step would
-/// make it look short.
+/// An eager rebalance lasts from the first member that notices it to the last. Heartbeats in
+/// lockstep would make it look too short.
 #[test]
-fn members_that_got_their_assignments_together_do_not_beat_together() {
+fn heartbeats_are_staggered_after_an_assignment() {
     let after = |phase_ms| {
         let (mut scene, sync) = Scene::syncing(Duration::from_millis(phase_ms));
         scene.assign(sync);
@@ -138,9 +138,9 @@ fn members_that_got_their_assignments_together_do_not_beat_together() {
     assert_eq!(after(70), [80, 180]);
 }
 
-/// Its session has ended while it slept: the coordinator may have removed it since it answered.
+/// The session expired during a pause, so the coordinator may have removed the member since.
 #[test]
-fn an_assignment_that_comes_after_a_lapse_waits_for_a_sign_of_life() {
+fn assignment_after_lease_expiry_waits_for_a_heartbeat() {
     let (mut scene, sync) = Scene::syncing(Duration::ZERO);
     scene.now = at_ms(1_200);
     scene.assign(sync);
@@ -149,9 +149,9 @@ fn an_assignment_that_comes_after_a_lapse_waits_for_a_sign_of_life() {
     assert_eq!(scene.member.generation(), Some(Generation(1)));
 }
 
-/// The next coordinator answers every heartbeat without an error while it reads its log.
+/// A loading coordinator accepts every heartbeat, so its response confirms nothing.
 #[test]
-fn an_assignment_that_waits_for_a_sign_of_life_is_void_without_its_coordinator() {
+fn unconfirmed_assignment_is_dropped_with_its_coordinator() {
     let (mut scene, sync) = Scene::syncing(Duration::ZERO);
     scene.now = at_ms(1_200);
     scene.assign(sync);
@@ -162,9 +162,9 @@ fn an_assignment_that_waits_for_a_sign_of_life_is_void_without_its_coordinator()
     assert_eq!(scene.member.generation(), None);
 }
 
-/// The partition was another member's between the two assignments, and that one has committed more.
+/// Another member owned the partition between the two assignments and committed a later offset.
 #[test]
-fn an_offset_that_was_asked_for_before_a_round_does_not_count_after_it() {
+fn offset_fetch_from_before_a_rebalance_is_ignored() {
     let is_offset_fetch = |request: &Request| matches!(request, Request::OffsetFetch(_));
     let (mut scene, sync) = Scene::syncing(Duration::ZERO);
     scene.assign(sync);
@@ -182,9 +182,9 @@ fn an_offset_that_was_asked_for_before_a_round_does_not_count_after_it() {
     assert_eq!(scene.started, [Some(Offset(9))]);
 }
 
-/// Its heartbeat is on its way when its lease ends: what answers it is "as before", and that is dropped.
+/// The lease expires with a heartbeat in flight. Its "unchanged" response must not count.
 #[test]
-fn a_member_without_rounds_that_lapsed_is_told_everything_anew() {
+fn kip848_member_sends_a_full_heartbeat_after_lease_expiry() {
     let settings = Settings {
         reconciled_as: Some(MemberId("a".into())),
         ..settings(Duration::from_millis(50))
@@ -194,7 +194,7 @@ fn a_member_without_rounds_that_lapsed_is_told_everything_anew() {
     scene.step(Input::Partitions(partitions()));
     scene.step(Input::CoordinatorFound);
     scene.answer_reconcile(Some(partitions()));
-    // Now it says what it owns.
+    // Now it reports its owned partitions.
     scene.answer_reconcile(None);
     scene.now = at_ms(1_009);
     scene.step(Input::Tick);
