@@ -1,14 +1,13 @@
-//! Was every promise kept? Compares what producers were told and consumers saw with what every
-//! replica holds in the end.
+//! Detects lost, duplicated and reordered records by comparing acknowledgements and consumed
+//! records with each replica's final log. No I/O.
 //!
-//! Pure: fed with facts by whoever drove the load and read the replicas. In reading order:
-//! [`numbers`] (sets of record numbers), [`extents`] (records at offsets), [`history`] (what was
-//! seen from outside), [`replica`] (what one replica holds), [`divergence`] (whether replicas are
-//! equal), `expiry` (what retention has deleted), [`verdict`] (what it adds up to).
+//! Reading order: [`numbers`] (sets of record numbers), [`extents`] (records at offsets),
+//! [`history`] (what clients observed), [`replica`] (one replica's log), [`divergence`]
+//! (differences between replicas), `expiry` (records deleted by retention), [`verdict`] (the
+//! result).
 //!
-//! A record is known by its number: the n-th record of its partition in the order of the schedule.
-//! Books hold runs of records, not records, so their size follows the disruptions of a run and not
-//! its length.
+//! A record is identified by its position in its partition's schedule. Records are stored as
+//! ranges, so memory grows with the number of disruptions, not with the length of a run.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 

@@ -1,9 +1,8 @@
-//! What it means: TOML files as validated configuration, with every default spelled out.
+//! Parses TOML files into validated configuration with all defaults filled in.
 //!
-//! Three layers: what was typed (`read`: spans, scalars, errors for people; `typed`: by the keys of
-//! a table), what a word stands for ([`units`]), what it means together ([`workload`],
-//! [`node_file`]). Keys, defaults and bounds stand in the tables of [`crate::experiment`] and of
-//! [`node`].
+//! `read` and `typed` read values and report errors with their position, [`units`] parses
+//! quantities, and [`workload`] and [`node_file`] check keys against each other. Keys, defaults and
+//! bounds are declared in [`crate::experiment`] and [`node`].
 
 pub mod cells;
 pub mod defaults;

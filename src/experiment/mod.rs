@@ -1,11 +1,10 @@
-//! What an experiment is made of: tables of keys and factors, from which the reader of workloads
-//! and node files, the JSON Schema, the reference page, report columns and cell names follow.
-//! **Pure.**
+//! The tables of workload keys and factors. The parsers, the JSON Schema, the key reference, report
+//! columns and cell names derive from them. No I/O.
 //!
-//! [`units`] and [`values`] say what may be written, [`keys`] makes a struct and its table in one,
-//! [`factor`] says how what varies is shown. A [`Kind`] of experiment is a module: [`replication`],
-//! and [`rebalance`], which has a consumer group read what the first one writes. [`hosts`] is no part
-//! of an experiment: it says on which machines one runs.
+//! [`units`] and [`values`] define the allowed values, [`keys`] declares a struct together with its
+//! table, and [`factor`] formats what varies between cells. Each [`Kind`] of experiment is a
+//! module: [`replication`], and [`rebalance`], which adds a consumer group. [`hosts`] describes the
+//! machines to run on.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 

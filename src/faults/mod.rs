@@ -1,8 +1,8 @@
-//! What goes wrong, and when, and the tools that make it go wrong from outside a process.
+//! Fault plans, and the tools that inject faults from outside a process.
 //!
-//! [`plan`] is pure: the same workload gives the same steps, and the same seed the same picks.
-//! [`relay`] cuts and slows network links, [`loop_disk`] loses a page cache. [`torture`] makes
-//! workloads of random faults. The harness (`scenario`) carries the plan out.
+//! [`plan`] is deterministic for a workload and seed. [`relay`] cuts and slows network links,
+//! [`loop_disk`] drops a page cache, and [`torture`] generates workloads with random faults.
+//! `scenario` executes the plan.
 
 pub mod loop_disk;
 pub mod plan;

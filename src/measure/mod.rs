@@ -1,11 +1,12 @@
-//! The one clock, latency histograms, and the named gaps between a request's instants.
+//! The clock, latency histograms, and the stages of a request.
 //!
-//! Reading order: `clock` (the only reader of CLOCK_MONOTONIC), `clocks` (other hosts'), `dues`
-//! (when the records of a batch were due), `histogram` (what is kept of many samples), `stage`
-//! (what one sample is made of), `isr` (what became of a partition's ISR), `around` (latencies in
-//! and outside of its stalls), `failover` (what the loss of a leader is made of), [`group`] (what a
-//! rebalance does to readers); `exporter`, which lets others read figures over HTTP; `threads`,
-//! which is how the product starts its own; and `traffic` (bytes between processes).
+//! - `clock` is the only reader of CLOCK_MONOTONIC; `clocks` relates other hosts' clocks to it.
+//! - `dues` holds a batch's intended send times, `histogram` the samples, and `stage` the parts of
+//!   one sample.
+//! - `isr` records ISR changes, `around` the latency during and outside them, `failover` the phases
+//!   of a leader loss, [`group`] the pauses of a rebalance, and `traffic` the bytes between
+//!   processes.
+//! - `exporter` serves metrics over HTTP, and `threads` starts threads.
 
 pub mod around;
 pub(crate) mod atomic_file;

@@ -1,13 +1,12 @@
-//! **Experimental.** Predicts CPU cost at settings that were not measured from those that were, and
-//! reports the error. Predicted saturation can be several times too high. Does no I/O.
+//! **Experimental.** Predicts CPU cost at unmeasured settings and reports the error. Predicted
+//! saturation can be several times too high. No I/O.
 //!
-//! Reading order: [`load`] (what a cluster is asked to do), [`terms`] (what causes CPU time),
-//! [`least_squares`] (how much each costs), [`costs`] (the costs of a run, and what follows for another
-//! load), [`observed`] (the cells of results, those that are held out), [`trial`] (predicted against
-//! measured), [`text`] (for people).
+//! Reading order: [`load`] (the offered load), [`terms`] (the causes of CPU time),
+//! [`least_squares`] (the fit), [`costs`] (fitted costs and predictions), [`observed`] (the cells
+//! of results), [`trial`] (validation), [`text`] (formatting).
 //!
-//! Held-out cells have no part in the costs. They are those beyond what is seen: with the largest value of
-//! any key that takes three or more.
+//! Cells with the largest value of a key that has three or more are held out of the fit, to
+//! validate it.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 

@@ -1,5 +1,5 @@
-//! People's view of a result. Sees only [`crate::results`]: any report can be made again from the
-//! run's folder.
+//! Terminal and HTML reports. They depend only on [`crate::results`], so any report can be rebuilt
+//! from a result folder.
 
 pub mod bars;
 pub(crate) mod claims;

@@ -1,14 +1,13 @@
-//! Bytes to Kafka messages and back, with every length and count checked first.
+//! Encodes and decodes Kafka messages, checking every length and count first.
 //!
-//! In reading order: `apis` has a file for every API, with its versions, who serves it and its
-//! messages; `frame` puts a header before them and takes it off; a `Reader` checks each primitive
-//! against the bytes left and a `Writer` lets payload through uncopied. Produce and Fetch
-//! have codecs of their own, and so have the messages of KIP-966 that the schema crate lacks;
-//! everything else goes through the schema crate, behind a walk over the
-//! message's shape (`bounds`, `shapes`), because the crate's decoders trust what they read.
+//! `apis` has one file per API, with its versions, its server and its messages. `frame` handles
+//! headers; `Reader` checks each primitive against the remaining bytes, and `Writer` passes
+//! payloads through without copying. Produce, Fetch and the KIP-966 messages that the schema crate
+//! lacks have their own codecs. All others use the schema crate, after a bounds check (`bounds`,
+//! `shapes`), because its decoders trust their input.
 //!
-//! No input panics, and nothing is allocated from a number found in the input. Framing is the
-//! engine's: frames here come without their length. What a message means is `protocol`'s.
+//! No input panics, and no allocation is sized by the input. The engine strips the length prefix
+//! from frames.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 

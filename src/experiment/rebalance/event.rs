@@ -1,40 +1,40 @@
-//! `[[group_event]]`: members that come and go, and when each does.
+//! `[[group_event]]`: membership changes and their schedule.
 
 use std::time::Duration;
 
-/// Something that befalls members of the group during each cell's measured part.
+/// A membership change during each cell's measured period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupEvent {
-    /// What.
+    /// The kind of change.
     pub kind: GroupEventKind,
-    /// To whom; not for `join` and those that take all.
+    /// The affected member; unused for `join` and the rolling kinds.
     pub target: MemberRole,
-    /// To how many; not for those that take all.
+    /// The number of affected members; unused for the rolling kinds.
     pub count: usize,
-    /// The first time, after the measured part began.
+    /// The start, from the beginning of the measured period.
     pub at: Duration,
-    /// From one member to the next; zero is together.
+    /// The interval between members; zero affects all at once.
     pub every: Duration,
-    /// How long each is away or paused; `None` for ever.
+    /// How long each member is away or paused; `None` means permanently.
     pub lasts: Option<Duration>,
 }
 
-/// What befalls a member.
+/// The kind of a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupEventKind {
-    /// A new one joins.
+    /// A new member joins.
     Join,
-    /// It leaves in order.
+    /// A member leaves gracefully.
     Leave,
-    /// It ends without a word.
+    /// A member is killed without leaving the group.
     Kill,
-    /// It stands still and then goes on, unaware.
+    /// A member is paused and later resumed.
     Pause,
-    /// It leaves in order and is back.
+    /// A member leaves gracefully and rejoins.
     Bounce,
     /// All members bounce one after the other, the group leader last.
     Rolling,
-    /// As `Rolling`, without a word: each is missed only when its session is over.
+    /// As `Rolling`, but members are killed, so each is removed by its session timeout.
     RollingKill,
     /// As `Rolling`, in a group that starts eager: after the first such event members also offer
     /// the policy's cooperative protocol, after the second only that (KIP-429).
@@ -59,12 +59,12 @@ impl GroupEventKind {
         GroupEventKind::ALL.iter().find(|(_, kind)| *kind == self).map_or("", |(name, _)| name)
     }
 
-    /// Whether it has no meaning without an end.
+    /// Whether it needs a duration.
     pub fn needs_an_end(self) -> bool {
         self.takes_all() || matches!(self, GroupEventKind::Pause | GroupEventKind::Bounce)
     }
 
-    /// Whether it befalls every member.
+    /// Whether it affects every member.
     pub fn takes_all(self) -> bool {
         matches!(
             self,
@@ -73,12 +73,12 @@ impl GroupEventKind {
     }
 }
 
-/// Which member, when its time comes.
+/// The member that an event affects, resolved when it fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberRole {
     /// The newest that is not the group leader.
     Member,
-    /// Who computes assignments.
+    /// The group leader.
     GroupLeader,
 }
 
@@ -93,25 +93,25 @@ impl MemberRole {
     }
 }
 
-/// What is to be done to one member.
+/// One action on one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// After the measured part began.
+    /// From the beginning of the measured period.
     pub at: Duration,
-    /// Position of its event.
+    /// The index of its event.
     pub event: usize,
     /// Which of the event's members, from 0.
     pub member: usize,
-    /// Whether it begins or is taken back.
+    /// Whether the change starts or ends.
     pub act: Act,
 }
 
 /// A step's direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Act {
-    /// The member comes, goes, or stands still.
+    /// The member joins, leaves or is paused.
     Begin,
-    /// It is back.
+    /// The change is undone.
     End,
 }
 

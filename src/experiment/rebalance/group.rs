@@ -6,7 +6,7 @@ use crate::experiment::keys::{key, keys};
 use crate::experiment::values::{Flag, choice, count, time, time_above_zero};
 use crate::types::DurabilityMode;
 
-/// Those without thresholds.
+/// The durability modes that need no flush thresholds.
 const OFFSETS_DURABILITIES: [(&str, Option<DurabilityMode>); 6] = [
     ("by-cell", None),
     ("page-cache", Some(DurabilityMode::PageCache)),
@@ -20,51 +20,47 @@ keys! {
     /// The consumer group of a cell.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Group in "group" {
-        /// Members at the begin.
+        /// Initial number of members.
         members: usize = key(4, count(1..=1000));
-        /// How partitions are shared out and handed over.
+        /// Assignment policy and rebalance protocol.
         policy: Policy = key(Policy::CoopImmediate, choice(&Policy::ALL));
-        /// session.timeout.ms: how long the coordinator hears nothing from a member before it is
-        /// removed; longer than heartbeat_interval.
+        /// session.timeout.ms; must exceed heartbeat_interval.
         // Kafka's 45 s would make a killed member's cell a minute long.
         session_timeout: Duration = key(Duration::from_secs(1), time_above_zero());
         /// heartbeat.interval.ms.
         heartbeat_interval: Duration = key(Duration::from_millis(100), time_above_zero());
-        /// How long members may take to join a round.
+        /// How long a rebalance waits for members to rejoin.
         rebalance_timeout: Duration = key(Duration::from_secs(5), time_above_zero());
         /// auto.commit.interval.ms.
         commit_interval: Duration = key(Duration::from_secs(1), time_above_zero());
-        /// How often a member asks for the next round where it was told that one is near; 0 asks no
-        /// more often than heartbeat_interval.
+        /// Heartbeat interval while a follow-up rebalance is expected; 0 uses heartbeat_interval.
         followup_poll: Duration = key(Duration::from_millis(10), time());
-        /// How long the partitions of a member that went are kept for its return.
+        /// How long a departed member's partitions stay unassigned.
         max_delay: Duration = key(Duration::from_secs(3), time());
-        /// Whether a returning member gets its partitions at once or when max_delay is over.
+        /// Whether a returning member gets its partitions at once or after max_delay.
         return_mode: ReturnMode = key(ReturnMode::Immediate, choice(&ReturnMode::ALL));
-        /// What a new group leader does with partitions that nobody has: wait for their member anew,
-        /// or give them away.
+        /// Whether a new group leader restarts the delay for unowned partitions or assigns them.
         on_state_loss: OnStateLoss = key(OnStateLoss::RestartTimer, choice(&OnStateLoss::ALL));
-        /// Whether members tell a new group leader how long they have waited.
+        /// Whether members report their remaining delay to a new group leader.
         delay_hint: bool = key(true, Flag);
-        /// How long the first round waits for further members.
+        /// How long a new group waits for more members.
         initial_delay: Duration = key(Duration::ZERO, time());
-        /// Whether rounds that revoke again and again are spaced out.
+        /// Exponential back-off between consecutive revoking rebalances.
         backoff: bool = key(false, Flag);
-        /// Partitions that coop-incremental moves in a round.
+        /// Partitions that coop-incremental moves per rebalance.
         max_moves: usize = key(1, count(1..=10_000));
-        /// Between two rounds of coop-incremental that move something.
+        /// Pause between coop-incremental's moves.
         move_interval: Duration = key(Duration::ZERO, time());
-        /// Whether a member stops by itself once the coordinator may have given its partitions away.
+        /// With lease, a member stops before the coordinator can reassign its partitions.
         fencing: Fencing = key(Fencing::Lease, choice(&Fencing::ALL));
-        /// What a record costs its member.
+        /// Processing time per record.
         processing: Duration = key(Duration::ZERO, time());
-        /// How long a member needs to let go of a partition: light 2ms, heavy 2s, mixed every tenth
-        /// heavy.
+        /// Time to revoke a partition: light 2ms, heavy 2s, mixed every tenth heavy.
         drain: Drain = key(Drain::None, choice(&Drain::ALL));
-        /// Whether a member has one connection to its coordinator, as Kafka's consumer does, where its
-        /// heartbeats wait behind a round; else it has three.
+        /// One coordinator connection instead of three, as in Kafka's consumer; heartbeats then
+        /// queue behind JoinGroup.
         one_connection: bool = key(false, Flag);
-        /// Whether members are tasks of one process, or processes of their own that signals reach.
+        /// Run members as tasks of one process, or as processes that can be signalled.
         host: MemberHost = key(MemberHost::Task, choice(&MemberHost::ALL));
     }
     besides {}
@@ -85,27 +81,26 @@ keys! {
     besides {}
 }
 
-/// `group.policy`: who computes which assignment, and how it is put into effect (spec/rebalancing.md
-/// 5.4, 5.7).
+/// `group.policy`: the assignor and the rebalance protocol (spec/rebalancing.md 5.4, 5.7).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Policy {
-    /// Everybody gives up everything; contiguous blocks by member.
+    /// Eager protocol with range assignment.
     Eager,
-    /// Everybody gives up everything and gets back what is possible.
+    /// Eager protocol with sticky assignment.
     EagerSticky,
-    /// `Eager` with members that keep their place while they are away.
+    /// `Eager` with static membership (KIP-345).
     Static,
-    /// Only what moves is given up, at once.
+    /// Cooperative: only the partitions that move are revoked.
     CoopImmediate,
-    /// As `CoopImmediate`; what a member leaves waits for its return.
+    /// As `CoopImmediate`, but a departed member's partitions wait for its return.
     CoopDeferred,
-    /// As `CoopDeferred`, a few partitions a round.
+    /// As `CoopDeferred`, moving a few partitions per rebalance.
     CoopIncremental,
-    /// Kafka's own cooperative assignor, bytes included.
+    /// Kafka's `cooperative-sticky` assignor, with its wire format.
     KafkaCooperativeSticky,
-    /// Kafka Connect's.
+    /// Kafka Connect's incremental cooperative policy.
     Connect,
-    /// No rounds: the coordinator assigns, and tells each member alone (KIP-848).
+    /// Server-side assignment (KIP-848).
     ServerReconcile,
 }
 
@@ -127,9 +122,9 @@ impl Policy {
 /// `group.return_mode`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReturnMode {
-    /// In the round in which it is back.
+    /// In the rebalance in which the member returns.
     Immediate,
-    /// When the delay is over.
+    /// When the delay expires.
     AtExpiry,
 }
 
@@ -142,9 +137,9 @@ impl ReturnMode {
 /// `group.on_state_loss`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnStateLoss {
-    /// Waits anew.
+    /// Restarts the delay.
     RestartTimer,
-    /// Gives them away.
+    /// Assigns the unowned partitions at once.
     AssignNow,
 }
 
@@ -157,9 +152,9 @@ impl OnStateLoss {
 /// `group.fencing`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fencing {
-    /// It stops when its lease is over.
+    /// A member stops when its lease expires.
     Lease,
-    /// It goes on until it is told, as Kafka's consumer does.
+    /// A member continues until it gets an error, as Kafka's consumer does.
     None,
 }
 
@@ -191,7 +186,7 @@ impl Drain {
         ("mixed", Drain::Mixed),
     ];
 
-    /// What partition number `partition` takes.
+    /// The time to revoke `partition`.
     pub fn of(self, partition: i32) -> Duration {
         const LIGHT: Duration = Duration::from_millis(2);
         const HEAVY: Duration = Duration::from_secs(2);
