@@ -127,7 +127,7 @@ impl Judge<'_> {
         self.verdict.phantom += records;
         if let Some(first) = first {
             self.broken(format!(
-                "{} on broker {broker} that nobody sent, the first at offset {first}",
+                "{} on broker {broker} that no producer sent, the first at offset {first}",
                 are(records)
             ));
         }

@@ -20,7 +20,7 @@ pub struct LinksArguments {
 pub fn run(arguments: &LinksArguments) -> Result<Exit, Failure> {
     let bootstrap = arguments.bootstrap;
     let untold =
-        || Failure::invalid(format!("the brokers of {bootstrap} do not tell their clocks"));
+        || Failure::invalid(format!("the brokers of {bootstrap} do not report their clocks"));
     let links = serde_json::json!(from_here(bootstrap).ok_or_else(untold)?);
     super::print(&format!("{links}\n"))?;
     Ok(Exit::Done)

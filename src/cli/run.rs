@@ -164,7 +164,7 @@ fn keep_elsewhere(folder_name: &str, result: &RunResult, reason: String) -> Fail
             format!("{}; the result is in the line before this", with_sources(&error))
         }
     };
-    Failure::invalid(format!("{reason}; standard output takes none; {place}"))
+    Failure::invalid(format!("{reason}; standard output is not writable; {place}"))
 }
 
 /// What the checker found broken, with cell and repeat.

@@ -9,7 +9,8 @@ pub enum EngineError {
     /// io_uring_setup(2) is not allowed or not there.
     #[error(
         "io_uring is not available here ({source}): needs kernel 5.11 or newer, \
-         kernel.io_uring_disabled = 0, and a container seccomp profile that allows io_uring_setup"
+         kernel.io_uring_disabled = 0, and a container seccomp profile that allows io_uring_setup; \
+         see docs/troubleshooting.md"
     )]
     Unavailable {
         /// What the kernel said.

@@ -14,7 +14,7 @@ use crate::storage::{self, StorageError};
 #[derive(Debug, thiserror::Error)]
 #[error(
     "{}: O_DIRECT is not available: {reason}: use durability page-cache or fsync, or a directory \
-     on a block device",
+     on a block device; see docs/troubleshooting.md",
     directory.display()
 )]
 pub struct DirectIoUnavailable {
@@ -31,7 +31,7 @@ pub enum DirectIoReason {
     #[error("it is on {0}: no device behind it")]
     Memory(&'static str),
     /// A protocol stands between the file and any device.
-    #[error("it is on {0}: what its writes reach is not known here")]
+    #[error("it is on {0}: its writes may not reach a device")]
     Remote(&'static str),
     /// What the check found, with the kind of file system.
     #[error("{found} ({kind})")]

@@ -33,24 +33,25 @@ pub enum UringUnavailable {
     /// EPERM: the sysctl or a seccomp filter forbids it.
     #[error(
         "io_uring is forbidden here (kernel.io_uring_disabled = {sysctl}): set that sysctl to 0, \
-         or, in a container, run with a seccomp profile that allows io_uring_setup"
+         or, in a container, run with a seccomp profile that allows io_uring_setup; see \
+         docs/troubleshooting.md"
     )]
     Forbidden {
         /// The sysctl's value, or `unknown`.
         sysctl: String,
-        /// The answer of io_uring_setup.
+        /// The error from io_uring_setup.
         #[source]
         source: io::Error,
     },
     /// The kernel has no io_uring, or one without a required feature, or a seccomp filter hides it.
     #[error(
         "io_uring is missing or too old here (kernel {release}): use Linux 5.11 or later, or, in a \
-         container, a seccomp profile that allows it"
+         container, a seccomp profile that allows it; see docs/troubleshooting.md"
     )]
     Missing {
         /// The kernel's release, or `unknown`.
         release: String,
-        /// The answer of io_uring_setup.
+        /// The error from io_uring_setup.
         #[source]
         source: io::Error,
     },
@@ -58,7 +59,7 @@ pub enum UringUnavailable {
     #[error(
         "io_uring_setup found no memory for {rings} rings: locked memory (RLIMIT_MEMLOCK) is \
          limited to {limit} bytes for all processes of this user, {} KiB are needed: raise it with \
-         `ulimit -l {}` or LimitMEMLOCK",
+         `ulimit -l {}` or LimitMEMLOCK; see docs/troubleshooting.md",
         rings * RING_KIBIBYTES,
         rings * RING_KIBIBYTES
     )]
@@ -67,14 +68,14 @@ pub enum UringUnavailable {
         rings: usize,
         /// The soft limit in bytes, or `unknown`.
         limit: String,
-        /// The answer of io_uring_setup.
+        /// The error from io_uring_setup.
         #[source]
         source: io::Error,
     },
     /// glommio starts no executor below its own bound, whatever the kernel charges.
     #[error(
         "engine glommio: locked memory (RLIMIT_MEMLOCK) is limited to {limit} bytes, {} KiB are \
-         needed: raise it with `ulimit -l {}` or LimitMEMLOCK",
+         needed: raise it with `ulimit -l {}` or LimitMEMLOCK; see docs/troubleshooting.md",
         GLOMMIO_KIBIBYTES,
         GLOMMIO_KIBIBYTES
     )]

@@ -1,11 +1,11 @@
-//! What a reader of the figures must know about the host before believing them.
+//! Warnings about host conditions that affect the figures.
 
 use std::fmt;
 
 use super::Environment;
 use super::filesystem::StorageClass;
 
-/// One thing that limits what the figures mean.
+/// A host condition that affects the figures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Warning {
     /// More processes than CPUs.
@@ -15,22 +15,22 @@ pub enum Warning {
         /// Nodes and the driver.
         process_count: usize,
     },
-    /// A control group gives less CPU time than there are CPUs to run on.
+    /// A cgroup quota allows less CPU time than the available CPUs.
     CpuQuota {
-        /// CPUs' worth of time.
+        /// The quota, in CPUs.
         cpus: String,
     },
-    /// A library stands between the program and the system's own calls.
+    /// Preloaded libraries may intercept system calls.
     Preloaded {
-        /// Which.
+        /// Their paths, separated by commas.
         libraries: String,
     },
-    /// The file system is told to send no flushes.
+    /// The file system is mounted without write barriers.
     NoBarrier {
         /// The mount option.
         option: String,
     },
-    /// A hypervisor runs below.
+    /// The host is a virtual machine.
     VirtualMachine,
     /// The device has a volatile cache.
     VolatileWriteCache {
@@ -49,7 +49,7 @@ pub enum Warning {
         /// Its driver, or `unknown`.
         driver: String,
     },
-    /// The disk is real but no NVMe.
+    /// The disk is physical but not NVMe.
     NotNvme {
         /// The device.
         device: String,
@@ -66,7 +66,7 @@ pub enum Warning {
     },
     /// The directory is on an overlay.
     Overlay,
-    /// The directory is behind a protocol.
+    /// The directory is on a network or FUSE file system.
     Remote {
         /// The kind of file system, or `unknown`.
         kind: String,
@@ -81,7 +81,7 @@ pub enum Warning {
 }
 
 impl Warning {
-    /// A stable short name for machines.
+    /// A stable machine-readable name.
     pub fn code(&self) -> &'static str {
         match self {
             Warning::Oversubscribed { .. } => "oversubscribed",
@@ -109,60 +109,68 @@ impl fmt::Display for Warning {
             Warning::Oversubscribed { cpu_count, process_count } => write!(
                 f,
                 "oversubscribed: {process_count} processes share {cpu_count} CPUs, so latencies \
-                 include waiting for a CPU and are advisory"
+                 include waiting for a CPU; see docs/troubleshooting.md"
             ),
             Warning::CpuQuota { cpus } => write!(
                 f,
-                "a control group's quota leaves {cpus} CPUs' worth of time: latencies hold the \
-                 waits for it"
+                "a cgroup CPU quota allows {cpus} CPUs, so latencies may include throttling; see \
+                 docs/troubleshooting.md"
             ),
             Warning::Preloaded { libraries } => write!(
                 f,
-                "preloaded over the system's own calls: {libraries}: such a library may answer a \
-                 sync without making it"
+                "preloaded libraries may turn fsync into a no-op: {libraries}; remove them from \
+                 LD_PRELOAD and /etc/ld.so.preload"
             ),
-            Warning::NoBarrier { option } => {
-                write!(f, "the file system is mounted with `{option}`: no sync flushes the device")
-            }
+            Warning::NoBarrier { option } => write!(
+                f,
+                "the file system is mounted with `{option}`, so fsync does not flush the device \
+                 cache; remount it without that option"
+            ),
             Warning::VirtualMachine => {
-                f.write_str("virtual machine: the host may not flush when the guest asks for it")
+                f.write_str("virtual machine: the hypervisor may ignore the guest's disk flushes")
             }
             Warning::VolatileWriteCache { device } => write!(
                 f,
-                "{device} has a volatile write cache: a write that is not flushed (durability \
-                 direct) does not survive power loss"
+                "{device} has a volatile write cache: unflushed writes (durability direct) can be \
+                 lost on power failure"
             ),
             Warning::WriteThrough { device } => write!(
                 f,
-                "{device} is set to `write through`: the kernel drops flushes to it, so a sync \
-                 proves nothing if the device does have a volatile cache"
+                "{device} is set to `write through`, so the kernel sends it no flushes: synced \
+                 writes are durable only if it has power-loss protection or no write cache"
             ),
             Warning::VirtualDisk { device, driver } => write!(
                 f,
-                "{device} is a virtual disk (driver {driver}): its latency and what its flush \
-                 means are its host's"
+                "{device} is a virtual disk (driver {driver}): latency and durability depend on \
+                 the storage behind it"
             ),
-            Warning::NotNvme { device } => write!(f, "{device} is no NVMe device"),
-            Warning::DeviceUnknown { kind } => {
-                write!(f, "no block device is known below this file system ({kind})")
-            }
-            Warning::Memory { kind } => {
-                write!(f, "the directory is on {kind}: nothing in it survives power loss")
-            }
+            Warning::NotNvme { device } => write!(f, "{device} is not an NVMe device"),
+            Warning::DeviceUnknown { kind } => write!(
+                f,
+                "cannot identify the block device of this file system ({kind}), so its write \
+                 cache is unknown"
+            ),
+            Warning::Memory { kind } => write!(
+                f,
+                "the data directory is in memory ({kind}), so no mode is durable; use a directory \
+                 on a disk"
+            ),
             Warning::Overlay => f.write_str(
-                "the directory is on an overlay: the device is that of its upper layer, which is \
-                 not known here",
+                "the data directory is on overlayfs, so its block device is unknown; in a \
+                 container, mount a volume",
             ),
-            Warning::Remote { kind } => {
-                write!(f, "the directory is on {kind}: what a sync reaches is decided elsewhere")
-            }
+            Warning::Remote { kind } => write!(
+                f,
+                "the data directory is on {kind}, so durability depends on its server; use a \
+                 directory on a local disk"
+            ),
             Warning::Governor { governor } => write!(
                 f,
-                "CPU frequency governor `{governor}`: latencies depend on how busy the CPU was; \
-                 `performance` is steadier"
+                "CPU frequency governor `{governor}`: latencies vary with CPU load; set it to \
+                 `performance`"
             ),
             Warning::DebugBuild => {
-                f.write_str("debug build: figures say nothing about the product; use --release")
+                f.write_str("debug build: figures are not valid; build with --release")
             }
         }
     }

@@ -22,25 +22,25 @@ pub enum Refusal {
     /// The cells do not separate per-request cost from idle cost.
     #[error(
         "cannot separate per-request CPU cost from idle cost: vary matrix.rate \
-         ({seen} cells were seen)"
+         ({seen} cells were fitted)"
     )]
     OneRate {
         /// Cells.
         seen: usize,
     },
-    /// Nothing tells how long a request is on its way.
-    #[error("no cell has a median of latency.acknowledged_service: its acks must not be 0")]
+    /// No cell has a request latency.
+    #[error("no cell has a p50 of latency.acknowledged_service; use acks 1 or all")]
     NoWay,
-    /// More prices than cells.
-    #[error("{seen} cells are too few for {prices} prices: at least {} are needed", prices + SPARE_CELLS)]
+    /// There are too few cells for the number of terms.
+    #[error("{seen} cells are too few for {prices} cost terms: at least {} are needed", prices + SPARE_CELLS)]
     TooFew {
         /// Cells.
         seen: usize,
-        /// What they were to give.
+        /// Terms to fit.
         prices: usize,
     },
-    /// The load differs in what no cell did.
-    #[error("no cell tells what {what} costs by itself: cells must differ more in {key}")]
+    /// The load differs in a key that the cells did not vary.
+    #[error("cannot separate the cost {what} from the others; vary {key}")]
     NotVaried {
         /// A term.
         what: &'static str,

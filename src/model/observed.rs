@@ -23,15 +23,15 @@ const CLUSTER_KEYS: [&str; 2] = ["brokers", "replication_factor"];
 pub enum UnfitError {
     /// No cell has what is needed.
     #[error(
-        "{workload}: no cell tells how busy processes were at a known rate: that takes an open loop \
-         without faults, its rates given as numbers, on nodes that `ackmark run` of this release starts"
+        "{workload}: no cell has CPU usage at a known rate; use `ackmark run` of this release with \
+         an open loop, numeric rates and no faults"
     )]
     NoCells {
         /// Its name.
         workload: String,
     },
     /// They are of two machines or clusters.
-    #[error("{first} and {other} do not belong together: {key} is {one} and {two}")]
+    #[error("{first} and {other} cannot be combined: {key} is {one} and {two}")]
     Differ {
         /// A workload.
         first: String,

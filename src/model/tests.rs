@@ -126,7 +126,7 @@ fn a_wrong_prediction_is_said_to_be_wrong() {
     let wrong = predictions.iter().filter(|one| !one.is_right()).count();
     assert!(wrong > 0 && wrong < predictions.len(), "{predictions:?}");
     let shown = text::group(&group, &costs, &predictions);
-    assert!(!shown.contains("less than was asked"), "{shown}");
+    assert!(!shown.contains("did not reach the offered rate"), "{shown}");
     assert_eq!(shown.matches("WRONG").count(), wrong, "{shown}");
     assert!(shown.contains("\nSHORT: "), "{shown}");
 }
@@ -149,7 +149,7 @@ fn a_machine_that_others_had_is_told() {
     result.cells[0].rate.achieved_per_s *= 0.8;
     let (group, costs, predictions) = tried(result);
     let shown = text::group(&group, &costs, &predictions);
-    assert!(shown.contains("\n! some cells achieved less than was asked"), "{shown}");
+    assert!(shown.contains("\n! some cells did not reach the offered rate"), "{shown}");
 }
 
 #[test]
@@ -182,9 +182,9 @@ fn what_no_cell_tells_is_not_predicted() {
     let ask = |load: Load| costs.needed(&load.demand(), 0.7).map_err(|refusal| refusal.to_string());
     assert!(ask(Load { rate: 5_000.0, ..seen }).is_ok());
     let refusal = ask(Load { partitions: 100.0, ..seen }).expect_err("always ten partitions");
-    assert!(refusal.ends_with("differ more in matrix.partitions"), "{refusal}");
+    assert!(refusal.ends_with("vary matrix.partitions"), "{refusal}");
     let refusal = ask(Load { connections: 8.0, ..seen }).expect_err("always one connection");
-    assert!(refusal.ends_with("differ more in matrix.connections"), "{refusal}");
+    assert!(refusal.ends_with("vary matrix.connections"), "{refusal}");
 
     let few = only_group(run(&[1_000.0, 9_000.0], &[10.0], |_| 1.0));
     assert!(matches!(Costs::of(&few.seen), Err(Refusal::TooFew { seen: 4, .. })));
@@ -193,8 +193,8 @@ fn what_no_cell_tells_is_not_predicted() {
     group.held_out[0].load.partitions = 100.0;
     let predictions = predictions(&group, &costs);
     let shown = text::group(&group, &costs, &predictions);
-    assert_eq!(shown.matches("nothing").count(), 2, "once beside the cell, once why: {shown}");
-    assert!(shown.contains("\nnothing: no cell tells"), "{shown}");
+    assert_eq!(shown.matches("n/a").count(), 2, "once beside the cell, once why: {shown}");
+    assert!(shown.contains("\nn/a: cannot separate the cost per"), "{shown}");
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn results_that_cannot_be_used_are_refused_in_words() {
     let refusal = |results: &[RunResult]| groups(results).expect_err("unfit").to_string();
 
     let stored: RunResult = serde_json::from_str(STORED).expect("a result");
-    assert!(refusal(&[stored]).starts_with("paced: no cell tells how busy processes were"));
+    assert!(refusal(&[stored]).starts_with("paced: no cell has CPU usage at a known rate"));
 
     let mut other = good.clone();
     other.environment["cpu"]["model"] = "another".into();

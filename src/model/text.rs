@@ -1,4 +1,4 @@
-//! Prices and predictions for people, in 120 columns.
+//! Formats costs and predictions for a terminal of 120 columns.
 
 use crate::report::numbers;
 use crate::report::table::laid_out;
@@ -9,38 +9,38 @@ use super::observed::Group;
 use super::terms::Term;
 use super::trial::{ERROR_MAX, Figure, Prediction};
 
-/// How busy CPUs may be that are to have something left for a bad moment.
+/// Target CPU utilisation, which leaves headroom for bursts.
 const BUSY: f64 = 0.7;
 
-/// Of the rate that was asked for: what is below it was not sustained.
+/// Below this share of the offered rate, a cell is saturated.
 const KEPT_UP: f64 = 0.95;
 
-/// Of predictions.
+/// Columns of the prediction table.
 const HEADER: [&str; 6] = ["", "predicted", "95 %", "measured", "error", ""];
 
-/// All of a group but the answer to a question, lines ended with `\n`.
+/// The fitted costs of a group and their validation. Each line ends with `\n`.
 pub fn group(group: &Group, costs: &Costs, predictions: &[Prediction]) -> String {
-    let mut text = format!("{}: prices from {} cells\n", group.name, group.seen.len());
+    let mut text = format!("{}: CPU costs fitted to {} cells\n", group.name, group.seen.len());
     let mut cells = group.seen.iter().chain(&group.held_out);
     if cells.any(|cell| cell.demand.records < KEPT_UP * cell.load.rate) {
         text.push_str(
-            "! some cells achieved less than was asked: a process was at its limit, or others had the \
-             machine, which\n  makes all of this wrong\n",
+            "! some cells did not reach the offered rate, so the fit is unreliable: a process was \
+             saturated or the host\n  was busy; lower matrix.rate or use an idle host\n",
         );
     }
     text.push('\n');
     text.push_str(&prices(costs));
     if predictions.is_empty() {
-        text.push_str("\nNothing is held out: that takes a key with three values or more.\n");
+        text.push_str(
+            "\nNot validated: holding cells out needs a matrix key with three or more values.\n",
+        );
         return text;
     }
     let by = match group.held_out_by.as_slice() {
         [] => String::new(),
         keys => format!(" (the largest value of {})", keys.join(", of ")),
     };
-    text.push_str(&format!(
-        "\nHeld out{by}: what brokers were predicted to need, and what they did\n\n"
-    ));
+    text.push_str(&format!("\nHeld out{by}: predicted and measured broker CPU\n\n"));
     text.push_str(&table_of(group, predictions));
     text.push_str(&verdict(predictions));
     text
@@ -55,11 +55,10 @@ fn prices(costs: &Costs) -> String {
         let [value, range] = price(estimate);
         vec![term.name.to_owned(), value, range]
     });
-    let mut text =
-        laid_out(["what brokers take CPU time for", "", "95 %"], rows, |column| column > 0);
+    let mut text = laid_out(["broker CPU time", "", "95 %"], rows, |column| column > 0);
     for term in costs.untold() {
         let Term { name, key, .. } = term;
-        text.push_str(&format!("{name}: not told apart; cells must differ more in {key}\n"));
+        text.push_str(&format!("{name}: cannot be separated from the other costs; vary {key}\n"));
     }
     text
 }
@@ -72,9 +71,9 @@ fn table_of(group: &Group, predictions: &[Prediction]) -> String {
         };
         let (said, range) = match &one.said {
             Ok(said) => (show(said.value), format!("{} to {}", show(said.low), show(said.high))),
-            Err(_) => ("nothing".to_owned(), String::new()),
+            Err(_) => ("n/a".to_owned(), String::new()),
         };
-        // Adding a zero takes the sign from another.
+        // Adding 0.0 turns -0.0 into 0.0.
         let percent = |error: f64| format!("{:+.0} %", (100.0 * error).round() + 0.0);
         let error = one.error().map(percent).unwrap_or_default();
         let verdict = if one.is_right() { "" } else { "WRONG" };
@@ -85,7 +84,7 @@ fn table_of(group: &Group, predictions: &[Prediction]) -> String {
     let mut refusals: Vec<&Refusal> =
         predictions.iter().filter_map(|one| one.said.as_ref().err()).collect();
     refusals.dedup();
-    refusals.iter().for_each(|refusal| text.push_str(&format!("nothing: {refusal}\n")));
+    refusals.iter().for_each(|refusal| text.push_str(&format!("n/a: {refusal}\n")));
     text
 }
 
@@ -100,20 +99,20 @@ fn verdict(predictions: &[Prediction]) -> String {
     };
     let [median, largest] = [errors[errors.len() / 2], errors[errors.len() - 1]].map(share);
     format!(
-        "\n{}: {right} of {} predictions are at most {:.0} % off; half of them {median}, the worst {largest}\n",
+        "\n{}: {right} of {} predictions are within {:.0} %; median error {median}, largest {largest}\n",
         if right == predictions.len() { "met" } else { "SHORT" },
         predictions.len(),
         100.0 * ERROR_MAX,
     )
 }
 
-/// What a cluster under `load` would need, where it is answered by the prices of `group`.
+/// The CPUs that brokers would need under `load`, predicted from the costs of `group`.
 pub fn answer(group: &Group, costs: &Costs, load: &Load) -> String {
     let said: Vec<String> =
         KEYS.iter().map(|key| format!("{}={}", key.name, (key.show)((key.of)(load)))).collect();
     let demand = load.demand();
     let mut text = format!(
-        "\nAt {}:\n  {} batches/s, records in each: {:.0}; {} a second of values for each replica\n",
+        "\nAt {}:\n  {} batches/s, records per batch: {:.0}; {}/s of values per replica\n",
         said.join(" "),
         numbers::count(demand.batches),
         load.batch_records(),
@@ -135,19 +134,19 @@ pub fn answer(group: &Group, costs: &Costs, load: &Load) -> String {
             beyond.iter().map(|(key, times)| format!("{key} {}x", numbers::significant(*times)));
         let times: Vec<String> = times.collect();
         text.push_str(&format!(
-            "  beyond what was seen: {}. The range knows of noise, not of what begins to matter there\n",
+            "  extrapolated: {}. The interval covers noise, not extrapolation error\n",
             times.join(", ")
         ));
     }
     text
 }
 
-/// By the keys in which cells of the group differ.
+/// Names `load` by the keys that vary within the group.
 fn name(group: &Group, load: &Load, figure: Figure) -> String {
     let cells = || group.seen.iter().chain(&group.held_out).map(|cell| &cell.load);
     let differs = |of: fn(&Load) -> f64| cells().any(|other| of(other) != of(load));
     let keys = KEYS.iter().filter(|key| differs(key.of));
-    // A saturation is a rate.
+    // For a saturation figure the rate is the result, not an input.
     let keys = keys.filter(|key| figure == Figure::Cpus || key.name != "rate");
     let words: Vec<String> =
         keys.map(|key| format!("{}={}", key.name, (key.show)((key.of)(load)))).collect();

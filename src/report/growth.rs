@@ -1,7 +1,7 @@
-//! How figures grow with what there is more of: partitions, connections, event loops.
+//! How figures grow with the number of partitions, connections or event loops.
 //!
 //! Told by one number: the exponent of the power law that fits best (least squares of logarithms). At 0 a
-//! figure does not grow, at 1 it grows as fast as what there is more of.
+//! figure does not grow, at 1 it grows linearly.
 
 use crate::experiment::replication::factors::Factors;
 use crate::results::schema::{Cell, RunResult};
@@ -145,7 +145,7 @@ pub fn text(result: &RunResult) -> String {
     let header = ["grows\nwith".to_owned(), "\nof".to_owned()].into_iter().chain(headings);
     let table =
         laid_out(header.collect::<Vec<_>>(), rows.collect::<Vec<Vec<_>>>(), |column| column > 1);
-    format!("how fast figures grow: 0 not at all, 1 as fast as what there is more of\n{table}")
+    format!("growth exponents: 0 is constant, 1 is linear\n{table}")
 }
 
 #[cfg(test)]

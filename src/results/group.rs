@@ -85,7 +85,7 @@ fn violations(watched: &Watched) -> Vec<String> {
     let doubled = if is_fenced { account.double_processed } else { 0 };
     let broken = [
         (doubled, "records were processed by two owners of their partition"),
-        (account.skipped, "committed records were processed by nobody"),
+        (account.skipped, "committed records were never processed"),
         (watched.lost_offsets.unwrap_or(0), "partitions lost an acknowledged offset"),
     ];
     let broken = broken.iter().filter(|(count, _)| *count > 0);
@@ -184,10 +184,14 @@ pub(super) fn warnings<'a>(repeats: impl Iterator<Item = &'a Watched>) -> Vec<St
             format!("the coordinator refused member {member}: {error} ({code})")
         }
         Trouble::Subscriptions => {
-            format!("member {member} led the group and left it: somebody in it reads other topics")
+            format!(
+                "member {member} left the group as its leader: members have different subscriptions"
+            )
         }
         Trouble::Unsayable => {
-            format!("member {member} ended: a request of its own does not fit Kafka's protocol")
+            format!(
+                "member {member} stopped: one of its requests cannot be encoded in the Kafka protocol"
+            )
         }
     };
     failed.into_iter().map(warning).collect()

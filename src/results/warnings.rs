@@ -21,7 +21,7 @@ pub(super) fn warnings(cell: &schema::Cell) -> Vec<String> {
     }
     if counts.unanswered_records + counts.unsent_records > 0 {
         warnings.push(format!(
-            "{} records unanswered and {} never sent at the end: their latencies are missing",
+            "{} records had no response and {} were unsent at the end: their latencies are missing",
             counts.unanswered_records, counts.unsent_records
         ));
     }
@@ -39,7 +39,7 @@ pub(super) fn warnings(cell: &schema::Cell) -> Vec<String> {
     }
     if cell.factors.load_mode == "closed" {
         warnings.push(
-            "closed loop: a slow answer delays the load, so the tail is understated".to_owned(),
+            "closed loop: a slow response delays the load, so the tail is understated".to_owned(),
         );
     }
     warnings

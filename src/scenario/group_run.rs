@@ -128,7 +128,7 @@ impl<'a> GroupRun<'a> {
             (Act::End, None) => return Ok(None),
             (Act::Begin, _) => match self.chosen(&event, step.event) {
                 Some(number) => number,
-                None => return Ok(Some(("skipped", "nobody is left in the group".to_owned()))),
+                None => return Ok(Some(("skipped", "the group has no members left".to_owned()))),
             },
         };
         let now = clock::now();

@@ -246,10 +246,10 @@ impl<'a> Injector<'a> {
         role: Role,
         step: &Step,
     ) -> Result<(MonotonicTime, Hit, String), Missed> {
-        let vacant = Missed::Vacant("nobody has this role now");
+        let vacant = Missed::Vacant("no node currently matches the target");
         let id = self.roles.filled(cluster, role, step).ok_or(vacant)?;
         if !cluster.member_mut(id).is_some_and(|member| member.is_up()) {
-            return Err("it is down already".into());
+            return Err("the node is already down".into());
         }
         if let Some(inject) = replacements::injection(kind) {
             let (at, done) = inject(cluster, id, self.roles.topic)?;
@@ -257,13 +257,17 @@ impl<'a> Injector<'a> {
             return Ok((at, Hit::Node(id), format!("{name} {done}")));
         }
         let lost = match (kind, cluster.disk_mut(id)) {
-            (FaultKind::PageCacheLoss, None) => return Err("its disk cannot be cut".into()),
+            (FaultKind::PageCacheLoss, None) => {
+                return Err(
+                    "the node has no loop device, so its page cache cannot be dropped".into()
+                );
+            }
             (FaultKind::PageCacheLoss, Some(disk)) => {
                 Some(disk.cut().map_err(|error| Missed::Impossible(error.to_string()))?)
             }
             _ => None,
         };
-        let member = cluster.member_mut(id).ok_or("it is no node")?;
+        let member = cluster.member_mut(id).ok_or("the target is not a node")?;
         let name = named(member.name(), role);
         if let Some((how, done)) = buckets::meanwhile(kind) {
             let at = buckets::order(cluster, self.cluster.zones.of(id), &how);
@@ -304,7 +308,7 @@ impl<'a> Injector<'a> {
                 let at = clock::now();
                 (at, setting.ask(address).map_err(Missed::Impossible)?)
             }
-            _ => return Err("it is no node's fault".into()),
+            _ => return Err("this kind of fault does not apply to a node".into()),
         };
         Ok((at, Hit::Node(id), format!("{name} {done}").replace(" :", ":")))
     }

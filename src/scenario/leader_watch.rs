@@ -42,7 +42,9 @@ pub(super) fn watch(controllers: &[SocketAddr], topic: &str, stop: &AtomicBool) 
             watched.decisions.push(decision);
         }
     });
-    watched.notes.extend(ended.err().map(|error| format!("elections are not told: {error}")));
+    watched.notes.extend(
+        ended.err().map(|error| format!("cannot read elections from the metadata log: {error}")),
+    );
     watched
 }
 

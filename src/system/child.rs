@@ -71,7 +71,7 @@ pub enum ChildError {
         line: String,
     },
     /// It took no order.
-    #[error("{name} takes no orders")]
+    #[error("{name} cannot be sent a command on standard input")]
     Order {
         /// The node.
         name: String,

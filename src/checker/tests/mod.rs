@@ -144,7 +144,7 @@ fn records_that_nobody_sent_and_damaged_ones_are_found() {
     let verdict = judge(&history(), &replicas(replica), NOTHING);
     assert_eq!(verdict.phantom, 4, "two on each of two replicas");
     let sentence =
-        "partition 0: 2 records are on broker 2 that nobody sent, the first at offset 10";
+        "partition 0: 2 records are on broker 2 that no producer sent, the first at offset 10";
     assert_eq!(verdict.violations[1], sentence);
 
     let mut replica = log(&WHOLE);

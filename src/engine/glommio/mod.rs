@@ -121,7 +121,7 @@ fn refused(error: GlommioError<()>) -> EngineError {
                 engine: ENGINE,
                 what: format!(
                     "memlock is limited to {actual} bytes, at least {needed} are needed: \
-                     raise it with `ulimit -l {}` or LimitMEMLOCK",
+                     raise it with `ulimit -l {}` or LimitMEMLOCK; see docs/troubleshooting.md",
                     needed / 1024
                 ),
             }

@@ -71,7 +71,8 @@ impl Ring {
                     return Err(EngineError::Limit {
                         engine: "uring",
                         what: "io_uring_setup found no memory for a ring: raise the limit of \
-                               locked memory (RLIMIT_MEMLOCK) with `ulimit -l` or LimitMEMLOCK"
+                               locked memory (RLIMIT_MEMLOCK) with `ulimit -l` or LimitMEMLOCK; \
+                               see docs/troubleshooting.md"
                             .to_owned(),
                     });
                 }

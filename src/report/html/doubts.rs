@@ -74,7 +74,7 @@ fn steal(result: &RunResult) -> Option<String> {
     let (place, percent, count) = worst(result, "steal_percent", STEAL_PERCENT_NOTED)?;
     Some(format!(
         "CPU time was stolen by the hypervisor, more than {STEAL_PERCENT_NOTED:.0} % in {}; worst \
-         {percent:.1} % ({place})",
+         {percent:.1} % ({place}); see docs/troubleshooting.md",
         repeats_of(count)
     ))
 }
@@ -82,7 +82,8 @@ fn steal(result: &RunResult) -> Option<String> {
 fn throttled(result: &RunResult) -> Option<String> {
     let (place, throttled_us, count) = worst(result, "cgroup_throttled_us", 0.0)?;
     Some(format!(
-        "the control group's CPU quota held the processes back in {}; worst {:.0} ms ({place})",
+        "a cgroup CPU quota throttled the processes in {}; worst {:.0} ms ({place}); see \
+         docs/troubleshooting.md",
         repeats_of(count),
         throttled_us / 1e3
     ))
@@ -156,7 +157,6 @@ fn samples(result: &RunResult) -> Option<String> {
 /// One repeat says nothing about noise.
 fn repeats(result: &RunResult) -> Option<String> {
     let most = result.cells.iter().map(|cell| cell.repeats.len()).max()?;
-    (most == 1).then(|| {
-        "one repeat per cell: nothing here tells a difference from run-to-run noise".to_owned()
-    })
+    (most == 1)
+        .then(|| "one repeat per cell: run-to-run noise is unknown; raise load.repeats".to_owned())
 }

@@ -169,7 +169,7 @@ fn kept(cell: &Cell) -> Vec<Bar> {
         .flat_map(|repeat| &repeat.events)
         .any(|EventCost { kind, .. }| kind.starts_with("pause") && !kind.contains("coordinator"));
     let offsets = match untold {
-        true => "no coordinator told which offsets are committed".to_owned(),
+        true => "no coordinator returned the committed offsets".to_owned(),
         false => format!("{skipped} skipped, {lost} partitions went back"),
     };
     let missing = if untold { Measured::Missing } else { Measured::Exact((skipped + lost) as f64) };

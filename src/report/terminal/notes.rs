@@ -1,4 +1,4 @@
-//! What stands above and below the table.
+//! The heading above the table and the notes below it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,18 @@ const STAGE_SHARE_MIN: f64 = 0.04;
 /// Medians of stages need not add up to the median of the whole; from here on the line says so.
 const MEDIANS_OFF_PERCENT: f64 = 5.0;
 
-/// What was run, where.
+/// The symbols of floor formulas and their meanings.
+const FLOOR_SYMBOLS: [(&str, &str); 7] = [
+    ("R", "loopback round trip"),
+    ("R(n)", "loopback round trip to n peers in parallel"),
+    ("W", "page-cache write"),
+    ("D(n)", "durable write with n concurrent writers"),
+    ("I", "upload interval"),
+    ("P", "object PUT"),
+    ("G", "object GET"),
+];
+
+/// The workload and the host.
 pub(super) fn heading(result: &RunResult) -> String {
     let workload = &result.workload;
     let setting = |table: &BTreeMap<String, Value>, key: &str| {
@@ -59,10 +70,7 @@ pub(super) fn heading(result: &RunResult) -> String {
 /// One line for each marked row: what did not run as labelled.
 pub(super) fn marks(result: &RunResult) -> String {
     let lines = lines_by_cell(result, |cell| cell.marks().join(", "));
-    titled(
-        "?: did not run as labelled; the causes are under \"before you believe a figure\"",
-        lines,
-    )
+    titled("?: did not run as labelled; the causes are under \"warnings\"", lines)
 }
 
 /// Sockets, CPU placement and use of the store, where a cell asks for more than the default.
@@ -131,7 +139,7 @@ pub(super) fn sample_legend(result: &RunResult) -> String {
     if parts.is_empty() {
         return String::new();
     }
-    format!("n/a: {}; the fewest here are {fewest}\n", parts.join(", "))
+    format!("n/a: {}; the smallest sample has {fewest}\n", parts.join(", "))
 }
 
 /// `20`, `1k`, `10k`.
@@ -158,7 +166,7 @@ pub(super) fn throughput(result: &RunResult) -> String {
 /// One line a cell: what the losses of its leader cost.
 pub(super) fn failovers(result: &RunResult) -> String {
     let line = |cell: &Cell| Some(hanging(&cell.name, &faults::failover(cell)?));
-    let title = "from the loss of a leader (p50, or the median sample where p50 needs more; max)";
+    let title = "failover times from the loss of a leader (median; max)";
     titled(title, result.cells.iter().filter_map(line).collect())
 }
 
@@ -172,15 +180,14 @@ pub(super) fn kept(result: &RunResult) -> String {
         0 | 1 => format!("seed {seed}"),
         repeats => format!("seeds {seed} to {}", seed.wrapping_add(repeats - 1)),
     };
-    let title = format!("read back from every replica (records, with the warm-up's; {seeds})");
+    let title = format!("read back from every replica (records, including warm-up; {seeds})");
     titled(&title, result.cells.iter().filter_map(line).collect())
 }
 
 /// One line a cell: the p50s of the stages on its path.
 pub(super) fn stages(result: &RunResult) -> String {
     let lines: Vec<String> = result.cells.iter().filter_map(stage_line).collect();
-    let title =
-        "where the ack p50 went (p50 of each stage, in the unit of the sum; below 4 % is `rest`)";
+    let title = "where the ack p50 went (p50 of each stage, in the unit of the total; `rest` sums those below 4 %)";
     titled(title, lines)
 }
 
@@ -217,7 +224,7 @@ fn stage_line(cell: &Cell) -> Option<String> {
     Some(hanging(&cell.name, &text))
 }
 
-/// How far other hosts are, and how sure their clocks.
+/// Round-trip times between hosts, and their clock uncertainty.
 pub(super) fn links(result: &RunResult) -> String {
     let links = clocks::merged(result.cells.iter().flat_map(|cell| &cell.links));
     let shown = links.iter().map(|link| {
@@ -235,32 +242,42 @@ pub(super) fn links(result: &RunResult) -> String {
     }
 }
 
-/// The bound each `x floor` is a ratio to.
+/// The lower bound behind each `x floor` ratio, then the symbols that its formulas use.
 pub(super) fn floors(result: &RunResult) -> String {
     let mut lines = Vec::new();
+    let mut used = BTreeSet::new();
     for cell in &result.cells {
         let Some(floor) = &cell.floor else { continue };
         let bound = format!("{} = {}", floor.formula, numbers::latency(floor.floor_ns));
         lines.push(hanging(&cell.name, &bound));
+        used.extend(floor_symbols(&floor.formula));
     }
-    let title = "x floor: ack p50 from the actual send, over the least this machine allows. Parts \
-                 measured in this run, paced like it: R loopback round trip, W page-cache write, \
-                 R(n) to n at once, D(n) durable write by n at once; I how long an object is open, P and \
-                 G its PUT and GET";
-    titled(&filled(title, 0), lines)
+    let legend = FLOOR_SYMBOLS.iter().filter(|(symbol, _)| used.contains(*symbol));
+    lines.extend(legend.map(|(symbol, meaning)| format!("    {symbol:<6}{meaning}\n")));
+    let title = "x floor: ack p50 (from the actual send) divided by a lower bound measured in this \
+                 run at the same rate";
+    titled(title, lines)
+}
+
+/// The symbols in `formula`, spelled as in [`FLOOR_SYMBOLS`].
+fn floor_symbols(formula: &str) -> impl Iterator<Item = String> {
+    formula.match_indices(char::is_uppercase).map(move |(position, letter)| {
+        let has_argument = formula[position + letter.len()..].starts_with('(');
+        if has_argument { format!("{letter}(n)") } else { letter.to_owned() }
+    })
 }
 
 /// What an acknowledgement promises, per mode.
 pub(super) fn guarantees(result: &RunResult) -> String {
     let mut seen = BTreeSet::new();
-    // What one cell of a mode could not keep is the mode's.
+    // If any cell of a mode has a weaker guarantee, that one is shown for the mode.
     let doubted = result.cells.iter().filter(|cell| cell.power_loss_doubt.is_some());
     let lines = doubted
         .chain(&result.cells)
         .filter(|cell| seen.insert(cell.factors.durability.as_str()))
         .map(|cell| format!("  {:<18}{}\n", cell.factors.durability, cell.guarantee))
         .collect();
-    titled("what an acknowledgement promises, on each replica that counts for it", lines)
+    titled("durability of an acknowledged record, on each replica that acknowledged it", lines)
 }
 
 /// Peak memory per process, the largest over all repeats.
@@ -296,7 +313,7 @@ pub(super) fn warnings(result: &RunResult) -> String {
         let reason = cell.status_reason.as_deref().unwrap_or("not all of it was measured");
         lines.push(hanging_plain("  * ", &format!("{} is partial: {reason}", cell.name)));
     }
-    titled("before you believe a figure", lines)
+    titled("warnings", lines)
 }
 
 pub(super) fn titled(title: &str, lines: Vec<String>) -> String {

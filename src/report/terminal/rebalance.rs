@@ -9,8 +9,8 @@ use crate::results::schema::RunResult;
 use super::varying_factors;
 
 const LEGEND: &str = "\
-The longest pause of each partition, in which something could be read and nothing was, by what became of it: untouched;
-returned (its member had to stop and got it back); transferred; lost (its member was gone). quiet: the same without an
+Longest pause per partition (records available but not consumed). untouched: never revoked. returned: revoked, then
+reassigned to the same member. transferred: moved to another. lost: its member left. quiet: the same without an
 event. lost part-s: pauses above 10 ms, summed over partitions. world stood: every partition paused. Means of events
 ";
 

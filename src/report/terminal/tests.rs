@@ -52,3 +52,16 @@ fn peak_memory_keeps_systems_apart() {
     assert_eq!(peaks["kafka broker-1"], "900 MiB");
     assert_ne!(peaks["ackmark broker-1"], "900 MiB");
 }
+
+#[test]
+fn the_floor_legend_explains_only_the_symbols_in_use() {
+    let symbols = |formula: &str| {
+        let mut result = twins(|cell| cell.floor.as_mut().unwrap().formula = formula.to_owned());
+        result.cells.remove(0);
+        let legend = notes::floors(&result);
+        let symbols = legend.lines().skip(2).filter_map(|line| line.split_whitespace().next());
+        Vec::from_iter(symbols).join(" ")
+    };
+    assert_eq!(symbols("R + D(brokers)"), "R D(n)");
+    assert_eq!(symbols("R + R(followers) + 2W + I/2 + P + G"), "R R(n) W I P G");
+}

@@ -21,14 +21,18 @@ impl Injector<'_> {
         step: &Step,
     ) -> Result<(MonotonicTime, Hit, String), Missed> {
         let first = self.roles.filled(cluster, link.from, step);
-        let from = first.ok_or(Missed::Vacant("nobody has the first role now"))?;
-        let to = match link.to {
-            Some(role) => {
-                let other = self.roles.filled(cluster, role, step);
-                Some(other.ok_or(Missed::Vacant("nobody has the other role now"))?)
-            }
-            None => None,
-        };
+        let from =
+            first.ok_or(Missed::Vacant("no node currently matches the first end of the link"))?;
+        let to =
+            match link.to {
+                Some(role) => {
+                    let other = self.roles.filled(cluster, role, step);
+                    Some(other.ok_or(Missed::Vacant(
+                        "no node currently matches the other end of the link",
+                    ))?)
+                }
+                None => None,
+            };
         if to == Some(from) {
             return Err("both roles are the same node's now".into());
         }

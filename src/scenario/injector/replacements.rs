@@ -42,7 +42,7 @@ pub(in crate::scenario) fn recreated_topic(topic: &str) -> String {
 }
 
 fn kill(cluster: &mut Cluster, id: BrokerId) -> Result<MonotonicTime, Missed> {
-    Ok(cluster.member_mut(id).ok_or("it is no node")?.kill())
+    Ok(cluster.member_mut(id).ok_or("the target is not a node")?.kill())
 }
 
 /// Waits until all replicas are in sync, so that the disk is not the only one with a record.

@@ -1,11 +1,12 @@
-//! How a process ended, in words that say what to do about it.
+//! Explains how a child process ended and what to do about it.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
 use crate::environment::OomKills;
 
-/// `was_killed`: this side sent SIGKILL. The counts are from before its start and after its end.
+/// `was_killed`: this process sent SIGKILL. The OOM counts are from before the child started and
+/// after it ended.
 pub(super) fn explain(
     status: ExitStatus,
     was_killed: bool,
@@ -21,30 +22,29 @@ pub(super) fn explain(
         libc::SIGKILL if was_killed => return format!("was killed ({name})"),
         libc::SIGKILL => killed_from_outside(before, after),
         libc::SIGXFSZ => {
-            "a file reached the largest size this process may write \
+            "a file reached the size limit \
              (RLIMIT_FSIZE: raise it with `ulimit -f unlimited` or LimitFSIZE)"
         }
         libc::SIGXCPU => {
-            "it used all the CPU time it may have \
+            "it reached its CPU time limit \
              (RLIMIT_CPU: raise it with `ulimit -t unlimited` or LimitCPU)"
         }
-        libc::SIGBUS => "memory it had mapped is gone: a disk may be full or failing",
+        libc::SIGBUS => "a memory-mapped file became inaccessible; the disk may be full or failing",
         libc::SIGSEGV | libc::SIGILL | libc::SIGABRT | libc::SIGFPE | libc::SIGSYS => {
-            "a fault of the program, or of what it is made to run under"
+            "it crashed; the cause is a bug, a preloaded library or a seccomp filter"
         }
-        _ => "somebody sent it",
+        _ => "the signal came from another process",
     };
     format!("was ended by {name}: {why}")
 }
 
 fn killed_from_outside(before: OomKills, after: OomKills) -> &'static str {
     if after.in_group > before.in_group {
-        "the kernel was out of memory: the control group's limit is too low (memory.max, \
-         or `docker run --memory`)"
+        "the OOM killer ran in this cgroup; raise its limit (memory.max, or `docker run --memory`)"
     } else if after.on_host > before.on_host {
-        "the kernel counted a process killed for want of memory meanwhile, most likely this one: \
-         the machine or a control group is out of memory"
+        "the host recorded an OOM kill, most likely of this process; free memory or use fewer \
+         partitions"
     } else {
-        "somebody sent it; the kernel counted no process killed for want of memory"
+        "killed by another process; no OOM kill recorded"
     }
 }

@@ -111,17 +111,19 @@ fn a_file_size_limit_that_ends_a_child_is_named_with_its_remedy() {
 }
 
 #[test]
-fn a_kill_is_laid_at_whose_door_it_belongs() {
+fn sigkill_is_attributed_to_harness_oom_or_other() {
     let killed = std::os::unix::process::ExitStatusExt::from_raw(libc::SIGKILL);
     let counts = |in_group, on_host| OomKills { in_group, on_host };
-    let told = |was_killed, before, after| end::explain(killed, was_killed, before, after);
+    let explain = |was_killed, before, after| end::explain(killed, was_killed, before, after);
     let none = counts(Some(2), Some(7));
-    assert_eq!(told(true, none, counts(Some(3), Some(8))), "was killed (SIGKILL)");
-    assert!(told(false, none, none).contains("somebody sent it"));
-    assert!(told(false, none, counts(Some(3), Some(8))).contains("memory.max"));
-    assert!(told(false, none, counts(Some(2), Some(8))).contains("for want of memory meanwhile"));
+    assert_eq!(explain(true, none, counts(Some(3), Some(8))), "was killed (SIGKILL)");
+    assert!(explain(false, none, none).contains("killed by another process"));
+    assert!(explain(false, none, counts(Some(3), Some(8))).contains("memory.max"));
+    assert!(
+        explain(false, none, counts(Some(2), Some(8))).contains("the host recorded an OOM kill")
+    );
     let unknown = counts(None, None);
-    assert!(told(false, unknown, unknown).contains("somebody sent it"));
+    assert!(explain(false, unknown, unknown).contains("killed by another process"));
 }
 
 #[test]
