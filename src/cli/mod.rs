@@ -15,6 +15,8 @@ mod drive;
 mod examples;
 mod exit;
 mod gate;
+mod help;
+mod input;
 mod keep;
 mod links;
 mod live;
@@ -50,18 +52,18 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use self::exit::Failure;
 use crate::config::files::expand_home;
+use crate::types::commit::version;
 
 /// Measures what durability costs an acknowledged write: page cache, fsync and O_DIRECT under
 /// Kafka's replication rules.
 #[derive(Debug, Parser)]
-#[command(name = "ackmark", version = VERSION, max_term_width = 100, after_help = AFTER_HELP)]
+#[command(name = "ackmark", version = version(), max_term_width = 100, after_help = AFTER_HELP)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
 }
 
-const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("ACKMARK_COMMIT"), ")");
-
+/// Examples for the manual page and for each command's help, then the exit statuses.
 const AFTER_HELP: &str = "\
 Run a benchmark:
   ackmark survey /mnt/nvme
@@ -82,6 +84,7 @@ Analyse results:
   ackmark report RESULT --html report.html
   ackmark compare BASE NEW
   ackmark gate --against old/ackmark --max-regression 10%
+  ackmark gate --history results/history --record RESULT
   ackmark trend RESULT --html trend.html
   ackmark model RESULT --at rate=1M/s
   ackmark pack RESULT
@@ -96,6 +99,8 @@ Administer a cluster:
   ackmark topics --bootstrap localhost:9092 --create --topic orders --partitions 3
   ackmark elect-leaders --bootstrap localhost:9092 --election-type preferred --all-topic-partitions
   ackmark brokers --bootstrap localhost:9092 --config min.insync.replicas=2
+  ackmark reassign-partitions --bootstrap localhost:9092 --topic orders --partition 0 --replicas 2,3
+  ackmark features --bootstrap localhost:9092 describe
   ackmark groups --bootstrap localhost:9092 list
   ackmark quorum --bootstrap localhost:9092 --json
 
@@ -108,10 +113,10 @@ Set up an editor or a shell:
   ackmark completions bash > ~/.local/share/bash-completion/completions/ackmark
   ackmark man | man -l -
 
-Exit status: 0 done; 1 a bar was missed, or a regression; 2 bad arguments, workload or directory; 3
-the run is not valid (a node failed, records failed or nothing was measured); 4 measured in another
-environment; 5 inconclusive, if asked for; 6 data is wrong (a promise about records was broken); 130
-interrupted, with what was measured until then.";
+Exit status: 0 done; 1 a target was missed, or a regression; 2 bad arguments, workload or directory;
+3 invalid run (a node failed, records failed or nothing was measured); 4 different environment;
+5 inconclusive, where requested; 6 records were lost, duplicated or reordered; 130 interrupted, with
+partial results.";
 
 #[derive(Debug, Subcommand)]
 enum Command {
@@ -147,7 +152,9 @@ enum Command {
     Peer(peer::PeerArguments),
     Topics(admin::TopicsArguments),
     ElectLeaders(admin::ElectLeadersArguments),
+    ReassignPartitions(admin::ReassignPartitionsArguments),
     Brokers(admin::BrokersArguments),
+    Features(admin::FeaturesArguments),
     Groups(admin::GroupsArguments),
     Quorum(admin::QuorumArguments),
     BenchController(bench_controller::BenchControllerArguments),
@@ -183,7 +190,7 @@ fn command() -> clap::Command {
 /// Runs the command line; the exit status is the process's.
 pub fn main() -> ExitCode {
     raise_open_files();
-    let matches = expanding_home(command()).get_matches();
+    let matches = help::grouped(expanding_home(command())).get_matches();
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let outcome = match arguments.command {
         Command::Survey(arguments) => survey::run(&arguments),
@@ -211,7 +218,9 @@ pub fn main() -> ExitCode {
         Command::BenchJournal(arguments) => bench_journal::run(&arguments),
         Command::Topics(arguments) => admin::run_topics(&arguments),
         Command::ElectLeaders(arguments) => admin::run_elect_leaders(&arguments),
+        Command::ReassignPartitions(arguments) => admin::run_reassign_partitions(&arguments),
         Command::Brokers(arguments) => admin::run_brokers(&arguments),
+        Command::Features(arguments) => admin::run_features(&arguments),
         Command::Groups(arguments) => admin::run_groups(&arguments),
         Command::Quorum(arguments) => admin::run_quorum(&arguments),
         Command::BenchController(arguments) => bench_controller::run(&arguments),

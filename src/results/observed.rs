@@ -11,14 +11,24 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::evidence::Evidence;
 use super::measured::Measured;
 use super::schema::{Cell, RunResult, Status};
-use super::warnings::OVERLOADED;
+use super::warnings::{ACHIEVED_SHARE_MIN, OVERLOADED};
 use crate::config::workload::Workload;
+
+/// What a stall of a few milliseconds makes differ in a short repeat, and the share of the repeats
+/// that must differ for a mark. The stall is in the latencies either way. Up to half of the repeats
+/// end behind their rate by chance, whereas under overload nearly all do.
+const TRANSIENT: [(&str, f64); 4] =
+    [("rate", 0.75), ("followers", 0.75), ("mode", 0.3), ("driver", 0.3)];
+const SLICES_MIN: usize = 4;
+const SLICE_MAX: Duration = Duration::from_secs(1);
 
 /// One factor or setting of a cell, as asked for and as observed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -190,6 +200,16 @@ pub(crate) fn apply(
     }
 }
 
+/// Whether a load is carried of which this share is achieved. Otherwise it is an overload.
+pub(crate) fn keeps_up(achieved_share: f64) -> bool {
+    achieved_share >= ACHIEVED_SHARE_MIN
+}
+
+/// Whether its repeats are so short that one stall of the host marks a repeat as a whole.
+fn is_sliced(workload: &Workload) -> bool {
+    workload.load.duration <= SLICE_MAX && workload.load.repeats >= SLICES_MIN
+}
+
 fn observations(
     workload: &Workload,
     cell: &Cell,
@@ -202,7 +222,15 @@ fn observations(
         let found = complete.map(|(measured, evidence)| {
             rule.apply(&Context { key, asked: &asked, workload, cell, measured, evidence })
         });
-        found.max_by_key(|observation| observation.verdict)
+        let mut found = Vec::from_iter(found);
+        found.sort_by_key(|observation| observation.verdict);
+        if let Some((_, share)) = TRANSIENT.iter().find(|it| is_sliced(workload) && it.0 == key) {
+            let marked = found.iter().filter(|it| it.verdict == Verdict::Differs).count();
+            if (marked as f64) < share * found.len() as f64 {
+                found.retain(|it| it.verdict != Verdict::Differs);
+            }
+        }
+        found.pop()
     };
     table::asked(workload, &cell.factors).into_iter().filter_map(worst).collect()
 }

@@ -55,6 +55,7 @@ mod scan;
 mod segment;
 mod segments;
 mod shard;
+pub(crate) mod simulated;
 mod space;
 mod stored;
 mod stored_files;
