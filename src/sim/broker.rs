@@ -85,9 +85,8 @@ impl ShardEnv for SimPlace {
         io: &mut dyn Io,
     ) -> Result<Opened<SimLog>, StorageError> {
         if let Some(stored) = &mut self.stored {
-            let log = stored.open_log(id, self.disks.get(&id).cloned().unwrap_or_default(), io)?;
-            self.disks.remove(&id);
-            return Ok(Opened::Log(SimLog::Stored(Box::new(log))));
+            let log = stored.open_log(id, &mut self.disks, io)?.map(Box::new);
+            return Ok(log.map_or(Opened::NotServed, |log| Opened::Log(SimLog::Stored(log))));
         }
         // Real logs are found by name.
         let is_in_the_way = |other: &&TopicPartition| {
@@ -116,15 +115,19 @@ impl ShardEnv for SimPlace {
     }
 
     fn delete_stored_log(&mut self, id: TopicPartition) -> Result<(), HostError> {
-        let disk = self.disks.remove(&id);
-        Ok(self.stored.as_mut().map_or(Ok(()), |stored| stored.remove(id, disk))?)
+        match &mut self.stored {
+            Some(stored) => stored.remove(id, &mut self.disks)?,
+            None => drop(self.disks.remove(&id)),
+        }
+        Ok(())
     }
 
-    /// The simulated metadata log loses nothing, so a topic is unknown only if a snapshot has replaced
-    /// its deletion. Runs with model logs have no snapshots.
+    /// Runs with model logs have no snapshots, and lose no metadata that is committed.
     fn set_stored_log_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {
-        assert!(self.stored.is_some(), "{id:?} is taken for a log of an unknown topic");
-        self.delete_stored_log(id)
+        let Some(stored) = &mut self.stored else {
+            unreachable!("{id:?} is taken for a log of an unknown topic")
+        };
+        Ok(stored.set_aside(id, &mut self.disks)?)
     }
 
     fn start_writes(
@@ -187,7 +190,8 @@ impl ShardEnv for SimPlace {
     }
 
     fn mark_clean(&mut self, epoch: BrokerEpoch, _: &[VouchedLog]) -> Result<(), HostError> {
-        self.mark = Some(epoch);
+        // Nothing vouches for a log that was not opened.
+        self.mark = Some(epoch).filter(|_| !self.stored.iter().any(StoredPlace::needs_restart));
         Ok(())
     }
 

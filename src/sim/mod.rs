@@ -182,7 +182,7 @@ pub fn find(mut seeds: Range<u64>, profile: Profile, invariant: &str) -> Option<
 
 fn run(
     seed: u64,
-    Simulation { profile, has_storage }: Simulation,
+    Simulation { profile, has_storage, defect }: Simulation,
     only: Option<&str>,
     trace: &mut Trace,
 ) -> Result<Stats, Failure> {
@@ -192,7 +192,8 @@ fn run(
             return groups::run(random, trace);
         }
         let mut options = Options::draw(&mut random.options, profile);
-        let storage = has_storage.then(|| StorageRun::draw(&mut random.options, &mut options));
+        let storage =
+            has_storage.then(|| StorageRun::draw(&mut random.options, &mut options, defect));
         if !has_storage {
             scenarios::steer(seed, profile, &mut options);
         }

@@ -10,7 +10,7 @@ use super::stored::StoredLog;
 use crate::engine::{Io, OperationId};
 use crate::host::{Log, Reading, Wanted};
 use crate::storage::{Contents, SegmentSummary, StorageError};
-use crate::types::{Flush, LeaderEpoch, MonotonicTime, Offset};
+use crate::types::{Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId};
 
 pub(super) enum SimLog {
     Model(Box<ModelLog>),
@@ -103,6 +103,7 @@ impl Log for SimLog {
         fn set_segment_bytes(bytes: Option<u64>);
         fn set_flush(flush: Option<Flush>) -> bool;
         fn age_producers();
+        fn bound_forgotten_producers(first_unissued: ProducerId);
         fn forget_oldest() -> bool;
     }
 

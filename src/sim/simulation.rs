@@ -2,24 +2,27 @@
 
 use super::options::Profile;
 use super::stats::Stats;
+use super::stored::Defect;
 use super::{Failure, scenarios};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Simulation {
     pub(super) profile: Profile,
     pub(super) has_storage: bool,
+    /// Only tests set one.
+    pub(super) defect: Option<Defect>,
 }
 
 impl From<Profile> for Simulation {
     fn from(profile: Profile) -> Simulation {
-        Simulation { profile, has_storage: false }
+        Simulation { profile, has_storage: false, defect: None }
     }
 }
 
 impl Simulation {
     /// As `kip966`, with the real storage code on simulated drives.
     pub(crate) const STORAGE: Simulation =
-        Simulation { profile: Profile::Kip966, has_storage: true };
+        Simulation { profile: Profile::Kip966, has_storage: true, defect: None };
 
     pub(crate) fn all() -> impl Iterator<Item = Simulation> {
         Profile::accepted().map(|(_, profile)| profile.into()).chain([Simulation::STORAGE])

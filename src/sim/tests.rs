@@ -34,3 +34,25 @@ fn a_scenario_that_enough_seeds_never_reach_is_named() {
     assert_eq!(stats.unreached(Profile::Kip966, 300), [scenarios::SKIPPED_EPOCH]);
     assert!(stats.unreached(Profile::Kip966, 299).is_empty());
 }
+
+/// The first failure with `defect`. Without it that seed must hold.
+fn first_failure(defect: stored::Defect) -> Failure {
+    let defective = Simulation { defect: Some(defect), ..Simulation::STORAGE };
+    let failure = run_simulation(0..300, defective, |_| {}).expect_err("no seed found the defect");
+    println!("{defect:?}, seed {}: {}: {}", failure.seed, failure.invariant, failure.what);
+    let sound = run(failure.seed, Simulation::STORAGE, None, &mut Trace::default());
+    assert_eq!(sound.err(), None);
+    failure
+}
+
+#[test]
+fn defect_of_a_restart_without_files_is_found() {
+    let failure = first_failure(stored::Defect::FilesAtFirstAppend);
+    assert_eq!(failure.invariant, "clean_stop_keeps_log", "{}", failure.what);
+}
+
+#[test]
+fn defect_of_a_flush_that_outlives_its_log_is_found() {
+    let failure = first_failure(stored::Defect::UncountedFlush);
+    assert!(failure.what.contains("UnknownOperation"), "{}", failure.what);
+}

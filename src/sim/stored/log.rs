@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
+use super::Defect;
 use super::machine::Shared;
 use crate::config::node::LogConfig;
 use crate::engine::{Io, OperationId};
@@ -13,7 +14,9 @@ use crate::protocol::partition::BatchSpan;
 use crate::record;
 use crate::sim::disk::{Batch, Disk};
 use crate::storage::{self, Contents, DiskRead, PartitionLog, Read, SegmentSummary, StorageError};
-use crate::types::{DurabilityMode, Flush, LeaderEpoch, MonotonicTime, Offset, TopicPartition};
+use crate::types::{
+    DurabilityMode, Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId, TopicPartition,
+};
 
 pub(crate) struct StoredLog {
     pub(super) id: TopicPartition,
@@ -38,6 +41,9 @@ impl Log for StoredLog {
     fn make_files(&mut self) -> Result<bool, StorageError> {
         if !self.log.has_files() && self.shared.drive.is_full() {
             return Ok(false);
+        }
+        if self.shared.defect == Some(Defect::FilesAtFirstAppend) {
+            return Ok(true);
         }
         self.log.make_files().map(|()| true)
     }
@@ -195,6 +201,10 @@ impl Log for StoredLog {
         self.log.age_producers();
     }
 
+    fn bound_forgotten_producers(&mut self, first_unissued: ProducerId) {
+        self.log.bound_forgotten_producers(first_unissued);
+    }
+
     fn undurable_bytes(&self) -> usize {
         self.log.undurable_bytes()
     }
@@ -212,6 +222,9 @@ impl Log for StoredLog {
     }
 
     fn in_flight(&self) -> usize {
+        if self.shared.defect == Some(Defect::UncountedFlush) {
+            return storage::simulated::groups_in_flight(&self.log);
+        }
         self.log.in_flight()
     }
 

@@ -1,13 +1,13 @@
 //! A broker's drive and background jobs, across its processes.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use super::place::{self, LoopFiles, StoredPlace};
-use super::{StorageRun, survivors};
+use super::{Defect, StorageRun, survivors};
 use crate::config::node::BrokerConfig;
 use crate::sim::disk::Disk;
 use crate::sim::invariants::Violation;
@@ -30,9 +30,12 @@ pub(crate) enum End {
 pub(crate) struct Shared {
     pub(super) drive: Drive,
     pub(super) archive: Archive,
+    pub(super) defect: Option<Defect>,
     /// Logs as they were before a truncation, restart, deletion or crash. The files follow such a
     /// change in the background, so a crash can bring any of them back.
     pub(super) superseded: RefCell<BTreeMap<TopicPartition, Vec<Disk>>>,
+    /// Of the running process: see [`StoredPlace::needs_restart`].
+    pub(super) needs_restart: Cell<bool>,
     violation: RefCell<Option<Violation>>,
     stats: RefCell<Stats>,
 }
@@ -67,7 +70,9 @@ impl Machine {
         let shared = Rc::new(Shared {
             drive: Drive::new(seed, run.block_bytes),
             archive,
+            defect: run.defect,
             superseded: RefCell::default(),
+            needs_restart: Cell::default(),
             violation: RefCell::default(),
             stats: RefCell::default(),
         });
@@ -104,6 +109,7 @@ impl Machine {
             config: self.config.log,
             shared: Rc::clone(&self.shared),
             unopened: BTreeMap::new(),
+            postponed: Vec::new(),
         };
         Ok(storages.into_iter().zip(&self.loops).map(place).collect())
     }
@@ -121,6 +127,7 @@ impl Machine {
     /// the number of batches lost.
     pub(crate) fn end(&mut self, end: End, disks: &mut BTreeMap<TopicPartition, Disk>) -> usize {
         self.jobs = None;
+        self.shared.needs_restart.set(false);
         let mut has_recycled = false;
         for LoopFiles { files, .. } in self.loops.drain(..) {
             has_recycled |= files.borrow().recycled_count > 0;

@@ -10,7 +10,7 @@
 //! | `durable_survives` | it has every durable batch: after a kill, and in synced modes after a power loss |
 //! | `clean_stop_keeps_log` | after a clean stop it ends exactly where it did |
 //! | `recovery_is_repeatable` | the next process finds the same log as the recovery of the copy |
-//! | `storage_opens` | recovery does not fail, unless the drive is full |
+//! | `storage_opens` | recovery does not fail, and a broker starts even on a full drive |
 //! | `reads_find_batches` | a disk read finds the batches that were written |
 //! | `passed_errors_are_forgotten` | a broker does not fail for lack of space that it has again |
 
@@ -22,5 +22,5 @@ mod survivors;
 
 pub(super) use log::StoredLog;
 pub(super) use machine::{End, Machine};
-pub(super) use options::StorageRun;
+pub(super) use options::{Defect, StorageRun};
 pub(super) use place::{LoopFiles, StoredPlace};

@@ -17,8 +17,18 @@ const MS: fn(u64) -> Duration = Duration::from_millis;
 /// Holds three records of [`Payloads::bytes_max`].
 const MESSAGE_BYTES_MAX: usize = 4096;
 
+/// A mistake between host and storage, put in on purpose to show that runs find it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Defect {
+    /// A log gets its files with its first batch, and not before it restarts at another offset.
+    FilesAtFirstAppend,
+    /// The sync of `flush.ms` does not count as in flight.
+    UncountedFlush,
+}
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StorageRun {
+    pub(crate) defect: Option<Defect>,
     /// Of the drives' own random streams.
     pub(crate) seed: u64,
     /// Alignment of direct writes.
@@ -33,7 +43,11 @@ pub(crate) struct StorageRun {
 
 impl StorageRun {
     /// Also adapts `options` to real logs.
-    pub(crate) fn draw(random: &mut Random, options: &mut Options) -> StorageRun {
+    pub(crate) fn draw(
+        random: &mut Random,
+        options: &mut Options,
+        defect: Option<Defect>,
+    ) -> StorageRun {
         use DurabilityMode::{Direct, DirectDsync, DirectFsync, Fsync, PageCache, PageCacheFlush};
         let interval = random.between(MS(5), MS(100));
         let flush = PageCacheFlush(Flush { messages: random.pick(&[20, u64::MAX]), interval });
@@ -86,6 +100,7 @@ impl StorageRun {
         // No append waits for the sync of `flush.ms`, so the cluster goes on while it is slow.
         let slow = if durability == flush { 400 } else { 40 };
         StorageRun {
+            defect,
             seed: random.below(usize::MAX) as u64,
             block_bytes,
             write_delay_max: MS(random.pick(&[6, slow, slow])),

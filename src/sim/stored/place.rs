@@ -4,6 +4,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
@@ -45,26 +46,43 @@ pub(crate) struct StoredPlace {
     pub(super) shared: Rc<Shared>,
     /// Logs that were found at the start and have not been opened.
     pub(super) unopened: BTreeMap<TopicPartition, PathBuf>,
+    /// Logs of unknown topics that cannot be set aside before the journal is replayed.
+    pub(super) postponed: Vec<TopicPartition>,
 }
 
 impl StoredPlace {
-    /// `disk` is what the log must hold.
+    /// `disks` are what the unopened logs must hold. `None` if a full disk is in the way.
     pub(crate) fn open_log(
         &mut self,
         id: TopicPartition,
-        mut disk: Disk,
+        disks: &mut BTreeMap<TopicPartition, Disk>,
         io: &mut dyn Io,
-    ) -> Result<StoredLog, StorageError> {
-        self.unopened.remove(&id);
+    ) -> Result<Option<StoredLog>, StorageError> {
         let directory = directory(self.shared.drive.path(), id.partition);
-        let (log, _) = self.storage.open_log(id, &directory, &self.config, io)?;
+        let opened = self.storage.finish_start(io.now(), &mut Vec::new()).and_then(|()| {
+            for unknown in std::mem::take(&mut self.postponed) {
+                self.remove(unknown, disks)?;
+            }
+            self.storage.open_log(id, &directory, &self.config, io)
+        });
+        let log = match opened {
+            Ok((log, _)) => log,
+            Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::StorageFull => {
+                self.shared.needs_restart.set(true);
+                self.unopened.extend(directory.is_dir().then_some((id, directory)));
+                return Ok(None);
+            }
+            Err(error) => return Err(error),
+        };
+        self.unopened.remove(&id);
+        let mut disk = disks.remove(&id).unwrap_or_default();
         let (found, expected) = (log.log_end_offset(), disk.end());
         if found != expected {
             let what = format!("{id:?} is opened with end {found}; expected {expected}");
             self.shared.report("recovery_is_repeatable", what);
         }
         disk.flush(found);
-        Ok(StoredLog { id, log, disk, config: self.config, shared: Rc::clone(&self.shared) })
+        Ok(Some(StoredLog { id, log, disk, config: self.config, shared: Rc::clone(&self.shared) }))
     }
 
     pub(crate) fn start_writes(
@@ -97,13 +115,33 @@ impl StoredPlace {
         self.unopened.keys().copied().collect()
     }
 
-    /// Removes a log that was not opened. `disk` is what it held.
+    /// The simulated metadata log loses nothing, so the topic was deleted and its log can go.
+    pub(crate) fn set_aside(
+        &mut self,
+        id: TopicPartition,
+        disks: &mut BTreeMap<TopicPartition, Disk>,
+    ) -> Result<(), StorageError> {
+        if !self.storage.awaits_space() {
+            return self.remove(id, disks);
+        }
+        self.shared.needs_restart.set(true);
+        self.postponed.push(id);
+        Ok(())
+    }
+
+    /// Whether a full disk has kept the process from opening or removing a log.
+    pub(crate) fn needs_restart(&self) -> bool {
+        self.shared.needs_restart.get()
+    }
+
+    /// Removes a log that was not opened.
     pub(crate) fn remove(
         &mut self,
         id: TopicPartition,
-        disk: Option<Disk>,
+        disks: &mut BTreeMap<TopicPartition, Disk>,
     ) -> Result<(), StorageError> {
-        disk.into_iter().for_each(|disk| self.shared.supersede(id, disk));
+        self.storage.forget_log(id);
+        disks.remove(&id).into_iter().for_each(|disk| self.shared.supersede(id, disk));
         self.unopened.remove(&id).map_or(Ok(()), |directory| storage::remove_log(&directory))
     }
 

@@ -80,7 +80,7 @@ impl World<'_> {
     fn end_if_wanted(&mut self, index: usize) -> Outcome {
         let id = self.cluster.brokers[index].id();
         match self.cluster.brokers[index].end() {
-            None => Ok(()),
+            None => self.restart_if_needed(index),
             // The controller gave it another one under its feet.
             Some(Err(HostError::EpochChanged { .. })) => self.end_uncleanly(index, false),
             Some(Err(error)) => broken("log_follows_machine", format!("broker {id}: {error}")),
@@ -120,7 +120,7 @@ impl World<'_> {
         self.note_start(index);
         let broker = &mut self.cluster.brokers[index];
         if let Err(error) = broker.start() {
-            return self.start_failed(index, &error);
+            return broken("storage_opens", format!("broker {id} does not start: {error:?}"));
         }
         let (first, count) = (broker.node(), broker.shards().count());
         (0..).take(count).try_for_each(|shard| {

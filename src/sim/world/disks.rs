@@ -8,9 +8,9 @@ use crate::engine::Event as NodeEvent;
 use crate::host::Message;
 use crate::sim::faults::Fault;
 use crate::sim::scenarios;
-use crate::sim::stored::Machine;
+use crate::sim::stored::{Machine, StoredPlace};
+use crate::storage::ShardStorage;
 use crate::storage::simulated::{Completion, Transfer};
-use crate::storage::{ShardStorage, StorageError};
 use crate::types::BrokerId;
 
 /// Longest time of a disk operation once the faults have ended.
@@ -117,7 +117,7 @@ impl World<'_> {
         }
     }
 
-    /// A broker may end, or fail to start, for lack of space; for no other error of its storage.
+    /// A broker may end for lack of space; for no other error of its storage.
     pub(super) fn judge_storage_error(&self, index: usize, error: &str) -> Outcome {
         let broker = &self.cluster.brokers[index];
         let what = || format!("broker {}: {error}", broker.id());
@@ -137,12 +137,14 @@ impl World<'_> {
         }
     }
 
-    pub(super) fn start_failed(&mut self, index: usize, error: &StorageError) -> Outcome {
-        self.trace.detail(|| "its storage does not open".to_owned());
-        self.judge_storage_error(index, &format!("{error:?}"))?;
-        let id = self.cluster.brokers[index].id();
-        self.stats.add("starts that failed on a full disk", 1);
-        self.start_later(id);
+    /// Plays the operator, whom a broker tells to free space and then to restart it.
+    pub(super) fn restart_if_needed(&mut self, index: usize) -> Outcome {
+        let broker = &self.cluster.brokers[index];
+        let has_space = broker.machine.as_ref().is_some_and(|it| !it.drive().is_full());
+        let first = broker.shards().next().and_then(|host| host.place().stored.as_ref());
+        if has_space && first.is_some_and(StoredPlace::needs_restart) {
+            return self.end_uncleanly(index, false);
+        }
         Ok(())
     }
 

@@ -19,7 +19,7 @@ use rand_chacha::ChaCha8Rng;
 pub(in crate::storage) const SECTOR_BYTES: usize = 512;
 
 /// A process id, a counter or a UUID is part of such a name.
-const ARBITRARY_NAMES: [&str; 2] = [".prepared", ".deleted-log"];
+const ARBITRARY_NAMES: [&str; 3] = [".prepared", ".deleted-log", ".in-use"];
 
 type Listing = BTreeMap<OsString, u64>;
 

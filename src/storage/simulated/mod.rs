@@ -11,3 +11,8 @@ mod jobs;
 pub(crate) use drive::{Drive, must};
 pub(crate) use files::{Completion, OpenFiles, Transfer};
 pub(crate) use jobs::Jobs;
+
+/// The operations in flight without the sync of `flush.ms`, for a negative control.
+pub(crate) fn groups_in_flight(log: &super::PartitionLog) -> usize {
+    log.groups_in_flight()
+}
