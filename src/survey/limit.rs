@@ -14,6 +14,8 @@ const WRITE_BACK_BOUND: f64 = 0.25;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Limit {
     Disk,
+    Syncs,
+    WriteBack,
     BrokerCpu,
     Driver,
     Unclear,
@@ -23,6 +25,8 @@ impl Limit {
     pub(super) fn name(self) -> &'static str {
         match self {
             Limit::Disk => "disk",
+            Limit::Syncs => "disk syncs",
+            Limit::WriteBack => "disk write-back",
             Limit::BrokerCpu => "broker CPU",
             Limit::Driver => "driver",
             Limit::Unclear => "unclear",
@@ -78,7 +82,7 @@ impl Evidence {
     pub(super) fn limit(&self) -> Limit {
         let reaches = |share: Option<f64>, bound| share.is_some_and(|share| share >= bound);
         if reaches(self.writing_back, WRITE_BACK_BOUND) {
-            return Limit::Disk;
+            return Limit::WriteBack;
         }
         let all_cpus = self.broker_cpus.zip(self.driver_cpus).map(|(a, b)| a + b);
         let larger_user =
@@ -91,7 +95,7 @@ impl Evidence {
             _ if reaches(self.of_disk, DISK_BOUND) => Limit::Disk,
             // A starved thread also makes syncs look slow.
             _ if self.broker_thread.is_none() => Limit::Unclear,
-            _ if self.is_synced && reaches(self.syncing, SYNC_BOUND) => Limit::Disk,
+            _ if self.is_synced && reaches(self.syncing, SYNC_BOUND) => Limit::Syncs,
             _ => Limit::Unclear,
         }
     }
@@ -100,8 +104,16 @@ impl Evidence {
 /// Every limit that was seen with its number of rounds, the most frequent first.
 pub(super) fn tally(rounds: &[Evidence]) -> Vec<(Limit, usize)> {
     let count = |limit| (limit, rounds.iter().filter(|round| round.limit() == limit).count());
-    let mut counts =
-        [Limit::Disk, Limit::BrokerCpu, Limit::Driver, Limit::Unclear].map(count).to_vec();
+    let mut counts = [
+        Limit::Disk,
+        Limit::Syncs,
+        Limit::WriteBack,
+        Limit::BrokerCpu,
+        Limit::Driver,
+        Limit::Unclear,
+    ]
+    .map(count)
+    .to_vec();
     counts.retain(|(_, count)| *count > 0);
     counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
     counts

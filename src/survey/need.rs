@@ -11,7 +11,7 @@ use super::slices::{Slice, undisturbed};
 use super::workloads::LINGER;
 use crate::results::observed::keeps_up;
 
-/// No load holds on fewer.
+/// Fewer give no verdict.
 pub(super) const SLICES_MIN: usize = 4;
 /// A load holds if the range of its achieved share lies above this, and reaches that of keeping up.
 const SHARE_SURE_MIN: f64 = 0.9;
@@ -91,6 +91,7 @@ impl Need {
         let kept = self.judge_all(&Vec::from_iter(undisturbed(slices).into_iter().flatten()));
         let all = self.judge_all(&Vec::from_iter(slices.iter().flatten()));
         match (kept.outcome, all.outcome) {
+            _ if slices.len() < SLICES_MIN => Finding { outcome: Outcome::Inconclusive, ..kept },
             (Outcome::Holds, Outcome::Fails) => Finding { outcome: Outcome::Inconclusive, ..all },
             _ => kept,
         }
@@ -109,8 +110,7 @@ impl Need {
             Some(_) => Outcome::of(p99_ms, |ms| self.allows(ms)),
             None => Outcome::Holds,
         };
-        let least = if slices.len() < SLICES_MIN { Outcome::Inconclusive } else { Outcome::Holds };
-        Finding { outcome: rate.max(latency).max(least), p99_ms, achieved_share }
+        Finding { outcome: rate.max(latency), p99_ms, achieved_share }
     }
 
     fn rate(&self, rung: i32) -> u64 {

@@ -189,7 +189,7 @@ fn few_rounds_give_no_range_and_more_narrow_it() {
 fn the_limit_follows_the_evidence() {
     for (is_synced, shares, limit) in [
         (true, [0.95, 0.1, 0.1, 0.05, 0.01, 0.99], Limit::Disk),
-        (true, [0.30, 0.3, 0.2, 0.20, 0.10, 0.90], Limit::Disk),
+        (true, [0.30, 0.3, 0.2, 0.20, 0.10, 0.90], Limit::Syncs),
         (true, [0.20, 0.9, 0.1, 0.08, 0.02, 0.70], Limit::BrokerCpu),
         (true, [0.20, 0.2, 0.9, 0.08, 0.02, 0.90], Limit::Driver),
         (true, [0.50, 0.7, 0.9, 0.65, 0.25, 0.70], Limit::BrokerCpu),
@@ -213,7 +213,7 @@ fn the_limit_follows_the_evidence() {
     }
     let behind =
         Evidence { writing_back: Some(0.4), broker_thread: Some(0.9), ..Evidence::default() };
-    assert_eq!(behind.limit(), Limit::Disk);
+    assert_eq!(behind.limit(), Limit::WriteBack);
     assert_eq!(Evidence::default().limit(), Limit::Unclear);
 }
 
@@ -278,7 +278,10 @@ fn the_page_caches_throughput_includes_its_write_back() {
     let mut survey = peak(Part::PeakCached, 1, 1e6);
     assert_says(&survey, &["does not include its write-back", "page cache 1024 (?)"]);
     survey.record.write_back_s = vec![3.0 * survey.results[0].cells[0].repeats[0].measured_s; 2];
-    assert_says(&survey, &["takes 1024 MB/s", "256 (?) 128 (?) disk in 2 of 2", "burst credits"]);
+    assert_says(
+        &survey,
+        &["takes 1024 MB/s", "256 (?) 128 (?) disk write-back in 2 of 2", "burst credits"],
+    );
 }
 
 /// Twelve slices of each cell; `change` gets the number of each.

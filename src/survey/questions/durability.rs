@@ -133,12 +133,18 @@ pub(super) fn section(survey: &Survey) -> Section {
 fn share(survey: &Survey) -> Option<String> {
     let p50 = |writer| Series::of(survey, Part::Light, MODES[1], writer).p50();
     let [all, bare] = [p50(ALL)?, p50(Writer::Bare)?];
-    (!all.is_too_noisy() && !bare.is_too_noisy() && bare.median < all.median).then(|| {
+    let cell = find(survey, Part::Light, |it| it.durability == MODES[1] && it.acks == "all")?;
+    let stages = &cell.stage_bands.iter().find(|band| band.percentile == "p50")?.mean_ns;
+    // A follower fetches again only once it has synced.
+    let syncing = ["follower_fetch_wait", "follower_sync"].iter().filter_map(|it| stages.get(*it));
+    let share = syncing.sum::<u64>() as f64 / stages.values().sum::<u64>() as f64;
+    (!all.is_too_noisy() && !bare.is_too_noisy()).then(|| {
         format!(
-            "Of fsync's {} ms at light load, the disk and host take {} ms and replication adds {} ms.",
-            number(all.median),
+            "fsync at light load takes a bare writer {} ms and the brokers {} ms. They wait for syncs \
+             for {:.0} % of that; the rest is CPU time, waits for a CPU, and the network.",
             number(bare.median),
-            number(all.median - bare.median),
+            number(all.median),
+            100.0 * share,
         )
     })
 }

@@ -53,7 +53,7 @@ pub(in crate::survey) fn ladder<'a>(survey: &Survey, need: &'a Need, mode: &str)
 fn mode(survey: &Survey, need: &Need, cell: &Cell) -> ModeVerdict {
     let durability = cell.factors.durability.as_str();
     let finding = need.judge(&Slice::all(Some(cell)));
-    let (mut outcome, mut reason) = (finding.outcome, reason(need, &finding));
+    let (mut outcome, mut reason) = (finding.outcome, reason(need, &finding, cell.repeats.len()));
     let burst = Burst::of(survey, durability);
     let peak = burst.as_ref().and_then(|it| it.megabytes_per_s);
     let needed = need.bytes_per_s / 1e6;
@@ -88,19 +88,20 @@ fn mode(survey: &Survey, need: &Need, cell: &Cell) -> ModeVerdict {
     }
 }
 
-fn reason(need: &Need, finding: &Finding) -> String {
+fn reason(need: &Need, finding: &Finding, slices: usize) -> String {
     let share = finding.achieved_share;
     if let Some(share) =
         share.filter(|it| finding.outcome != Outcome::Holds && !keeps_up(it.median))
     {
         return format!("it acknowledged {} % of the load", number(100.0 * share.median));
     }
-    let is_short = share.is_none_or(|it| it.rounds < SLICES_MIN);
     match (finding.outcome, finding.p99_ms.and_then(|it| it.range).zip(need.p99_ms)) {
         (Outcome::Holds, Some(((_, high), _))) => format!("its p99 is at most {} ms", number(high)),
         (Outcome::Holds, None) => "it keeps up".to_owned(),
         (Outcome::Fails, Some(((low, _), _))) => format!("its p99 is at least {} ms", number(low)),
-        (_, Some(_)) if !is_short => "the range of its p99 includes the limit".to_owned(),
+        (_, Some(_)) if slices >= SLICES_MIN => {
+            "the range of its p99 includes the limit".to_owned()
+        }
         _ => "it has too few slices or batches".to_owned(),
     }
 }

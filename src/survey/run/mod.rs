@@ -235,7 +235,12 @@ impl Runner<'_> {
                 }
                 continue;
             }
-            self.steps.delete_if_due()?;
+            // Deleting can stall a disk for seconds. So it is done after the first round, to learn how
+            // long it takes, and then only when space is short.
+            let is_short = self.steps.disks.free_bytes() < self.steps.site.free_bytes / 2;
+            if is_short || (round > 1 && turn.is_some_and(|(last, _)| last == 1)) {
+                self.steps.delete()?;
+            }
             let (started, written) = (Instant::now(), self.steps.written_bytes());
             if turn.replace((round, step)) != Some((round, step)) {
                 self.steps.stop_clusters();

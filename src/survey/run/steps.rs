@@ -23,12 +23,10 @@ use crate::survey::workloads::{Part, Site};
 use crate::types::median::median;
 use crate::types::{Acks, DurabilityMode};
 
-/// Logs that a file system deletes in a second, whatever their size.
-const DELETED_LOGS_PER_S: f64 = 3_000.0;
+/// Until a deletion has been timed: how long it takes, as a share of the time spent writing.
+const DELETION_SHARE: f64 = 0.05;
 /// Summarising and storing one repeat of a cell.
-const REPEAT_STORED_IN: Duration = Duration::from_millis(3);
-/// A deletion of less says little about the rate.
-const TIMED_BYTES_MIN: f64 = 200e6;
+const REPEAT_STORED_IN: Duration = Duration::from_millis(2);
 
 pub(super) struct Steps<'a> {
     request: &'a Request,
@@ -39,9 +37,8 @@ pub(super) struct Steps<'a> {
     pub(super) record: Record,
     guessed_peak: f64,
     trial_bytes: f64,
-    /// Bytes written and logs created until the last deletion.
-    deleted: (f64, usize),
-    deletion_s_per_byte: Option<f64>,
+    deleted_at: Instant,
+    deletion_share: f64,
 }
 
 struct Open {
@@ -67,8 +64,8 @@ impl<'a> Steps<'a> {
             record,
             guessed_peak,
             trial_bytes: 0.0,
-            deleted: (0.0, 0),
-            deletion_s_per_byte: None,
+            deleted_at: Instant::now(),
+            deletion_share: DELETION_SHARE,
         }
     }
 
@@ -149,25 +146,10 @@ impl<'a> Steps<'a> {
         cells.sum::<f64>() + self.trial_bytes + self.disks.written_bytes
     }
 
-    fn logs(&self) -> usize {
-        self.measured().map(|(_, cell, _)| (REPLICAS * cell.partitions) as usize).sum()
-    }
-
     /// For deleting the data and storing the results.
     pub(super) fn closing_time(&self) -> Duration {
-        let bytes = (self.written_bytes() - self.deleted.0).max(0.0);
-        let logs = self.logs().saturating_sub(self.deleted.1) as f64;
-        let deleting_s =
-            bytes * self.deletion_s_per_byte.unwrap_or(0.0) + logs / DELETED_LOGS_PER_S;
-        Duration::from_secs_f64(deleting_s) + REPEAT_STORED_IN * self.measured().count() as u32
-    }
-
-    /// Deleting can stall a disk for seconds. So it is done once, early, to learn how long it takes,
-    /// and then only when space is short.
-    pub(super) fn delete_if_due(&mut self) -> Result<(), SurveyError> {
-        let is_untimed = self.deletion_s_per_byte.is_none() && !self.sessions.is_empty();
-        let is_short = self.disks.free_bytes() < self.site.free_bytes / 2;
-        if is_untimed || is_short { self.delete() } else { Ok(()) }
+        let deleting = self.deleted_at.elapsed().mul_f64(self.deletion_share);
+        deleting + REPEAT_STORED_IN * self.measured().count() as u32
     }
 
     pub(super) fn stop_clusters(&mut self) {
@@ -176,11 +158,10 @@ impl<'a> Steps<'a> {
 
     pub(super) fn delete(&mut self) -> Result<(), SurveyError> {
         self.stop_clusters();
-        let (started, bytes) = (Instant::now(), self.written_bytes() - self.deleted.0);
-        self.deleted = (self.written_bytes(), self.logs());
+        let (started, writing) = (Instant::now(), self.deleted_at.elapsed());
         self.disks.delete(self.sessions.values().flat_map(|it| it.session.folders()))?;
-        self.deletion_s_per_byte =
-            Some(started.elapsed().as_secs_f64() / bytes.max(TIMED_BYTES_MIN));
+        self.deletion_share = started.elapsed().div_duration_f64(writing).min(1.0);
+        self.deleted_at = Instant::now();
         Ok(())
     }
 
