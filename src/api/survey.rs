@@ -53,6 +53,7 @@ impl Runner {
             steps: Step::within(budget),
             earlier: None,
             executable: self.executable.clone(),
+            options: run::Options::default(),
         };
         let outcome = run::run(&request, &self.stop, &|_| {}).map_err(Error::caused_by)?;
         let (mut survey, error) = (outcome.survey, outcome.error.map(Error::caused_by));
