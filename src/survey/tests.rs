@@ -247,7 +247,10 @@ fn a_stored_survey_gives_the_same_answers_and_says_what_is_missing() {
     let saved = survey.save(out.path(), "t", &summary, &[]).expect("room");
     let loaded = Survey::load(&saved).expect("a survey");
     assert_eq!(render::screen(&questions::answer(&loaded)), render::screen(&summary));
-    assert_says(&loaded, &["O_DIRECT p50 2.6x (?)", "too small to tell", "cost? Not measured"]);
+    assert_says(
+        &loaded,
+        &["p50 is 2.6x (?) with O_DIRECT", "too small to tell", "cost? Not measured"],
+    );
     assert!(!page::render(&loaded, &summary).contains("<script>"));
 }
 
@@ -322,7 +325,10 @@ fn the_screen_names_what_disturbed_and_leaves_those_slices_out() {
 #[test]
 fn a_range_wider_than_three_reads_too_noisy() {
     let survey = sliced(|index, repeat| slow_down(repeat, 1 << index));
-    assert_says(&survey, &["O_DIRECT p50 too noisy", "wider than 3x, because the slices differ"]);
+    assert_says(
+        &survey,
+        &["p50 is too noisy with O_DIRECT", "wider than 3x, because the slices differ"],
+    );
 }
 
 #[test]

@@ -88,3 +88,46 @@ fn bad_arguments_are_refused_before_anything_is_measured() {
         assert!(String::from_utf8_lossy(&output.stderr).contains(words), "{output:?}");
     }
 }
+
+#[test]
+fn the_exit_status_is_the_verdict_on_the_need() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path().to_str().unwrap();
+    let need = ["--need", "1k/s", "--p99", "10us", "--budget", "25s", "--record-bytes", "8KiB"];
+    let output = ackmark(&[&["survey", root, "--out", root], &need[..]].concat());
+    let survey = fs::read_dir(format!("{root}/survey")).unwrap().next();
+    let stored = fs::read(
+        survey.unwrap_or_else(|| panic!("{output:?}")).unwrap().path().join("survey.json"),
+    );
+    let stored: serde_json::Value = serde_json::from_slice(&stored.unwrap()).unwrap();
+    let verdict = &stored["summary"]["verdict"];
+    assert_eq!(verdict["need"]["bytes_per_s"], 8_192_000.0);
+    // No round trip is that short. On a busy host the budget may end before that is certain.
+    let (status, word) = match verdict["outcome"].as_str() {
+        Some("fails") => (1, "FAILS"),
+        Some("inconclusive") => (5, "INCONCLUSIVE"),
+        _ => panic!("{verdict}"),
+    };
+    assert_eq!(output.status.code(), Some(status), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains(word), "{output:?}");
+}
+
+#[test]
+fn a_survey_of_release_ce0d03a_is_reported_and_compared() {
+    let survey = "fixtures/releases/ce0d03a/surveys/survey/stored";
+    let report = ackmark(&["report", survey]);
+    let words =
+        String::from_utf8_lossy(&report.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
+    for phrase in [
+        "At half load, acks=all's p50 is",
+        "The brokers carry: page cache",
+        "fsync, no gate",
+        "200 of every 500 ms",
+    ] {
+        assert!(words.contains(phrase), "{phrase}: {report:?}");
+    }
+    let compared = ackmark(&["compare", survey, survey, "--json"]);
+    let compared: serde_json::Value = serde_json::from_slice(&compared.stdout).unwrap();
+    let first = &compared["tables"][0]["figures"][0];
+    assert_eq!((&first["ratio"], &first["differs"]), (&json!(1.0), &json!(false)), "{compared}");
+}

@@ -89,14 +89,16 @@ pub(super) fn section(survey: &Survey) -> Section {
         Entry::from(ratio).marked_if(own.is_marked || cached.is_marked)
     };
     let answer = |(name, part): (&str, Part)| {
-        let clause = |mode: &&str| {
-            let p50 = quantity(&ratio(part, mode, ALL, Series::p50).estimate()?, "x");
-            let p99 = ratio(part, mode, ALL, Series::p99).estimate();
-            let p99 = p99.map(|it| format!(", p99 {}", quantity(&it, "x"))).unwrap_or_default();
-            Some(format!("{} p50 {p50}{p99}", mode_label(mode)))
+        let clauses = |figure: Percentile| {
+            let clause = |mode: &&str| {
+                let ratio = quantity(&ratio(part, mode, ALL, figure).estimate()?, "x");
+                Some(format!("{ratio} with {}", mode_label(mode)))
+            };
+            let clauses = Vec::from_iter(MODES[1..].iter().filter_map(clause));
+            (!clauses.is_empty()).then(|| clauses.join(" and "))
         };
-        let clauses = Vec::from_iter(MODES[1..].iter().filter_map(clause));
-        (!clauses.is_empty()).then(|| format!("acks=all, {name} load: {}.", clauses.join("; ")))
+        let p99 = clauses(Series::p99).map(|it| format!("; its p99 is {it}")).unwrap_or_default();
+        Some(format!("At {name} load, acks=all's p50 is {}{p99}.", clauses(Series::p50)?))
     };
     let by_acks = |id, title: &str, modes: &[&str], of: &dyn Fn(Part, &str, Writer) -> Entry| {
         let row = |mode: &&str| Row {

@@ -84,6 +84,13 @@ pub(super) fn section(survey: &Survey) -> Section {
             _ => format!("Each replica has its own disk. Alone, the slowest writes {each}."),
         }
     }));
+    let carried = Vec::from_iter(bursts.iter().filter_map(|it| {
+        let rate = it.megabytes_per_s.filter(|it| !it.is_too_noisy())?.median;
+        Some(format!("{} {} MB/s", mode_label(&it.cell.factors.durability), number(rate)))
+    }));
+    answers.extend(
+        (!carried.is_empty()).then(|| format!("The brokers carry: {}.", carried.join(", "))),
+    );
     answers.extend(bursts.iter().filter_map(|burst| intake(survey, burst)));
     answers.extend(bursts.first().map(|_| BURST.to_owned()));
     let rows = |entries: fn(&Burst<'_>) -> Vec<Entry>| {
