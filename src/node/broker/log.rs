@@ -10,7 +10,7 @@ use crate::engine::{Io, OperationId};
 use crate::host::{self, Reading, Wanted};
 use crate::node::tell;
 use crate::storage::{self, Contents, DiskRead, PartitionLog, Read, SegmentSummary, StorageError};
-use crate::types::{DurabilityMode, Flush, LeaderEpoch, MonotonicTime, Offset};
+use crate::types::{DurabilityMode, Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId};
 
 /// A log, counted while it has files open.
 pub(super) struct Log {
@@ -49,8 +49,8 @@ impl host::Log for Log {
             return Ok(false);
         }
         // The files are created in the background, where a failure ends the broker.
-        if let Some(remedy) = self.log.directory().parent().and_then(room::full_disk) {
-            self.refuse(&remedy);
+        if !self.log.has_files() && !self.log.has_space_for_files() {
+            self.refuse(&room::full_disk());
             return Ok(false);
         }
         self.log.make_files()?;
@@ -184,6 +184,10 @@ impl host::Log for Log {
 
     fn age_producers(&mut self) {
         self.log.age_producers();
+    }
+
+    fn bound_forgotten_producers(&mut self, first_unissued: ProducerId) {
+        self.log.bound_forgotten_producers(first_unissued);
     }
 
     fn undurable_bytes(&self) -> usize {
