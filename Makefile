@@ -243,7 +243,7 @@ clean:
 	$(CARGO) clean
 
 ## Long tests
-.PHONY: sim model torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits gate-calibration
+.PHONY: sim model torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits survey-answers gate-calibration
 
 # simulate clusters under seeded faults and check the replication rules: SEEDS=10000 make sim
 sim: build
@@ -289,6 +289,10 @@ survey-agreement: build
 # check that a survey names a throttled disk, a starved broker and a starved driver; needs root
 survey-limits: build
 	scripts/survey/limits.py --ackmark $(ACKMARK) --data "$(DATA)"
+
+# check a survey's disk figure, noise report and verdicts under known conditions; needs root
+survey-answers: build
+	scripts/survey/answers.py --ackmark $(ACKMARK) --data "$(DATA)"
 
 # show how often the gate is wrong: 40 pairs of equals, 20 with one side slowed down (20 minutes)
 gate-calibration: build

@@ -172,6 +172,8 @@ fn the_range_holds_the_next_surveys_median() {
 fn few_rounds_give_no_range_and_more_narrow_it() {
     assert_eq!(Estimate::of(&[Some(1.0), Some(1.1)]).expect("values").range, None);
     assert_eq!(Estimate::of(&[Some(1.0), None, None]), None);
+    let stalled = Estimate::of(&[1.0, 1.02, 0.98, 1.01, 300.0].map(Some)).expect("values");
+    assert!(stalled.range.is_some_and(|(low, high)| low > 0.9 && high > 299.0), "{stalled:?}");
     let span = |values: &[f64], rounds| {
         let rounds = Vec::from_iter(values.iter().copied().map(Some).cycle().take(rounds));
         Estimate::of(&rounds)

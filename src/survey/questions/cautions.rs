@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::durability::{Series, Writer};
 use super::{counted, is_flat_out, mode_label};
+use crate::survey::estimate::ROUNDS_ENOUGH;
 use crate::survey::slices::{CAUSES, Cause, disturbance, kept};
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Entry, Section, TOO_NOISY};
@@ -14,8 +15,6 @@ use crate::survey::workloads::{MODES, Part};
 
 /// Beginnings of the run warnings that belong on the screen.
 const URGENT: [&str; 4] = ["oversubscribed", "virtual machine", "debug build", "a control group"];
-/// Below it, a wide range says more about the budget than about the host.
-const ROUNDS_ENOUGH: usize = 8;
 
 /// Those for the screen, and the runs' other warnings.
 pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<String>) {
