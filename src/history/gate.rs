@@ -225,7 +225,7 @@ impl Judgement {
     /// One line a figure, the outcome last.
     pub(crate) fn text(&self) -> String {
         let mut text =
-            format!("{}: comparable runs in the history: {}\n", self.workload, self.runs);
+            format!("comparable runs in the history of {}: {}\n", self.workload, self.runs);
         text.extend(self.notes.iter().map(|note| format!("  ! {note}\n")));
         for Row { judged, change } in &self.figures {
             text.push_str(&gate_text::figure(judged, change.as_ref().map(Change::text)));

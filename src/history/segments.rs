@@ -17,6 +17,8 @@ const SLOPE_RUNS_MIN: usize = 12;
 const BOUNDARY_COST: f64 = 3.4;
 const BEND_COST: f64 = 1.4;
 const SLOPE_COST: f64 = 1.8;
+/// Fewest runs of a ramp. A shorter one is hard to tell from a step in noise.
+const RAMP_RUNS_MIN: usize = 20;
 /// Most segments that one ramp replaces.
 const RAMP_SEGMENTS_MAX: usize = 4;
 /// Short series are charged as this many runs, because their noise is poorly known.
@@ -205,7 +207,7 @@ impl Sums {
             (rise * rise * xx, from, until, (total - rise * x) / count, rise)
         };
         let fits = bends.iter().flat_map(|&from| {
-            let ends = bends.iter().filter(move |until| from + SLOPE_RUNS_MIN <= **until);
+            let ends = bends.iter().filter(move |until| from + RAMP_RUNS_MIN <= **until);
             ends.map(move |&until| fit(from, until))
         });
         let (_, from, until, low, rise) = fits.max_by(|a, b| a.0.total_cmp(&b.0))?;
