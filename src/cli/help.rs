@@ -9,7 +9,8 @@ const GROUPS: [(&str, &str); 6] = [
     ("Measure a disk or a component", "probe bench-floor bench-controller"),
     (
         "Run and administer a cluster",
-        "cluster broker controller peer topics brokers groups quorum elect-leaders reassign features",
+        "cluster broker controller peer topics brokers groups quorum elect-leaders \
+         reassign-partitions features",
     ),
     ("Test correctness under faults", "simulate torture"),
 ];
