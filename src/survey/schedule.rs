@@ -14,25 +14,25 @@ const ROUND_S: f64 = 36.0;
 /// The most repeats that a workload may have.
 const UNITS_MAX: u32 = 1_000;
 
-/// Workloads that are measured back to back, so that their repeats can be paired. In running order.
+/// Workloads that are measured back to back, so that their repeats can be paired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub(crate) enum Step {
     Throughput,
+    Light,
+    Half,
+    Heavy,
+    Isr,
+    Partitions,
+    Steady,
+    /// Part of `isr`.
+    #[value(skip)]
+    IsrControls,
     #[value(skip)]
     Need,
     #[value(skip)]
     Search,
     #[value(skip)]
     Rebuild,
-    Partitions,
-    Heavy,
-    Half,
-    Isr,
-    /// Part of `isr`.
-    #[value(skip)]
-    IsrControls,
-    Light,
-    Steady,
 }
 
 /// Of one repeat of a step, or of all so far.
@@ -49,6 +49,20 @@ impl Cost {
 }
 
 impl Step {
+    /// The turns of a round.
+    const ORDER: [Step; 10] = [
+        Step::Throughput,
+        Step::Need,
+        Step::Search,
+        Step::Rebuild,
+        Step::Partitions,
+        Step::Heavy,
+        Step::Half,
+        Step::Isr,
+        Step::IsrControls,
+        Step::Light,
+    ];
+
     /// The steps of a survey with a need.
     pub(crate) const OF_NEED: [Step; 4] =
         [Step::Throughput, Step::Need, Step::Search, Step::Rebuild];
@@ -163,12 +177,11 @@ impl Schedule {
         allowed: Cost,
         guess: impl Fn(Step) -> Cost,
     ) -> Schedule {
-        let mut all = Vec::from_iter(steps.iter().copied().filter(|it| *it != Step::Steady));
+        let mut all = steps.to_vec();
         all.extend(steps.contains(&Step::Isr).then_some(Step::IsrControls));
         let is_pilot = !has_rates && all.iter().any(|step| step.needs_rates());
         all.extend(is_pilot.then_some(Step::Throughput));
-        all.sort();
-        all.dedup();
+        let all = Vec::from_iter(Step::ORDER.into_iter().filter(|step| all.contains(step)));
         let weight = |step: Step| match step {
             Step::Throughput if !steps.contains(&step) => 0.0,
             _ => step.claim().0,
