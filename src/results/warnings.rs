@@ -21,7 +21,7 @@ pub(super) fn warnings(cell: &schema::Cell) -> Vec<String> {
     }
     if counts.unanswered_records + counts.unsent_records > 0 {
         warnings.push(format!(
-            "{} records had no response and {} were unsent at the end: their latencies are missing",
+            "{} records without a response and {} never sent by the end: their latencies are missing",
             counts.unanswered_records, counts.unsent_records
         ));
     }
