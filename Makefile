@@ -45,6 +45,8 @@ WEED = target/seaweedfs/bin/weed
 MEASURE = ACKMARK=$(ACKMARK) scripts/results/measure.py --data "$(DATA)" --kafka "$(KAFKA)" --weed "$(WEED)" $(if $(QUICK),--quick)
 # Read by src/main.rs. Sources unpacked inside another repository must not take its commit.
 STAMP = ACKMARK_GIT_DESCRIBE="$$(test -e .git && git describe --always --dirty --exclude='*' --abbrev=12)"
+# Test filters for the modules with uncommitted changes. Without any, all unit tests run.
+CHANGED_MODULES = $(shell git status --porcelain -- src | sed -nE 's|.* src/([a-z_]+)/.*|\1::|p' | sort -u)
 
 .DEFAULT_GOAL := help
 
@@ -65,14 +67,14 @@ quick: build
 build:
 	$(STAMP) $(CARGO) build --release
 
-# check format, module rules and unit tests, before each commit
+# check format, module rules and the changed modules' unit tests, before each commit
 test-quick:
 	$(CARGO) fmt --check
 	@# These tests use only std, so they need not wait for the library.
 	mkdir -p target
 	rustc --edition 2024 --test tests/suite/architecture.rs -o target/architecture
 	target/architecture --quiet
-	$(CARGO) test --lib --config profile.dev.package.ackmark.opt-level=0 -- --quiet
+	$(CARGO) test --lib -- --quiet $(CHANGED_MODULES)
 
 # run all tests and list the skipped ones; EXPECTED_SKIPS=FILE fails on a skip that FILE does not list
 test:
