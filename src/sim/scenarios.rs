@@ -71,13 +71,14 @@ pub(super) fn of(profile: Profile) -> &'static [&'static str] {
 
 const MS: fn(u64) -> Duration = Duration::from_millis;
 
-/// Makes the options of one seed in twenty favour a scenario.
+/// Makes the options of eight seeds in a hundred favour a scenario.
 pub(super) fn steer(seed: u64, profile: Profile, options: &mut Options) {
     if of(profile).is_empty() {
         return;
     }
     match seed % 100 {
-        47 | 97 => towards_skipped_epoch(options),
+        // A third of these reach it.
+        27 | 37 | 47 | 87 | 97 => towards_skipped_epoch(options),
         58 => towards_long_healing(options),
         11 | 61 => towards_designated_election(options),
         _ => return,
