@@ -113,8 +113,8 @@ impl fmt::Display for Warning {
             ),
             Warning::CpuQuota { cpus } => write!(
                 f,
-                "a cgroup CPU quota allows {cpus} CPUs, so latencies may include throttling; see \
-                 docs/troubleshooting.md"
+                "a control group's quota allows {cpus} CPUs, so latencies may include \
+                 throttling; see docs/troubleshooting.md"
             ),
             Warning::Preloaded { libraries } => write!(
                 f,
