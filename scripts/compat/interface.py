@@ -165,6 +165,12 @@ def api_versions(bootstrap: str) -> Iterator[str]:
             _length, _correlation_id, _error, count = struct.unpack(">iihi", response.read(14))
             for key, oldest, newest in struct.iter_unpack(">hhh", response.read(6 * count)):
                 yield from (f"api {key} v{version}" for version in range(oldest, newest + 1))
+    # Key 93 is served but not listed. A flexible header, then a request for all topics.
+    request = struct.pack(">hhih", 93, 0, 1, 0) + bytes(3)
+    with socket.create_connection((host, int(port)), TIMEOUT_S) as broker:
+        broker.sendall(struct.pack(">i", len(request)) + request)
+        if broker.recv(4):
+            yield "api 93 v0"
 
 
 def cluster(program: Program) -> Iterator[str]:

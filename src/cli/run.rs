@@ -9,7 +9,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use crate::config::hosts::HostFile;
 use crate::config::units::{Scalar, size_in};
 use crate::config::workload::Workload;
-use crate::results::schema::{RunResult, Status};
+use crate::results::schema::RunResult;
 use crate::results::{folder, time};
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::{self, RunError, Settings};
@@ -132,9 +132,9 @@ pub fn finish(out: &Path, folder_name: &str, result: &RunResult) -> Result<Exit,
     let printed = super::print(&super::report::on_terminal(result));
     super::say(&format!("stored in {}", folder.display()));
     printed?;
-    let violations = violations(result);
+    let violations = result.violations();
     violations.iter().for_each(|sentence| super::say(&format!("data is wrong: {sentence}")));
-    Ok(match (result.is_interrupted(), is_valid(result)) {
+    Ok(match (result.is_interrupted(), result.is_valid()) {
         _ if !violations.is_empty() => Exit::DataWrong,
         (true, _) => Exit::Interrupted,
         (false, true) => Exit::Done,
@@ -165,30 +165,6 @@ fn keep_elsewhere(folder_name: &str, result: &RunResult, reason: String) -> Fail
         }
     };
     Failure::invalid(format!("{reason}; standard output is not writable; {place}"))
-}
-
-/// What the checker found broken, with cell and repeat.
-pub(super) fn violations(result: &RunResult) -> Vec<String> {
-    let mut sentences = Vec::new();
-    for cell in &result.cells {
-        for repeat in &cell.repeats {
-            let broken = repeat.check.iter().flat_map(|check| &check.violations);
-            let place = format!("{}, repeat {}", cell.name, repeat.repeat + 1);
-            sentences.extend(broken.map(|sentence| format!("{place}: {sentence}")));
-            let broken = repeat.group.iter().flat_map(|group| &group.violations);
-            sentences.extend(broken.map(|sentence| format!("{place}: {sentence}")));
-        }
-    }
-    sentences
-}
-
-/// Every cell ran to its end, has samples, and no record failed unless faults were asked for.
-pub(super) fn is_valid(result: &RunResult) -> bool {
-    let is_sound = |cell: &crate::results::schema::Cell| {
-        let samples = cell.factors.acks == "0" || cell.latency.acknowledged.count > 0;
-        samples && (cell.errors.is_empty() || !result.workload.fault.is_empty())
-    };
-    result.status == Status::Complete && result.cells.iter().all(is_sound)
 }
 
 fn workload(arguments: &RunArguments) -> Result<Workload, Failure> {

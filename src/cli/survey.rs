@@ -12,6 +12,7 @@ use self::flags::{NeedFlags, TuningFlags};
 use super::exit::{Exit, Failure};
 use super::{print, run, say, signals};
 use crate::config::units::{duration_from_str, show_duration};
+use crate::results::schema::RunResult;
 use crate::results::{folder, time};
 use crate::scenario::reason::with_sources;
 use crate::survey::need;
@@ -75,7 +76,7 @@ pub fn run(arguments: &SurveyArguments) -> Result<Exit, Failure> {
     let page = saved.map_err(|error| Failure::failed(&error))?.join(stored::PAGE_FILE);
     say(&format!("Pictures, method and stages: {}", page.display()));
     printed?;
-    let violations: Vec<String> = survey.results.iter().flat_map(run::violations).collect();
+    let violations: Vec<String> = survey.results.iter().flat_map(RunResult::violations).collect();
     violations.iter().for_each(|sentence| say(&format!("data is wrong: {sentence}")));
     let verdict = summary.verdict.map(|it| it.outcome);
     match error {
@@ -86,7 +87,9 @@ pub fn run(arguments: &SurveyArguments) -> Result<Exit, Failure> {
         // Records that fail under the needed load are part of the verdict.
         None if verdict == Some(need::Outcome::Fails) => Ok(Exit::Short),
         None if verdict == Some(need::Outcome::Inconclusive) => Ok(Exit::Inconclusive),
-        None if verdict.is_some() || survey.results.iter().all(run::is_valid) => Ok(Exit::Done),
+        None if verdict.is_some() || survey.results.iter().all(RunResult::is_valid) => {
+            Ok(Exit::Done)
+        }
         None => Ok(Exit::Invalid),
     }
 }

@@ -190,7 +190,10 @@ pub(crate) fn apply(
         "NOT SHOWN: the brokers ran in another durability mode".clone_into(&mut cell.guarantee);
     }
     if let Some(invalid) = cell.observed.iter().find(|it| it.verdict == Verdict::Invalid) {
-        let reason = format!("invalid: {} was not {}", invalid.factor, invalid.asked);
+        let reason = match invalid.factor.as_str() {
+            "acks" => "invalid: no record was delivered".to_owned(),
+            factor => format!("invalid: {factor} was not {}", invalid.asked),
+        };
         for repeat in &mut cell.repeats {
             repeat.status = Status::Partial;
             repeat.status_reason.get_or_insert_with(|| reason.clone());

@@ -7,7 +7,6 @@ use crate::checker::verdict::{Promise, Verdict};
 use crate::client::access::Access;
 use crate::config::cells::Cell;
 use crate::config::workload::{Arrival, Pacing, Retry as RetryChoice, Workload};
-use crate::driver::PUMP_BATCHES_MAX;
 use crate::driver::load::LoadMode;
 use crate::driver::outcome::{CellOutcome, Counts, FailureCount, Interval};
 use crate::driver::schedule::{Arrivals, Rate, RateError};
@@ -156,7 +155,7 @@ pub(super) fn flushes_needed(workload: &Workload, cell: &Cell, counts: &Counts) 
         return 0;
     }
     let Workload { cluster, load, .. } = workload;
-    let of_request = (cell.partitions as usize).min(PUMP_BATCHES_MAX);
+    let of_request = cell.partitions as usize;
     let in_flight =
         cluster.brokers * load.threads * cell.connections * load.in_flight_max * of_request;
     counts.batches_acknowledged.div_ceil(in_flight.max(1) as u64)

@@ -18,6 +18,7 @@
 //! | background threads | `background`, `queue`, `tasks`, `preparer`, `allocation`, `space`, `reclaim`, `recycle` |
 //! | start and stop | `open`, `recovery`, `scan`, `rest`, `close`, `stored_files`, `versions` |
 //! | small files | `index`, `checkpoint`, `log_start`, `producer_state` |
+//! | simulated disk | `simulated`, `substitute` |
 
 mod aligned;
 mod allocation;

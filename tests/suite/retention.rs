@@ -231,7 +231,7 @@ fn comprehensive_republishing_leaves_out_segments_older_than_local_retention() {
     };
     let leader = cluster.address(1);
     (0..6).for_each(|number| assert!(append(leader, number).is_some()));
-    assert!(append_at(leader, 6, i64::MAX).is_some());
+    assert!(append_at(leader, 6, ackmark::measure::clock::wall_ms() + 1_800_000).is_some());
     cluster.order_broker(3, &format!("bucket down {}", zone(1)));
     cluster.stop_broker(1);
     wait("the recent segment", || uploaded(&cluster, 3) > 300e3);

@@ -45,7 +45,7 @@ keys! {
         /// unclean.recovery.strategy; Proactive sets unclean.leader.election.enable too, which is
         /// all that counts below elr_level 2.
         unclean_recovery: UncleanRecovery =
-            key(UncleanRecovery::Balanced, choice(&UncleanRecovery::ALL));
+            key(UncleanRecovery::Balanced, choice(&UncleanRecovery::ACCEPTED));
         /// The brokers' event loop; to compare both, use matrix.engine.
         engine: EngineKind = key(EngineKind::Uring, choice(&ENGINES));
         /// Event loops per broker.

@@ -15,6 +15,7 @@ use bytes::{Buf, Bytes};
 
 use crate::engine::ConnectionId;
 use crate::object_storage::object::{Head, Listed};
+use crate::object_storage::service::BUCKET_ITSELF;
 use crate::object_storage::tier::is_of_tier;
 use crate::object_storage::{Answer, Request, StoreError};
 use crate::protocol::partition::Partition;
@@ -133,6 +134,7 @@ impl Buckets {
                 let range = range.start as usize..range.end as usize;
                 let object = self.objects.get(&key).filter(|object| range.end <= object.len());
                 let found = object.map(|object| object.slice(range));
+                let found = found.or_else(|| (key == BUCKET_ITSELF && !fails).then(Bytes::new));
                 let found = found.and_then(|part| match (fails, is_done) {
                     (false, _) => Some(part),
                     (true, true) => Some(damaged(random, &part)),
