@@ -1,4 +1,4 @@
-//! What was typed: one struct per subcommand, dispatch, and what the process's exit status says.
+//! The command line: one struct per subcommand, dispatch, and exit statuses.
 //!
 //! Errors go to standard error as one message without a backtrace; standard output is for results.
 

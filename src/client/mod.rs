@@ -1,14 +1,11 @@
-//! Clients of a cluster: of its brokers and of its controllers.
+//! Clients for brokers and controllers. The load generator is in `driver`.
 //!
-//! Reading order: [`link`] (a connection that is meant to stay up: for whoever lives on an engine),
-//! [`blocking`] (asking a node one question after another: for everybody else), [`access`]
-//! (encrypted or not, logged in or not), [`sasl`] (logging in, [`logged_in`] for whoever lives on
-//! an engine) and what is asked: [`versions`], [`describe`] (the cluster as its commands show it),
-//! [`glance`] (who leads, who is there), [`groups`], [`settings`], [`topics`], [`quorum`],
-//! [`traffic`] and [`clocks`] (of `each_broker`). Then [`metadata_log`] (its one reader) with
-//! [`leadership`] (whom controllers elect), and [`workbench`] (a client that plays brokers).
-//!
-//! The load is not made here: it is the `driver`'s.
+//! - Connections: [`link`] (reconnecting, on an engine), [`blocking`] (one request at a time),
+//!   [`access`] (TLS and credentials), [`sasl`] and [`logged_in`] (authentication).
+//! - Requests: [`versions`], [`describe`], [`glance`] (brokers and leaders), [`groups`],
+//!   [`settings`], [`topics`], [`quorum`], [`traffic`] and [`clocks`].
+//! - [`metadata_log`] reads the metadata log, [`leadership`] extracts elections from it, and
+//!   [`workbench`] impersonates brokers.
 
 pub mod access;
 pub mod blocking;

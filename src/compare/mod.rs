@@ -1,16 +1,13 @@
-//! Two measurements set against each other: how much slower or faster, how sure that is, and whether
-//! they may be compared at all. Pure: results in, verdicts out.
+//! Compares measurements: ratios, confidence intervals and verdicts. No I/O.
 //!
-//! Reading order: [`comparable`] (what forbids a comparison), [`blocks`] (the samples of one cell,
-//! repeat by repeat), [`interval`] (a ratio and how far it can be trusted), [`verdict`] (better,
-//! worse, same, too noisy), [`row`] (the figures of one cell), [`report`] (all cells of two
-//! results, or of interleaved rounds), [`within`] (null results of one run),
-//! [`systems`] (two systems in one run), [`replication`] (followers that read objects, and those that
-//! fetch), [`gate`] (may this be merged?), [`text`] (for people).
+//! Reading order: [`comparable`] (differences that prevent a comparison), [`blocks`] (a cell's
+//! samples by repeat), [`interval`] (a ratio's confidence interval), [`verdict`], [`row`] (one
+//! cell), [`report`] (two results, or interleaved rounds), [`within`] (null results of one run),
+//! [`systems`] (two systems in one run), [`replication`] (remote WAL against fetching), [`gate`]
+//! (the regression gate), [`text`] (formatting).
 //!
-//! Samples within a repeat follow each other closely and are no independent observations, so a
-//! repeat is one block, and only the difference between blocks says how much to trust a figure
-//! (spec/measurement.md M17, M21, M22).
+//! Samples within a repeat are correlated, so each repeat is one block and uncertainty is estimated
+//! only between blocks (spec/measurement.md M17, M21, M22).
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 

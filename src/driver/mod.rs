@@ -1,12 +1,11 @@
-//! The load driver: runs one measured cell against a running cluster.
+//! The load generator: runs one cell against a running cluster.
 //!
-//! Reading order: `spec` (what a cell does), `schedule` and `load` (when records are due and
-//! batches close), `payload` and `batcher` (what is in them), `messages` and `metadata` (how
-//! brokers are talked to, over the links of [`crate::client`]), `producer`, `fetcher` and
-//! `consumer` with its `tracker` (who talks to them), `outcome` and `recorder` (what is measured),
-//! `progress` (what is told meanwhile), `leaders` (when a partition changed hands), `cell` (all of
-//! it as one program for an engine), `inspect` (what is found in a log), `run` (the door). [`group`]
-//! has the members of a consumer group.
+//! Reading order: `spec` (the cell's parameters), `schedule` and `load` (send times and batching),
+//! `payload` and `batcher` (record contents), `messages` and `metadata` (requests, over the links
+//! of [`crate::client`]), `producer`, `fetcher`, `consumer` and `tracker` (the clients), `outcome`
+//! and `recorder` (measurements), `progress`, `leaders` (leader changes), `cell` (the engine
+//! application), `inspect` (log contents), `run` (the entry point). [`group`] has the members of a
+//! consumer group.
 //!
 //! `partitioner` assigns records to partitions and `role` partitions to `threads`; `merge` and
 //! `timeline` combine what these measure.

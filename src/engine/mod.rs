@@ -1,8 +1,8 @@
-//! One event loop per shard: sockets, disk, wake-ups and one deadline, as events to one [`App`].
+//! One event loop per shard, which delivers socket, disk, wake-up and timer events to one [`App`].
 //!
-//! The boundary is narrow on purpose. An engine moves bytes and knows no rule, no log format and no
-//! Kafka message beyond the four-byte length in front of a frame; an [`App`] knows no engine. The
-//! same broker, driver and log writer therefore run under every engine in this room.
+//! An engine moves bytes. It knows no protocol rule, log format or Kafka message beyond a frame's
+//! four-byte length, and an [`App`] does not know its engine. The same broker, driver and log
+//! writer therefore run on every engine.
 
 pub(crate) mod affinity;
 mod direct_write;

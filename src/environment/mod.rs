@@ -1,10 +1,8 @@
-//! What this host and directory are, what they allow, and the least an acknowledged write can take
-//! on them.
+//! Probes of the host and the data directory, and the latency floors that they allow.
 //!
-//! In reading order: [`Environment`] (facts, and what they mean for the figures), [`direct_io()`] and
-//! [`uring_available`] (capabilities, checked and not hoped for), [`HostSample`] and
-//! [`DeviceCounters`] (read before and after a run), [`Floors`] (the bound a report sets its
-//! latencies against), [`probe`](mod@probe) and [`fio`] (the directory's own speed).
+//! Reading order: [`Environment`] (facts and warnings), [`direct_io()`] and [`uring_available`]
+//! (capability checks), [`HostSample`] and [`DeviceCounters`] (sampled before and after a run),
+//! [`Floors`] (lower bounds for latencies), [`probe`](mod@probe) and [`fio`] (disk benchmarks).
 
 mod aligned_bytes;
 pub(crate) mod bare_writer;

@@ -1,9 +1,8 @@
-//! What a person and a scraper see of a run while it goes on: a view on a terminal or plain lines,
-//! and metrics over HTTP.
+//! Live progress of a run: a terminal view or plain lines, and metrics over HTTP.
 //!
-//! Reading order: `state` (pure: what a run's updates add up to), `lines` and `view` (that as
-//! text), [`terminal`] (taking a terminal and giving it back), `metrics`. All of it happens on
-//! threads of its own; the run only sends updates ([`crate::scenario::progress`]).
+//! Reading order: `state` (accumulates updates, without I/O), `lines` and `view` (formatting),
+//! [`terminal`] (setup and restore), `metrics`. These run on their own threads; the run only sends
+//! updates ([`crate::scenario::progress`]).
 
 mod lines;
 mod metrics;

@@ -1,4 +1,4 @@
-//! Shells that host the protocol machines: the broker shard and the controller.
+//! The broker and controller processes, which connect the protocol state machines to I/O.
 
 pub mod broker;
 pub mod clean_shutdown;

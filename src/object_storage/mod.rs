@@ -1,9 +1,9 @@
-//! The object store: a bucket for each zone, and what an object looks like.
+//! The object store of the remote WAL: one bucket per zone, and the object format.
 //!
-//! In reading order: [`object`] (the layout), [`bucket`] (create-only PUTs and range reads,
-//! whatever the backend), [`tier`] (names in the bucket that outlives zones), [`profile`] and
-//! [`faults`] (what is injected), [`service`] (the thread that talks to the buckets for a broker's
-//! shards, which never wait for it).
+//! Reading order: [`object`] (the format), [`bucket`] (create-only PUTs and range reads on any
+//! backend), [`tier`] (keys in the bucket that outlives zones), [`profile`] and [`faults`]
+//! (injected latency and errors), [`service`] (the thread that does a broker's store I/O, so that
+//! shards never block on it).
 
 pub mod bucket;
 pub mod faults;

@@ -1,12 +1,9 @@
-//! **Pure**: Kafka record batches, version 2.
+//! Kafka record batches, version 2: parsing, validation, building, and producer state. No I/O.
 //!
-//! Owns the bytes of a batch: reading its header, checking what a producer sent, stamping what the
-//! leader decides, building batches, walking records, and what batches say of their producers.
-//! Leaves to others where batches are stored (`storage`), how they travel (`wire`) and which offset
-//! they get (`protocol`).
+//! `storage` stores batches, `wire` transports them and `protocol` assigns their offsets.
 //!
-//! Every length and count is checked against the bytes that are there; no input panics, and nothing
-//! is allocated from a number found in the input, except by decompression, which is bounded.
+//! Every length and count is checked against the available bytes. No input panics, and no
+//! allocation is sized by the input, except in decompression, which is bounded.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 

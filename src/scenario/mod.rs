@@ -1,17 +1,15 @@
-//! An experiment on a system under test: drive the cells, hand back a result.
+//! Runs a workload's cells on a cluster and builds the result. Clusters are in [`crate::system`].
 //!
-//! Reading order: [`subject`] (which system, and whether the workload can run on it), [`run`] (the
-//! whole workload), `block` (a system, at its `deployment`, and its cells), [`cell`] (a planned cell →
-//! what the driver is told → what results keep), [`floors`] (the least this machine allows,
-//! measured in the run), `faulted`, `injector` and `roles` (what goes wrong meanwhile),
-//! `leader_watch` (what followed a lost leader), `idle` (partitions beside those under load),
-//! `group_run` (the consumer group and its events) with its `member_hosts`, `audit` (whether anything
-//! was lost) by [`replica_log`], `traffic` (what crossed zones), [`links`] (how far other hosts
-//! are), `cpu_use` (how busy processes were), `objects` (those at a service, and their end),
-//! [`progress`] (what is told meanwhile) with [`partitions`] (as the cluster tells them, through
-//! [`crate::client`]). Systems themselves are [`crate::system`]'s. [`bench_floor`] stands apart:
-//! the log writer against fio, without a cluster; so does [`bench_controller`]: controllers without
-//! brokers.
+//! - [`subject`] selects the cluster and checks that the workload can run on it. [`run`] runs the
+//!   workload, `block` one cluster and its cells, and [`cell`] one cell. [`floors`] measures lower
+//!   bounds.
+//! - `faulted`, `injector` and `roles` inject faults, and `leader_watch` times failovers. `audit`
+//!   and [`replica_log`] check for lost records.
+//! - `group_run` and `member_hosts` run a consumer group; `idle` adds idle partitions; `objects`
+//!   cleans up the object store.
+//! - `traffic`, [`links`] and `cpu_use` measure cross-zone bytes, round trips and CPU. [`progress`]
+//!   and [`partitions`] feed the live view.
+//! - [`bench_floor`] and [`bench_controller`] benchmark the log writer and the controller alone.
 
 mod audit;
 pub mod bench_controller;

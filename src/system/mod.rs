@@ -1,16 +1,16 @@
-//! The system under test, and what can be had of it.
+//! The cluster under test.
 //!
-//! | | [`embedded`] | the same, of [`kafka`] | [`external`] |
+//! | | [`embedded`] | embedded [`kafka`] | [`external`] |
 //! |---|---|---|---|
-//! | started | here, for each block of cells | here, in Java | by somebody else: by hand, with [`kept`], or another product |
-//! | can be told | every setting of topics | Kafka's own | those it says it knows |
-//! | can be asked | stamps, metrics, the metadata log | the metadata log | stamps (who has none leaves them out) |
-//! | can be audited | its log files, its processes, its device | its processes, its device | nothing |
-//! | can be made to fail | by the harness | its processes, by the harness | not from here |
+//! | started | for each block of cells | likewise, in Java | by the user, or with [`kept`] |
+//! | topic settings | all | Kafka's | those it accepts |
+//! | observed through | timestamps, metrics, metadata log | metadata log | timestamps, if sent |
+//! | audited | log files, processes, device | processes, device | no |
+//! | faults | all | process faults | none |
 //!
-//! Reading order: `child` (one node as a child process), `member` (its lives), `node_files` (what
-//! its file says), [`embedded`], [`hosts`] (nodes on other machines), [`kafka`], [`rest`] (it waits for
-//! its turn), [`kept`], [`external`].
+//! Reading order: `child` (a node's process), `member` (its restarts), `node_files` (its
+//! configuration), [`embedded`], [`hosts`] (remote nodes), [`kafka`], [`rest`] (pausing a cluster
+//! between rounds), [`kept`], [`external`].
 
 pub mod child;
 pub mod embedded;

@@ -1,4 +1,4 @@
-//! The vocabulary: every number and name that two rooms exchange. Pure: no I/O, no clock, no crates.
+//! The types that modules share: offsets, epochs, ids, durability modes and error codes. No I/O.
 //!
 //! Terms follow the glossary in `docs/results.md`. Numbers that could be confused are newtypes
 //! without conversions between them.

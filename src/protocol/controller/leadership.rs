@@ -167,7 +167,7 @@ fn wish(kind: &ElectionKind, index: usize) -> Result<Wish, Refusal> {
     })
 }
 
-/// Preferred elections move a leadership; all others fill a vacancy.
+/// A preferred election may replace a leader; all others need a leaderless partition.
 fn check_need(partition: &PartitionRegistration, wish: &Wish) -> Result<(), Refusal> {
     let message = match (wish, partition.leader) {
         (_, None) => return Ok(()),
@@ -233,7 +233,8 @@ fn before_reassignment(partition: &PartitionRegistration) -> Result<Vec<BrokerId
     Ok(replicas.iter().copied().filter(|id| !adding.contains(id)).collect())
 }
 
-/// Target replicas first, then those to be removed; what `adding` still holds was never a replica.
+/// Orders the target replicas first, then those to remove. Replicas still in `adding` do not count
+/// as existing ones.
 fn reassigned(mut targets: Targets, target: &[BrokerId]) -> Targets {
     let old = targets.clone();
     let kept = |id: &BrokerId| old.replicas.contains(id) && !old.adding.contains(id);

@@ -1,13 +1,12 @@
-//! The controller as one pure, single-threaded machine: decide, append, replay.
+//! The controller as a single-threaded sans-IO state machine.
 //!
-//! A request is decided against the metadata as decided so far, committed or not; its records change
-//! that metadata at once and go out as [`Output::Append`]. The answer goes out only when everything
-//! decided before it is committed, so that nobody acts on a change that could vanish.
+//! A request is decided against the latest metadata, committed or not. Its records are applied at
+//! once and emitted as [`Output::Append`]. The response is held until everything decided up to then
+//! is committed, so that no node acts on a change that could be lost.
 //!
-//! Here and in `registration`, `heartbeat`, `topics`, `configs`, `alter_partition` and `leadership`
-//! are the requests; what they do to brokers, partitions and settings is `cluster`'s. Appending and
-//! committing are the shell's; what a record means is [`ClusterMetadata`]'s.
-//! Source of the rules: spec/kip966.md section 2.
+//! Requests are handled here and in `registration`, `heartbeat`, `topics`, `configs`,
+//! `alter_partition` and `leadership`; `cluster` makes the resulting changes. The caller appends
+//! and commits records, and [`ClusterMetadata`] applies them. Source: spec/kip966.md section 2.
 
 mod alter_partition;
 mod capacity;
@@ -59,7 +58,7 @@ use crate::types::{BrokerId, MonotonicTime, Offset, TopicPartition};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// What happened.
+/// An event for the [`Controller`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
     /// A request. Ends with exactly one [`Output::Respond`].
@@ -78,7 +77,7 @@ pub enum Input {
     Tick,
 }
 
-/// What the shell must do.
+/// An action for the caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
     /// Append these records as one batch: all become durable, or none.
@@ -95,16 +94,16 @@ pub enum Output {
         /// The response.
         response: Response,
     },
-    /// Ask a broker where its replicas' logs end (GetReplicaLogInfo), without holding anything else
-    /// up. Ends with exactly one [`Request::ReplicaLogs`].
+    /// Send GetReplicaLogInfo to a broker, without blocking. Ends with exactly one
+    /// [`Request::ReplicaLogs`].
     AskReplicaLogs {
         /// Repeated in [`Request::ReplicaLogs`].
         query: QueryId,
         /// The broker to query.
         broker: BrokerId,
-        /// Where it listens.
+        /// Its listener.
         endpoint: Endpoint,
-        /// About which partitions; never empty.
+        /// The partitions to query; never empty.
         partitions: Vec<TopicPartition>,
     },
 }
@@ -131,8 +130,8 @@ struct Waiting {
 }
 
 impl Controller {
-    /// Takes over a metadata log that ends at `log_end_offset` and adds up to `metadata`, all of it
-    /// committed. Every session starts anew. A new log gets its first records.
+    /// Takes over a fully committed metadata log that ends at `log_end_offset` and produces
+    /// `metadata`. All broker sessions restart. An empty log gets its bootstrap records.
     pub fn start(
         settings: Settings,
         metadata: ClusterMetadata,

@@ -1,4 +1,4 @@
-//! What the controller is asked and what it answers, as plain values without wire versions.
+//! The controller's requests and responses, independent of wire versions.
 
 use super::capacity::Resources;
 use crate::protocol::metadata::{
@@ -9,14 +9,14 @@ use crate::types::{
     BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionId, TopicId, TopicPartition,
 };
 
-/// Something a broker or a client asks.
+/// A request from a broker or a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Request {
     /// A broker starts, or amends its registration.
     RegisterBroker(Registration),
-    /// A broker is alive.
+    /// A broker renews its session.
     Heartbeat(Heartbeat),
-    /// A broker is gone for good.
+    /// A broker is removed permanently.
     UnregisterBroker(BrokerId),
     /// A leader proposes ISRs.
     AlterPartition(AlterPartition),
@@ -28,7 +28,7 @@ pub enum Request {
     AlterConfigs(AlterConfigs),
     /// Elect leaders.
     ElectLeaders(ElectLeaders),
-    /// A broker's answer, or the lack of one, to [`super::Output::AskReplicaLogs`]; from the shell.
+    /// The result of [`super::Output::AskReplicaLogs`]; it comes from the caller, not the network.
     ReplicaLogs(ReplicaLogs),
     /// Change partitions' assignments.
     Reassign(Vec<Reassignment>),
@@ -38,19 +38,19 @@ pub enum Request {
     UpdateFeatures(UpdateFeatures),
     /// A block of producer ids.
     AllocateProducerIds {
-        /// Who asks.
+        /// The requesting broker.
         broker: BrokerId,
         /// Its epoch.
         epoch: BrokerEpoch,
     },
 }
 
-/// The answer to the [`Request`] of the same name.
+/// The response to the [`Request`] of the same name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Response {
     /// The broker's epoch.
     RegisterBroker(Result<BrokerEpoch, ErrorCode>),
-    /// Where the broker stands.
+    /// The broker's state.
     Heartbeat(Result<HeartbeatReply, ErrorCode>),
     /// Done, or not registered.
     UnregisterBroker(Result<(), ErrorCode>),
@@ -65,19 +65,19 @@ pub enum Response {
     /// Each partition's outcome. For a longest-log election, success means that logs are being
     /// inspected: the leader shows in the metadata once there is one.
     ElectLeaders(Vec<(PartitionName, Result<(), Refusal>)>),
-    /// Noted.
+    /// Has no content.
     ReplicaLogs,
     /// Each partition's outcome in request order: started or done at once, or refused.
     Reassign(Vec<(PartitionName, Result<(), Refusal>)>),
     /// Done, or refused.
     AssignDirectory(Result<(), ErrorCode>),
-    /// The features named, all done; or why none was.
+    /// The names of the updated features, or why none was updated.
     UpdateFeatures(Result<Vec<String>, Refusal>),
     /// First id and number of ids of the block.
     AllocateProducerIds(Result<(i64, i32), ErrorCode>),
 }
 
-/// An error with words for the person who asked.
+/// An error code with a message for the user.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Refusal {
     /// Kafka's code.
@@ -87,7 +87,7 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// A refusal.
+    /// An error with this code and message.
     pub fn new(error: ErrorCode, message: impl Into<String>) -> Refusal {
         Refusal { error, message: message.into() }
     }
@@ -98,13 +98,13 @@ impl Refusal {
 pub struct Registration {
     /// Who.
     pub broker: BrokerId,
-    /// Of which cluster it believes to be part.
+    /// The id of the cluster that it expects to join.
     pub cluster_id: String,
-    /// Its process start.
+    /// Identifies the registering process.
     pub incarnation: IncarnationId,
-    /// Where it listens.
+    /// Its listeners.
     pub endpoints: Vec<Endpoint>,
-    /// What it supports.
+    /// Its supported features.
     pub features: Vec<FeatureRange>,
     /// Its rack.
     pub rack: Option<String>,
@@ -113,7 +113,8 @@ pub struct Registration {
     /// Epoch that its last process left in the clean shutdown marker; `None` when there is no such
     /// marker, and for request versions below 3.
     pub previous_epoch: Option<BrokerEpoch>,
-    /// Its replicas that are not as its clean stop left them: these end as after an unclean one.
+    /// Its replicas that have changed since the clean shutdown. They are treated as uncleanly shut
+    /// down.
     pub damaged: Vec<TopicPartition>,
 }
 
@@ -132,11 +133,11 @@ pub struct Heartbeat {
     pub want_shut_down: bool,
     /// Its log directories that failed.
     pub offline_log_dirs: Vec<DirectoryId>,
-    /// What it has for replicas, if it tells.
+    /// Its capacity for replicas, if reported.
     pub resources: Option<Resources>,
 }
 
-/// Answer to a [`Heartbeat`].
+/// The response to a [`Heartbeat`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct HeartbeatReply {
     /// It applied its own registration.
@@ -150,7 +151,7 @@ pub struct HeartbeatReply {
 /// AlterPartition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AlterPartition {
-    /// The leader that asks.
+    /// The requesting leader.
     pub broker: BrokerId,
     /// Its epoch.
     pub epoch: BrokerEpoch,
@@ -158,7 +159,7 @@ pub struct AlterPartition {
     pub proposals: Vec<(TopicPartition, IsrProposal)>,
 }
 
-/// What became of one proposal.
+/// The outcome of one proposal.
 pub type ProposalOutcome = (TopicPartition, Result<AlteredPartition, ErrorCode>);
 
 /// A partition after an accepted proposal.
@@ -184,7 +185,7 @@ pub struct CreateTopics {
 pub struct NewTopic {
     /// Its name.
     pub name: String,
-    /// The id it gets, drawn at random by the shell.
+    /// Its id, which the caller draws at random.
     pub id: TopicId,
     /// Number of partitions; `None` is 1 (wire value -1).
     pub partition_count: Option<i32>,
@@ -235,10 +236,10 @@ pub struct AlterConfigs {
     pub validate_only: bool,
 }
 
-/// Changes of one resource's configuration: all are made, or none.
+/// The configuration changes of one resource, applied atomically.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ResourceChanges {
-    /// Whose.
+    /// The topic, broker or cluster.
     pub resource: ConfigResource,
     /// Key and new value; `None` removes the value.
     pub changes: Vec<(String, Option<String>)>,
@@ -261,13 +262,12 @@ pub enum ElectionKind {
     Preferred,
     /// Wire value 1: give a leaderless partition any live replica.
     Unclean,
-    /// Wire value 2: give a leaderless partition the best log among those of all its last known ELR
-    /// members at least.
+    /// Wire value 2: elect the replica with the best log, after inspecting at least all last known
+    /// ELR members.
     LongestLogBalanced,
     /// Wire value 3: give a leaderless partition the best log found within a few seconds.
     LongestLogProactive,
-    /// Wire value 4: give a leaderless partition this replica. As long as the list of partitions,
-    /// in its order.
+    /// Wire value 4: elect the given replicas, one per requested partition, in the same order.
     Designated(Vec<BrokerId>),
 }
 
@@ -276,35 +276,36 @@ pub enum ElectionKind {
 pub struct ElectLeaders {
     /// Which kind.
     pub kind: ElectionKind,
-    /// For which partitions; `None` is all, and leaves those that need no election out of the answer.
+    /// The partitions. `None` means all, and omits those that need no election from the response.
     pub partitions: Option<Vec<PartitionName>>,
 }
 
-/// What one GetReplicaLogInfo came to.
+/// The result of one GetReplicaLogInfo request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ReplicaLogs {
-    /// The question it belongs to.
+    /// The request's id.
     pub query: QueryId,
-    /// Who was asked.
+    /// The broker it was sent to.
     pub broker: BrokerId,
-    /// The answer; `None` if there is none: no connection, no answer in time, or not understood.
+    /// The response; `None` if the connection failed, it timed out or it was malformed.
     pub answer: Option<ReplicaLogsAnswer>,
 }
 
-/// Names a question to a broker among those of one controller.
+/// Identifies a GetReplicaLogInfo request of one controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QueryId(pub u64);
 
-/// A broker's word on its replicas' logs.
+/// A GetReplicaLogInfo response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ReplicaLogsAnswer {
-    /// The life of the broker that answers; `None` if it is not registered (wire value -1).
+    /// The responder's broker epoch; `None` if it is not registered (wire value -1).
     pub broker_epoch: Option<BrokerEpoch>,
-    /// Each partition's log. Those asked for and left out are asked for again.
+    /// Each partition's log. Requested partitions that are missing are requested again.
     pub logs: Vec<(TopicPartition, Result<ReplicaLog, ErrorCode>)>,
 }
 
-/// Where one replica's log ends. The better log is the greater one: leader epoch, then length.
+/// The end of one replica's log. Ordered by leader epoch, then offset; the greater log is the
+/// better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ReplicaLog {
     /// Leader epoch of the last record; `None` in a log without records (wire value -1).
@@ -318,22 +319,22 @@ pub struct ReplicaLog {
 /// AlterPartitionReassignments, of one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Reassignment {
-    /// Which.
+    /// The partition.
     pub partition: PartitionName,
-    /// Replicas wanted, in assignment order; `None` takes back a move that is under way.
+    /// The target replicas in assignment order; `None` cancels a reassignment in progress.
     pub target: Option<Vec<BrokerId>>,
 }
 
 /// AssignReplicasToDirs, of one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct DirectoryAssignment {
-    /// Who says so.
+    /// The reporting broker.
     pub broker: BrokerId,
     /// Its epoch.
     pub epoch: BrokerEpoch,
-    /// Which partition's replica.
+    /// The partition.
     pub id: TopicPartition,
-    /// Where it lives.
+    /// The replica's log directory.
     pub directory: DirectoryId,
 }
 
@@ -349,26 +350,26 @@ pub struct UpdateFeatures {
 /// The level of one feature.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct FeatureUpdate {
-    /// Which.
+    /// The feature name.
     pub name: String,
     /// The level wanted; 0 turns it off.
     pub level: i16,
-    /// Which way the operator means it to go.
+    /// The direction that the operator intends.
     pub change: LevelChange,
 }
 
-/// Which way a level goes. One that stays is both.
+/// The direction of a feature update. An unchanged level is valid for both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LevelChange {
-    /// Up.
+    /// The level must not decrease.
     Upgrade,
-    /// Down. Whether something is lost by it makes a difference for `metadata.version` alone, which
-    /// has one level here.
+    /// The level must not increase. Safe and unsafe downgrades differ only for `metadata.version`,
+    /// which has a single level here.
     Downgrade,
 }
 
 impl UpdateFeatures {
-    /// One feature, which is at level `from` now.
+    /// An update of one feature from level `from` to `level`.
     pub fn single(name: &str, from: i16, level: i16) -> UpdateFeatures {
         let change = if level < from { LevelChange::Downgrade } else { LevelChange::Upgrade };
         let update = FeatureUpdate { name: name.to_owned(), level, change };

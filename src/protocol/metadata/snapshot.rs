@@ -1,8 +1,7 @@
-//! The state as the shortest metadata log that adds up to it.
+//! A snapshot: the shortest metadata log that produces the current state.
 //!
-//! The records carry offsets below the end of the log they replace, rising and with gaps, so that
-//! whoever replays them (a controller that restarts, a broker that starts late) stands exactly where
-//! a reader of the whole log would stand, and goes on with the next record.
+//! Its offsets rise, with gaps, up to the last offset of the log it replaces. A node that replays
+//! it ends in the same state as one that read the whole log, and continues with the next record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,12 +12,12 @@ use super::registration::BrokerRegistration;
 use crate::types::{BrokerEpoch, BrokerId, Offset, TopicPartition};
 
 impl ClusterMetadata {
-    /// Records that, applied in order to an empty state, give this one, [`ClusterMetadata::last_offset`]
-    /// and registration offsets included.
+    /// Records that rebuild this state from empty, including [`ClusterMetadata::last_offset`] and
+    /// the registration offsets.
     ///
-    /// Registrations keep their offsets, everything else takes the lowest ones that are free. They
-    /// always suffice: each thing listed here took a record of its own to come about. Where the last
-    /// offset is left over, a feature level that is in force already stands there.
+    /// Registrations keep their offsets and all other records take the lowest free ones. There are
+    /// always enough, since each item originally took a record of its own. If the last offset stays
+    /// free, a redundant feature level record fills it.
     pub fn to_records(&self) -> Vec<(Offset, Record)> {
         let Some(last) = self.last_offset else { return Vec::new() };
         let mut records: BTreeMap<Offset, Record> = self
@@ -38,14 +37,14 @@ impl ClusterMetadata {
         records.into_iter().collect()
     }
 
-    /// Everything but registrations, in an order in which it applies.
+    /// All records but registrations, in an order in which they can be applied.
     fn unregistered_records(&self) -> impl Iterator<Item = Record> {
         let features = self
             .features
             .iter()
             .map(|(name, &level)| Record::FeatureLevel { name: name.clone(), level });
         let producer_ids = (self.next_producer_id > 0).then_some(Record::ProducerIds {
-            // Whoever got the last block is not part of the state.
+            // The state does not record which broker got the last block.
             broker: BrokerId(-1),
             epoch: BrokerEpoch(-1),
             next_producer_id: self.next_producer_id,

@@ -1,6 +1,5 @@
-//! The configuration keys this product knows: how a value is written, and what it means.
-//! Unknown keys are refused rather than ignored: a measurement must not run under a setting that
-//! somebody believes to be on.
+//! The supported topic configuration keys: their syntax and meaning. Unknown keys are rejected, so
+//! that no measurement runs with a setting that is silently ignored.
 
 use super::log_policy::{self, LogPolicy};
 use crate::types::{
@@ -11,7 +10,7 @@ use crate::types::{
 pub const MIN_ISR: &str = "min.insync.replicas";
 /// Key of the switch that allows a leader from outside ISR and ELR.
 pub const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
-/// Key of the way a partition recovers whose ISR and ELR are gone.
+/// Key of the recovery strategy for a partition without a live ISR or ELR member.
 pub const UNCLEAN_RECOVERY: &str = "unclean.recovery.strategy";
 /// Key of the high watermark's min ISR condition.
 pub const HWM_GATE: &str = "ackmark.hwm.gate";
@@ -22,7 +21,7 @@ pub const ISR_EXPAND: &str = "ackmark.isr.expand";
 /// Key of the switch between the KIP's text and shipped Kafka where the two differ.
 pub const COMPAT: &str = "ackmark.compat";
 
-/// Key of what a new leader stores again, where followers read objects.
+/// Key of the policy by which a new leader uploads records again (remote WAL).
 pub const REPUBLISH: &str = "ackmark.remote.wal.republish";
 const REPUBLISHES: &str = "minimal, none, comprehensive or optimized";
 
@@ -44,8 +43,9 @@ pub struct TopicConfig {
     pub min_isr: usize,
     /// `unclean.leader.election.enable`.
     pub unclean_election: bool,
-    /// `unclean.recovery.strategy`, or what `unclean.leader.election.enable` maps to: the topic's
-    /// word before the cluster's, and the strategy before the older key where both were given.
+    /// `unclean.recovery.strategy`, or the equivalent of `unclean.leader.election.enable`. The
+    /// topic's value overrides the cluster's; at the same level the strategy overrides the older
+    /// key.
     pub unclean_recovery: UncleanRecovery,
     /// `ackmark.hwm.gate`.
     pub hwm_gate: HwmGate,
@@ -65,7 +65,7 @@ pub struct TopicConfig {
 /// Why a key or value is refused (`INVALID_CONFIG`).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// Nobody reads this key.
+    /// The key is not supported.
     #[error("{key}: unknown configuration key: allowed are {}", all_keys().join(", "))]
     UnknownKey {
         /// As given.
@@ -96,12 +96,11 @@ pub enum ConfigError {
 }
 
 impl TopicConfig {
-    /// What holds where nobody set anything but `compat`, with
-    /// `eligible.leader.replicas.version` at `elr_level`.
+    /// The defaults for `compat`, with `eligible.leader.replicas.version` at `elr_level`.
     ///
-    /// Shipped Kafka has the gate whatever the level, and neither of the other two rules
-    /// (spec/kip966.md, departures 1, 7 and 8). By the KIP all three belong to it: at level 0 things
-    /// are as before.
+    /// Kafka applies the gate at every level, and has neither the caught-up join rule nor failing
+    /// produce requests (spec/kip966.md, departures 1, 7 and 8). In the KIP all three come with the
+    /// feature, and level 0 has none of them.
     pub fn unset(compat: Option<Compat>, elr_level: i16) -> TopicConfig {
         let (gate, expand, produce) = match (compat, elr_level) {
             (Some(Compat::Kafka42), _) => {
@@ -203,7 +202,7 @@ pub fn compat(value: &str) -> Option<Compat> {
     Compat::ALL.iter().find(|(name, _)| *name == value).map(|&(_, compat)| compat)
 }
 
-/// Whether `key` is one that somebody reads.
+/// Checks that `key` is supported.
 ///
 /// # Errors
 /// [`ConfigError::UnknownKey`].

@@ -89,7 +89,7 @@ impl Touched {
             | Record::BrokerRegistrationChange(_) => self.brokers = true,
             Record::Partition(id, _) => _ = self.partitions.insert(*id),
             Record::PartitionChange(change) => _ = self.partitions.insert(change.id),
-            // What is not set follows from the feature level.
+            // The defaults of topic settings depend on the feature level.
             Record::Config { .. } | Record::FeatureLevel { .. } => self.settings = true,
             Record::ClearElr { .. } => {
                 self.partitions.extend(metadata.partitions().map(|(id, _)| id));
@@ -110,8 +110,8 @@ fn tells_together(metadata: &ClusterMetadata, topic: TopicId) -> bool {
 }
 
 impl ClusterMetadata {
-    /// The settings of a topic's machines: the topic's own from here, the two durations from the
-    /// broker. How it replicates is as Kafka does until the broker says otherwise.
+    /// The settings for a topic's replicas. The durations come from the broker; the fetch options
+    /// are Kafka's unless the broker overrides them.
     pub fn partition_settings(
         &self,
         topic: TopicId,

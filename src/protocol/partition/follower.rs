@@ -12,17 +12,15 @@ use super::local::{Local, Term};
 use super::message::{BatchSpan, FollowerFetch, Output};
 use crate::types::{BrokerId, ErrorCode, FetchPipeline, LeaderEpoch, MonotonicTime, Offset};
 
-/// A leader that does not know the partition yet is asked again after this part of the backoff.
+/// A fetch for a topic that the leader does not know yet is retried after the backoff divided by
+/// this.
 const NEWS_SHARE: u32 = 20;
 
-/// What only a follower keeps.
+/// The follower's state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Follower {
-    /// The metadata it follows under.
     pub(super) term: Term,
-    /// Whom it follows.
     pub(super) leader: BrokerId,
-    /// What it waits for.
     pub(super) waits: Waits,
     /// Leader epoch of a fetch to this same leader that was in flight when a newer epoch began.
     superseded: Option<LeaderEpoch>,
@@ -31,16 +29,16 @@ pub(super) struct Follower {
 /// What a follower waits for; every state ends by one kind of input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Waits {
-    /// The answer to its fetch at its log end offset, which is durable unless pipelined.
+    /// The response to its fetch at the log end offset, which is durable unless pipelined.
     Answer,
     /// Durability up to its log end offset; then it fetches.
     Durable {
-        /// Not before this.
+        /// The earliest time of that fetch.
         not_before: MonotonicTime,
     },
     /// The leader's log start and log end offset.
     LeaderOffsets,
-    /// A new leader epoch: this one was fenced (no polling meanwhile).
+    /// Metadata with a new leader epoch, after this one was fenced. It does not poll meanwhile.
     NewEpoch,
 }
 
@@ -51,7 +49,7 @@ pub(super) struct Fetched<'a> {
     pub(super) request_offset: Offset,
     /// Leader epoch of the request.
     pub(super) request_leader_epoch: LeaderEpoch,
-    /// What came, in order.
+    /// The batches, in order.
     pub(super) batches: &'a [BatchSpan],
     /// Log start offset of the leader.
     pub(super) leader_start: Offset,
@@ -66,11 +64,10 @@ pub(super) struct Fetched<'a> {
 pub(super) struct Failed {
     /// Leader epoch of the request.
     pub(super) request_leader_epoch: LeaderEpoch,
-    /// How.
     pub(super) error: ErrorCode,
 }
 
-/// Whom a follower follows, under which metadata.
+/// The leader to follow and its epochs.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Following {
     pub(super) leader: BrokerId,
@@ -95,7 +92,7 @@ impl Follower {
         let waits = Waits::Durable { not_before: now };
         let mut follower = Follower { term, leader, waits, superseded: None };
         if local.log.epochs.newest().is_none() {
-            // Without epochs divergence cannot be found: what is not known to be committed goes.
+            // Divergence cannot be detected without epochs, so truncate to the high watermark.
             let committed = local.log.high_watermark;
             follower.cut(local, committed, out);
         }
@@ -154,7 +151,7 @@ impl Follower {
         if let Some(diverging) = fetched.diverging {
             // High watermark and log start in this response wait for the next one (KAFKA-14704).
             let truncation = leader_epochs::truncation(&local.log, diverging);
-            // A leader's start beyond this log says nothing here, unless it can verify none of it.
+            // Ignore a leader log start beyond this log, unless the leader can verify none of it.
             let mut start = local.log.log_start_offset;
             if fetched.leader_start < local.log.log_end_offset || diverging.1 == Offset::ZERO {
                 start = start.max(fetched.leader_start);
@@ -201,8 +198,8 @@ impl Follower {
         let retry_at = now.plus(local.settings.fetch_backoff);
         let asked = self.waits == Waits::LeaderOffsets;
         if request_leader_epoch != self.term.leader_epoch {
-            // The next fetch goes to the same leader and has not left while this one was in
-            // flight: it backs off. One to another leader is not this answer's business.
+            // The next fetch to the same leader was held back behind this one, so it backs off. A
+            // fetch to another leader is unaffected.
             if self.forget_superseded(request_leader_epoch) && self.waits == Waits::Answer {
                 self.fetch_next(local, retry_at, out);
             } else {
@@ -217,7 +214,8 @@ impl Follower {
                     self.waits = Waits::LeaderOffsets;
                     out.push(Output::AskLeaderOffsets);
                 }
-                // It has not heard of the new topic yet: a matter of milliseconds, and a producer waits.
+                // The leader will learn of the new topic within milliseconds, and a producer is
+                // waiting.
                 ErrorCode::UnknownTopicId => {
                     let soon = now.plus(local.settings.fetch_backoff / NEWS_SHARE);
                     self.fetch_next(local, soon, out);
@@ -227,7 +225,7 @@ impl Follower {
         }
     }
 
-    /// The own position was out of the range of the leader's log.
+    /// Handles the leader's offsets after OFFSET_OUT_OF_RANGE.
     pub(super) fn leader_offsets(
         &mut self,
         local: &mut Local,
@@ -241,18 +239,18 @@ impl Follower {
         }
         let mut next = now;
         if leader.end < local.log.log_end_offset {
-            // Only after an unclean election; committed records may go.
+            // Only after an unclean election; committed records may be lost.
             self.cut(local, leader.end, out);
         } else if leader.start > local.log.log_end_offset {
             self.restart(local, leader.start, out);
         } else {
-            // In range by now: nothing to repair, so do not ask in a tight loop.
+            // Back in range, so there is nothing to repair. Back off to avoid a tight loop.
             next = now.plus(local.settings.fetch_backoff);
         }
         self.fetch_next(local, next, out);
     }
 
-    /// Fetches at the log's end; classically it waits first until the log is durable up to there.
+    /// Fetches at the log end offset. A classic follower first waits until that is durable.
     fn fetch_next(&mut self, local: &Local, not_before: MonotonicTime, out: &mut Vec<Output>) {
         let log = &local.log;
         if log.durable_offset < log.log_end_offset && !is_pipelined(local) {
@@ -319,7 +317,7 @@ impl Follower {
         assert!(self.superseded.is_none_or(|epoch| epoch < self.term.leader_epoch));
     }
 
-    /// The answer to a fetch of an older epoch is in. Returns whether it was waited for.
+    /// Notes the response to a fetch of an older epoch. Returns whether it was the superseded one.
     fn forget_superseded(&mut self, request_leader_epoch: LeaderEpoch) -> bool {
         let superseded = self.superseded == Some(request_leader_epoch);
         if superseded {

@@ -1,10 +1,9 @@
-//! Idempotent producers: whether a batch is the one that follows its producer's last in this log,
-//! one that is here already, or neither.
+//! Idempotent producers: classifies a batch as next in sequence, duplicate or out of order.
 //!
-//! Source: Kafka's rules for a partition's producers (KIP-98, KIP-360). One is stricter, as Kafka's
-//! own for transactions is: a producer that this log never had a batch of begins with sequence 0.
-//! Kafka appends whatever comes first, and then refuses what was sent before it. Its rule applies
-//! here to producers that are older than the deletion of a topic of the same name.
+//! The rules are Kafka's (KIP-98, KIP-360), but a producer unknown to this log must start at
+//! sequence 0, as Kafka requires for transactions. Kafka otherwise appends whichever batch arrives
+//! first and then rejects earlier ones. That laxer rule applies here only to producers that predate
+//! the deletion of a topic of the same name.
 
 use std::collections::BTreeMap;
 
@@ -13,30 +12,29 @@ use crate::types::{
     ErrorCode, KnownProducer, LastBatches, ProducerEpoch, ProducerId, SequencedBatch, TopicId,
 };
 
-/// Where an idempotent producer says its batch belongs, and what the log says of that producer.
+/// A batch's producer epoch and sequence, with that producer's state in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Sequence {
     /// Epoch of the producer.
     pub epoch: ProducerEpoch,
     /// Sequence number of the first record.
     pub base_sequence: i32,
-    /// The producer, in the log as it is now.
+    /// The producer's current state in the log.
     pub producer: KnownProducer,
 }
 
-/// What becomes of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// It is the next.
+    /// The batch is next in sequence.
     Next,
-    /// It is this one, which its producer sends again.
+    /// The batch is a retry of this one.
     Duplicate(SequencedBatch),
 }
 
-/// Judges a batch of `record_count` records.
+/// Validates the sequence of a batch of `record_count` records.
 ///
-/// Errors: INVALID_PRODUCER_EPOCH once a later epoch of the producer has been here;
-/// OUT_OF_ORDER_SEQUENCE_NUMBER if batches before it are missing, or it is an old one.
+/// Errors: INVALID_PRODUCER_EPOCH if the log has a newer epoch of the producer;
+/// OUT_OF_ORDER_SEQUENCE_NUMBER after a gap, or for a duplicate too old to be remembered.
 pub(super) fn judge(sequence: &Sequence, record_count: u32) -> Result<Verdict, ErrorCode> {
     match &sequence.producer {
         KnownProducer::Forgotten => Ok(Verdict::Next),

@@ -1,5 +1,5 @@
-//! The stored objects that followers may be told of, this shard's and those of other brokers, by
-//! partition; and which nobody needs any more.
+//! The stored objects, local and other brokers', that can be offered to followers, by partition.
+//! Also decides which are no longer needed.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -16,46 +16,46 @@ use crate::types::{
     BrokerEpoch, BrokerId, LeaderEpoch, MonotonicTime, Offset, Republish, TopicPartition,
 };
 
-/// `fetch.readahead`: objects that a follower is told of at once.
+/// `fetch.readahead`: the maximum number of objects per fetch response.
 const READAHEAD: usize = 4;
-/// Entries of a partition that are remembered: minutes of the usual interval. Who is further behind
-/// takes the batches from the leader.
+/// The limit on entries per partition: minutes at the default interval. A follower further behind
+/// fetches from the leader.
 const ENTRIES_MAX: usize = 10_000;
-/// Of all partitions together, which share them equally where that is less: some 80 MB.
+/// The limit on entries of all partitions, shared equally; about 80 MB.
 const ENTRIES_MAX_OF_ALL: usize = 200_000;
-/// `gc.max.hold`: nor is anybody told of objects that were published so long ago.
+/// `gc.max.hold`: objects older than this are no longer offered.
 const HOLD_MAX: Duration = Duration::from_secs(15 * 60);
-/// `gc.interval`: how often it is looked for what all replicas have.
+/// `gc.interval`: how often to check what all replicas have.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// What every replica has before anybody has said so.
+/// The released offset before any leader has announced one.
 const NOTHING: (LeaderEpoch, Offset) = (LeaderEpoch(-1), Offset::ZERO);
 
 /// Batches of one partition in an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Slice {
-    /// Whose.
+    /// The partition.
     pub partition: TopicPartition,
-    /// The epoch under which the publisher led.
+    /// The publisher's leader epoch.
     pub publisher_epoch: LeaderEpoch,
-    /// Of the batches.
+    /// The offsets of the batches.
     pub offsets: Range<Offset>,
     /// Leader epochs of the batches, and the first offset of each.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
 }
 
-/// Whose an object is.
+/// The owner of an object, which is responsible for deleting it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// This shard's, of that sequence.
+    /// This shard, with the object's sequence number.
     Own(u64),
-    /// Of that life of another broker.
+    /// Another broker, with this broker epoch.
     Other(BrokerId, BrokerEpoch),
-    /// The slow tier's: it stays.
+    /// The slow tier, whose objects are kept.
     Tier,
 }
 
-/// What followers are told of a slice, and what is known of its object here.
+/// A slice's location, its object's owner, and when it was added.
 #[derive(Clone, Debug)]
 struct Known<T> {
     location: T,
@@ -63,61 +63,61 @@ struct Known<T> {
     at: MonotonicTime,
 }
 
-/// What a follower is told.
+/// How to serve a follower's fetch.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Found<'a, T> {
-    /// The batches from the offset asked for to this end lie there, in order.
+    /// These slices hold the records from the fetch offset to this end, in order.
     Stored(Vec<&'a T>, Offset),
-    /// They lie there, if this zone's bucket can be read. Until somebody has tried, the follower waits.
+    /// The slice is in this zone's bucket, which must be probed first. The follower waits.
     Unsure(&'a str, &'a T),
-    /// They are on their way to the store.
+    /// An upload or a probe is in flight. The follower waits.
     Soon,
-    /// The store will not have them.
+    /// The store will not have the records.
     Never,
 }
 
-/// What this broker is to a partition.
+/// This broker's role for a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Role<'a> {
-    /// It leads under this epoch. Some replica lacks these records.
+    /// Leader with this epoch. Some replica lacks these offsets.
     Leads(LeaderEpoch, Range<Offset>, Epochs<'a>),
-    /// Another broker may come to tell followers of its objects. The own log has these epochs.
+    /// Follower, with these leader epochs in its log. It keeps entries in case it is elected.
     Follows(Epochs<'a>),
-    /// Nobody is told of anything.
+    /// Neither; its entries are dropped.
     Nothing,
 }
 
-/// What other brokers are to be told.
+/// An event to announce to other brokers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// This broker has come to lead.
+    /// This broker became leader, which invalidates published offsets.
     Voided(Voided),
-    /// Every replica has more than before.
+    /// The offset that all replicas have reached has advanced.
     Released(Released),
-    /// The slow tier has more.
+    /// An object was added to the slow tier.
     Tiered(Tiered),
 }
 
 #[derive(Debug)]
 struct Partition<T> {
     index: Index<Known<T>>,
-    /// Every replica has what is below, by the word of the leader of this epoch.
+    /// The offset that all replicas have reached, and the epoch of the leader that announced it.
     released: (LeaderEpoch, Offset),
-    /// Somebody may have missed that.
+    /// A broker may have missed that announcement, so repeat it.
     says_again: bool,
-    /// Up to where the slow tier has the log, and the leader epoch of the last record there.
+    /// The end of the log in the slow tier, and the leader epoch of its last record.
     tiered: Option<(LeaderEpoch, Offset)>,
 }
 
-/// See the module. `T` is what leads to a slice of a stored object.
+/// The published slices of a shard's partitions. `T` locates a stored slice.
 #[derive(Debug)]
 pub struct Catalogue<T> {
     partitions: BTreeMap<TopicPartition, Partition<T>>,
-    /// When [`Catalogue::look`] is wanted, if anything is known.
+    /// When to call [`Catalogue::look`], unless the catalogue is empty.
     look_at: MonotonicTime,
-    /// Entries of all partitions, at most.
+    /// The limit on entries of all partitions.
     pub(super) entries_max: usize,
-    /// Which of this shard's objects may go.
+    /// Deletes this shard's objects.
     pub collector: Collector,
     /// What this broker copies into the store.
     pub copies: Copies,
@@ -151,11 +151,11 @@ impl<T> Catalogue<T> {
         let partition = self.partition(slice.partition);
         let is_other = matches!(owner, Owner::Other(..));
         if is_other && slice.offsets.end <= partition.released.1 {
-            // Whoever tells of it so late is to hear again that nobody needs it, if this broker leads.
+            // Its publisher has missed the release. If this broker leads, it repeats it.
             partition.says_again = true;
         }
         if let (Owner::Tier, Some(&(epoch, _))) = (owner, slice.epochs.last()) {
-            // Whoever adds to it has found all before there.
+            // The tier is filled in order, so everything before this slice is there.
             let known = partition.tiered.filter(|(_, end)| *end >= slice.offsets.end);
             partition.tiered = known.or(Some((epoch, slice.offsets.end)));
         }
@@ -172,7 +172,7 @@ impl<T> Catalogue<T> {
         self.forget(now, forgotten);
     }
 
-    /// Entries that a partition may have.
+    /// The limit on entries per partition.
     fn share(&self) -> usize {
         (self.entries_max / self.partitions.len().max(1)).clamp(1, ENTRIES_MAX)
     }
@@ -211,9 +211,8 @@ impl<T> Catalogue<T> {
         }
     }
 
-    /// Where the batches from the first of `offsets` on are stored, and up to which end: not beyond that of
-    /// `offsets`. The last object may have others behind it, which are not the leader's. The leader has these
-    /// `epochs`, and is in this `zone`.
+    /// Finds the slices from the start of `offsets` up to at most its end, for a leader with these
+    /// `epochs` in this `zone`. The last slice may continue with records that are not the leader's.
     pub fn find(
         &self,
         now: MonotonicTime,
@@ -243,14 +242,14 @@ impl<T> Catalogue<T> {
             found.push(location);
             end = until;
             if until < entry.end_offset {
-                // The leader has other records there: whoever reads the object stops here.
+                // The rest of this object diverges from the leader's log.
                 break;
             }
         }
         if found.is_empty() { Found::Never } else { Found::Stored(found, end) }
     }
 
-    /// What a new leader stores again: see [`plan`].
+    /// What a new leader republishes; see [`plan`].
     pub fn plan(
         &self,
         now: MonotonicTime,
@@ -265,15 +264,15 @@ impl<T> Catalogue<T> {
         }
     }
 
-    /// The partitions with objects that followers may be told of.
+    /// The partitions in the catalogue.
     pub fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
         self.partitions.keys().copied()
     }
 
-    /// Up to where the slow tier has what a leader with these epochs has.
+    /// The end of the slow tier's match with a log that has these `epochs`.
     fn tier_end(&mut self, partition: TopicPartition, epochs: Epochs<'_>) -> Offset {
         let Some(partition) = self.partitions.get_mut(&partition) else { return Offset::ZERO };
-        // Two logs with the same record have the same before it.
+        // Logs that share a record share all earlier ones.
         let is_another = |&mut (epoch, end): &mut (LeaderEpoch, Offset)| {
             epoch_at(epochs, end.plus(-1)) != Some(epoch)
         };
@@ -331,14 +330,14 @@ impl<T> Catalogue<T> {
         zone.is_some_and(|zone| self.reach.of(now, zone) == Some(Bucket::Lost))
     }
 
-    /// When [`Catalogue::look`] or [`Collector::next_due`] is wanted.
+    /// When to call [`Catalogue::look`] or [`Collector::next_due`].
     pub fn deadline(&self) -> Option<MonotonicTime> {
         let look_at = (!self.partitions.is_empty()).then_some(self.look_at);
         [look_at, self.collector.deadline()].into_iter().flatten().min()
     }
 
-    /// If it is time to look: forgets what no follower will be told of, and gives what other brokers are
-    /// to be told. `is_over` says whether a life of a broker has ended for good, with its objects.
+    /// The periodic check: drops entries that no follower needs and returns the events to announce.
+    /// `is_over` is whether a broker epoch has ended, and its objects with it.
     pub fn look<'a>(
         &mut self,
         now: MonotonicTime,
@@ -356,7 +355,8 @@ impl<T> Catalogue<T> {
                 notices.extend(partition.void(id, *epoch, lacking.end, epochs));
                 notices.extend(partition.release(id, (*epoch, lacking.start)));
             }
-            // A leader that started late cannot say what it never heard of; the own log tells it too.
+            // A leader that started late cannot invalidate objects it never saw, so a follower also
+            // does it from its own log.
             if let Role::Follows(epochs) = &role
                 && let Some(&(epoch, start)) = epochs.last()
             {
@@ -376,9 +376,9 @@ impl<T> Catalogue<T> {
                 };
                 is_there && is_wanted && now < entry.location.at.plus(HOLD_MAX)
             }));
-            // Of those that were told of when there were fewer partitions.
+            // The limit shrinks as partitions are added.
             forgotten.extend(partition.index.shrink(share, is_of_tier));
-            // What is told of late is released already.
+            // Keep the released offset, so that late announcements count as released.
             let is_told_of = partition.released != NOTHING || partition.tiered.is_some();
             if role == Role::Nothing {
                 self.predecessors.remove(id);
@@ -392,13 +392,14 @@ impl<T> Catalogue<T> {
     }
 }
 
-/// The slow tier is all that a replica with an empty disk may have, and is told of once.
+/// Tier entries are never evicted: they are announced once, and an empty replica may have no other
+/// source.
 fn is_of_tier<T>(entry: &Entry<Known<T>>) -> bool {
     entry.location.owner == Owner::Tier
 }
 
 impl<T> Partition<T> {
-    /// What earlier leaders published from where this one began is not what it has there.
+    /// Invalidates what earlier leaders published beyond the start of `epoch`.
     fn void(
         &mut self,
         partition: TopicPartition,

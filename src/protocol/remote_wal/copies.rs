@@ -13,42 +13,42 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 const NOTHING: Range<Offset> = Offset::ZERO..Offset::ZERO;
 
-/// A partition as its leader has it.
+/// The state of a partition that this broker leads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Led<'a> {
-    /// Under which epoch it leads.
+    /// The current leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// What a new leader stores again.
+    /// The topic's republish policy.
     pub republish: Republish,
-    /// The log.
+    /// The log's start and end offsets.
     pub log: Range<Offset>,
     /// Leader epochs of the log.
     pub epochs: Epochs<'a>,
-    /// The segment from here on still grows.
+    /// The base offset of the active segment.
     pub active_segment_start: Offset,
-    /// What lies below is never cut.
+    /// The high watermark, below which the log is never truncated.
     pub high_watermark: Offset,
 }
 
 /// Where a copy goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// To the own zone's bucket: that of an earlier leader is lost.
+    /// To the local zone's bucket, because an earlier leader's is lost.
     Again,
     /// To the slow tier.
     Tier,
 }
 
-/// Batches to be copied, as many as an object holds.
+/// A request to copy one object's worth of batches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Copy {
-    /// Whose.
+    /// The partition.
     pub partition: TopicPartition,
     /// The epoch under which this broker leads it.
     pub leader_epoch: LeaderEpoch,
-    /// Where to.
+    /// The destination.
     pub purpose: Purpose,
-    /// Which; the end may be far.
+    /// The offsets left to copy, which may exceed one object.
     pub offsets: Range<Offset>,
 }
 
@@ -56,26 +56,26 @@ pub struct Copy {
 struct Wanted {
     leader_epoch: LeaderEpoch,
     again: Range<Offset>,
-    /// To be stored again from the next look on: now there was no room for it.
+    /// The republishing that made no progress and is retried at the next check.
     later: Range<Offset>,
     tier: Range<Offset>,
 }
 
-/// See the module.
+/// The pending copies of one shard.
 #[derive(Debug, Default)]
 pub struct Copies {
     look_at: Option<MonotonicTime>,
     /// The leader epochs for which republishing has been planned.
     planned: BTreeMap<TopicPartition, LeaderEpoch>,
-    /// What is left.
+    /// The ranges left to copy.
     wanted: BTreeMap<TopicPartition, Wanted>,
-    /// Partitions take turns.
+    /// The last partition copied, for round-robin.
     last: Option<TopicPartition>,
     is_under_way: bool,
 }
 
 impl Copies {
-    /// Whether to look what there is to copy.
+    /// Whether the periodic check is due. If so, schedules the next.
     pub fn is_due(&mut self, now: MonotonicTime) -> bool {
         let is_due = self.look_at.is_none_or(|at| at <= now);
         if is_due {
@@ -106,7 +106,7 @@ impl Copies {
         self.wanted.values().any(|wanted| !is_empty(&wanted.again))
     }
 
-    /// The leader of this epoch stores these again.
+    /// Records the republishing plan of `leader_epoch`.
     pub(super) fn store_again(
         &mut self,
         partition: TopicPartition,
@@ -119,7 +119,7 @@ impl Copies {
         }
     }
 
-    /// The slow tier lacks these.
+    /// Schedules `offsets` for the slow tier.
     pub(super) fn store_in_tier(
         &mut self,
         partition: TopicPartition,
@@ -146,7 +146,7 @@ impl Copies {
         self.wanted.retain(|partition, _| is_known(partition));
     }
 
-    /// The next one, unless one is under way. [`Copies::ended`] must follow.
+    /// The next copy, unless one is in progress. [`Copies::ended`] must follow.
     pub fn next_copy(&mut self) -> Option<Copy> {
         if self.is_under_way {
             return None;
@@ -164,7 +164,8 @@ impl Copies {
         Some(Copy { partition, leader_epoch: wanted.leader_epoch, purpose, offsets })
     }
 
-    /// A copy is stored up to `reached`. If it has not moved, the rest is not tried before the next look.
+    /// Completes a copy that got as far as `reached`. Without progress, the rest waits for the next
+    /// check.
     pub fn ended(&mut self, copy: &Copy, reached: Offset) {
         self.is_under_way = false;
         let wanted = self.wanted.get_mut(&copy.partition);

@@ -25,20 +25,20 @@ mod tests;
 
 use crate::types::Offset;
 
-/// What leads a follower to a slice of an object.
+/// Where a follower finds a slice of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Location {
-    /// Whose bucket.
+    /// The zone of the bucket.
     pub zone: Option<String>,
-    /// The object's name there.
+    /// The object key.
     pub key: String,
-    /// From the object's start.
+    /// The slice's byte position in the object.
     pub position: u32,
-    /// Of the slice.
+    /// The slice's length in bytes.
     pub length: u32,
-    /// Of the slice's bytes.
+    /// The CRC-32C of the slice.
     pub crc32c: u32,
-    /// The leader has no batch of the slice that ends behind this offset.
+    /// Only the slice's batches that end at or before this offset are in the leader's log.
     pub end_offset: Offset,
 }
 

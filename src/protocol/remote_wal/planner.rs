@@ -1,21 +1,22 @@
-//! What a new leader stores again: records that followers lack, and that no bucket has any more.
+//! Decides what a new leader republishes: records that followers lack and that no readable bucket
+//! holds.
 
 use std::ops::Range;
 
 use super::index::{Epochs, Index};
 use crate::types::{Offset, Republish};
 
-/// What is known of a partition when its leader plans.
+/// A new leader's inputs to the plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outlook<'a> {
     /// The leader's log, up to its end at the election.
     pub log: Range<Offset>,
     /// Leader epochs of this log.
     pub epochs: Epochs<'a>,
-    /// The slow tier has what lies below.
+    /// The slow tier holds the records below this offset.
     pub tier_end: Offset,
-    /// The lowest log end of a follower, once the leader's log was found to go on from there: the
-    /// handshake may cut a follower's log. That of a follower not heard of is [`Offset::ZERO`].
+    /// The lowest follower log end offset after divergence checks, which may truncate. A follower
+    /// that has not fetched counts as [`Offset::ZERO`].
     pub lowest_follower: Offset,
 }
 

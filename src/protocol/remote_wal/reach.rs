@@ -1,17 +1,17 @@
-//! Whether other zones' buckets can be read: a leader counts on what others stored there only then.
+//! Caches whether other zones' buckets are readable. A leader relies on objects there only if so.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::types::MonotonicTime;
 
-/// So long what was learnt holds.
+/// How long a probe's result is cached.
 const HOLDS: Duration = Duration::from_secs(10);
 
-/// What is known of a bucket.
+/// The state of a bucket's probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Known {
-    /// Something that lies there was asked for.
+    /// A probe is in flight.
     Asked,
     /// It could be read.
     There,
@@ -19,17 +19,17 @@ pub enum Known {
     Lost,
 }
 
-/// See the module.
+/// The latest probe of each zone's bucket.
 #[derive(Debug, Default)]
 pub struct Reach(BTreeMap<String, (MonotonicTime, Known)>);
 
 impl Reach {
-    /// The news of a zone's bucket.
+    /// Records the state of a zone's bucket.
     pub fn learn(&mut self, now: MonotonicTime, zone: &str, known: Known) {
         self.0.insert(zone.to_owned(), (now, known));
     }
 
-    /// Nothing if somebody has to ask.
+    /// The cached state; `None` if the bucket must be probed.
     pub fn of(&self, now: MonotonicTime, zone: &str) -> Option<Known> {
         let (_, known) = self.0.get(zone).filter(|(since, _)| since.plus(HOLDS) > now)?;
         Some(*known)

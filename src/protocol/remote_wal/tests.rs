@@ -45,7 +45,7 @@ fn batcher_vectors_hold() {
             let slices: Vec<Value> = slices.collect();
             closed.push(json!({"t_ms": ms, "why": why, "slices": slices, "bytes": object.bytes}));
         };
-        // Time is told of before whatever comes at the same instant, and once more in the end.
+        // Tick before each event at the same instant, and once more at the end.
         let end = json!([100_000, "end"]);
         for event in given["events"].as_array().expect("a list").iter().chain([&end]) {
             let now_ms = number(&event[0]);
@@ -135,7 +135,7 @@ fn planner_vectors_hold() {
     });
 }
 
-/// What an index holds after these events, of which the leader says what is released.
+/// The index after these events, with releases as the leader announces them.
 fn index_of(events: &Value, leader: &[(LeaderEpoch, Offset)]) -> Index<Value> {
     let mut index = Index::default();
     for event in events.as_array().expect("a list") {
@@ -284,12 +284,12 @@ fn what_does_not_fit_beside_unsent_batches_is_not_stored() {
     assert_eq!(find(&uploads, 3), Found::Soon);
 }
 
-/// What goes now, by sequence.
+/// The objects due for deletion, by sequence number.
 fn wasted(uploads: &mut Uploads<(), u64>, now: MonotonicTime) -> Vec<Waste> {
     std::iter::from_fn(|| uploads.catalogue.collector.next_due(now)).collect()
 }
 
-/// Looks what may be forgotten, where no broker's life is over.
+/// Runs the periodic check with all brokers alive.
 fn look<'a>(
     uploads: &mut Uploads<(), u64>,
     now: MonotonicTime,
@@ -474,7 +474,7 @@ fn a_new_leader_tells_of_what_the_last_one_stored_and_voids_what_it_lacks() {
     assert_eq!(notices, [Notice::Voided(voided), Notice::Released(released)]);
     assert_eq!(look(&mut uploads, at(2_000), role), [], "it was said");
 
-    // The one before it goes on, and hears what the new leader says.
+    // The previous leader continues, and receives the new leader's event.
     hear(&mut uploads, foreign(1, 7, 8));
     assert_eq!(look(&mut uploads, at(3_000), role), [], "it is void already");
     hear(&mut uploads, foreign(1, 1, 2));
@@ -499,7 +499,7 @@ fn an_object_goes_once_the_leader_says_that_nobody_needs_it_or_it_is_void() {
     assert_eq!(wasted(&mut uploads, at(103_000)), [Waste::Object(0), Waste::Object(3)]);
 }
 
-/// The next leader started after it had stored them, and never heard of them.
+/// The next leader started after they were stored and never learned of them.
 #[test]
 fn an_object_goes_that_the_own_log_shows_to_be_void() {
     let mut uploads = uploads(1_000);
@@ -513,7 +513,7 @@ fn an_object_goes_that_the_own_log_shows_to_be_void() {
     assert_eq!(wasted(&mut uploads, at(3_000)), [Waste::Object(2), Waste::Object(3)]);
 }
 
-/// A leader was deposed with an object on its way; the next one has heard of it since, and says no more.
+/// A leader was deposed during a PUT; its successor has already announced the release.
 #[test]
 fn an_object_goes_that_is_known_only_after_its_release() {
     let mut uploads = uploads(1_000);
@@ -589,7 +589,7 @@ fn what_a_new_leader_stores_again_is_its_own_and_has_no_gap() {
     while let Some(Object { sequence, .. }) = uploads.next_put() {
         uploads.ended(at(0), sequence, Some(vec![sequence]));
     }
-    // An older leader's word that it is void comes late.
+    // An older leader's invalidation arrives late.
     let (partition, epoch) = (partition("T0"), LeaderEpoch(2));
     let voided = event::Voided { partition, epoch, from: Offset(2), to: Offset(3) };
     uploads.catalogue.delete_range(&voided);
@@ -637,7 +637,7 @@ fn led(republish: Republish) -> Led<'static> {
     }
 }
 
-/// What is copied next, and how far it is said to have come.
+/// Runs the next copy and completes it at `reached`.
 fn copied(uploads: &mut Uploads<(), u64>, reached: i64) -> Option<(Purpose, i64, i64)> {
     let copies = &mut uploads.catalogue.copies;
     let copy = copies.next_copy()?;
@@ -732,7 +732,7 @@ fn the_slow_tier_gets_closed_segments_that_are_committed_and_keeps_them() {
     let offsets = Offset(0)..Offset(100);
     let found = uploads.find(at(0), partition("T0"), offsets, &EPOCH);
     assert_eq!(found, Found::Stored(vec![&100], Offset(50)));
-    // What it has is of a history that ended: of another epoch there.
+    // The tier's records belong to a diverged history with another epoch.
     let (slice, (_, zone, location)) = foreign(3, 50, 60);
     hear(&mut uploads, (slice, (Owner::Tier, zone, location)));
     find(&mut uploads);
@@ -754,7 +754,7 @@ fn partitions_take_turns_to_be_copied() {
     assert_eq!(copies.next_copy(), None);
 }
 
-/// Beside what is appended there was no room for it.
+/// New appends left no upload capacity for it.
 #[test]
 fn what_was_not_taken_is_stored_again_after_the_next_look() {
     let mut copies = Copies::default();

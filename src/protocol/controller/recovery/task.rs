@@ -8,15 +8,15 @@ use crate::protocol::controller::ReplicaLog;
 use crate::protocol::metadata::{ClusterMetadata, PartitionRegistration};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, MonotonicTime, UncleanRecovery};
 
-/// How long a proactive recovery collects answers before it takes what it has.
+/// How long a proactive recovery collects responses before it elects.
 pub(super) const PROACTIVE_WINDOW: Duration = Duration::from_secs(5);
 
-/// What a recovery waits for; the greater is the more eager.
+/// What a recovery waits for, ordered by increasing eagerness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(in crate::protocol::controller) enum Mode {
     /// The log of every replica that may hold acknowledged records.
     Balanced,
-    /// Answers within [`PROACTIVE_WINDOW`], or the first one after it.
+    /// The responses within [`PROACTIVE_WINDOW`], or the first one after it.
     Proactive,
 }
 
@@ -80,7 +80,7 @@ impl Task {
         self.by_strategy.max(self.by_request)
     }
 
-    /// Forgets all logs: the partition changed under them.
+    /// Discards the reported logs after a change of leader epoch.
     pub(super) fn start_over(&mut self, leader_epoch: LeaderEpoch) {
         self.leader_epoch = leader_epoch;
         self.seen.clear();
@@ -97,7 +97,7 @@ impl Task {
         self.seen.get(&broker).is_some_and(|seen| Some(seen.broker_epoch) == epoch)
     }
 
-    /// The new leader, once what the mode waits for is there.
+    /// The new leader, once the responses that the mode needs have arrived.
     pub(super) fn winner(
         &self,
         partition: &PartitionRegistration,
@@ -147,7 +147,7 @@ impl Task {
         if now >= self.window_end {
             return best_active;
         }
-        // With every log known the window has nothing to wait for but a better one's unfencing.
+        // With all logs known, keep waiting only if a better one is on a fenced broker.
         let all_known = partition.replicas.iter().all(|&broker| self.knows(broker, metadata));
         best_active.filter(|_| all_known && best_active == self.best(partition, metadata, |_| true))
     }

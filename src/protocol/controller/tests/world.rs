@@ -18,7 +18,7 @@ pub(in crate::protocol::controller) struct World {
     pub(in crate::protocol::controller) controller: Controller,
     pub(in crate::protocol::controller) now: MonotonicTime,
     pub(in crate::protocol::controller) written: Vec<Record>,
-    /// Questions to brokers.
+    /// GetReplicaLogInfo requests to brokers.
     pub(in crate::protocol::controller) others: Vec<Output>,
     incarnations: u8,
 }
@@ -158,7 +158,7 @@ impl World {
         self.ask(Request::Heartbeat(heartbeat))
     }
 
-    /// The session of `broker` expires while every other active broker is heard from.
+    /// Expires the session of `broker` while all other active brokers heartbeat.
     pub(in crate::protocol::controller) fn expire(&mut self, broker: BrokerId) {
         self.pass(SESSION_TIMEOUT + Duration::from_nanos(1));
         let active = self.metadata().brokers().filter(|b| b.is_active() && b.id != broker);
@@ -205,7 +205,7 @@ impl World {
         self.ask(Request::RegisterBroker(registration))
     }
 
-    /// Every unfenced broker is heard from.
+    /// Sends a heartbeat for every unfenced broker.
     pub(in crate::protocol::controller) fn keep_alive(&mut self) {
         let unfenced: Vec<BrokerId> =
             self.metadata().brokers().filter(|b| !b.fenced).map(|b| b.id).collect();

@@ -31,7 +31,7 @@ fn add(id: TopicPartition) -> Record {
     Record::Partition(id, partition)
 }
 
-/// One record, whether or not it will fit.
+/// An arbitrary record, which may not be applicable.
 fn record() -> impl Strategy<Value = Record> {
     let small = || 0..4i32;
     let value = proptest::option::of("[a-c]");
@@ -79,8 +79,8 @@ fn record() -> impl Strategy<Value = Record> {
 }
 
 proptest! {
-    /// Whatever the history, replaying the short one gives the same state at the same offset, and the
-    /// next record fits as it would have.
+    /// For any history, the snapshot replays to the same state and offset, and accepts the same
+    /// next record.
     #[test]
     fn the_short_history_adds_up_to_the_long_one(history in proptest::collection::vec(record(), 0..60)) {
         let mut metadata = ClusterMetadata::default();

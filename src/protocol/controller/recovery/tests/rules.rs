@@ -1,4 +1,4 @@
-//! Every rule by itself.
+//! One test per recovery rule.
 
 use std::time::Duration;
 
@@ -299,7 +299,7 @@ fn a_broker_that_registers_anew_must_answer_again() {
     assert_eq!(scene.leader(), Some(2), "what its earlier life held is gone");
 }
 
-/// The question that its last registration left unanswered holds nothing up.
+/// A query left open by its previous registration does not block the next.
 #[test]
 fn a_broker_that_was_unregistered_is_asked_anew() {
     let mut scene = Scene::of(&BALANCED);

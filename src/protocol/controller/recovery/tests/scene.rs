@@ -1,4 +1,4 @@
-//! A controller with leaderless partitions, and brokers that answer as a test wants.
+//! A controller with leaderless partitions, and scripted broker responses.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::types::{
 /// Leader epoch of every partition here.
 pub(super) const EPOCH: i32 = 7;
 
-/// A controller with leaderless partitions, and the questions it asked.
+/// A controller with leaderless partitions, and the queries it has sent.
 pub(super) struct Scene {
     pub(super) world: World,
     pub(super) asked: Vec<Asked>,
@@ -129,7 +129,7 @@ impl Scene {
         self.take_questions();
     }
 
-    /// Who is being asked now, in order.
+    /// The brokers with a query in flight, sorted.
     pub(super) fn asked(&self) -> Vec<i32> {
         self.asked.iter().map(|asked| asked.broker.0).collect()
     }
@@ -140,7 +140,7 @@ impl Scene {
             .remove(index.unwrap_or_else(|| panic!("{broker} is not asked: {:?}", self.asked)))
     }
 
-    /// A broker answers in its present life that each log asked for ends so.
+    /// A broker reports this log end for each queried partition, with its current epoch.
     pub(super) fn answer(&mut self, broker: i32, epoch: Option<i32>, end: i64) {
         let broker_epoch = self.world.epoch(BrokerId(broker));
         self.answer_as(broker, broker_epoch, Ok(log(epoch, end, EPOCH)));
