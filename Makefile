@@ -245,7 +245,7 @@ clean:
 	$(CARGO) clean
 
 ## Long tests
-.PHONY: sim model torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits survey-answers gate-calibration
+.PHONY: sim model torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits survey-answers history-calibration gate-calibration
 
 # simulate clusters under seeded faults and check the replication rules: SEEDS=10000 make sim
 sim: build
@@ -284,6 +284,10 @@ report-check:
 # open the histograms with HdrHistogram's Python package (installs it below target/)
 histogram-check: build
 	ACKMARK=$(ACKMARK) scripts/histogram_check.sh
+
+# show how often gate --history is wrong on this machine (30 minutes)
+history-calibration: build
+	scripts/history_calibration.py --ackmark $(ACKMARK) --data "$(DATA)"
 
 # check that three surveys in a row keep their budget and agree
 survey-agreement: build

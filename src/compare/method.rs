@@ -38,7 +38,7 @@ pub(crate) fn changes(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
         is_known.then(|| of(cell).unwrap_or_else(|| original(&cell.name).to_owned()))
     };
     let change = |cell: &Cell| {
-        let twin = base.cells.iter().find(|twin| twin.factors == cell.factors)?;
+        let twin = base.cells.iter().find(|twin| super::comparable::are_twins(twin, cell))?;
         let batching = |cell: &Cell| {
             if batches_as_kafka(cell) { BROKER_LINGER } else { "linger per partition" }.to_owned()
         };
