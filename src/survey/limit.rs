@@ -81,7 +81,8 @@ impl Evidence {
 
     pub(super) fn limit(&self) -> Limit {
         let reaches = |share: Option<f64>, bound| share.is_some_and(|share| share >= bound);
-        if reaches(self.writing_back, WRITE_BACK_BOUND) {
+        // The driver's threads do the write-back, so it also lags if they are starved.
+        if reaches(self.writing_back, WRITE_BACK_BOUND) && !reaches(self.driver_thread, SATURATED) {
             return Limit::WriteBack;
         }
         let all_cpus = self.broker_cpus.zip(self.driver_cpus).map(|(a, b)| a + b);

@@ -13,8 +13,9 @@ use crate::results::observed::keeps_up;
 
 /// Fewer give no verdict.
 pub(super) const SLICES_MIN: usize = 4;
-/// A load holds if the range of its achieved share lies above this, and reaches that of keeping up.
-const SHARE_SURE_MIN: f64 = 0.9;
+/// A stall at the end of a slice makes it fall short. This much of the load is enough where the
+/// mode's throughput is known to be a rung above it.
+const SHARE_WITH_HEADROOM_MIN: f64 = 0.8;
 /// Up to this rate every record is a request of its own.
 const UNBATCHED_PER_S_MAX: u64 = 2_000;
 /// Between two rates of the search.
@@ -86,10 +87,11 @@ impl Need {
     }
 
     /// By the undisturbed slices. A load that fails with the disturbed ones does not hold: the
-    /// disturbance may be of its own making.
-    pub(super) fn judge(&self, slices: &[Option<Slice>]) -> Finding {
-        let kept = self.judge_all(&Vec::from_iter(undisturbed(slices).into_iter().flatten()));
-        let all = self.judge_all(&Vec::from_iter(slices.iter().flatten()));
+    /// disturbance may be of its own making. `peak_per_s` is the mode's throughput.
+    pub(super) fn judge(&self, slices: &[Option<Slice>], peak_per_s: f64) -> Finding {
+        let kept =
+            self.judge_all(&Vec::from_iter(undisturbed(slices).into_iter().flatten()), peak_per_s);
+        let all = self.judge_all(&Vec::from_iter(slices.iter().flatten()), peak_per_s);
         match (kept.outcome, all.outcome) {
             _ if slices.len() < SLICES_MIN => Finding { outcome: Outcome::Inconclusive, ..kept },
             (Outcome::Holds, Outcome::Fails) => Finding { outcome: Outcome::Inconclusive, ..all },
@@ -97,13 +99,14 @@ impl Need {
         }
     }
 
-    fn judge_all(&self, slices: &[&Slice]) -> Finding {
+    fn judge_all(&self, slices: &[&Slice], peak_per_s: f64) -> Finding {
         let p99_ms = Pool::of(slices.iter().copied()).estimate(0.99);
         let achieved_share = achieved_share(slices);
-        let rate = match achieved_share.and_then(|it| Some((it.median, it.range?))) {
-            Some((_, (_, high))) if !keeps_up(high) => Outcome::Fails,
-            // A stall at either end of a slice moves its share both ways.
-            Some((share, (low, _))) if keeps_up(share) || low >= SHARE_SURE_MIN => Outcome::Holds,
+        let rate = match achieved_share.and_then(|it| Some((it.median, it.range?.1))) {
+            Some((_, high)) if !keeps_up(high) => Outcome::Fails,
+            Some((share, _)) if carries(share, self.records_per_s() as f64, peak_per_s) => {
+                Outcome::Holds
+            }
             _ => Outcome::Inconclusive,
         };
         let latency = match self.p99_ms {
@@ -120,6 +123,11 @@ impl Need {
     fn rung(&self, rate_per_s: f64) -> f64 {
         (rate_per_s / self.records_per_s() as f64).log(RUNG_FACTOR)
     }
+}
+
+/// Whether a mode that achieved `share` of `rate_per_s` keeps up with it.
+fn carries(share: f64, rate_per_s: f64, peak_per_s: f64) -> bool {
+    keeps_up(share) || (share >= SHARE_WITH_HEADROOM_MIN && peak_per_s >= RUNG_FACTOR * rate_per_s)
 }
 
 fn achieved_share(slices: &[&Slice]) -> Option<Estimate> {
@@ -160,10 +168,12 @@ impl<'a> Ladder<'a> {
         }
         let rung = |(number, all): (i32, Vec<Option<Slice>>)| {
             let kept = Vec::from_iter(undisturbed(&all).into_iter().flatten());
-            let keeps_up = achieved_share(&kept).is_some_and(|share| keeps_up(share.median));
+            let rate_per_s = need.rate(number) as f64;
+            let keeps_up = achieved_share(&kept)
+                .is_some_and(|share| carries(share.median, rate_per_s, peak_per_s));
             let p99_ms = Pool::of(kept.iter().copied()).quantile_ms(0.99);
             let rung = Rung {
-                rate_per_s: need.rate(number) as f64,
+                rate_per_s,
                 slices: kept.into_iter().cloned().collect(),
                 keeps_up,
                 passes: keeps_up && p99_ms.is_some_and(|ms| need.allows(ms)),

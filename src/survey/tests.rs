@@ -216,6 +216,8 @@ fn the_limit_follows_the_evidence() {
     let behind =
         Evidence { writing_back: Some(0.4), broker_thread: Some(0.9), ..Evidence::default() };
     assert_eq!(behind.limit(), Limit::WriteBack);
+    let starved = Evidence { broker_thread: Some(0.1), driver_thread: Some(1.0), ..behind };
+    assert_eq!(starved.limit(), Limit::Driver);
     assert_eq!(Evidence::default().limit(), Limit::Unclear);
 }
 

@@ -44,7 +44,7 @@ pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<Str
 }
 
 /// Each entry with its column.
-fn on_screen(sections: &[Section]) -> impl Iterator<Item = (&str, &Entry)> {
+pub(super) fn on_screen(sections: &[Section]) -> impl Iterator<Item = (&str, &Entry)> {
     let tables = sections.iter().flat_map(|it| &it.tables).filter(|it| it.on_screen);
     tables.flat_map(|table| {
         table.rows.iter().flat_map(|row| table.columns.iter().copied().zip(&row.entries))

@@ -7,9 +7,6 @@ mod scale;
 mod throughput;
 pub(super) mod verdict;
 
-use std::collections::BTreeSet;
-
-use super::estimate::ROUNDS_MIN;
 use super::slices::kept;
 use super::stored::Survey;
 use super::summary::{Section, Summary, number};
@@ -48,7 +45,7 @@ pub(crate) fn answer(survey: &Survey) -> Summary {
     Summary {
         host: survey.results.first().map(origin::host).unwrap_or_default(),
         setup: setup(survey),
-        uncertainty: uncertainty(survey),
+        uncertainty: uncertainty(&sections),
         sections,
         cautions,
         warnings,
@@ -71,18 +68,16 @@ fn setup(survey: &Survey) -> String {
     )
 }
 
-fn uncertainty(survey: &Survey) -> String {
-    let repeated = survey.results.iter().filter(|it| it.workload.name != Part::Steady.name());
-    let counts: BTreeSet<usize> =
-        repeated.flat_map(|it| &it.cells).map(|cell| cell.repeats.len()).collect();
-    let mut sentences = Vec::new();
-    if counts.last().is_some_and(|most| *most >= ROUNDS_MIN) {
-        sentences.push("In brackets: the range in which to expect another survey's figure.");
-    }
-    if counts.first().is_some_and(|fewest| *fewest < ROUNDS_MIN) {
-        sentences.push("(?): the budget was too small to tell the uncertainty.");
-    }
-    sentences.join(" ")
+fn uncertainty(sections: &[Section]) -> String {
+    let has = |is_ranged: bool| {
+        let mut figures = cautions::on_screen(sections).filter_map(|(_, entry)| entry.estimate());
+        figures.any(|it| it.range.is_some() == is_ranged)
+    };
+    let sentences = [
+        (true, "In brackets: the range in which to expect another survey's figure."),
+        (false, "(?): the budget was too small to tell the uncertainty."),
+    ];
+    Vec::from_iter(sentences.into_iter().filter(|it| has(it.0)).map(|it| it.1)).join(" ")
 }
 
 fn find(survey: &Survey, part: Part, is_it: impl Fn(&Factors) -> bool) -> Option<&Cell> {

@@ -18,7 +18,8 @@ const NEAR_PEAK: f64 = 0.7;
 /// A rebuild that met fewer batches says nothing about a p99.
 const REBUILD_BATCHES_MIN: u64 = 100;
 
-const METHOD: &str = "A mode holds if it acknowledges 98 % of the load, within the noise, and the \
+const METHOD: &str = "A mode keeps up if it acknowledges 98 % of the load within its slices, or \
+    cannot be shown not to and carries 25 % more flat out. It holds if it keeps up and the \
     whole range of its p99 is within the limit. It fails if the whole range of either is outside, \
     and is inconclusive otherwise. A record that is never acknowledged counts as too slow. The page \
     cache must also write the load back as fast as it comes. The highest rate is searched in steps \
@@ -44,15 +45,18 @@ pub(in crate::survey) fn ladder<'a>(survey: &Survey, need: &'a Need, mode: &str)
     let own =
         Slice::all(find(survey, Part::Need, |it| it.durability == mode)).into_iter().flatten();
     let trials = survey.record.trials.iter().filter(|it| it.durability == mode).cloned();
+    Ladder::new(need, own.chain(trials).collect(), peak_per_s(survey, need, mode))
+}
+
+/// The throughput of `mode` in records; the need, if it was not measured.
+fn peak_per_s(survey: &Survey, need: &Need, mode: &str) -> f64 {
     let peak = Burst::of(survey, mode).and_then(|it| it.megabytes_per_s);
-    let peak_per_s =
-        peak.map_or(need.records_per_s() as f64, |it| it.median / survey.record.megabytes(1.0));
-    Ladder::new(need, own.chain(trials).collect(), peak_per_s)
+    peak.map_or(need.records_per_s() as f64, |it| it.median / survey.record.megabytes(1.0))
 }
 
 fn mode(survey: &Survey, need: &Need, cell: &Cell) -> ModeVerdict {
     let durability = cell.factors.durability.as_str();
-    let finding = need.judge(&Slice::all(Some(cell)));
+    let finding = need.judge(&Slice::all(Some(cell)), peak_per_s(survey, need, durability));
     let (mut outcome, mut reason) = (finding.outcome, reason(need, &finding, cell.repeats.len()));
     let burst = Burst::of(survey, durability);
     let peak = burst.as_ref().and_then(|it| it.megabytes_per_s);

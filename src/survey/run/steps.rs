@@ -212,7 +212,9 @@ impl<'a> Steps<'a> {
 
     fn fails(&self, need: &Need, mode: &str) -> bool {
         let slices = Vec::from_iter(self.need_slices(need, mode).into_iter().map(Some));
-        need.judge(&slices).outcome == Outcome::Fails
+        let peak = self.peaks().find(|(it, _)| it.name() == mode);
+        need.judge(&slices, peak.map_or(0.0, |(mode, rate)| self.written_back(mode, rate))).outcome
+            == Outcome::Fails
     }
 
     /// One trial of each mode; whether any had a rate left to try.

@@ -38,7 +38,7 @@ fn slice(rate_per_s: f64, achieved_share: f64, stalled: u64) -> Slice {
 }
 
 fn judge(need: &Need, count: usize, slice: impl Fn(usize) -> Slice) -> Outcome {
-    need.judge(&Vec::from_iter((0..count).map(slice).map(Some))).outcome
+    need.judge(&Vec::from_iter((0..count).map(slice).map(Some)), 1e4).outcome
 }
 
 #[test]
@@ -69,6 +69,13 @@ fn a_need_holds_or_fails_only_by_the_whole_range() {
     let any = Need { p99_ms: None, ..limit };
     assert_eq!(judge(&any, 8, |_| slice(1e4, 1.0, 900)), Outcome::Holds);
     assert_eq!(judge(&any, 8, |_| slice(1e4, 0.5, 0)), Outcome::Fails);
+}
+
+#[test]
+fn a_noisy_rate_holds_only_with_throughput_to_spare() {
+    let slices = [0.85, 1.1, 0.9, 0.95].map(|share| Some(slice(1e4, share, 0)));
+    let outcomes = [1.1e4, 2e4].map(|peak| need(10.0).judge(&slices, peak).outcome);
+    assert_eq!(outcomes, [Outcome::Inconclusive, Outcome::Holds]);
 }
 
 #[test]
