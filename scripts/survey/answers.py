@@ -55,7 +55,8 @@ class Bench:
     def survey(self, options: str, wrapper: Sequence[str] = ()) -> Survey:
         with tempfile.TemporaryDirectory() as out:
             command = [*wrapper, self.ackmark, "survey", str(self.data), "--out", out]
-            done = subprocess.run([*command, *options.split()], capture_output=True, text=True)
+            command += options.split()
+            done = subprocess.run(command, capture_output=True, text=True, check=False)
             stored = next(Path(out).glob("survey/*/survey.json"), None)
             if stored is None:
                 sys.exit(done.stderr)

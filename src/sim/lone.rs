@@ -26,6 +26,8 @@ const EPOCH: BrokerEpoch = BrokerEpoch(1);
 const CLIENT: ConnectionId = ConnectionId(1);
 /// The first is the one that frames in `fixtures` name; the second makes it a coordinator of groups.
 const TOPICS: [&str; 2] = ["topic", "__consumer_offsets"];
+/// When the batches in `fixtures` were written. An earlier clock would refuse them.
+const WALL_MS: i64 = 1_700_000_000_000;
 const PARTITIONS: i32 = 2;
 /// Whoever waits has been answered by then, if it asked for a usual time.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -56,7 +58,8 @@ impl LoneBroker {
     pub fn meet(bytes: &[u8]) -> Meeting {
         let log = LogConfig::plain();
         let config = Arc::new(BrokerConfig { node_id: OWN, log, ..BrokerConfig::plain() });
-        let place = SimPlace::new(config.clone(), Default::default());
+        let mut place = SimPlace::new(config.clone(), Default::default());
+        place.wall_ms = WALL_MS;
         let mut broker = Session {
             host: Host::new(ShardId::FIRST, config, ClockId(0), place, None),
             now: MonotonicTime(1_000_000_000),
