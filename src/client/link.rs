@@ -3,6 +3,7 @@
 //! Leaves to others what is sent over it, and to a [`Dial`] how connections are made.
 
 use std::net::SocketAddr;
+use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use crate::engine::tls::Tls;
@@ -55,7 +56,7 @@ enum State<C> {
 pub struct Link<C = ConnectionId> {
     address: SocketAddr,
     /// Set on all links of an event loop or on none: the engine keeps the last one it was given.
-    tls: Option<Tls>,
+    tls: AssertUnwindSafe<Option<Tls>>,
     state: State<C>,
     next_correlation_id: i32,
 }
@@ -73,14 +74,14 @@ impl<C: Copy + PartialEq> Link<C> {
         tls: Option<Tls>,
     ) -> Link<C> {
         let state = State::Down { retry_at: MonotonicTime::ZERO };
-        let mut link = Link { address, tls, state, next_correlation_id: 0 };
+        let mut link = Link { address, tls: AssertUnwindSafe(tls), state, next_correlation_id: 0 };
         link.reopen_if_due(dial, MonotonicTime::ZERO);
         link
     }
 
     /// Sets the TLS settings, with the server's name, for the next reconnection.
     pub(crate) fn set_tls(&mut self, tls: Option<Tls>) {
-        self.tls = tls;
+        *self.tls = tls;
     }
 
     /// Where to.
@@ -143,7 +144,7 @@ impl<C: Copy + PartialEq> Link<C> {
     /// Reopens if the pause is over.
     pub fn reopen_if_due(&mut self, dial: &mut (impl Dial<C> + ?Sized), now: MonotonicTime) {
         if self.reopen_at().is_some_and(|at| at <= now) {
-            self.state = State::Connecting(match &self.tls {
+            self.state = State::Connecting(match &*self.tls {
                 Some(tls) => dial.dial_encrypted(self.address, tls),
                 None => dial.dial(self.address),
             });
