@@ -32,6 +32,9 @@ use crate::protocol::metadata::Record;
 use crate::types::{LeaderEpoch, MonotonicTime, Offset};
 use crate::wire::encode_metadata_batch;
 
+/// Tokio's timers fire up to this late, so the end of an injected delay is slept on the thread.
+const TIMER_SLACK: Duration = Duration::from_millis(2);
+
 /// See the module.
 pub(super) struct Shell {
     settings: Settings,
@@ -159,7 +162,8 @@ impl Shell {
         let deadline =
             machine.map(|machine| now + machine.controller.deadline().since(clock::now()));
         let flush_at = machine.and_then(|machine| machine.flush_at);
-        let held_until = machine.and_then(|machine| machine.held.front()).map(|&(until, _)| until);
+        let held_until =
+            machine.and_then(|machine| machine.held.front()).map(|&(until, _)| until - TIMER_SLACK);
         let due = [role_check, deadline, flush_at, held_until].into_iter().flatten().min();
         // Without any of them a change of the role comes first.
         due.unwrap_or(now + self.role_check)
@@ -254,8 +258,10 @@ impl Shell {
             let batch = machine.take_batch();
             machine.held.push_back((Instant::now() + self.commit_delay, batch));
         }
-        while machine.held.front().is_some_and(|&(until, _)| until <= Instant::now()) {
-            if let Some((_, batch)) = machine.held.pop_front() {
+        while machine.held.front().is_some_and(|&(until, _)| until <= Instant::now() + TIMER_SLACK)
+        {
+            if let Some((until, batch)) = machine.held.pop_front() {
+                std::thread::sleep(until.saturating_duration_since(Instant::now()));
                 self.quorum.propose(batch).await;
             }
         }
