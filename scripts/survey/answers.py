@@ -165,11 +165,11 @@ def need(bench: Bench) -> bool:
 
 
 def p99(bench: Bench) -> bool:
-    """A record may wait for a follower's sync in progress, and then for its own."""
+    """A record may wait for several syncs: a shard makes those of its partitions in turn."""
     inject = f"-e trace=fdatasync -e inject=fdatasync:delay_exit={SYNC_DELAY_MS}ms"
     wrapper = ["strace", "-f", "--seccomp-bpf", "-o", os.devnull, *inject.split()]
-    options = "--need 2MB/s --budget 25s --set commit_route=blocking-helper --p99"
-    above, below = 6 * SYNC_DELAY_MS, SYNC_DELAY_MS // 2
+    options = "--need 2MB/s --budget 25s --set commit_route=inline --p99"
+    above, below = 25 * SYNC_DELAY_MS, SYNC_DELAY_MS // 2
     return verdicts(bench, wrapper, f"{options} {above}ms", f"{options} {below}ms")
 
 

@@ -159,10 +159,13 @@ fn intake(survey: &Survey, burst: &Burst<'_>) -> Option<String> {
     })
 }
 
-/// `disk in 4 of 6 rounds, broker CPU in 2`
+/// The two most frequent: `disk in 4 of 6 rounds, broker CPU in 2`
 fn limits(rounds: &[Evidence]) -> Entry {
-    let mut clauses: Vec<String> =
-        tally(rounds).iter().map(|(limit, count)| format!("{} in {count}", limit.name())).collect();
+    let mut clauses: Vec<String> = tally(rounds)
+        .iter()
+        .take(2)
+        .map(|(limit, count)| format!("{} in {count}", limit.name()))
+        .collect();
     let Some(first) = clauses.first_mut() else { return Entry::Missing };
     *first += &format!(" of {}", counted(rounds.len(), "round"));
     Entry::Text(clauses.join(", "))
