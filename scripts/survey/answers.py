@@ -160,7 +160,7 @@ def verdicts(bench: Bench, wrapper: Sequence[str], holding: str, failing: str) -
 def need(bench: Bench) -> bool:
     half, twice = (int(share * DISK_BYTES_PER_S / REPLICAS) for share in (0.5, 2))
     with limited_group("disk", bench.data) as group:
-        options = "--p99 500ms --budget 36s --need"
+        options = "--p99 500ms --budget 50s --need"
         return verdicts(bench, in_group(group), f"{options} {half}B/s", f"{options} {twice}B/s")
 
 
@@ -168,8 +168,8 @@ def p99(bench: Bench) -> bool:
     """A record may wait for several syncs: a shard makes those of its partitions in turn."""
     inject = f"-e trace=fdatasync -e inject=fdatasync:delay_exit={SYNC_DELAY_MS}ms"
     wrapper = ["strace", "-f", "--seccomp-bpf", "-o", os.devnull, *inject.split()]
-    options = "--need 2MB/s --budget 25s --set commit_route=inline --p99"
-    above, below = 25 * SYNC_DELAY_MS, SYNC_DELAY_MS // 2
+    options = "--need 2MB/s --budget 45s --set commit_route=inline --p99"
+    above, below = 50 * SYNC_DELAY_MS, SYNC_DELAY_MS // 2
     return verdicts(bench, wrapper, f"{options} {above}ms", f"{options} {below}ms")
 
 

@@ -102,11 +102,13 @@ impl Need {
     fn judge_all(&self, slices: &[&Slice], peak_per_s: f64) -> Finding {
         let p99_ms = Pool::of(slices.iter().copied()).estimate(0.99);
         let achieved_share = achieved_share(slices);
+        let rate_per_s = self.records_per_s() as f64;
+        // A slice also falls short if latency is as long as its warm-up, so that alone is no failure.
         let rate = match achieved_share.and_then(|it| Some((it.median, it.range?.1))) {
-            Some((_, high)) if !keeps_up(high) => Outcome::Fails,
-            Some((share, _)) if carries(share, self.records_per_s() as f64, peak_per_s) => {
-                Outcome::Holds
+            Some((_, high)) if !keeps_up(high) && !has_headroom(rate_per_s, peak_per_s) => {
+                Outcome::Fails
             }
+            Some((share, _)) if carries(share, rate_per_s, peak_per_s) => Outcome::Holds,
             _ => Outcome::Inconclusive,
         };
         let latency = match self.p99_ms {
@@ -127,7 +129,11 @@ impl Need {
 
 /// Whether a mode that achieved `share` of `rate_per_s` keeps up with it.
 fn carries(share: f64, rate_per_s: f64, peak_per_s: f64) -> bool {
-    keeps_up(share) || (share >= SHARE_WITH_HEADROOM_MIN && peak_per_s >= RUNG_FACTOR * rate_per_s)
+    keeps_up(share) || (share >= SHARE_WITH_HEADROOM_MIN && has_headroom(rate_per_s, peak_per_s))
+}
+
+fn has_headroom(rate_per_s: f64, peak_per_s: f64) -> bool {
+    peak_per_s >= RUNG_FACTOR * rate_per_s
 }
 
 fn achieved_share(slices: &[&Slice]) -> Option<Estimate> {

@@ -255,7 +255,9 @@ impl<'a> File<'a> {
     fn need(&mut self, record: &Record, need: &Need, modes: &[&str]) {
         self.paced(modes, need.records_per_s(), &format!("{:?}", need.acks), need.linger());
         let slice_ms = (record.budget_s * 1e3 / 180.0).clamp(500.0, 10_000.0) as u16;
-        self.lasts(slice_ms / 5, slice_ms);
+        // Until the first responses arrive, less is acknowledged than is sent.
+        let warmup_ms = need.p99_ms.map_or(0, |ms| ms as u16).clamp(slice_ms / 5, slice_ms);
+        self.lasts(warmup_ms, slice_ms);
     }
 
     /// The broker is away for longer than its session, so the outage is over when it starts again.

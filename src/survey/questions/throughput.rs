@@ -79,9 +79,9 @@ pub(super) fn section(survey: &Survey) -> Section {
     let mut answers = Vec::from_iter(Estimate::of(&disk).map(|each| {
         let each = quantity(&each, " MB/s");
         match survey.record.devices {
-            1 => format!("Three replicas share the disk. Alone, it writes {each} for each."),
-            2 => format!("Two replicas share a disk. Alone, the disks write {each} per replica."),
-            _ => format!("Each replica has its own disk. Alone, the slowest writes {each}."),
+            1 => format!("Three replicas share the disk. Its own speed, for each: {each}."),
+            2 => format!("Two replicas share a disk. The disks' own speed per replica: {each}."),
+            _ => format!("Each replica has its own disk. The slowest one's own speed: {each}."),
         }
     }));
     let carried = Vec::from_iter(bursts.iter().filter_map(|it| {

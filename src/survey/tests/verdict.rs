@@ -76,6 +76,9 @@ fn a_noisy_rate_holds_only_with_throughput_to_spare() {
     let slices = [0.85, 1.1, 0.9, 0.95].map(|share| Some(slice(1e4, share, 0)));
     let outcomes = [1.1e4, 2e4].map(|peak| need(10.0).judge(&slices, peak).outcome);
     assert_eq!(outcomes, [Outcome::Inconclusive, Outcome::Holds]);
+    let short = [0.4; 4].map(|share| Some(slice(1e4, share, 0)));
+    let outcomes = [1.1e4, 2e4].map(|peak| need(10.0).judge(&short, peak).outcome);
+    assert_eq!(outcomes, [Outcome::Fails, Outcome::Inconclusive]);
 }
 
 #[test]
