@@ -1,8 +1,8 @@
 //! Frames: four bytes of big-endian length, then that many bytes. Cuts them out of what arrives and
 //! queues them for sending; never looks inside one.
 //!
-//! Hot path: one allocation per read buffer (which holds many small frames), none per frame cut out
-//! of it, none per queued frame but for a buffer of length prefixes now and then.
+//! Hot path: no allocation once the buffers have grown, unless the application keeps frames. Both
+//! buffers restart at their beginning when they are empty, so a light load stays in the CPU cache.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -18,8 +18,20 @@ const CHUNK_BYTES_MAX: usize = 1024 * 1024;
 /// Between frames a buffer is used on while it has this much room left: frames that are kept would
 /// otherwise each hold a whole buffer in memory.
 const ROOM_BYTES_MIN: usize = 4 * 1024;
-/// Length prefixes are cut out of buffers of this size.
-const PREFIX_CHUNK_BYTES: usize = 4 * 1024;
+/// A read buffer that reads keep filling doubles up to this size.
+const CHUNK_BYTES_GROWN: usize = 512 * 1024;
+/// Pieces up to this size are copied when queued, which costs less than an iovec entry each.
+const COPY_BYTES_MAX: usize = 2 * 1024;
+/// First and largest size of the buffer that they are copied into.
+const STAGING_BYTES_MIN: usize = 2 * COPY_BYTES_MAX;
+const STAGING_BYTES_MAX: usize = 2 * super::DEFERRED_BYTES_MAX;
+
+/// Moves an empty buffer back to the start of its allocation, unless a part of that is still in use.
+fn rewind(buffer: &mut BytesMut) {
+    if buffer.is_empty() {
+        let _ = buffer.try_reclaim(buffer.capacity() + 1);
+    }
+}
 
 /// Cuts whole frames out of a byte stream without copying them.
 #[derive(Debug)]
@@ -29,23 +41,32 @@ pub struct FrameReader {
     /// Size of the next read buffer; follows the largest frame seen, so that a connection with
     /// large frames does not move each of them while it grows.
     chunk_bytes: usize,
+    /// The last read filled a buffer that may still double.
+    must_grow: bool,
 }
 
 impl FrameReader {
     /// A reader that refuses frames longer than `frame_bytes_max`.
     pub fn new(frame_bytes_max: usize) -> FrameReader {
-        FrameReader { buffer: BytesMut::new(), frame_bytes_max, chunk_bytes: CHUNK_BYTES_MIN }
+        FrameReader {
+            buffer: BytesMut::new(),
+            frame_bytes_max,
+            chunk_bytes: CHUNK_BYTES_MIN,
+            must_grow: false,
+        }
     }
 
     /// Room to read into, never empty: what the frame begun still lacks, but no more than 1 MiB or
     /// what arrived so far; between frames 4 KiB to 1 MiB. Its address holds until the next call of
     /// a method of this reader.
     pub fn spare(&mut self) -> &mut [MaybeUninit<u8>] {
+        rewind(&mut self.buffer);
         let needed = match self.begun_frame_bytes() {
             Some(frame) => (frame - self.buffer.len()).min(CHUNK_BYTES_MAX.max(self.buffer.len())),
             None => ROOM_BYTES_MIN,
         };
-        if self.buffer.capacity() - self.buffer.len() < needed {
+        let must_grow = std::mem::take(&mut self.must_grow);
+        if must_grow || self.buffer.capacity() - self.buffer.len() < needed {
             self.buffer.reserve(needed.max(self.chunk_bytes.saturating_sub(self.buffer.len())));
         }
         self.buffer.spare_capacity_mut()
@@ -58,6 +79,10 @@ impl FrameReader {
     pub unsafe fn received(&mut self, length: usize) {
         // SAFETY: the caller has initialised the bytes; `advance_mut` checks that they fit.
         unsafe { self.buffer.advance_mut(length) };
+        if self.is_full() && length > self.chunk_bytes / 2 && self.chunk_bytes < CHUNK_BYTES_GROWN {
+            self.chunk_bytes = (2 * self.chunk_bytes).min(CHUNK_BYTES_GROWN);
+            self.must_grow = true;
+        }
     }
 
     /// Whether the last read has filled all the room it had.
@@ -114,8 +139,11 @@ impl FrameReader {
 #[derive(Debug, Default)]
 pub struct SendQueue {
     pieces: VecDeque<Bytes>,
+    /// Copies of the latest small pieces; sent after `pieces`.
+    staged: BytesMut,
+    /// Size of the allocation of `staged`.
+    staging_bytes: usize,
     bytes: usize,
-    prefixes: BytesMut,
 }
 
 impl SendQueue {
@@ -130,21 +158,28 @@ impl SendQueue {
     /// When the frame is longer than `i32::MAX` bytes.
     pub fn push_frame(&mut self, head: Bytes, payload: &[Bytes]) {
         let frame_bytes = head.len() + payload.iter().map(Bytes::len).sum::<usize>();
-        let prefix = self.prefix(frame_bytes);
-        self.push(prefix);
+        let length = i32::try_from(frame_bytes).ok();
+        let length = length.unwrap_or_else(|| panic!("a frame of {frame_bytes} bytes"));
+        self.stage(&length.to_be_bytes());
         self.push(head);
-        payload.iter().for_each(|piece| self.push(piece.clone()));
+        for piece in payload {
+            match piece.len() {
+                0..=COPY_BYTES_MAX => self.stage(piece),
+                _ => self.push(piece.clone()),
+            }
+        }
     }
 
-    /// Pieces queued.
+    /// Pieces queued; adjacent small ones are merged.
     pub fn pieces(&self) -> usize {
-        self.pieces.len()
+        self.pieces.len() + usize::from(!self.staged.is_empty())
     }
 
     /// Points `slices` at the queued bytes from the front on; returns how many slices are set.
     pub fn io_slices<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
-        let count = self.pieces.len().min(slices.len());
-        for (slice, piece) in slices.iter_mut().zip(&self.pieces) {
+        let count = self.pieces().min(slices.len());
+        let pieces = self.pieces.iter().map(|piece| &piece[..]).chain([&self.staged[..]]);
+        for (slice, piece) in slices[..count].iter_mut().zip(pieces) {
             *slice = IoSlice::new(piece);
         }
         count
@@ -168,6 +203,10 @@ impl SendQueue {
             rest -= front.len();
             self.pieces.pop_front();
         }
+        self.staged.advance(rest);
+        if self.bytes == 0 {
+            rewind(&mut self.staged);
+        }
     }
 
     /// Bytes queued, length prefixes included.
@@ -183,25 +222,38 @@ impl SendQueue {
     /// Drops what is queued.
     pub fn clear(&mut self) {
         self.pieces.clear();
+        self.staged.clear();
         self.bytes = 0;
     }
 
     /// Queues bytes that are whole frames already, or no frames.
     pub(super) fn push(&mut self, piece: Bytes) {
-        if !piece.is_empty() {
-            self.bytes += piece.len();
-            self.pieces.push_back(piece);
+        if piece.len() <= COPY_BYTES_MAX {
+            return self.stage(&piece);
         }
+        self.seal();
+        self.bytes += piece.len();
+        self.pieces.push_back(piece);
     }
 
-    fn prefix(&mut self, frame_bytes: usize) -> Bytes {
-        let length = i32::try_from(frame_bytes).ok();
-        let length = length.unwrap_or_else(|| panic!("a frame of {frame_bytes} bytes"));
-        if self.prefixes.capacity() < LENGTH_BYTES {
-            self.prefixes.reserve(PREFIX_CHUNK_BYTES);
+    /// Queues a copy of at most [`COPY_BYTES_MAX`] bytes.
+    fn stage(&mut self, piece: &[u8]) {
+        if self.staged.capacity() - self.staged.len() < piece.len() {
+            // Growing in place would move queued bytes.
+            self.seal();
+            self.staging_bytes =
+                (2 * self.staging_bytes).clamp(STAGING_BYTES_MIN, STAGING_BYTES_MAX);
+            self.staged = BytesMut::with_capacity(self.staging_bytes);
         }
-        self.prefixes.put_i32(length);
-        self.prefixes.split().freeze()
+        self.staged.extend_from_slice(piece);
+        self.bytes += piece.len();
+    }
+
+    /// Makes the staged bytes a piece, so that another can follow them.
+    fn seal(&mut self) {
+        if !self.staged.is_empty() {
+            self.pieces.push_back(self.staged.split().freeze());
+        }
     }
 }
 

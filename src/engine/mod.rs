@@ -39,6 +39,10 @@ use crate::types::{Idle, MonotonicTime, Sync};
 /// anywhere on its way, a fast device's write included. Whoever else wants the CPU waits no longer.
 const SPIN_MAX: Duration = Duration::from_micros(100);
 
+/// Frames wait for the end of their batch of events only while a connection has fewer bytes queued.
+/// Beyond that, copying outweighs the system call, and the peer can start earlier.
+const DEFERRED_BYTES_MAX: usize = 64 * 1024;
+
 /// A connection; never reused within one engine, so a late event cannot hit a newer connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnectionId(pub u64);
@@ -78,6 +82,13 @@ pub struct Write {
     pub sync: Sync,
     /// Who makes the calls.
     pub route: Route,
+}
+
+impl Write {
+    /// Whether the shard's thread waits for the device. `is_direct`: the file has O_DIRECT.
+    fn blocks(&self, is_direct: bool) -> bool {
+        self.route == Route::Inline && (is_direct || self.sync != Sync::None)
+    }
 }
 
 /// Why a connection ended.
@@ -194,8 +205,11 @@ pub trait Io {
     /// it is.
     fn encrypt(&mut self, tls: Tls);
     /// Sends one frame: the engine puts the length in front, then `head`, then `payload` in order.
-    /// What the socket does not take at once is queued; see [`Io::unsent_bytes`]. Ignored for a
-    /// connection that is gone.
+    /// Ignored for a connection that is gone.
+    ///
+    /// A connection's frames share one system call, made before and after [`App::on_batch_end`],
+    /// before an inline write that waits for the device, and by [`Io::submit_now`]. What the socket
+    /// does not take then is queued; see [`Io::unsent_bytes`].
     fn send(&mut self, connection: ConnectionId, head: Bytes, payload: &[Bytes]);
     /// Bytes queued because the socket did not take them.
     fn unsent_bytes(&self, connection: ConnectionId) -> usize;
@@ -211,8 +225,8 @@ pub trait Io {
     /// Starts a write. [`Event::Written`] follows in all cases, but for [`Route::Inline`]: its
     /// result is returned here and no event follows.
     fn submit_write(&mut self, write: Write) -> Option<io::Result<()>>;
-    /// Hands what was submitted to the kernel now; otherwise that happens once the app has handled
-    /// the whole batch of events. Nothing to do for an engine that hands over at once.
+    /// Hands frames and disk operations to the kernel now; otherwise that happens once the app has
+    /// handled the whole batch of events. Makes no system call if there are none.
     fn submit_now(&mut self) {}
     /// Starts a read of `length` bytes at `position` (aligned as for writes if the file is direct).
     fn submit_read(&mut self, operation: OperationId, file: FileId, position: u64, length: usize);

@@ -139,13 +139,12 @@ pub(super) fn send_now(socket: &OwnedFd, pieces: &[io::IoSlice<'_>]) -> io::Resu
     message.msg_iov = pieces.as_ptr().cast_mut().cast();
     message.msg_iovlen = pieces.len();
     loop {
-        // SAFETY: `message` and the slices it points to outlive the call.
-        let sent = unsafe {
-            libc::sendmsg(
-                socket.as_raw_fd(),
-                &raw const message,
-                libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL,
-            )
+        let (fd, flags) = (socket.as_raw_fd(), libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL);
+        let sent = match pieces {
+            // SAFETY: `piece` outlives the call and its length is its own.
+            [piece] => unsafe { libc::send(fd, piece.as_ptr().cast(), piece.len(), flags) },
+            // SAFETY: `message` and the slices it points to outlive the call.
+            _ => unsafe { libc::sendmsg(fd, &raw const message, flags) },
         };
         if let Ok(sent) = usize::try_from(sent) {
             return Ok(sent);

@@ -74,6 +74,8 @@ on_each_engine! {
         keeps_connections_apart
         answers_a_thousand_pipelined_frames_in_order
         sends_head_and_payload_as_one_frame
+        holds_frames_until_the_batch_ends
+        sends_held_frames_before_it_blocks_closes_or_ends
         carries_frames_between_two_shards
         closes_only_the_connection_with_a_bad_length
         tells_that_a_connect_was_refused

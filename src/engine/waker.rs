@@ -1,9 +1,21 @@
 //! The one way another thread reaches a sleeping shard: a descriptor that becomes readable.
+//!
+//! An engine's waker also has a state, so that only the first wake of a sleeping shard makes a system
+//! call. No wake is lost, because every access to the state is an acquire-release read-modify-write:
+//! those are totally ordered, and each sees what was done before the earlier ones. A wake leaves
+//! `NOTIFIED`, which only the shard removes, and then it delivers `Event::Woken`. If the wake precedes
+//! [`Waker::prepare_sleep`], the shard does not sleep. If it follows, it or an earlier wake finds
+//! `SLEEPING` and writes to the descriptor that the shard waits for.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+
+const AWAKE: u8 = 0;
+const SLEEPING: u8 = 1;
+const NOTIFIED: u8 = 2;
 
 /// Wakes a sleeping shard from any thread. Cloning it gives another handle to the same shard.
 #[derive(Clone, Debug)]
@@ -11,6 +23,8 @@ pub struct Waker {
     signal: Arc<OwnedFd>,
     /// Keeps the read side of a socket open, so that a late wake never meets a closed peer.
     _peer: Option<Arc<OwnedFd>>,
+    /// Without one, every wake writes to `signal`.
+    state: Option<Arc<AtomicU8>>,
 }
 
 impl Waker {
@@ -23,7 +37,7 @@ impl Waker {
         }
         // SAFETY: `fd` is a new descriptor that nobody else owns.
         let signal = unsafe { OwnedFd::from_raw_fd(fd) };
-        Ok(Waker { signal: Arc::new(signal), _peer: None })
+        Ok(Waker { signal: Arc::new(signal), _peer: None, state: None })
     }
 
     /// A waker over a socket pair, for engines that watch sockets but no other descriptors: each
@@ -33,11 +47,41 @@ impl Waker {
         let (signal, watched) = UnixStream::pair()?;
         signal.set_nonblocking(true)?;
         let peer = Some(Arc::new(OwnedFd::from(watched.try_clone()?)));
-        Ok((Waker { signal: Arc::new(OwnedFd::from(signal)), _peer: peer }, watched))
+        Ok((Waker { signal: Arc::new(OwnedFd::from(signal)), _peer: peer, state: None }, watched))
+    }
+
+    /// With a state, which starts as awake.
+    pub(super) fn with_state(self) -> Waker {
+        Waker { state: Some(Arc::new(AtomicU8::new(AWAKE))), ..self }
+    }
+
+    /// The shard is about to wait. False if it must not, since a wake is pending.
+    pub(super) fn prepare_sleep(&self) -> bool {
+        self.state.as_ref().is_none_or(|state| {
+            state.compare_exchange(AWAKE, SLEEPING, Ordering::AcqRel, Ordering::Acquire).is_ok()
+        })
+    }
+
+    /// The shard runs again. Takes the pending wake and returns whether there was one.
+    pub(super) fn end_sleep(&self) -> bool {
+        self.state.as_ref().is_some_and(|state| state.swap(AWAKE, Ordering::AcqRel) == NOTIFIED)
+    }
+
+    /// Takes the pending wake, and makes the next one write to the descriptor even if the shard runs.
+    #[cfg_attr(not(feature = "glommio"), allow(dead_code, reason = "only glommio needs it"))]
+    pub(super) fn rearm(&self) {
+        if let Some(state) = &self.state {
+            state.swap(SLEEPING, Ordering::AcqRel);
+        }
     }
 
     /// Wakes the shard. Never blocks; calls before the shard looks become one wake-up.
     pub fn wake(&self) {
+        if let Some(state) = &self.state
+            && state.swap(NOTIFIED, Ordering::AcqRel) != SLEEPING
+        {
+            return;
+        }
         let one = 1_u64.to_ne_bytes();
         // The only failure is EAGAIN: so many wakes are pending already that this one adds nothing.
         // SAFETY: `one` outlives the call and its length is its own.
@@ -84,6 +128,28 @@ mod tests {
         assert!(is_readable(&waker));
         waker.drain();
         assert!(!is_readable(&waker));
+    }
+
+    /// Writes to the eventfd since the last call.
+    fn writes(waker: &Waker) -> u64 {
+        let mut count = [0; 8];
+        let _ = std::fs::File::from(waker.signal.try_clone().unwrap()).read_exact(&mut count);
+        u64::from_ne_bytes(count)
+    }
+
+    #[test]
+    fn only_the_first_wake_of_a_sleeping_shard_is_a_system_call() {
+        let waker = Waker::new().unwrap().with_state();
+        waker.wake();
+        assert_eq!(writes(&waker), 0, "the shard is awake");
+        assert!(!waker.prepare_sleep());
+        assert!(waker.end_sleep());
+        assert!(waker.prepare_sleep());
+        (0..100).for_each(|_| waker.clone().wake());
+        assert_eq!(writes(&waker), 1);
+        assert!(waker.end_sleep());
+        assert!(waker.prepare_sleep());
+        assert!(!waker.end_sleep());
     }
 
     #[test]

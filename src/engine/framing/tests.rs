@@ -126,15 +126,83 @@ fn the_queue_gives_back_what_was_pushed_at_every_step_length() {
     }
 }
 
+fn front(queue: &SendQueue) -> *const u8 {
+    let mut first = [IoSlice::new(&[])];
+    assert_eq!(queue.io_slices(&mut first), 1);
+    first[0].as_ptr()
+}
+
 #[test]
 fn queued_prefixes_stay_where_they_are() {
     let mut queue = SendQueue::new();
     queue.push_frame(Bytes::from_static(b"a"), &[]);
-    let address = queue.pieces[0].as_ptr();
+    let address = front(&queue);
     for _ in 0..5000 {
         queue.push_frame(Bytes::from_static(b"b"), &[]);
     }
-    assert_eq!(queue.pieces[0].as_ptr(), address);
+    assert_eq!(front(&queue), address);
     queue.clear();
     assert!(queue.is_empty());
+    assert_eq!(queue.pieces(), 0);
+}
+
+#[test]
+fn copied_and_referenced_pieces_keep_their_order() {
+    const LIMIT: usize = super::COPY_BYTES_MAX;
+    let piece = |n: usize| Bytes::from(vec![n as u8; [0, 7, LIMIT, LIMIT + 1, 9000][n % 5]]);
+    for step in [1000, 4099, usize::MAX] {
+        let (mut queue, mut stream, mut expected) = (SendQueue::new(), Vec::new(), Vec::new());
+        for n in 0..100 {
+            let pieces = [piece(n), piece(n / 5), piece(n / 3)];
+            expected.extend(framed(&[&pieces.concat()]));
+            queue.push_frame(pieces[0].clone(), &pieces[1..]);
+            stream.extend(sent(&mut queue, step));
+        }
+        while !queue.is_empty() {
+            stream.extend(sent(&mut queue, step));
+        }
+        assert!(stream == expected, "step {step}");
+    }
+}
+
+#[test]
+fn small_frames_are_one_piece_in_a_reused_buffer() {
+    let mut queue = SendQueue::new();
+    let mut addresses = Vec::new();
+    for _ in 0..100 {
+        (0..20).for_each(|_| queue.push_frame(Bytes::from_static(&[1; 100]), &[]));
+        assert_eq!(queue.pieces(), 1);
+        addresses.push(front(&queue));
+        queue.advance(queue.bytes());
+    }
+    addresses.dedup();
+    assert_eq!(addresses.len(), 1);
+}
+
+#[test]
+fn the_read_buffer_is_reused_once_its_frames_are_dropped() {
+    let mut reader = FrameReader::new(10_000);
+    let address = reader.spare().as_ptr();
+    for _ in 0..200 {
+        reader.extend(&framed(&[&[1; 1000]]));
+        assert_eq!(drain(&mut reader).len(), 1);
+        assert_eq!(reader.spare().as_ptr(), address);
+    }
+}
+
+#[test]
+fn reads_that_fill_the_buffer_double_it_up_to_a_limit() {
+    let mut reader = FrameReader::new(10_000);
+    let frame = framed(&[&[1; 1020]]);
+    let sizes = [(); 6].map(|()| {
+        let spare = reader.spare();
+        let length = spare.len();
+        for (byte, value) in spare.iter_mut().zip(frame.iter().cycle()) {
+            byte.write(*value);
+        }
+        // SAFETY: all of the spare room was written above.
+        unsafe { reader.received(length) };
+        drain(&mut reader).len()
+    });
+    assert_eq!(sizes, [64, 128, 256, 512, 512, 512]);
 }

@@ -1,6 +1,6 @@
 //! One TCP connection: accepting, connecting, the task that reads, the task that writes the rest.
 //!
-//! Sending is tried at once on the socket itself; only what it does not take waits for the writing
+//! A batch's frames are sent on the socket itself; only what it does not take waits for the writing
 //! task, which is started when that first happens. Both tasks share one glommio stream.
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -20,7 +20,7 @@ use futures_io::{AsyncBufRead, AsyncWrite};
 
 use super::super::framing::{FrameReader, SendQueue};
 use super::super::tls::{Session, Tls, TlsError};
-use super::super::{CloseReason, ConnectionId, Event, socket};
+use super::super::{CloseReason, ConnectionId, DEFERRED_BYTES_MAX, Event, socket};
 use super::file::io_error;
 use super::shard::Shard;
 use crate::measure::clock;
@@ -52,6 +52,8 @@ pub(super) struct Connection {
     is_gone: Cell<bool>,
     /// The socket takes no more; the writing task waits until it does.
     is_blocked: Cell<bool>,
+    /// What is queued waits for the end of the batch, and not for the socket.
+    is_deferred: Cell<bool>,
     has_writing_task: Cell<bool>,
     reading_task: Cell<Option<Waker>>,
     writing_task: Cell<Option<Waker>>,
@@ -79,6 +81,7 @@ impl Connection {
             is_closing: Cell::new(false),
             is_gone: Cell::new(false),
             is_blocked: Cell::new(false),
+            is_deferred: Cell::new(false),
             has_writing_task: Cell::new(false),
             reading_task: Cell::new(None),
             writing_task: Cell::new(None),
@@ -91,8 +94,13 @@ impl Connection {
             None => queue.push_frame(head, payload),
             Some(session) => session.push_frame(&mut queue, head, payload),
         }
+        let is_large = queue.bytes() >= DEFERRED_BYTES_MAX;
         drop(queue);
-        self.flush(shard);
+        if is_large || self.is_blocked.get() || self.socket.get().is_none() {
+            self.flush(shard);
+        } else if !self.is_deferred.replace(true) {
+            shard.defer_send(Rc::clone(self));
+        }
     }
 
     /// Has what follows encrypted; before it is up.
@@ -108,7 +116,7 @@ impl Connection {
     }
 
     pub(super) fn unsent_bytes(&self) -> usize {
-        self.queue.borrow().bytes()
+        if self.is_deferred.get() { 0 } else { self.queue.borrow().bytes() }
     }
 
     pub(super) fn pause_reading(&self, paused: bool) {
@@ -118,6 +126,7 @@ impl Connection {
 
     pub(super) fn close(self: &Rc<Self>, shard: &Rc<Shard>) {
         self.is_closing.set(true);
+        self.flush(shard);
         if self.queue.borrow().is_empty() {
             return shard.finish(self, CloseReason::Orderly);
         }
@@ -158,7 +167,8 @@ impl Connection {
     }
 
     /// Sends what the socket takes now and leaves the rest to the writing task.
-    fn flush(self: &Rc<Self>, shard: &Rc<Shard>) {
+    pub(super) fn flush(self: &Rc<Self>, shard: &Rc<Shard>) {
+        self.is_deferred.set(false);
         let Some(socket) = self.socket.get() else { return };
         if self.is_blocked.get() || self.is_gone.get() {
             return;

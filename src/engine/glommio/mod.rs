@@ -10,7 +10,8 @@
 //! - It panics in the executor's thread where io_uring is forbidden: io_uring is probed first.
 //! - It never looks at its rings while tasks are runnable (up to the preempt timer, 100 ms): a
 //!   reader that could go on reading goes through the ring first (connection.rs).
-//! - It watches no foreign descriptor: a [`Waker`](super::Waker) is a socket pair here.
+//! - It watches no foreign descriptor: a [`Waker`](super::Waker) is a socket pair here. It is
+//!   written to once per batch even while the shard runs, so that wakes cannot keep it from its rings.
 //! - It has no RWF_DSYNC: a file written with [`Sync::Dsync`](crate::types::Sync::Dsync) is opened
 //!   a second time with O_DSYNC (file.rs).
 //! - It takes a device for one with polled I/O after opening an empty file there (file.rs).
@@ -83,7 +84,9 @@ async fn live<A: App>(mut app: A, shard: &Rc<Shard>, heartbeat: &Heartbeat) -> A
         while let Some(event) = shard.take_event() {
             app.on_event(&mut io, event);
         }
+        shard.flush_deferred();
         app.on_batch_end(&mut io);
+        shard.flush_deferred();
         if !shard.has_events() && app.is_finished() {
             return app;
         }

@@ -38,6 +38,8 @@ pub(super) struct Shard {
     sleeper: Cell<Option<task::Waker>>,
     connections: RefCell<BTreeMap<ConnectionId, Rc<Connection>>>,
     connections_opened: Cell<u64>,
+    /// Connections with frames that wait for the end of the batch.
+    deferred_sends: RefCell<Vec<Rc<Connection>>>,
     /// How those are encrypted that this side opens.
     tls: RefCell<Option<Tls>>,
     files: RefCell<BTreeMap<FileId, Rc<File>>>,
@@ -65,6 +67,7 @@ impl Shard {
             sleeper: Cell::default(),
             connections: RefCell::default(),
             connections_opened: Cell::new(0),
+            deferred_sends: RefCell::default(),
             tls: RefCell::new(None),
             files: RefCell::default(),
             files_opened: Cell::new(0),
@@ -72,11 +75,15 @@ impl Shard {
             listeners: RefCell::default(),
             tasks_running: Cell::new(0),
             services: RefCell::default(),
-            waker,
+            waker: waker.with_state(),
             helper: RefCell::new(None),
             helper_files: RefCell::default(),
         });
-        shard.serve(watch(Rc::clone(&shard), watched, |shard| shard.push(Event::Woken)));
+        shard.waker.rearm();
+        shard.serve(watch(Rc::clone(&shard), watched, |shard| {
+            shard.waker.rearm();
+            shard.push(Event::Woken);
+        }));
         Ok(shard)
     }
 
@@ -154,6 +161,15 @@ impl Shard {
             connection.retire();
             self.push(Event::Closed { connection: connection.id, reason });
         }
+    }
+
+    pub(super) fn defer_send(&self, connection: Rc<Connection>) {
+        self.deferred_sends.borrow_mut().push(connection);
+    }
+
+    /// Flushes the connections in the order of their first deferred frames.
+    pub(super) fn flush_deferred(self: &Rc<Self>) {
+        self.deferred_sends.borrow_mut().drain(..).for_each(|connection| connection.flush(self));
     }
 
     fn connection(&self, id: ConnectionId) -> Option<Rc<Connection>> {
@@ -352,6 +368,9 @@ impl Io for Rc<Shard> {
 
     fn submit_write(&mut self, write: Write) -> Option<io::Result<()>> {
         let file = self.file(write.file);
+        if file.as_ref().is_ok_and(|file| write.blocks(file.is_direct)) {
+            self.flush_deferred();
+        }
         if write.route == Route::Inline {
             return Some(file.and_then(|file| helper::perform(&write, file.fd.as_raw_fd())));
         }
@@ -360,6 +379,10 @@ impl Io for Rc<Shard> {
             Err(error) => self.written(write.operation, Err(error)),
         }
         None
+    }
+
+    fn submit_now(&mut self) {
+        self.flush_deferred();
     }
 
     fn submit_read(&mut self, operation: OperationId, file: FileId, position: u64, length: usize) {

@@ -9,7 +9,8 @@ use bytes::Bytes;
 
 use super::host::Host;
 use super::{LIMITS, Run};
-use crate::engine::{CloseReason, ConnectionId, Event, Limits};
+use crate::engine::{CloseReason, ConnectionId, Event, Limits, OperationId, Route};
+use crate::types::Sync;
 
 pub(super) fn framed(body: &[u8]) -> Vec<u8> {
     let mut bytes = (body.len() as i32).to_be_bytes().to_vec();
@@ -113,6 +114,49 @@ pub(super) fn sends_head_and_payload_as_one_frame(engine: Run) {
     let expected = [b"head".to_vec(), pieces.concat()].concat();
     host.call(move |_, io| io.send(connection, Bytes::from_static(b"head"), &pieces));
     assert_eq!(read_frame(&mut peer), expected);
+}
+
+pub(super) fn holds_frames_until_the_batch_ends(engine: Run) {
+    let mut host = Host::start(engine);
+    let (mut peer, connection) = host.peer();
+    let early = peer.try_clone().unwrap();
+    let (peeked, unsent) = host.call(move |_, io| {
+        (0..50).for_each(|number| io.send(connection, numbered(number, 60).into(), &[]));
+        early.set_nonblocking(true).unwrap();
+        let peeked = early.peek(&mut [0]).map_err(|error| error.kind());
+        early.set_nonblocking(false).unwrap();
+        (peeked, io.unsent_bytes(connection))
+    });
+    assert_eq!((peeked, unsent), (Err(std::io::ErrorKind::WouldBlock), 0));
+    (0..50).for_each(|number| assert_eq!(read_frame(&mut peer), numbered(number, 60)));
+}
+
+pub(super) fn sends_held_frames_before_it_blocks_closes_or_ends(engine: Run) {
+    let mut host = Host::start(engine);
+    let (mut peer, connection) = host.peer();
+    let frames = host.call(move |_, io| {
+        io.send(connection, Bytes::from_static(b"submitted"), &[]);
+        io.submit_now();
+        let submitted = read_frame(&mut peer);
+        io.send(connection, Bytes::from_static(b"synced"), &[]);
+        let file = io.register_file(tempfile::tempfile().unwrap().into(), false);
+        let (operation, data) = (OperationId(1), Bytes::new());
+        let (sync, route) = (Sync::Fdatasync, Route::Inline);
+        let write = crate::engine::Write { operation, file, position: 0, data, sync, route };
+        io.submit_write(write).unwrap().unwrap();
+        let synced = read_frame(&mut peer);
+        io.send(connection, Bytes::from_static(b"closed"), &[]);
+        io.close(connection);
+        [submitted, synced, read_frame(&mut peer)]
+    });
+    assert_eq!(frames, [&b"submitted"[..], b"synced", b"closed"]);
+    let (mut peer, connection) = host.peer();
+    host.call(move |remote, io| {
+        io.send(connection, Bytes::from_static(b"last"), &[]);
+        remote.is_finished = true;
+    });
+    host.join();
+    assert_eq!(read_frame(&mut peer), b"last");
 }
 
 pub(super) fn carries_frames_between_two_shards(engine: Run) {

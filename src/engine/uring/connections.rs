@@ -13,7 +13,7 @@ use super::Uring;
 use super::operation::Operation;
 use crate::engine::framing::{FrameReader, SendQueue};
 use crate::engine::tls::{Session, TlsError};
-use crate::engine::{CloseReason, ConnectionId, Event, socket};
+use crate::engine::{CloseReason, ConnectionId, DEFERRED_BYTES_MAX, Event, socket};
 use crate::types::MonotonicTime;
 
 /// Wait after an accept that failed for want of resources.
@@ -51,6 +51,8 @@ pub(super) struct Connection {
     /// The last read left room: there was no more.
     is_drained: bool,
     pub(super) poll_in_flight: bool,
+    /// What is queued waits for the end of the batch, and not for the socket.
+    pub(super) is_deferred: bool,
     /// `close` was called: end as soon as the queue is empty.
     pub(super) closes_when_sent: bool,
     /// The app has been told; only operations in flight keep the slot.
@@ -59,7 +61,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn push_frame(&mut self, head: Bytes, payload: &[Bytes]) {
+    fn push_frame(&mut self, head: Bytes, payload: &[Bytes]) {
         match &mut self.tls {
             None => self.queue.push_frame(head, payload),
             Some(session) => session.push_frame(&mut self.queue, head, payload),
@@ -160,6 +162,7 @@ impl Uring {
             receive_in_flight: false,
             is_drained: true,
             poll_in_flight: false,
+            is_deferred: false,
             closes_when_sent: false,
             is_closed: false,
             last_progress: now,
@@ -292,7 +295,7 @@ impl Uring {
             return self.finish_connection(id, CloseReason::Tls(error));
         }
         self.deliver_frames(id, now);
-        self.receive_next(id);
+        self.deferred_receives.push(id);
     }
 
     fn deliver_frames(&mut self, id: ConnectionId, now: MonotonicTime) {
@@ -314,8 +317,28 @@ impl Uring {
         }
     }
 
+    pub(super) fn send_frame(&mut self, id: ConnectionId, head: Bytes, payload: &[Bytes]) {
+        let Some(connection) = self.open_connection(id) else { return };
+        connection.push_frame(head, payload);
+        let is_blocked = !connection.is_up || connection.poll_in_flight;
+        if is_blocked || connection.queue.bytes() >= DEFERRED_BYTES_MAX {
+            self.flush(id);
+        } else if !std::mem::replace(&mut connection.is_deferred, true) {
+            self.deferred_sends.push(id);
+        }
+    }
+
+    /// Flushes the connections in the order of their first deferred frames.
+    pub(super) fn flush_deferred(&mut self) {
+        for index in 0..self.deferred_sends.len() {
+            self.flush(self.deferred_sends[index]);
+        }
+        self.deferred_sends.clear();
+    }
+
     pub(super) fn flush(&mut self, id: ConnectionId) {
         let Some(connection) = self.open_connection(id) else { return };
+        connection.is_deferred = false;
         if !connection.is_up || connection.poll_in_flight {
             return;
         }

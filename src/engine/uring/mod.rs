@@ -1,8 +1,8 @@
 //! The `uring` engine: one io_uring per shard carries disk, sockets, wake-ups and the deadline.
 //!
-//! Hot path: one `io_uring_enter` per batch of events (it submits, waits and carries the timeout),
-//! inline `sendmsg` for answers, no lock, no allocation per frame beyond the read buffer. It sleeps
-//! in the kernel whenever there is nothing to do, after a moment of looking on if it is told to spin.
+//! Hot path: one `io_uring_enter` per batch of events, which submits and waits, and one send per
+//! connection; no lock and no allocation. It sleeps in the kernel whenever there is nothing to do,
+//! after a moment of polling if it is told to spin.
 
 mod connections;
 mod files;
@@ -14,6 +14,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
 
 use bytes::Bytes;
 use io_uring::{opcode, types};
@@ -57,7 +58,9 @@ fn host<A: App>(app: &mut A, uring: &mut Uring) -> Result<(), EngineError> {
         while let Some(event) = uring.events.pop_front() {
             app.on_event(uring, event);
         }
+        uring.flush_deferred();
         app.on_batch_end(uring);
+        uring.flush_deferred();
         if !uring.events.is_empty() {
             continue;
         }
@@ -83,10 +86,16 @@ struct Uring {
     operations: Operations,
     connections: Vec<Option<Connection>>,
     connections_opened: u64,
+    /// Connections with frames that wait for the end of the batch.
+    deferred_sends: Vec<ConnectionId>,
+    /// Connections whose next receive starts after the batch, when its frames have been dropped and
+    /// the read buffer can be reused.
+    deferred_receives: Vec<ConnectionId>,
     tls: Option<Tls>,
     /// Before `files`, since fields are dropped in order: its drop waits for the writes handed over,
     /// and their descriptors must stay open until then.
     helper: Option<HelperPool>,
+    helper_completions: Vec<helper::Completion>,
     files: Files,
     events: VecDeque<Event>,
     waker: Waker,
@@ -98,24 +107,25 @@ struct Uring {
 
 impl Uring {
     fn new(limits: Limits, idle: Idle) -> Result<Uring, EngineError> {
-        let waker = Waker::new().map_err(|source| failed("eventfd", source))?;
-        let mut uring = Uring {
+        let waker = Waker::new().map_err(|source| failed("eventfd", source))?.with_state();
+        Ok(Uring {
             ring: Ring::new(idle)?,
             limits,
             operations: Operations::new(),
             connections: Vec::new(),
             connections_opened: 0,
+            deferred_sends: Vec::new(),
+            deferred_receives: Vec::new(),
             tls: None,
             files: Files::default(),
             events: VecDeque::with_capacity(256),
             waker,
             helper: None,
+            helper_completions: Vec::new(),
             completions: Vec::with_capacity(256),
             accepts_paused: Vec::new(),
             housekeeping_at: None,
-        };
-        uring.watch_waker();
-        Ok(uring)
+        })
     }
 
     /// Submits what is queued, sleeps until something happens or `deadline`, and turns completions
@@ -125,9 +135,24 @@ impl Uring {
             (Some(a), Some(b)) => Some(a.min(b)),
             (a, b) => a.or(b),
         };
-        self.ring.submit_and_wait(wake_at.map(|at| at.since(clock::now())))?;
+        while let Some(connection) = self.deferred_receives.pop() {
+            self.receive_next(connection);
+        }
+        if !self.ring.is_watching() {
+            self.waker.drain();
+            self.ring.watch(self.waker.as_raw_fd());
+        }
+        if self.waker.prepare_sleep() {
+            self.ring.wait_until(wake_at)?;
+        } else {
+            self.ring.submit_and_wait(Some(Duration::ZERO))?;
+        }
+        let is_woken = self.waker.end_sleep();
         let now = clock::now();
         self.reap(now);
+        if is_woken {
+            self.woken();
+        }
         if deadline.is_some_and(|at| at <= now) {
             self.events.push_back(Event::Deadline);
         }
@@ -161,7 +186,6 @@ impl Uring {
             Operation::Connect { connection, .. } => self.connected(connection, result, now),
             Operation::Receive { connection } => self.received(connection, result, now),
             Operation::Writable { connection } => self.writable(connection, now),
-            Operation::Woken => self.woken(),
             Operation::Write { operation, file, data } => {
                 self.files.release(file);
                 self.written(operation, outcome(result, data.len()), now);
@@ -194,24 +218,16 @@ impl Uring {
     }
 
     fn woken(&mut self) {
-        self.waker.drain();
-        let mut done = Vec::new();
+        let mut done = std::mem::take(&mut self.helper_completions);
         if let Some(helper) = &mut self.helper {
             helper.drain(&mut done);
         }
-        for completion in done {
+        for completion in done.drain(..) {
             self.files.release(completion.file);
             self.written(completion.operation, completion.result, completion.completed);
         }
+        self.helper_completions = done;
         self.events.push_back(Event::Woken);
-        self.watch_waker();
-    }
-
-    fn watch_waker(&mut self) {
-        let poll =
-            opcode::PollAdd::new(types::Fd(self.waker.as_raw_fd()), libc::POLLIN as u32).build();
-        let key = self.operations.start(Operation::Woken);
-        self.ring.push(poll, key);
     }
 
     fn write_async(&mut self, fd: RawFd, write: Write) {
@@ -299,14 +315,12 @@ impl Io for Uring {
     }
 
     fn send(&mut self, connection: ConnectionId, head: Bytes, payload: &[Bytes]) {
-        let Some(open) = self.open_connection(connection) else { return };
-        open.push_frame(head, payload);
-        self.flush(connection);
+        self.send_frame(connection, head, payload);
     }
 
     fn unsent_bytes(&self, connection: ConnectionId) -> usize {
         match self.connections.get(slot_of(connection)) {
-            Some(Some(open)) if open.id == connection => open.queue.bytes(),
+            Some(Some(open)) if open.id == connection && !open.is_deferred => open.queue.bytes(),
             _ => 0,
         }
     }
@@ -323,6 +337,7 @@ impl Io for Uring {
 
     fn close(&mut self, connection: ConnectionId) {
         let idle_max = self.limits.half_frame_idle_max;
+        self.flush(connection);
         let Some(open) = self.open_connection(connection) else { return };
         open.closes_when_sent = true;
         if open.queue.is_empty() {
@@ -341,6 +356,9 @@ impl Io for Uring {
     }
 
     fn submit_write(&mut self, write: Write) -> Option<io::Result<()>> {
+        if write.blocks(self.files.is_direct(write.file)) {
+            self.flush_deferred();
+        }
         let Some(fd) = self.files.acquire(write.file) else {
             let error = Err(io::Error::from_raw_os_error(libc::EBADF));
             if write.route == Route::Inline {
@@ -374,6 +392,7 @@ impl Io for Uring {
     }
 
     fn submit_now(&mut self) {
+        self.flush_deferred();
         self.ring.submit();
     }
 

@@ -27,7 +27,6 @@ pub(super) enum Operation {
     Writable {
         connection: ConnectionId,
     },
-    Woken,
     Write {
         operation: OperationId,
         file: FileId,
@@ -93,8 +92,7 @@ impl Operations {
             Operation::Accept { .. }
             | Operation::Connect { .. }
             | Operation::Receive { .. }
-            | Operation::Writable { .. }
-            | Operation::Woken => false,
+            | Operation::Writable { .. } => false,
         })
     }
 

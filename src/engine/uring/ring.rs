@@ -1,10 +1,11 @@
 //! The io_uring itself: set-up, submission, waiting.
 
+use std::os::fd::RawFd;
 use std::time::Duration;
 use std::{hint, io};
 
 use io_uring::squeue::{Entry, Flags};
-use io_uring::{IoUring, opcode, types};
+use io_uring::{IoUring, cqueue, opcode, types};
 
 use super::super::{EngineError, SPIN_MAX};
 use super::failed;
@@ -16,6 +17,17 @@ use crate::types::{Idle, MonotonicTime};
 const ENTRIES: u32 = 256;
 /// Key of entries whose completion means nothing.
 const NO_OPERATION: u64 = u64::MAX;
+/// Key of the poll of [`Ring::watch`].
+const WATCH: u64 = u64::MAX - 1;
+/// Keys of timers count up from here; those of operations are far below.
+const FIRST_TIMER: u64 = 1 << 62;
+/// A wait of at least this long is bounded by a timer that outlives it. A timeout per wait would
+/// start and cancel a kernel timer each time, which can cost two exits from a virtual machine.
+const TIMER_MIN: Duration = Duration::from_millis(5);
+/// Superseded timers are not cancelled but expire, after this time at most.
+const TIMER_MAX: Duration = Duration::from_secs(1);
+/// IORING_ENTER_GETEVENTS.
+const GET_EVENTS: u32 = 1;
 
 /// Which optional io_uring set-up flags the kernel granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,9 +43,27 @@ pub(super) struct Ring {
     ring: IoUring,
     flags: SetupFlags,
     idle: Idle,
+    /// Key of the latest timer, and when it expires if it has not completed.
+    timer_key: u64,
+    timer_at: Option<MonotonicTime>,
+    /// Read by the kernel when a timer is submitted.
+    timer_duration: Box<types::Timespec>,
+    is_watching: bool,
 }
 
 impl Ring {
+    fn over(ring: IoUring, flags: SetupFlags, idle: Idle) -> Ring {
+        Ring {
+            ring,
+            flags,
+            idle,
+            timer_key: FIRST_TIMER,
+            timer_at: None,
+            timer_duration: Box::new(types::Timespec::new()),
+            is_watching: false,
+        }
+    }
+
     /// The best set-up the kernel grants; older kernels refuse newer flags with EINVAL.
     pub(super) fn new(idle: Idle) -> Result<Ring, EngineError> {
         let wanted = [(true, true), (false, true), (false, false)];
@@ -64,7 +94,7 @@ impl Ring {
                         // Before Linux 5.14 the kernel's workers cannot be confined.
                         let _ = ring.submitter().register_iowq_aff(cpus);
                     }
-                    return Ok(Ring { ring, flags, idle });
+                    return Ok(Ring::over(ring, flags, idle));
                 }
                 Err(error) if error.raw_os_error() == Some(libc::EINVAL) => refusal = error,
                 Err(error) if error.raw_os_error() == Some(libc::ENOMEM) => {
@@ -88,7 +118,8 @@ impl Ring {
 
     pub(super) fn push(&mut self, entry: Entry, key: u64) {
         self.make_room(1);
-        // SAFETY: the memory the entry points to is owned by its `Operation` until it completes.
+        // SAFETY: the memory the entry points to is owned by its `Operation` until it completes,
+        // or by this ring.
         let pushed = unsafe { self.ring.submission().push(&entry.user_data(key)) };
         assert!(pushed.is_ok(), "the submission queue was full after room was made");
     }
@@ -111,9 +142,48 @@ impl Ring {
         }
     }
 
-    /// Submits without waiting. A failure shows again, with its error, in the next wait.
+    /// Submits what is queued, without waiting. A failure shows again, with its error, in the next
+    /// wait.
     pub(super) fn submit(&mut self) {
-        let _ = self.ring.submit();
+        if !self.ring.submission().is_empty() {
+            let _ = self.ring.submit();
+        }
+    }
+
+    /// Whether a write to the descriptor of [`Ring::watch`] still ends a wait.
+    pub(super) fn is_watching(&self) -> bool {
+        self.is_watching
+    }
+
+    /// Makes writes to an eventfd end a wait: the next one, or with a multishot poll all of them,
+    /// without the need to read it.
+    pub(super) fn watch(&mut self, eventfd: RawFd) {
+        let poll = opcode::PollAdd::new(types::Fd(eventfd), libc::POLLIN as u32);
+        // A kernel with this flag has multishot polls.
+        self.push(poll.multi(self.flags.coop_taskrun).build(), WATCH);
+        self.is_watching = true;
+    }
+
+    /// Submits and sleeps until a completion is there or `deadline` has passed. May return early.
+    pub(super) fn wait_until(
+        &mut self,
+        deadline: Option<MonotonicTime>,
+    ) -> Result<(), EngineError> {
+        let Some(deadline) = deadline.filter(|at| self.timer_at.is_none_or(|timer| *at < timer))
+        else {
+            return self.submit_and_wait(None);
+        };
+        let now = clock::now();
+        let timeout = deadline.since(now).min(TIMER_MAX);
+        if timeout < TIMER_MIN {
+            return self.submit_and_wait(Some(timeout));
+        }
+        *self.timer_duration = types::Timespec::from(timeout);
+        let timer = opcode::Timeout::new(&raw const *self.timer_duration).build();
+        self.timer_key += 1;
+        self.timer_at = Some(now.plus(timeout));
+        self.push(timer, self.timer_key);
+        self.submit_and_wait(None)
     }
 
     /// Submits, and looks for completions until one is there or `until` has passed.
@@ -131,13 +201,20 @@ impl Ring {
         &mut self,
         mut timeout: Option<Duration>,
     ) -> Result<(), EngineError> {
-        if self.idle == Idle::Spin {
+        if self.idle == Idle::Spin && timeout != Some(Duration::ZERO) {
             let began = clock::now();
             self.spin(began.plus(timeout.map_or(SPIN_MAX, |timeout| timeout.min(SPIN_MAX))));
             timeout = timeout.map(|timeout| timeout.saturating_sub(clock::now().since(began)));
         }
         let submitted = match timeout {
             None => self.ring.submit_and_wait(1),
+            Some(Duration::ZERO) => {
+                let queued = self.ring.submission().len() as u32;
+                // SAFETY: the call is given no argument to read.
+                unsafe {
+                    self.ring.submitter().enter::<libc::sigset_t>(queued, 0, GET_EVENTS, None)
+                }
+            }
             Some(timeout) => {
                 let timespec = types::Timespec::from(timeout);
                 let arguments = types::SubmitArgs::new().timespec(&timespec);
@@ -154,8 +231,16 @@ impl Ring {
         }
     }
 
+    /// Appends key and result of each operation that has completed.
     pub(super) fn completions(&mut self, into: &mut Vec<(u64, i32)>) {
-        into.extend(self.ring.completion().map(|entry| (entry.user_data(), entry.result())));
+        for entry in self.ring.completion() {
+            match entry.user_data() {
+                WATCH => self.is_watching = cqueue::more(entry.flags()),
+                key if key == self.timer_key => self.timer_at = None,
+                key if key < FIRST_TIMER => into.push((key, entry.result())),
+                _ => {}
+            }
+        }
     }
 
     /// Asks the kernel to cancel every operation, and discards those that complete meanwhile.
@@ -190,14 +275,14 @@ mod tests {
     fn more_operations_than_the_queues_hold_are_cancelled_each_by_its_key() {
         const FOREIGN: u64 = 1 << 40;
         let flags = SetupFlags { defer_taskrun: false, coop_taskrun: false };
-        let mut ring = Ring { ring: IoUring::new(ENTRIES).unwrap(), flags, idle: Idle::Sleep };
+        let mut ring = Ring::over(IoUring::new(ENTRIES).unwrap(), flags, Idle::Sleep);
         let (reader, _writer) = io::pipe().unwrap();
         let poll =
             || opcode::PollAdd::new(types::Fd(reader.as_raw_fd()), libc::POLLIN as u32).build();
         let mut operations = Operations::new();
         ring.push(poll(), FOREIGN);
         for _ in 0..3 * ENTRIES {
-            ring.push(poll(), operations.start(Operation::Woken));
+            ring.push(poll(), operations.start(Operation::Accept { listener: 0 }));
         }
         ring.cancel_all(&mut operations).unwrap();
         // Cancel-any, which old kernels reject, would have ended the foreign poll too.
@@ -213,6 +298,27 @@ mod tests {
             }
         }
         assert_eq!(found, Some(0));
+    }
+
+    #[test]
+    fn one_timer_serves_all_waits_for_later_deadlines() {
+        let mut ring = Ring::new(Idle::Sleep).unwrap();
+        let far = clock::now().plus(Duration::from_secs(600));
+        for later in 0..100 {
+            ring.push(opcode::Nop::new().build(), 7);
+            ring.wait_until(Some(far.plus(Duration::from_millis(later)))).unwrap();
+        }
+        assert_eq!(ring.timer_key, FIRST_TIMER + 1);
+        let mut completions = Vec::new();
+        // An earlier deadline still ends the wait.
+        let near = clock::now().plus(2 * TIMER_MIN);
+        while clock::now() < near {
+            ring.wait_until(Some(near)).unwrap();
+            assert!(ring.timer_at <= Some(near) || ring.timer_key == FIRST_TIMER + 1);
+            ring.completions(&mut completions);
+        }
+        ring.completions(&mut completions);
+        assert_eq!(completions, [(7, 0); 100]);
     }
 
     /// How often this thread has slept.

@@ -1,5 +1,6 @@
 //! Where a shard's messages arrive: a channel, and a wake-up for the loop that reads it.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use crossbeam::channel::{Receiver, Sender, unbounded};
@@ -7,25 +8,48 @@ use crossbeam::channel::{Receiver, Sender, unbounded};
 use crate::engine::Waker;
 use crate::host::Message;
 
-/// See the module.
+/// The sending side of a shard's channel.
 #[derive(Clone)]
 pub(super) struct Mailbox {
     sender: Sender<Message>,
     /// Set when the shard's engine runs; what was sent before is found when it starts.
     waker: Arc<OnceLock<Waker>>,
+    /// Only for a [`Mailbox::batching`] handle: messages were sent since the last flush.
+    needs_wake: Option<Arc<AtomicBool>>,
 }
 
 impl Mailbox {
     pub(super) fn new() -> (Mailbox, Receiver<Message>) {
         let (sender, receiver) = unbounded();
-        (Mailbox { sender, waker: Arc::new(OnceLock::new()) }, receiver)
+        (Mailbox { sender, waker: Arc::new(OnceLock::new()), needs_wake: None }, receiver)
+    }
+
+    /// A handle for one other shard: it and its clones wake the receiver only in [`Mailbox::flush`].
+    pub(super) fn batching(&self) -> Mailbox {
+        Mailbox { needs_wake: Some(Arc::default()), ..self.clone() }
     }
 
     /// Delivers a message and wakes the shard. A shard that has ended takes none.
     pub(super) fn send(&self, message: Message) {
-        if self.sender.send(message).is_ok()
-            && let Some(waker) = self.waker.get()
+        match (self.sender.send(message), &self.needs_wake) {
+            (Ok(()), Some(needs_wake)) => needs_wake.store(true, Ordering::Relaxed),
+            (Ok(()), None) => self.wake(),
+            (Err(_), _) => {}
+        }
+    }
+
+    /// Wakes the shard if this batching handle has sent to it since the last flush.
+    pub(super) fn flush(&self) {
+        if let Some(needs_wake) = &self.needs_wake
+            && needs_wake.load(Ordering::Relaxed)
         {
+            needs_wake.store(false, Ordering::Relaxed);
+            self.wake();
+        }
+    }
+
+    fn wake(&self) {
+        if let Some(waker) = self.waker.get() {
             waker.wake();
         }
     }

@@ -19,13 +19,13 @@ pub(super) struct Shard {
     pub(super) host: Host<Process>,
     mailbox: Mailbox,
     inbox: Receiver<Message>,
+    /// The batching handles through which the host posts to other shards.
+    pub(super) peers: Vec<Mailbox>,
     /// If anybody is to see the figures.
     pub(super) publisher: Option<Publisher>,
     /// If the disk can be made slow.
     pub(super) slow_disk: Option<SlowDisk>,
     stalls: StallDetector<'static>,
-    /// Whether any write has completed asynchronously.
-    writes_asynchronously: bool,
 }
 
 impl Shard {
@@ -34,10 +34,10 @@ impl Shard {
             host,
             mailbox,
             inbox,
+            peers: Vec::new(),
             publisher: None,
             slow_disk: None,
             stalls: StallDetector::new(StorageCounters::global()),
-            writes_asynchronously: false,
         }
     }
 
@@ -69,14 +69,14 @@ impl App for Shard {
     }
 
     fn on_event(&mut self, io: &mut dyn Io, event: Event) {
-        self.stalls.working(|| io.now());
         if let Event::Frame { received, .. } = &event {
+            self.stalls.working(|| *received);
             self.stalls.read(*received);
         }
+        self.stalls.working(|| io.now());
         match event {
             Event::Woken => self.take_messages(io),
             Event::Written { operation, result, completed } => {
-                self.writes_asynchronously = true;
                 let completion = Completion { operation, result, completed };
                 let on_time = match &mut self.slow_disk {
                     None => Some(completion),
@@ -97,17 +97,20 @@ impl App for Shard {
 
     fn on_batch_end(&mut self, io: &mut dyn Io) {
         self.stalls.working(|| io.now());
+        // Before the host's writes, which may block.
+        self.peers.iter().for_each(Mailbox::flush);
         self.host.on_batch_end(io);
+        self.peers.iter().for_each(Mailbox::flush);
+        // Submitting a write can block. In the engine's waiting call that would look like sleep.
+        io.submit_now();
+        let mut now = io.now();
         if let Some(publisher) = &mut self.publisher
-            && publisher.due() <= io.now()
+            && publisher.due() <= now
         {
-            publisher.publish(io.now(), self.host.tally());
+            publisher.publish(now, self.host.tally());
+            now = io.now();
         }
-        if self.writes_asynchronously {
-            // Submitting a write can block. In the engine's waiting call that would look like sleep.
-            io.submit_now();
-        }
-        self.stalls.iteration_ended(io.now());
+        self.stalls.iteration_ended(now);
     }
 
     fn deadline(&self) -> Option<MonotonicTime> {
