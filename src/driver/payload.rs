@@ -19,7 +19,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::MonotonicTime;
+use crate::types::{MonotonicTime, crc};
 
 /// Bytes of the header; no value can be shorter.
 pub const HEADER_BYTES: usize = 32;
@@ -95,7 +95,7 @@ impl Payload {
         value[8..16].copy_from_slice(&self.seed.to_le_bytes());
         value[16..24].copy_from_slice(&intended.0.to_le_bytes());
         value[24..28].copy_from_slice(&(self.value_bytes as u32).to_le_bytes());
-        let checksum = crc32c::crc32c(&value[0..28]);
+        let checksum = crc::crc32c(&value[0..28]);
         value[28..32].copy_from_slice(&checksum.to_le_bytes());
         for (index, block) in
             value[HEADER_BYTES..self.random_end].chunks_mut(BLOCK_BYTES).enumerate()
@@ -167,7 +167,7 @@ pub fn parse_header(value: &[u8]) -> Result<PayloadHeader, PayloadError> {
         u64::from_le_bytes(bytes)
     };
     let length_and_crc = word(24);
-    if crc32c::crc32c(&header[0..28]) != (length_and_crc >> 32) as u32
+    if crc::crc32c(&header[0..28]) != (length_and_crc >> 32) as u32
         || value.len() as u64 != length_and_crc & 0xffff_ffff
     {
         return Err(PayloadError::Header);

@@ -4,7 +4,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::types::{
-    BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionId, TopicId, TopicPartition,
+    BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionId, TopicId, TopicPartition, crc,
 };
 
 pub(super) const MAGIC: &[u8; 4] = b"AKW1";
@@ -41,7 +41,7 @@ impl Origin {
         life.put_i32(broker.0);
         life.put_i64(broker_epoch.0);
         life.put_u16((*shard).into());
-        let spread = crc32c::crc32c(&life) % 256;
+        let spread = crc::crc32c(&life) % 256;
         format!("{spread:02x}/{broker}/{broker_epoch}/{shard}/{sequence:020}")
     }
 }
@@ -108,7 +108,7 @@ impl Extent {
     /// Of an object that is one slice, in these pieces.
     pub fn of_all(pieces: &[Bytes]) -> Extent {
         let length = pieces.iter().map(Bytes::len).sum::<usize>() as u32;
-        let crc32c = pieces.iter().fold(0, |crc, piece| crc32c::crc32c_append(crc, piece));
+        let crc32c = pieces.iter().fold(0, |crc, piece| crc::append(crc, piece));
         Extent { position: 0, length, crc32c }
     }
 
@@ -120,7 +120,7 @@ impl Extent {
         let from = u64::from(self.position).checked_sub(start).ok_or(Damage::Slice)? as usize;
         let until = from.saturating_add(self.length as usize);
         let slice = (until <= part.len()).then(|| part.slice(from..until));
-        slice.filter(|slice| crc32c::crc32c(slice) == self.crc32c).ok_or(Damage::Slice)
+        slice.filter(|slice| crc::crc32c(slice) == self.crc32c).ok_or(Damage::Slice)
     }
 }
 
@@ -178,7 +178,7 @@ impl Head {
         let head_bytes = FIXED_BYTES + count.get_u32() as usize * SLICE_BYTES;
         let (mut head, mut behind) = object.split_at_checked(head_bytes)?;
         // From here on it has what it says it has, in the lengths that it says.
-        let is_whole = behind.try_get_u32() == Ok(crc32c::crc32c(head));
+        let is_whole = behind.try_get_u32() == Ok(crc::crc32c(head));
         if !is_whole || !head.starts_with(MAGIC) {
             return None;
         }
@@ -243,7 +243,7 @@ pub fn lay_out(origin: &Origin, slices: &[Slice]) -> (Vec<Bytes>, Vec<Extent>) {
         head.put_u32(crc32c);
         position += length;
     }
-    head.put_u32(crc32c::crc32c(&head));
+    head.put_u32(crc::crc32c(&head));
     let batches = slices.iter().flat_map(|slice| slice.batches.iter().cloned());
     (std::iter::once(head.freeze()).chain(batches).collect(), places)
 }

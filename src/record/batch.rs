@@ -1,6 +1,6 @@
 //! One batch: header, checks, stamps. Positions are those of Kafka's record batch version 2.
 
-use crate::types::{LeaderEpoch, Offset};
+use crate::types::{LeaderEpoch, Offset, crc};
 
 use super::BatchError;
 
@@ -168,12 +168,20 @@ pub fn validate_produced(bytes: &[u8], batch_bytes_max: usize) -> Result<BatchHe
 /// # Panics
 /// If `bytes` is shorter than the header says; [`parse_batch`] has checked it for the bytes it saw.
 pub fn check_crc(bytes: &[u8], header: &BatchHeader) -> Result<(), BatchError> {
-    let computed = crc_fast::crc32_iscsi(&bytes[ATTRIBUTES_AT..header.size_bytes]);
+    let computed = crc::crc32c(&bytes[ATTRIBUTES_AT..header.size_bytes]);
     if computed == header.crc {
         Ok(())
     } else {
         Err(BatchError::Crc { stored: header.crc, computed })
     }
+}
+
+/// Splits a batch where its CRC-32C begins to cover it: the bytes before, the stored CRC, and the
+/// length that it covers. `None` unless `batch` is exactly one batch. Does not check the CRC.
+pub(crate) fn split_at_crc(batch: &[u8]) -> Option<(&[u8], u32, u32)> {
+    let header = parse_batch(batch).ok().filter(|header| header.size_bytes == batch.len())?;
+    let (uncovered, covered) = batch.split_at_checked(ATTRIBUTES_AT)?;
+    Some((uncovered, header.crc, u32::try_from(covered.len()).ok()?))
 }
 
 /// Writes what the leader decides into the batch at the start of `bytes`. The CRC does not cover

@@ -13,18 +13,23 @@ use super::batch::{
     MAX_TIMESTAMP_AT, PRODUCER_EPOCH_AT, PRODUCER_ID_AT, RECORD_COUNT_AT,
 };
 use super::varint;
-use crate::types::{ProducerEpoch, ProducerId};
+use crate::types::{ProducerEpoch, ProducerId, crc};
 
 /// Producer id, epoch and base sequence of a batch that is nobody's in particular.
 const NOT_IDEMPOTENT: (ProducerId, ProducerEpoch, i32) = (ProducerId(-1), ProducerEpoch(-1), -1);
+
+/// A buffer is used on while it has room for this many batches like the last one.
+const ROOM_FACTOR: usize = 4;
 
 /// Builds one uncompressed batch after the other.
 #[derive(Debug, Default)]
 pub struct BatchBuilder {
     /// The batch under construction from `start` on; empty before and after.
     buffer: BytesMut,
-    /// Largest batch so far: what the next one reserves.
+    /// Largest batch so far: the size of a new buffer.
     largest_bytes: usize,
+    /// Size of the last batch.
+    last_bytes: usize,
     base_timestamp_ms: i64,
     max_timestamp_ms: i64,
     record_count: i32,
@@ -40,7 +45,13 @@ impl BatchBuilder {
     /// relative to `base_timestamp_ms`, milliseconds of the Unix epoch.
     pub fn start(&mut self, base_timestamp_ms: i64) {
         self.buffer.clear();
-        self.buffer.reserve(self.largest_bytes.max(HEADER_BYTES));
+        // While earlier batches are in use, a small one goes behind them in the same buffer.
+        let wanted = self.largest_bytes.max(HEADER_BYTES);
+        if !self.buffer.try_reclaim(wanted)
+            && self.buffer.capacity() <= ROOM_FACTOR * self.last_bytes
+        {
+            self.buffer.reserve(wanted);
+        }
         self.buffer.put_bytes(0, HEADER_BYTES);
         self.base_timestamp_ms = base_timestamp_ms;
         self.max_timestamp_ms = base_timestamp_ms;
@@ -136,13 +147,14 @@ impl BatchBuilder {
         assert!(self.record_count > 0, "finish without a record");
         let mut batch = self.buffer.split();
         self.largest_bytes = self.largest_bytes.max(batch.len());
+        self.last_bytes = batch.len();
         self.write_header(&mut batch);
         put(&mut batch, ATTRIBUTES_AT, &attributes.to_be_bytes());
         let (id, epoch, base_sequence) = producer;
         put(&mut batch, PRODUCER_ID_AT, &id.0.to_be_bytes());
         put(&mut batch, PRODUCER_EPOCH_AT, &epoch.0.to_be_bytes());
         put(&mut batch, BASE_SEQUENCE_AT, &base_sequence.to_be_bytes());
-        let crc = crc_fast::crc32_iscsi(&batch[ATTRIBUTES_AT..]);
+        let crc = crc::crc32c(&batch[ATTRIBUTES_AT..]);
         put(&mut batch, CRC_AT, &crc.to_be_bytes());
         self.record_count = 0;
         batch.freeze()

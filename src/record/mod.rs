@@ -17,6 +17,7 @@ mod records;
 mod timestamps;
 pub mod varint;
 
+pub(crate) use batch::split_at_crc;
 pub use batch::{
     BatchHeader, Compression, HEADER_BYTES, check_crc, declared_bytes, parse_batch, stamp,
     validate_produced,

@@ -470,3 +470,17 @@ proptest! {
         read_everything(&bytes);
     }
 }
+
+#[test]
+fn small_batches_that_are_kept_share_a_buffer() {
+    let mut builder = BatchBuilder::with_capacity(16 << 10);
+    let batches = [(); 40].map(|()| {
+        builder.start(0);
+        builder.push(0, None, &[1; 200]);
+        builder.finish()
+    });
+    for pair in batches.windows(2) {
+        assert_eq!(pair[0].as_ptr_range().end, pair[1].as_ptr());
+        assert_eq!(pair[0], pair[1]);
+    }
+}

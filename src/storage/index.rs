@@ -9,7 +9,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::types::Offset;
+use crate::types::{Offset, crc};
 
 use super::{StorageError, checkpoint};
 
@@ -112,7 +112,7 @@ impl Index {
         bytes.extend_from_slice(&end_offset.0.to_be_bytes());
         bytes.extend_from_slice(&end_position.to_be_bytes());
         bytes.extend_from_slice(&largest_timestamp_ms.to_be_bytes());
-        let crc = crc32c::crc32c(&bytes);
+        let crc = crc::crc32c(&bytes);
         bytes.extend_from_slice(&crc.to_be_bytes());
         checkpoint::replace(path, &bytes)
     }
@@ -121,7 +121,7 @@ impl Index {
     pub(super) fn load(path: &Path, base_offset: Offset) -> Option<StoredIndex> {
         let bytes = fs::read(path).ok()?;
         let (body, crc) = bytes.split_last_chunk::<4>()?;
-        if crc32c::crc32c(body) != u32::from_be_bytes(*crc) {
+        if crc::crc32c(body) != u32::from_be_bytes(*crc) {
             return None;
         }
         let (body, largest_timestamp_ms) = match version(body) {

@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use crate::types::{Offset, StoredFile, TopicId};
+use crate::types::{Offset, StoredFile, TopicId, crc};
 
 use super::checkpoint::{self, TEMPORARY_SUFFIX};
 use super::close::CLEAN_SHUTDOWN_FILE;
@@ -129,5 +129,5 @@ fn crc_of(path: &Path, range: Range<u64>) -> Result<u32, StorageError> {
     let mut bytes = vec![0; usize::try_from(range.end - range.start).unwrap_or(usize::MAX)];
     let read = File::open(path).and_then(|file| file.read_exact_at(&mut bytes, range.start));
     read.map_err(StorageError::io("read", path))?;
-    Ok(crc32c::crc32c(&bytes))
+    Ok(crc::crc32c(&bytes))
 }

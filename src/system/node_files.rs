@@ -9,7 +9,7 @@ use crate::config::node::{
     BrokerConfig, ControllerConfig, GroupConfig, LogConfig, OffsetsTopicConfig,
 };
 use crate::config::storage::StorageConfig;
-use crate::types::{BrokerId, StorePlace};
+use crate::types::{BrokerId, StorePlace, crc};
 
 use super::embedded::Plan;
 use super::layout;
@@ -28,7 +28,7 @@ pub(super) fn events_file(id: BrokerId) -> String {
 
 /// Differs between clusters, so that a node never joins another run's on a reused port.
 fn cluster_id(plan: &Plan<'_>) -> String {
-    format!("ackmark-{:08x}", crc32c::crc32c(plan.folder.as_os_str().as_encoded_bytes()))
+    format!("ackmark-{:08x}", crc::crc32c(plan.folder.as_os_str().as_encoded_bytes()))
 }
 
 /// What all controllers share; the first one's, alone, as it stands.

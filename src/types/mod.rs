@@ -8,6 +8,7 @@
 mod bucket_url;
 #[doc(hidden)]
 pub mod commit;
+pub(crate) mod crc;
 mod durability;
 mod error_code;
 mod format;

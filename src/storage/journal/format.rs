@@ -15,7 +15,8 @@
 
 use bytes::{Buf, BufMut};
 
-use crate::types::{Offset, TopicId};
+use crate::record;
+use crate::types::{Offset, TopicId, crc};
 
 pub(super) const VERSION: u32 = 1;
 const MAGIC: [u8; 4] = *b"AKJL";
@@ -27,6 +28,8 @@ pub(super) const RING_START: u64 = 2 * SLOT_BYTES;
 pub(super) const HEADER_BYTES: usize = 57;
 pub(super) const GROUP_HEADER_BYTES: usize = 32;
 const ENTRY_HEADER_BYTES: usize = 30;
+/// From this size on, combining a batch's own CRC into the group's costs less than reading it again.
+const COMBINED_BYTES_MIN: usize = 4 << 10;
 
 /// A point between two groups.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,7 +62,7 @@ impl Header {
         }
         bytes.put_u32(self.block_bytes as u32);
         bytes.put_u8(u8::from(self.is_closed));
-        bytes.put_u32(crc32c::crc32c(&bytes));
+        bytes.put_u32(crc::crc32c(&bytes));
         bytes
     }
 
@@ -69,7 +72,7 @@ impl Header {
 
     pub(super) fn decode(slot: &[u8; HEADER_BYTES]) -> Option<Header> {
         let (body, crc) = slot.split_last_chunk()?;
-        if Header::version(slot)? != VERSION || crc32c::crc32c(body) != u32::from_be_bytes(*crc) {
+        if Header::version(slot)? != VERSION || crc::crc32c(body) != u32::from_be_bytes(*crc) {
             return None;
         }
         let mut fields = &body[8..];
@@ -101,14 +104,16 @@ pub(super) struct GroupHeader {
 }
 
 impl GroupHeader {
-    /// Writes itself to the front of `group`, whose entries are in place.
+    /// Writes itself to the front of `group`, whose entries are in place. Their batches must have
+    /// valid CRCs.
     pub(super) fn encode(&self, group: &mut [u8]) {
         let mut fields = &mut group[4..];
         fields.put_u32(self.length as u32);
         for number in [self.incarnation, self.sequence, self.durable_sequence] {
             fields.put_u64(number);
         }
-        let crc = crc32c::crc32c(&group[4..self.length]);
+        let crc = group_crc(&group[..self.length]);
+        debug_assert_eq!(crc, crc::crc32c(&group[4..self.length]), "a batch has a wrong CRC");
         group[..4].copy_from_slice(&crc.to_be_bytes());
     }
 
@@ -126,9 +131,28 @@ impl GroupHeader {
     /// The entries of `group`, if it is whole.
     pub(super) fn entries<'a>(&self, group: &'a [u8]) -> Option<&'a [u8]> {
         let (crc, rest) = group.get(..self.length)?.split_first_chunk()?;
-        let is_whole = crc32c::crc32c(rest) == u32::from_be_bytes(*crc);
+        let is_whole = crc::crc32c(rest) == u32::from_be_bytes(*crc);
         group.get(GROUP_HEADER_BYTES..self.length).filter(|_| is_whole)
     }
+}
+
+/// The CRC-32C of `group` from its fifth byte on, without reading the records of large batches.
+fn group_crc(group: &[u8]) -> u32 {
+    // `crc` covers the bytes up to `covered`.
+    let (mut crc, mut covered) = (0, 4);
+    let mut rest = &group[GROUP_HEADER_BYTES..];
+    while rest.len() >= COMBINED_BYTES_MIN
+        && let Some(Entry { batch, .. }) = Entry::decode(&mut rest)
+    {
+        if batch.len() >= COMBINED_BYTES_MIN
+            && let Some((uncovered, batch_crc, length)) = record::split_at_crc(batch)
+        {
+            let end = group.len() - rest.len();
+            crc = crc::append(crc, &group[covered..end - batch.len() + uncovered.len()]);
+            (crc, covered) = (crc::combine(crc, batch_crc, length), end);
+        }
+    }
+    crc::append(crc, &group[covered..])
 }
 
 /// What an entry does to its log.
@@ -198,5 +222,43 @@ impl<'a> Entry<'a> {
         }
         *bytes = rest;
         Some(Entry { topic_id, name, change, batch })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::BatchBuilder;
+
+    fn group(value_bytes: &[usize]) -> Vec<u8> {
+        let (mut group, mut builder) = (vec![7; GROUP_HEADER_BYTES], BatchBuilder::default());
+        for &length in value_bytes {
+            builder.start(0);
+            builder.push(0, None, &vec![length as u8; length]);
+            let batch = builder.finish();
+            for (change, batch) in [(Change::Delete, &[][..]), (Change::Append, &batch[..])] {
+                let entry = Entry { topic_id: TopicId([1; 16]), name: "t-0", change, batch };
+                group.extend([&entry.header()[..], entry.name.as_bytes(), batch].concat());
+            }
+        }
+        group
+    }
+
+    #[test]
+    fn a_combined_crc_is_that_of_the_bytes() {
+        let cases: [&[usize]; 5] =
+            [&[], &[10], &[5000], &[1, 70_000, 4100, 9, 9000, 3], &[1000; 20]];
+        for value_bytes in cases {
+            let group = group(value_bytes);
+            assert_eq!(group_crc(&group), crc::crc32c(&group[4..]), "{value_bytes:?}");
+        }
+    }
+
+    #[test]
+    fn the_records_of_a_large_batch_are_not_read_again() {
+        let mut group = group(&[COMBINED_BYTES_MIN]);
+        let before = group_crc(&group);
+        group[1000] ^= 1;
+        assert_eq!(group_crc(&group), before);
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::message::{Call, Envelope, Reply, encode_call, parse_reply};
 use super::quorum::QuorumView;
+use crate::types::crc;
 
 /// What the voter at `address` knows of the quorum, led by it or not; every wait ends after
 /// `timeout`.
@@ -17,7 +18,7 @@ pub(in crate::node::controller) fn view_of(
     let mut stream = TcpStream::connect_timeout(&address, timeout)?;
     stream.set_read_timeout(Some(timeout))?;
     stream.set_write_timeout(Some(timeout))?;
-    let cluster = crc32c::crc32c(cluster_id.as_bytes());
+    let cluster = crc::crc32c(cluster_id.as_bytes());
     let call = Envelope { cluster, to: None, call: Call::View };
     let frame = encode_call(&call).map_err(io::Error::other)?;
     let length = i32::try_from(frame.len()).map_err(io::Error::other)?;
