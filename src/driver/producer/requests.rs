@@ -156,6 +156,10 @@ impl Producers {
             round.trackers.announce(index_of(facts.partition), produced);
         }
         round.io.send(connection, head.clone(), payload);
+        // Unless another request follows, the bookkeeping below must not delay this one.
+        if producer.turns.next().is_none_or(|next| next > self.pumped_at) {
+            round.io.submit_now();
+        }
         let batches = batches.into_iter().map(|(mut facts, batch)| {
             facts.attempts += 1;
             facts.sent = sent;
