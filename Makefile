@@ -158,7 +158,7 @@ doc-tables: build
 	ACKMARK=$(ACKMARK) scripts/results/doc_tables.py --write
 
 ## Component benchmarks
-.PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-engines soak-driver
+.PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-request bench-instructions bench-engines soak-driver
 
 # time the hot code alone: batch and CRC, append, high watermark, fetch from memory
 bench:
@@ -188,6 +188,14 @@ bench-controller: build
 # measure the driver's CPU time per record against a sink that only acknowledges
 bench-driver: build
 	$(ACKMARK) bench-driver
+
+# compare a request's CPU time and latency with a bare relay; under three minutes
+bench-request: build
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_request.py
+
+# count the brokers' instructions per request on simulated I/O; needs valgrind
+bench-instructions: build
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_request.py --instructions target/request.callgrind
 
 # compare the uring and glommio engines
 bench-engines: build

@@ -4,6 +4,10 @@
 
 #[path = "hot_path/brokers.rs"]
 mod brokers;
+#[path = "hot_path/system_calls.rs"]
+mod system_calls;
+#[path = "hot_path/tracer.rs"]
+mod tracer;
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;

@@ -8,6 +8,7 @@ mod bench_controller;
 mod bench_driver;
 mod bench_floor;
 mod bench_journal;
+mod bench_request;
 mod cluster;
 mod compare;
 mod completions;
@@ -146,6 +147,10 @@ enum Command {
     #[command(hide = true)]
     BenchJournal(bench_journal::BenchJournalArguments),
     #[command(hide = true)]
+    BenchRelay(bench_request::BenchRelayArguments),
+    #[command(hide = true)]
+    BenchShard(bench_request::BenchShardArguments),
+    #[command(hide = true)]
     BenchDriver(bench_driver::BenchDriverArguments),
     BenchFloor(bench_floor::BenchFloorArguments),
     Cluster(cluster::ClusterArguments),
@@ -216,6 +221,8 @@ pub fn main() -> ExitCode {
         Command::BenchFloor(arguments) => bench_floor::run(&arguments),
         Command::BenchDriver(arguments) => bench_driver::run(&arguments),
         Command::BenchJournal(arguments) => bench_journal::run(&arguments),
+        Command::BenchRelay(arguments) => bench_request::run_relay(&arguments),
+        Command::BenchShard(arguments) => bench_request::run_shard(&arguments),
         Command::Topics(arguments) => admin::run_topics(&arguments),
         Command::ElectLeaders(arguments) => admin::run_elect_leaders(&arguments),
         Command::ReassignPartitions(arguments) => admin::run_reassign_partitions(&arguments),

@@ -5,6 +5,7 @@
 //! [`Floors`] (lower bounds for latencies), [`probe`](mod@probe) and [`fio`] (disk benchmarks).
 
 mod aligned_bytes;
+pub(crate) mod bare_relay;
 pub(crate) mod bare_writer;
 pub mod contamination;
 pub mod cpu;

@@ -5,6 +5,7 @@
 //! (between shards), `room` (what the broker can hold), `events` and `gauges` (for results and scrapers),
 //! `fault_control` and `slow_disk` (faults on demand).
 
+pub(crate) mod bench;
 mod events;
 mod fault_control;
 mod gauges;

@@ -1,0 +1,214 @@
+#!/usr/bin/env python3
+"""Compare what a request costs the brokers with a relay that only receives, appends and forwards.
+
+The load is acks=all on the page cache, one record per request. Both sides run in turns, and each
+figure is the median over the rounds. Use a release build on an idle machine.
+The variables ACKMARK and DATA set the defaults of those options.
+Exit status: 0 if every target is met, 1 if one is missed or a run fails, 2 for bad arguments.
+"""
+
+import argparse
+import json
+import os
+import re
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+# What a batch adds to the value of its only record.
+BATCH_OVERHEAD_BYTES = 70
+LARGE_BYTES = 64 << 10
+COUNTED_REQUESTS = 10_000
+TABLES = ("max", "light", "large", "keyed")
+
+
+@dataclass
+class Cost:
+    """One run. `cpu_us` is the brokers' per request; `cores` includes the driver."""
+
+    cpu_us: float
+    requests_per_s: float
+    p50_us: float
+    cores: float = 0.0
+
+
+@dataclass
+class Row:
+    """A figure of ours, over that of a reference if there is one, against a target."""
+
+    name: str
+    ours: list[float]
+    reference: list[float] | None
+    target: float
+    at_least: bool = False
+
+    def value(self) -> float:
+        if self.reference is None:
+            return statistics.median(self.ours)
+        return statistics.median(a / b for a, b in zip(self.ours, self.reference, strict=True))
+
+    def is_met(self) -> bool:
+        return self.value() >= self.target if self.at_least else self.value() <= self.target
+
+    def __str__(self) -> str:
+        ours = number(statistics.median(self.ours))
+        against = ["", ""]
+        if self.reference is not None:
+            against = [number(statistics.median(self.reference)), f"{self.value():.2f}"]
+        target = f"{'>=' if self.at_least else '<='} {self.target}"
+        return line(self.name, ours, *against, target, "met" if self.is_met() else "MISSED")
+
+
+def number(value: float) -> str:
+    return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
+
+
+def line(*cells: str) -> str:
+    return "{:46}{:>9}{:>11}{:>7}  {:9}{}".format(*cells).rstrip()
+
+
+def execute(*command: object) -> subprocess.CompletedProcess[str]:
+    words = [str(word) for word in command]
+    done = subprocess.run(words, capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        sys.exit(f"{' '.join(words)}: exit status {done.returncode}\n{done.stderr.rstrip()}")
+    return done
+
+
+class Bench:
+    """Runs the brokers and the relay."""
+
+    def __init__(self, options: argparse.Namespace) -> None:
+        self.options = options
+
+    def cell(self, milliseconds: int, load: dict[str, Any], matrix: dict[str, Any]) -> Cost:
+        load = {"warmup": f"{milliseconds // 4}ms", "duration": f"{milliseconds}ms", **load}
+        lines = ['name = "request"', "[load]", "repeats = 1"]
+        lines += [f"{key} = {json.dumps(value)}" for key, value in load.items()]
+        lines += ["[matrix]", *(f"{key} = {json.dumps([value])}" for key, value in matrix.items())]
+        with tempfile.TemporaryDirectory() as out:
+            file = Path(out, "request.toml")
+            file.write_text("\n".join(lines) + "\n")
+            options = ["--no-floors", "--data", self.options.data, "--out", out]
+            execute(self.options.ackmark, "run", file, *options)
+            result = json.loads(next(Path(out).glob("*/*/result.json")).read_text())
+        if result["tool"]["build"] != "release":
+            print("debug build: the figures are not valid", file=sys.stderr)
+        cell = result["cells"][0]
+        cpus = {
+            node["name"]: node["process"]["measured_cpus"]
+            for node in cell["repeats"][0]["nodes"]
+            if node["name"].startswith(("broker", "driver"))
+        }
+        brokers = sum(used for name, used in cpus.items() if name.startswith("broker"))
+        per_s = cell["counts"]["acknowledged_batches"] * 1e3 / milliseconds
+        p50_us = cell["latency"]["acknowledged"]["percentiles_ns"]["p50"] / 1e3
+        return Cost(brokers * 1e6 / per_s, per_s, p50_us, sum(cpus.values()))
+
+    def in_turns(self, *sides: Callable[[], Cost]) -> list[tuple[Cost, ...]]:
+        rounds = [[side() for side in sides] for _ in range(self.options.rounds)]
+        return list(zip(*rounds, strict=True))
+
+    def against_relay(self, value_bytes: int, rate: int | None) -> list[tuple[Cost, ...]]:
+        milliseconds = self.options.milliseconds
+        load: dict[str, Any] = {"subscriptions": 0, "batch_bytes": f"{value_bytes + 100}B"}
+        matrix = {"record_bytes": value_bytes}
+        relay = ["--bytes", value_bytes + BATCH_OVERHEAD_BYTES, "--milliseconds", milliseconds]
+        if rate is None:
+            load |= {"mode": "max", "in_flight_max": 32}
+        else:
+            matrix["rate"] = rate
+            relay += ["--rate", rate]
+
+        def bare() -> Cost:
+            done = execute(self.options.ackmark, "bench-relay", self.options.data, *relay)
+            cost = json.loads(done.stdout)
+            return Cost(cost["cpu_us_per_request"], cost["requests_per_s"], cost["p50_us"])
+
+        return self.in_turns(lambda: self.cell(milliseconds, load, matrix), bare)
+
+    def keyed(self, shards: int) -> Cost:
+        load = {"linger": "5ms", "partitioner": "key-round-robin"}
+        matrix = {"rate": 20_000, "record_bytes": 200, "partitions": 120, "shards": shards}
+        return self.cell(self.options.milliseconds, load, matrix)
+
+    def rows(self, table: str) -> Iterator[Row]:
+        def row(name: str, field: str, target: float, at_least: bool = False) -> Row:
+            ours, reference = ([getattr(cost, field) for cost in side] for side in sides)
+            return Row(name, ours, reference, target, at_least)
+
+        if table == "max":
+            sides = self.against_relay(self.options.bytes, None)
+            yield row("flat out: brokers' CPU us per request", "cpu_us", 1.3)
+            yield row("flat out: requests per second", "requests_per_s", 0.7, at_least=True)
+        elif table == "light":
+            sides = self.against_relay(self.options.bytes, self.options.rate)
+            yield row(f"{self.options.rate}/s: brokers' CPU us per request", "cpu_us", 1.5)
+            yield row(f"{self.options.rate}/s: p50 us", "p50_us", 1.3)
+        elif table == "large":
+            sides = self.against_relay(LARGE_BYTES, None)
+            yield row("64 KiB flat out: brokers' CPU us per request", "cpu_us", 1.15)
+        else:
+            sides = self.in_turns(lambda: self.keyed(2), lambda: self.keyed(1))
+            cores = [cost.cores for cost in sides[1]]
+            yield Row("keyed: cores of brokers and driver", cores, None, 0.5)
+            yield row("keyed: the same with two shards, against one", "cores", 1.15)
+
+
+def instructions(options: argparse.Namespace) -> None:
+    if shutil.which("valgrind") is None:
+        sys.exit("counting instructions needs valgrind: apt-get install valgrind")
+    profile = Path(options.instructions)
+    profile.parent.mkdir(parents=True, exist_ok=True)
+    done = execute(
+        *("valgrind", "--tool=callgrind", f"--callgrind-out-file={profile}"),
+        "--toggle-collect=*::bench::counted_requests",
+        *(options.ackmark, "bench-shard", options.data, "--requests", COUNTED_REQUESTS),
+    )
+    collected = re.search(r"Collected : ([1-9]\d*)", done.stderr)
+    if collected is None:
+        sys.exit(f"callgrind counted nothing; {options.ackmark} needs its symbols")
+    print(f"{int(collected[1]) // COUNTED_REQUESTS} instructions per request, three replicas")
+    print(f"by function: callgrind_annotate {profile}")
+
+
+def positive(text: str) -> int:
+    if not text.isdecimal() or int(text) == 0:
+        raise argparse.ArgumentTypeError(f"{text}: must be a whole number above 0")
+    return int(text)
+
+
+def main(arguments: Sequence[str]) -> int:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    add = parser.add_argument
+    add("--ackmark", default=os.environ.get("ACKMARK", "target/release/ackmark"))
+    add("--data", default=os.environ.get("DATA", "."), help="directory for the logs")
+    add("--only", nargs="+", choices=TABLES, default=TABLES, help="measure only these rows")
+    add("--rounds", type=positive, default=5)
+    add("--milliseconds", type=positive, default=1500, help="measured time of each run")
+    add("--bytes", type=positive, default=1024, help="value size of the rows max and light")
+    add("--rate", type=positive, default=2000, help="requests per second of the rows light")
+    add("--instructions", metavar="PROFILE", help="instead, count instructions into this file")
+    options = parser.parse_args(arguments)
+    if options.instructions:
+        instructions(options)
+        return 0
+    print(line("", "ours", "reference", "ratio", "target", ""), flush=True)
+    is_met = True
+    for table in options.only:
+        for row in Bench(options).rows(table):
+            print(row, flush=True)
+            is_met &= row.is_met()
+    return 0 if is_met else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
