@@ -14,7 +14,7 @@ SEED ?= 1
 CHROMIUM ?= chromium
 # What `make experiments` runs, each alone by `make experiment-NAME`; QUICK=1 runs each shortly.
 EXPERIMENTS ?= durability isr-gate heartbeat-partition failover last-replica-standing unclean-recovery \
-	premature-expansion fetch-pipeline rolling-restart remote-wal scale model idempotence
+	premature-expansion fetch-pipeline zone-rtt rolling-restart remote-wal scale model idempotence
 # Those on consumer groups, each alone by `make experiment-NAME` too; `rebalance` is the one to begin with.
 GROUP_EXPERIMENTS ?= rebalance group-bounce group-defaults group-scale group-drain group-leader \
 	group-coordinator group-durability group-heartbeat group-size group-policies group-upgrade
@@ -245,7 +245,7 @@ clean:
 	$(CARGO) clean
 
 ## Long tests
-.PHONY: sim model torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits survey-answers history-calibration gate-calibration
+.PHONY: sim model zone-check torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits survey-answers history-calibration gate-calibration
 
 # simulate clusters under seeded faults and check the replication rules: SEEDS=10000 make sim
 sim: build
@@ -258,6 +258,10 @@ sim: build
 # search the exhaustive model in wider bounds than `make test` has time for
 model:
 	MODEL=wide $(CARGO) test --release --test model exhaustive::kip966
+
+# check emulated distance: precision, round trips per path and CPU cost (three minutes)
+zone-check: build
+	scripts/zone_check.py --ackmark $(ACKMARK) --data "$(DATA)" --kafka "$(KAFKA)"
 
 # random faults for ten minutes: nothing acknowledged may be lost; SEED=n
 torture: build

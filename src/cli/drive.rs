@@ -84,6 +84,12 @@ pub fn run(arguments: &DriveArguments) -> Result<Exit, Failure> {
     check_resolvable(&servers)?;
     folder::prepare(&arguments.out, &workload.name).map_err(|error| Failure::usage(&error))?;
     subject::check_external(&workload, &servers).map_err(|error| Failure::usage(&error))?;
+    if workload.has_distance() {
+        return Err(Failure::unusable(format!(
+            "zone_rtt and controller_rtt: must be 0, since the cluster at {servers} was started \
+             elsewhere; emulated distance needs `ackmark run`"
+        )));
+    }
     let (bootstrap, brokers) = Client::bootstrap(&access, &servers, CONNECT_TIMEOUT)
         .and_then(|mut client| Ok((client.peer(), client.broker_addresses()?)))
         .map_err(|error| Failure::failed(&error))?;

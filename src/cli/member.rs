@@ -15,6 +15,7 @@ use crate::measure::threads;
 use crate::node;
 
 use super::exit::{Exit, Failure};
+use super::link_delay::LinkDelays;
 use super::signals;
 
 /// Be a member of a consumer group until SIGTERM, then leave it in order
@@ -29,6 +30,8 @@ pub struct MemberArguments {
     /// Protocols to offer, for a rolling upgrade: eager, policy (that of group.policy) or both
     #[arg(long, value_name = "WHICH", default_value = "policy", value_parser = Offers::parse)]
     offers: Offers,
+    #[command(flatten)]
+    link_delays: LinkDelays,
 }
 
 /// `ackmark member`
@@ -59,6 +62,7 @@ pub fn run(arguments: &MemberArguments) -> Result<Exit, Failure> {
         partitions: config.partitions,
         group: config.group,
     };
+    let _links = arguments.link_delays.install();
     run::run_alone_offering(config.bootstrap, spec, notes, ordered, wakers, arguments.offers)
         .map_err(|error| Failure::failed(&error))?;
     Ok(Exit::Done)

@@ -18,6 +18,7 @@ mod gate;
 mod help;
 mod input;
 mod keep;
+mod link_delay;
 mod links;
 mod live;
 mod man;

@@ -8,6 +8,7 @@ use crate::config::node::{BrokerConfig, ControllerConfig};
 use crate::node;
 
 use super::exit::{Exit, Failure};
+use super::link_delay::LinkDelays;
 
 /// Run a controller until SIGTERM; prints {"listening":"ip:port"} once it accepts connections
 #[derive(Debug, Args)]
@@ -18,6 +19,8 @@ pub struct NodeArguments {
     /// Shut down cleanly when standard input closes
     #[arg(long)]
     stop_with_stdin: bool,
+    #[command(flatten)]
+    link_delays: LinkDelays,
 }
 
 /// Run a broker until SIGTERM; prints {"listening":"ip:port"} once it accepts connections
@@ -29,12 +32,15 @@ pub struct BrokerArguments {
     /// Shut down cleanly when standard input closes
     #[arg(long)]
     stop_with_stdin: bool,
+    #[command(flatten)]
+    link_delays: LinkDelays,
 }
 
 /// `ackmark controller`
 pub fn run_controller(arguments: &NodeArguments) -> Result<Exit, Failure> {
     let config =
         ControllerConfig::from_file(&arguments.config).map_err(|error| Failure::usage(&error))?;
+    let _links = arguments.link_delays.install();
     node::controller::run(config, arguments.stop_with_stdin)
         .map_err(|error| Failure::failed(&error))?;
     Ok(Exit::Done)
@@ -44,6 +50,7 @@ pub fn run_controller(arguments: &NodeArguments) -> Result<Exit, Failure> {
 pub fn run_broker(arguments: &BrokerArguments) -> Result<Exit, Failure> {
     let config =
         BrokerConfig::from_file(&arguments.config).map_err(|error| Failure::usage(&error))?;
+    let _links = arguments.link_delays.install();
     node::broker::run(config, arguments.stop_with_stdin)
         .map_err(|error| Failure::failed(&error))?;
     Ok(Exit::Done)

@@ -70,7 +70,9 @@ impl Workload {
     pub(super) fn blocks(&self) -> Vec<Block> {
         let cells = self.cells();
         let of_one_cluster = |a: &Cell, b: &Cell| match a.system {
-            SystemKind::Kafka => b.system == SystemKind::Kafka,
+            SystemKind::Kafka => {
+                b.system == SystemKind::Kafka && a.cluster.zone_rtt == b.cluster.zone_rtt
+            }
             SystemKind::Ackmark => {
                 let started_with = |c: &Cell| (c.system, c.engine, c.durability, c.cluster);
                 started_with(a) == started_with(b)
@@ -152,6 +154,9 @@ mod tests {
         let (own, kafka) = ((SystemKind::Ackmark, 2), (SystemKind::Kafka, 4));
         assert_eq!(order(&rounds[0]), [own, own, kafka]);
         assert_eq!(order(&rounds[1]), [own, kafka, own]);
+        let text = "name = 't'\n[matrix]\nsystem = ['kafka']\nzone_rtt = [0, '1ms']";
+        let distant = Workload::from_text(Path::new("t.toml"), text).expect("a good workload");
+        assert_eq!(order(&distant.rounds()[0]), [(SystemKind::Kafka, 1); 2]);
     }
 
     #[test]

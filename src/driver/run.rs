@@ -16,7 +16,7 @@ use crate::driver::spec::CellSpec;
 use crate::driver::threads;
 use crate::driver::timeline::Exchange;
 use crate::engine::affinity::allowed_cpus;
-use crate::engine::{Limits, Manner, uring};
+use crate::engine::{Limits, Manner, delayed};
 use crate::measure::evidence::{LoadEvidence, ThreadEvidence};
 use crate::measure::{clock, pages};
 
@@ -91,9 +91,9 @@ pub(super) fn run_role(
     let _ = clock::use_finest_timers();
     let manner = Manner { cpu, ..Manner::default() };
     let cell = match &spec.access.login {
-        None => uring::run(cell, limits(spec), manner)?,
+        None => delayed::run_uring(cell, limits(spec), manner)?,
         Some(login) => {
-            uring::run(LoggedIn::new(cell, login.clone()), limits(spec), manner)?.into_app()
+            delayed::run_uring(LoggedIn::new(cell, login.clone()), limits(spec), manner)?.into_app()
         }
     };
     let mut part = cell.into_result()?;

@@ -5,6 +5,7 @@
 //! writer therefore run on every engine.
 
 pub(crate) mod affinity;
+pub(crate) mod delayed;
 mod direct_write;
 mod error;
 pub mod framing;

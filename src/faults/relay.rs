@@ -8,6 +8,8 @@
 //!
 //! Who dials is known from the door for the controllers' doors, of which each broker has its own, and
 //! from the client id in the first request for the brokers' doors, which all share.
+//!
+//! It also carries the distance between Kafka's nodes.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -19,10 +21,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::sleep;
 
-use crate::measure::threads;
-use crate::types::BrokerId;
+use crate::measure::delay::{Hold, Link, Timer};
+use crate::measure::{clock, threads};
+use crate::types::{BrokerId, MonotonicTime};
 
 /// Doors listen on a loopback address of their own: no connection starts from it and takes a port.
 const DOORS_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 200);
@@ -30,8 +33,9 @@ const DOORS_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 200);
 const CHUNK_BYTES: usize = 64 << 10;
 /// Chunks held per connection and direction; beyond, the sender feels it.
 const CHUNKS_MAX: usize = 256;
-/// As the broker calls itself in its requests.
-const BROKER_CLIENT_ID: &[u8] = b"ackmark-broker-";
+/// What precedes the node id in a node's client id: in this program's brokers, then in Kafka's
+/// replica fetchers, Raft clients and channels to the controller.
+const NODE_CLIENT_IDS: [&str; 4] = ["ackmark-broker-", "broker-", "raft-client-", ""];
 /// Length prefix, API key, version, correlation id, length of the client id.
 const HEAD_BYTES: usize = 14;
 /// Longer client ids are nobody's here.
@@ -63,7 +67,7 @@ pub struct LinkState {
     /// Nothing passes that a broker asks a controller on the connection of its heartbeats: they, its
     /// registration, its ISR proposals. The metadata log has a connection of its own.
     pub cuts_heartbeats: bool,
-    /// Everything arrives this much later, to the millisecond.
+    /// Everything arrives this much later.
     pub delay: Duration,
 }
 
@@ -72,16 +76,23 @@ pub struct LinkState {
 struct Switches(Arc<Mutex<Links>>);
 
 /// By sender and receiver.
-type Links = HashMap<(End, End), watch::Sender<LinkState>>;
+type Links = HashMap<(End, End), Switch>;
+
+#[derive(Default)]
+struct Switch {
+    state: watch::Sender<LinkState>,
+    /// Times the delays; without a distance it has none of its own.
+    link: Arc<Link>,
+}
 
 impl Switches {
-    fn with<T>(&self, from: End, to: End, act: impl FnOnce(&watch::Sender<LinkState>) -> T) -> T {
+    fn with<T>(&self, from: End, to: End, act: impl FnOnce(&mut Switch) -> T) -> T {
         let mut links = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        act(links.entry((from, to)).or_insert_with(|| watch::channel(LinkState::default()).0))
+        act(links.entry((from, to)).or_default())
     }
 
-    fn watch(&self, from: End, to: End) -> watch::Receiver<LinkState> {
-        self.with(from, to, watch::Sender::subscribe)
+    fn watch(&self, from: End, to: End) -> (watch::Receiver<LinkState>, Arc<Link>) {
+        self.with(from, to, |switch| (switch.state.subscribe(), Arc::clone(&switch.link)))
     }
 }
 
@@ -172,7 +183,14 @@ impl Relay {
 
     /// Changes the link from `from` to `to`: the bytes that `from` sends, whoever dialled.
     pub fn switch(&self, from: End, to: End, change: impl FnOnce(&mut LinkState)) {
-        self.switches.with(from, to, |link| link.send_modify(change));
+        self.switches.with(from, to, |switch| switch.state.send_modify(change));
+    }
+
+    /// Connections that are made between the two from now on cross `link`.
+    pub(crate) fn set_link(&self, one: End, other: End, link: &Arc<Link>) {
+        for (from, to) in [(one, other), (other, one)] {
+            self.switches.with(from, to, |switch| switch.link = Arc::clone(link));
+        }
     }
 }
 
@@ -219,7 +237,7 @@ async fn carry(mut caller: TcpStream, passage: Passage) {
     let (mut there, mut back) = (switches.watch(from, to), switches.watch(to, from));
     // A connection is made by packets in both directions.
     let passes = |link: &LinkState| !link.is_cut;
-    if there.wait_for(passes).await.is_err() || back.wait_for(passes).await.is_err() {
+    if there.0.wait_for(passes).await.is_err() || back.0.wait_for(passes).await.is_err() {
         return;
     }
     let Some(callee) = dial(target).await else { return };
@@ -249,8 +267,9 @@ async fn identify(caller: &mut TcpStream, first: &mut Vec<u8>) -> io::Result<End
 }
 
 fn caller_named(client_id: &[u8]) -> End {
-    let number = client_id.strip_prefix(BROKER_CLIENT_ID);
-    let number = number.and_then(|digits| std::str::from_utf8(digits).ok()?.parse().ok());
+    let client_id = std::str::from_utf8(client_id).unwrap_or_default();
+    let name = client_id.split_once("-fetcher-").map_or(client_id, |(broker, _)| broker);
+    let number = NODE_CLIENT_IDS.iter().find_map(|prefix| name.strip_prefix(prefix)?.parse().ok());
     number.map_or(End::Clients, |id| End::Node(BrokerId(id)))
 }
 
@@ -269,31 +288,35 @@ async fn dial(target: SocketAddr) -> Option<TcpStream> {
 async fn pump(
     mut reads: OwnedReadHalf,
     mut writes: OwnedWriteHalf,
-    mut link: watch::Receiver<LinkState>,
+    (mut state, link): (watch::Receiver<LinkState>, Arc<Link>),
     first: Vec<u8>,
 ) {
-    let mut queue: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
+    let mut queue: VecDeque<(Hold, Vec<u8>)> = VecDeque::new();
+    let mut timer = Timer::default();
     // Known with the first bytes; until then some are read.
     let mut is_of_heartbeats = None;
     if !first.is_empty() {
         is_of_heartbeats = Some(begins_heartbeats(&first));
-        queue.push_back((Instant::now() + link.borrow().delay, first));
+        queue.push_back((link.depart(clock::now(), state.borrow().delay), first));
     }
     let mut buffer = vec![0; CHUNK_BYTES];
     let mut has_ended = false;
     while !(has_ended && queue.is_empty()) {
-        let LinkState { is_cut, cuts_heartbeats, delay } = *link.borrow_and_update();
+        let LinkState { is_cut, cuts_heartbeats, delay } = *state.borrow_and_update();
         let is_cut = is_cut || cuts_heartbeats && is_of_heartbeats == Some(true);
-        let due = queue.front().map(|(due, _)| *due);
+        let due = queue.front().map(|(hold, _)| hold.until);
+        let is_instant = delay.is_zero() && link.is_instant();
         let has_due = due.is_some() && !is_cut;
         tokio::select! {
             biased;
-            changed = link.changed() => if changed.is_err() { return },
-            () = sleep_until(due.unwrap_or_else(Instant::now)), if has_due => {
-                let Some((_, bytes)) = queue.pop_front() else { continue };
-                if writes.write_all(&bytes).await.is_err() {
+            changed = state.changed() => if changed.is_err() { return },
+            slept = timer.sleep_until(due.unwrap_or(MonotonicTime::ZERO)), if has_due => {
+                let Some((hold, bytes)) = queue.pop_front() else { continue };
+                if slept.is_err() || writes.write_all(&bytes).await.is_err() {
                     return;
                 }
+                // After the write, which a direct connection would not need.
+                link.arrive(hold, clock::now());
             }
             read = reads.read(&mut buffer), if !is_cut && !has_ended && queue.len() < CHUNKS_MAX => {
                 if let Ok(read @ 1..) = read {
@@ -302,12 +325,14 @@ async fn pump(
                 let is_held = cuts_heartbeats && is_of_heartbeats == Some(true);
                 match read {
                     Ok(0) | Err(_) => has_ended = true,
-                    Ok(read) if queue.is_empty() && delay.is_zero() && !is_held => {
+                    Ok(read) if queue.is_empty() && is_instant && !is_held => {
                         if writes.write_all(&buffer[..read]).await.is_err() {
                             return;
                         }
                     }
-                    Ok(read) => queue.push_back((Instant::now() + delay, buffer[..read].to_vec())),
+                    Ok(read) => {
+                        queue.push_back((link.depart(clock::now(), delay), buffer[..read].to_vec()));
+                    }
                 }
             }
         }

@@ -4,6 +4,7 @@
 //! Leaves to others what the instants mean (`stage`) and when a timer is due (`engine`).
 
 use std::io;
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
 
@@ -115,6 +116,31 @@ pub fn use_finest_timers() -> io::Result<()> {
     let slack_ns: libc::c_ulong = 1;
     // SAFETY: PR_SET_TIMERSLACK takes one integer and touches no memory of this process.
     let status = unsafe { libc::prctl(libc::PR_SET_TIMERSLACK, slack_ns) };
+    if status == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
+/// A non-blocking timerfd(2) on the clock of [`now`].
+pub(super) fn timer() -> io::Result<OwnedFd> {
+    let flags = libc::TFD_NONBLOCK | libc::TFD_CLOEXEC;
+    // SAFETY: timerfd_create(2) takes no pointers.
+    let fd = unsafe { libc::timerfd_create(libc::CLOCK_MONOTONIC, flags) };
+    if fd < 0 {
+        return Err(io::Error::last_os_error());
+    }
+    // SAFETY: a non-negative result is a new descriptor that nothing else owns.
+    Ok(unsafe { OwnedFd::from_raw_fd(fd) })
+}
+
+/// Makes a [`timer`] readable at `at`, which is not zero.
+pub(super) fn set_timer(timer: &OwnedFd, at: MonotonicTime) -> io::Result<()> {
+    let (tv_sec, tv_nsec) = ((at.0 / 1_000_000_000) as _, (at.0 % 1_000_000_000) as _);
+    let once = libc::itimerspec {
+        it_interval: libc::timespec { tv_sec: 0, tv_nsec: 0 },
+        it_value: libc::timespec { tv_sec, tv_nsec },
+    };
+    let (fd, flags) = (timer.as_raw_fd(), libc::TFD_TIMER_ABSTIME);
+    // SAFETY: `once` outlives the call, and the old value is not asked for.
+    let status = unsafe { libc::timerfd_settime(fd, flags, &once, std::ptr::null_mut()) };
     if status == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 

@@ -14,6 +14,7 @@ pub(crate) mod catch_up;
 pub(crate) mod chunked;
 pub mod clock;
 pub mod clocks;
+pub(crate) mod delay;
 pub mod dues;
 pub(crate) mod evidence;
 pub mod exporter;

@@ -1,10 +1,11 @@
 //! What a cell was observed to run with, beside what the workload asked for.
 //!
 //! `table` has one rule per factor. A rule turns the `evidence` of one repeat into a finding; the
-//! worst finding over the repeats becomes the cell's [`Observation`]. The rules are in `cluster` and
-//! `load`.
+//! worst finding over the repeats becomes the cell's [`Observation`]. The rules are in `cluster`,
+//! `distance` and `load`.
 
 mod cluster;
+mod distance;
 pub(crate) mod evidence;
 mod load;
 mod table;
@@ -25,8 +26,8 @@ use crate::config::workload::Workload;
 /// What a stall of a few milliseconds makes differ in a short repeat, and the share of the repeats
 /// that must differ for a mark. The stall is in the latencies either way. Up to half of the repeats
 /// end behind their rate by chance, whereas under overload nearly all do.
-const TRANSIENT: [(&str, f64); 4] =
-    [("rate", 0.75), ("followers", 0.75), ("mode", 0.3), ("driver", 0.3)];
+const TRANSIENT: [(&str, f64); 5] =
+    [("rate", 0.75), ("zone_rtt", 0.5), ("followers", 0.75), ("mode", 0.3), ("driver", 0.3)];
 const SLICES_MIN: usize = 4;
 const SLICE_MAX: Duration = Duration::from_secs(1);
 
@@ -41,6 +42,9 @@ pub struct Observation {
     /// What was observed; absent if nothing was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed: Option<String>,
+    /// The same as a number, where it is a measured duration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_ns: Option<u64>,
     /// How the two compare, in the worst repeat.
     pub verdict: Verdict,
     /// The source of the observation, the cause of a difference, or why nothing was observed.
@@ -155,6 +159,7 @@ impl Context<'_> {
             factor: self.key.to_owned(),
             asked: self.asked.to_owned(),
             observed: None,
+            observed_ns: None,
             verdict: Verdict::Unobserved,
             detail: reason.to_string(),
         }

@@ -146,6 +146,7 @@ fn merged<'a>(mut impacts: impl Iterator<Item = &'a Impact>) -> Option<CatchUpLa
 
 fn observation(factor: &str, asked: &str, observed: &str, detail: String) -> Observation {
     Observation {
+        observed_ns: None,
         factor: factor.to_owned(),
         asked: asked.to_owned(),
         observed: Some(observed.to_owned()),

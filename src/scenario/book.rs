@@ -20,6 +20,7 @@ use super::audit;
 use super::block::machine::MachineUse;
 use super::devices::Devices;
 use super::floors::RunFloors;
+use super::floors::distance::with_distance;
 
 /// More than two readings of a clock on a loaded machine are apart.
 const WALL_STEP_NOTED_NS: i128 = 50_000_000;
@@ -135,7 +136,13 @@ impl Book {
         let (workload, started) = (origin.workload, origin.started);
         let cell = |planned: &Cell| {
             let repeats = &self.repeats[planned.index];
-            let mut cell = measured::cell(workload, planned, repeats, floors.of(workload, planned));
+            let topics =
+                self.evidence[planned.index].iter().filter_map(|it| it.topic.as_ref().ok());
+            let floor = floors.of(workload, planned).map(|floor| {
+                let crossings = topics.map(|topic| topic.crossings);
+                with_distance(floor, planned.acks, planned.cluster.zone_rtt, crossings)
+            });
+            let mut cell = measured::cell(workload, planned, repeats, floor);
             cell.storage = Storage::merged(&self.storage[planned.index], &cell.counts);
             observed::apply(workload, &mut cell, repeats, &self.evidence[planned.index]);
             self.machine[planned.index].apply(&mut cell, workload.load.until_steady);
@@ -170,6 +177,13 @@ impl Book {
         let mut placements = self.evidence.iter().flatten().filter_map(|it| it.placement.as_ref());
         if !workload.cluster.pin && placements.any(|it| it.cores >= it.cores_needed) {
             warnings.push("broker threads are not pinned to CPUs".to_owned());
+        }
+        if workload.has_distance() {
+            warnings.push(
+                "distance is emulated on loopback by holding frames back; bandwidth, packet loss \
+                 and congestion control are not"
+                    .to_owned(),
+            );
         }
         if workload.faults.iter().any(Fault::is_of_network) {
             warnings.push(

@@ -8,11 +8,13 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{DescribeConfigsRequest, MetadataRequest, TopicName};
 
 use super::cell::HWM_GATE;
+use super::floors::distance::crossings;
 use super::reason::with_sources;
 use crate::client::blocking::Client;
 use crate::client::traffic::{BrokerStatus, statuses};
 use crate::engine::allowed_cpus;
 use crate::environment::cpu::topology::{Affinities, process_cpus};
+use crate::measure::delay::{self, Holds};
 use crate::measure::evidence::LoadEvidence;
 use crate::measure::store_health::{FAILURES, FALLBACK_BYTES, LAST_ERROR};
 use crate::results::observed::evidence::{
@@ -36,12 +38,15 @@ pub(super) struct Baseline {
     system: SystemKind,
     shards: usize,
     statuses: Statuses,
+    holds: Vec<(String, Holds)>,
 }
 
 impl Baseline {
     pub(super) fn take(system: &System, shards: usize) -> Baseline {
         let kind = if system.knows(HWM_GATE) { SystemKind::Ackmark } else { SystemKind::Kafka };
-        Baseline { system: kind, shards, statuses: broker_statuses(system, kind) }
+        let statuses = broker_statuses(system, kind);
+        let holds = holds(system, &statuses).unwrap_or_default();
+        Baseline { system: kind, shards, statuses, holds }
     }
 
     /// The evidence of the repeat that loaded `topic`. Call it on the driver's thread.
@@ -58,7 +63,16 @@ impl Baseline {
             Ok(_) => (topic_configs(system, topic), broker_statuses(system, self.system)),
             Err(reason) => (Err(reason.clone()), Statuses::new()),
         };
+        let since = |(name, holds): (String, Holds)| match self
+            .holds
+            .iter()
+            .find(|(known, _)| *known == name)
+        {
+            Some((_, earlier)) => (name, holds.since(earlier)),
+            None => (name, holds),
+        };
         Evidence {
+            holds: holds(system, &statuses).map(|all| all.into_iter().map(since).collect()),
             system: self.system,
             load,
             driver_cpus,
@@ -76,6 +90,14 @@ fn broker_statuses(system: &System, kind: SystemKind) -> Statuses {
         SystemKind::Ackmark => statuses(&system.access(), system.bootstrap(), TIMEOUT),
         SystemKind::Kafka => Statuses::new(),
     }
+}
+
+/// Since each process started; `None` where the network is real.
+fn holds(system: &System, statuses: &Statuses) -> Option<Vec<(String, Holds)>> {
+    let of_brokers = statuses.iter().filter_map(|(id, status)| {
+        Some((format!("broker {id}"), Holds::parse(status.get(delay::STATUS_KEY)?)?))
+    });
+    Some(system.seen()?.distance()?.holds().into_iter().chain(of_brokers).collect())
 }
 
 fn store_since(before: &Statuses, after: &Statuses) -> StoreEvidence {
@@ -120,7 +142,12 @@ fn describe_topic(system: &System, name: &str) -> Result<TopicEvidence, String> 
     };
     let topic = topic.ok_or("the Metadata response lacks the topic")?;
     check("Metadata", topic.error_code)?;
+    let replicas = topic.partitions.iter().map(|it| {
+        (BrokerId(it.leader_id.0), Vec::from_iter(it.isr_nodes.iter().map(|id| BrokerId(id.0))))
+    });
+    let distance = system.seen().and_then(Cluster::distance);
     Ok(TopicEvidence {
+        crossings: distance.map(|it| crossings(&it.zones, replicas)).unwrap_or_default(),
         partitions: topic.partitions.len(),
         replicas: topic.partitions.iter().map(|it| it.replica_nodes.len()).min().unwrap_or(0),
         in_sync: topic.partitions.iter().map(|it| it.isr_nodes.len()).min().unwrap_or(0),

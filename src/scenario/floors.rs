@@ -2,6 +2,7 @@
 //! after the last, paced like the cells and on files prepared like theirs. Batch sizes are known only
 //! afterwards, so a cell whose batches held several records uses the second measurement alone.
 
+pub(super) mod distance;
 mod objects;
 
 use std::collections::BTreeMap;
@@ -18,7 +19,9 @@ use crate::environment::scratch::Scratch;
 use crate::environment::{FloorError, FloorSettings, Floors};
 use crate::results::measured::Measured;
 use crate::results::schema;
-use crate::types::{DurabilityMode, LogLayout, Preparation, Replication, StorePlace, SystemKind};
+use crate::types::{
+    BrokerId, DurabilityMode, LogLayout, Preparation, Replication, StorePlace, SystemKind,
+};
 
 use self::objects::{ObjectFloor, ObjectSettings};
 
@@ -147,7 +150,7 @@ impl RunFloors {
                 Some(url) => StorePlace::S3(url.in_run(scratch.path())),
                 None => StorePlace::Folder(scratch.path().to_owned()),
             };
-            let zone = workload.cluster.zones.home();
+            let zone = workload.cluster.zones.of(BrokerId(1));
             ObjectFloor::measure(settings, place, zone).map_err(|source| FloorError::Io {
                 part: "an object".to_owned(),
                 directory: directory.to_owned(),

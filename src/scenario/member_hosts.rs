@@ -15,6 +15,7 @@ use crate::driver::error::DriverError;
 use crate::driver::group::run::{Members, Membership, Order, Standing};
 use crate::driver::group::spec::GroupSpec;
 use crate::measure::clock;
+use crate::measure::delay::{self, Route};
 use crate::measure::group::observed::{Observed, Sight};
 use crate::system::child::{Child, ChildError, Launch};
 
@@ -186,6 +187,8 @@ impl Processes {
         if offers != Offers::Policy {
             launch.arguments.extend(["--offers".into(), offers.name().into()]);
         }
+        // Members are in the driver's zone.
+        launch.arguments.extend(delay::routes().into_iter().flat_map(Route::arguments));
         Ok(Child::start(launch)?)
     }
 

@@ -168,6 +168,7 @@ fn check_hosts(workload: &Workload) -> Result<(), UnfitError> {
             "a second --data",
             "whose file lists each host's directories: data = [\"/mnt/a\", \"/mnt/b\"]",
         ),
+        (workload.has_distance(), "zone_rtt or controller_rtt", "whose network is real"),
         (workload.group.is_some(), "group", "whose members are measured by one clock"),
         (
             workload.faults.iter().any(Fault::is_of_network),

@@ -3,6 +3,7 @@
 //!
 //! What stands in their node files is `node_files`'.
 
+use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -12,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use crate::client::glance::{Description, describe};
 use crate::config::node::ControllerConfig;
+use crate::config::workload::Site;
 use crate::config::{ConfigError, defaults};
 use crate::environment::ProcessUse;
 use crate::environment::cpu::topology::{Confinement, allowed_cores};
@@ -23,12 +25,15 @@ use super::child::{ChildError, Launch, START_TIMEOUT, free_addresses, stop_all};
 use super::kafka::{self, Jars};
 use super::member::Member;
 use super::node_files::{
-    BROKER_ADDRESS, CONTROLLER_ADDRESS, Doors, broker_config, controller_config, events_file,
+    BROKER_ADDRESS, CONTROLLER_ADDRESS, broker_config, controller_config, events_file,
 };
 
+mod addresses;
+mod distance;
 mod placement;
 mod plan;
 
+use distance::Distance;
 pub(crate) use placement::Placement;
 pub use plan::Plan;
 
@@ -97,6 +102,7 @@ pub struct Cluster {
     controllers: Vec<Member>,
     brokers: Vec<Member>,
     relay: Option<Relay>,
+    distance: Option<Box<Distance>>,
     placement: Box<Placement>,
     /// After the members: they go first, and with them their open files.
     disks: Vec<(BrokerId, LoopDisk)>,
@@ -133,6 +139,7 @@ impl Cluster {
             controllers: Vec::new(),
             brokers: Vec::new(),
             relay: None,
+            distance: Distance::of(plan),
             placement: Box::new(placement),
             disks: Vec::new(),
         };
@@ -144,11 +151,11 @@ impl Cluster {
             loop_disk::enter_mount_namespace()?;
         }
         if plan.relayed {
-            let _confined = cluster.confine_driver()?;
-            cluster.relay = Some(Relay::start().map_err(ClusterError::Relay)?);
+            cluster.start_relay()?;
         }
+        let seats = cluster.place_distant_brokers(plan)?;
         cluster.start_controllers(plan)?;
-        let seats = plan.broker_seats().map_err(ClusterError::Port)?;
+        let seats = seats.map_or_else(|| plan.broker_seats(), Ok).map_err(ClusterError::Port)?;
         for (id, listen) in (1..).map(BrokerId).zip(seats) {
             if let Some(size_bytes) = plan.loop_disk_bytes {
                 let image = cluster.data_dir(id).with_extension("image");
@@ -158,7 +165,9 @@ impl Cluster {
             let doors = cluster.doors(id, listen).map_err(ClusterError::Relay)?;
             let file = broker_config(plan, id, &doors).to_toml()?;
             let cpus = cluster.placement.broker(cluster.brokers.len());
-            let broker = start(plan, (id, listen), &format!("broker-{id}"), "broker", &file, cpus)?;
+            let delays = cluster.link_delays(Site::Broker(id), &doors.controllers);
+            let name = format!("broker-{id}");
+            let broker = start(plan, (id, listen), &name, "broker", &file, cpus, delays)?;
             cluster.brokers.push(broker);
         }
         cluster.look()?;
@@ -176,19 +185,26 @@ impl Cluster {
     /// Kafka's nodes, all at once: each takes seconds of CPU until it listens.
     fn start_kafka(&mut self, plan: &Plan<'_>, jars: &Jars) -> Result<(), ClusterError> {
         let controller = free_addresses(CONTROLLER_ADDRESS, 1).map_err(ClusterError::Port)?[0];
-        let seats = free_addresses(BROKER_ADDRESS, plan.settings.brokers);
-        let nodes =
-            kafka::Nodes { jars, folder: &plan.folder, settings: plan.settings, controller };
+        let seats =
+            free_addresses(BROKER_ADDRESS, plan.settings.brokers).map_err(ClusterError::Port)?;
+        self.place_kafka(&seats)?;
+        let controller_id = BrokerId(defaults::CONTROLLER_NODE_ID);
+        let controller_door = self.shared_door(controller_id).map_err(ClusterError::Relay)?;
+        let (folder, settings) = (&plan.folder, plan.settings);
+        let nodes = kafka::Nodes { jars, folder, settings, controller, controller_door };
         nodes.write_shared()?;
-        for (id, listen) in (1..).map(BrokerId).zip(seats.map_err(ClusterError::Port)?) {
+        for (id, listen) in (1..).map(BrokerId).zip(seats) {
+            let door = self.shared_door(id).map_err(ClusterError::Relay)?;
             let cpus = self.placement.broker(self.brokers.len());
-            self.brokers.push(Member::start_on(id, nodes.broker(id, listen)?, cpus)?);
+            self.brokers.push(Member::start_on(id, nodes.broker(id, listen, door)?, cpus)?);
         }
-        let id = BrokerId(defaults::CONTROLLER_NODE_ID);
         let cpus = &self.placement.controllers;
-        self.controllers.push(Member::start_on(id, nodes.controller()?, cpus)?);
-        for member in self.controllers.iter_mut().chain(&mut self.brokers) {
-            member.listen(KAFKA_TIMEOUT)?;
+        self.controllers.push(Member::start_on(controller_id, nodes.controller()?, cpus)?);
+        self.controllers[0].listen(KAFKA_TIMEOUT)?;
+        // Behind the relay, brokers cannot register before it leads to the controller.
+        self.look()?;
+        for broker in &mut self.brokers {
+            broker.listen(KAFKA_TIMEOUT)?;
         }
         self.await_complete(KAFKA_TIMEOUT)
     }
@@ -231,6 +247,8 @@ impl Cluster {
                     (format!("controller-{id}"), voters)
                 }
             };
+            let addresses = Vec::from_iter(voters.iter().map(|(_, address)| *address));
+            let delays = self.link_delays(Site::Controller(place), &addresses);
             let config = ControllerConfig {
                 node_id: id,
                 listen,
@@ -240,41 +258,20 @@ impl Cluster {
                 ..controller_config(plan)
             };
             let file = config.to_toml()?;
-            let mut controller =
-                start(plan, (id, listen), &name, "controller", &file, &self.placement.controllers)?;
+            let mut controller = start(
+                plan,
+                (id, listen),
+                &name,
+                "controller",
+                &file,
+                &self.placement.controllers,
+                delays,
+            )?;
             controller.listen(START_TIMEOUT)?;
             self.controllers.insert(0, controller);
             self.look()?;
         }
         Ok(())
-    }
-
-    /// All voters as voter `own` reaches them.
-    fn voters_for(
-        &mut self,
-        own: BrokerId,
-        seats: &[(BrokerId, SocketAddr)],
-    ) -> io::Result<Vec<(BrokerId, SocketAddr)>> {
-        let reached = |&(id, listen): &(BrokerId, SocketAddr)| match &mut self.relay {
-            Some(relay) if id != own => Ok((id, relay.door(Some(End::Node(own)), End::Node(id))?)),
-            _ => Ok((id, listen)),
-        };
-        seats.iter().map(reached).collect()
-    }
-
-    /// Where broker `id` reaches the controllers, and where others reach the broker.
-    fn doors(&mut self, id: BrokerId, listen: SocketAddr) -> io::Result<Doors> {
-        let Some(relay) = &mut self.relay else {
-            let controllers = self.controllers.iter().filter_map(Member::address).collect();
-            return Ok(Doors { listen, controllers, advertised: None });
-        };
-        let controllers = self.controllers.iter().map(|controller| End::Node(controller.id));
-        let from = Some(End::Node(id));
-        Ok(Doors {
-            listen,
-            controllers: controllers.map(|to| relay.door(from, to)).collect::<io::Result<_>>()?,
-            advertised: Some(relay.door(None, End::Node(id))?),
-        })
     }
 
     /// The relay, if connections run through it.
@@ -286,7 +283,8 @@ impl Cluster {
     pub fn bootstrap(&self) -> SocketAddr {
         let nobody = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let up = self.brokers.iter().find(|broker| broker.address().is_some());
-        let relayed = up.zip(self.relay.as_ref());
+        // Only Kafka's own nodes use its doors.
+        let relayed = up.zip(self.relay.as_ref()).filter(|_| self.system == SystemKind::Ackmark);
         let door = relayed.and_then(|(broker, relay)| relay.address(End::Node(broker.id)));
         door.or(up.and_then(Member::address)).unwrap_or(nobody)
     }
@@ -422,9 +420,10 @@ fn start(
     role: &'static str,
     file: &str,
     cpus: &[usize],
+    link_delays: Vec<OsString>,
 ) -> Result<Member, ClusterError> {
     let config = plan.folder.join(format!("{name}.toml"));
-    let launch = match plan.hosts {
+    let mut launch = match plan.hosts {
         Some(hosts) => hosts.launch(seat, (plan, role, name), file, config.with_extension("log")),
         None => {
             fs::write(&config, file)
@@ -432,6 +431,7 @@ fn start(
             Launch::node(plan.executable, role, name, &config)
         }
     };
+    launch.arguments.extend(link_delays);
     let takes_orders = plan.fault_control && role == "broker";
     Ok(Member::start_on(id, Launch { takes_orders, ..launch }, cpus)?)
 }

@@ -106,6 +106,8 @@ pub(super) struct Nodes<'a> {
     pub(super) settings: &'a Settings,
     /// Where the controller is to listen.
     pub(super) controller: SocketAddr,
+    /// Where brokers reach it, if through the relay.
+    pub(super) controller_door: Option<SocketAddr>,
 }
 
 impl Nodes<'_> {
@@ -117,24 +119,43 @@ impl Nodes<'_> {
     /// Formats the controller's directory, which is waited for.
     pub(super) fn controller(&self) -> Result<Launch, ClusterError> {
         let listen = self.controller;
-        let own = [
+        let mut own = vec![
             ("process.roles", "controller".to_owned()),
             ("listeners", format!("CONTROLLER://{listen}")),
             // With the ELR on, the controller's value is the cluster's.
             ("min.insync.replicas", self.settings.min_isr.to_string()),
         ];
+        own.extend(
+            self.controller_door
+                .map(|door| ("advertised.listeners", format!("CONTROLLER://{door}"))),
+        );
         let (name, id) = ("controller", BrokerId(CONTROLLER_NODE_ID));
         let file = self.write_properties(name, id, &own)?;
         self.format(&file)?;
         Ok(self.launch(name, &file, listen, CONTROLLER_HEAP_BYTES))
     }
 
-    pub(super) fn broker(&self, id: BrokerId, listen: SocketAddr) -> Result<Launch, ClusterError> {
-        let mut own = vec![
-            ("process.roles", "broker".to_owned()),
-            ("listeners", format!("PLAINTEXT://{listen}")),
-            ("inter.broker.listener.name", "PLAINTEXT".to_owned()),
-        ];
+    /// Other brokers reach it at the relay's `door`, if there is one.
+    pub(super) fn broker(
+        &self,
+        id: BrokerId,
+        listen: SocketAddr,
+        door: Option<SocketAddr>,
+    ) -> Result<Launch, ClusterError> {
+        let mut own = vec![("process.roles", "broker".to_owned())];
+        let clients = format!("PLAINTEXT://{listen}");
+        match door {
+            None => own.extend([
+                ("listeners", clients),
+                ("inter.broker.listener.name", "PLAINTEXT".to_owned()),
+            ]),
+            // The door leads to `listen`, so followers share the clients' network threads either way.
+            Some(door) => own.extend([
+                ("listeners", format!("{clients},RELAYED://{}:0", listen.ip())),
+                ("advertised.listeners", format!("{clients},RELAYED://{door}")),
+                ("inter.broker.listener.name", "RELAYED".to_owned()),
+            ]),
+        }
         own.extend(self.settings.zones.of(id).map(|zone| ("broker.rack", zone.to_owned())));
         own.extend(
             self.settings.kafka_properties.iter().map(|(key, value)| (&**key, value.clone())),
@@ -188,9 +209,15 @@ impl Nodes<'_> {
         let deletion_delay =
             |default: &str| settings.retention_bytes.map_or(default, |_| "1000").to_owned();
         vec![
-            ("controller.quorum.bootstrap.servers", self.controller.to_string()),
+            (
+                "controller.quorum.bootstrap.servers",
+                self.controller_door.unwrap_or(self.controller).to_string(),
+            ),
             ("controller.listener.names", text("CONTROLLER")),
-            ("listener.security.protocol.map", text("CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT")),
+            (
+                "listener.security.protocol.map",
+                text("CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,RELAYED:PLAINTEXT"),
+            ),
             ("controller.quorum.append.linger.ms", ms(settings.metadata_append_linger)),
             ("broker.heartbeat.interval.ms", ms(settings.heartbeat_interval)),
             ("broker.session.timeout.ms", ms(settings.session_timeout)),
@@ -299,15 +326,16 @@ mod tests {
             folder: folder.path(),
             settings: &workload.cluster,
             controller: SocketAddr::from(([127, 0, 0, 100], 9093)),
+            controller_door: None,
         };
         let listen = SocketAddr::from(([127, 0, 0, 101], 9092));
-        let launch = nodes.broker(BrokerId(1), listen).expect("a writable folder");
+        let launch = nodes.broker(BrokerId(1), listen, None).expect("a writable folder");
         let file = folder.path().join("broker-1.properties");
         assert_eq!(launch.arguments.last(), Some(&file.clone().into_os_string()));
         assert!(launch.arguments.contains(&"-Xmx2048m".into()), "{launch:?}");
         let kafka_properties = vec![("log.dirs".to_owned(), "elsewhere".to_owned())];
         let settings = &Settings { kafka_properties, ..Settings::plain() };
-        Nodes { settings, ..nodes }.broker(BrokerId(2), listen).expect_err("the run sets it");
+        Nodes { settings, ..nodes }.broker(BrokerId(2), listen, None).expect_err("the run sets it");
         let told = fs::read_to_string(file).expect("it was written");
         let lines: Vec<&str> = told.lines().collect();
         for line in [

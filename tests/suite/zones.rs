@@ -66,6 +66,50 @@ fn a_result_says_what_crossed_zones() {
     assert!(ended.output.contains("bytes that crossed zones"), "{}", ended.output);
 }
 
+/// Only lower bounds hold beside other load. Timers may be set 0.1 ms early in each direction.
+const HALF_TRIP_MIN_NS: u64 = 4_900_000;
+
+#[test]
+fn distance_delays_each_path_and_is_recorded() {
+    let run = Run::of(
+        "name = 't'\n[cluster]\nsegment_bytes = '2MiB'\nzone_rtt = '10ms'\n\
+         [load]\nwarmup = '100ms'\nduration = '1s'\nrepeats = 1\n\
+         [matrix]\nacks = [1, 'all']\nrate = ['200/s']",
+    );
+    let result = run.after("measuring the floor again", |_| {}).result();
+    let paths: [&[&str]; 2] = [
+        &["send", "return"],
+        &["send", "follower_fetch_transfer", "acknowledge_transfer", "return"],
+    ];
+    for (cell, transfers) in result.cells.iter().zip(paths) {
+        let json = serde_json::to_value(cell).expect("a result is JSON");
+        assert_eq!(json["factors"]["zone_rtt"], "10ms");
+        let p50 = json["latency"]["acknowledged"]["percentiles_ns"]["p50"].as_u64();
+        assert!(p50 >= Some(transfers.len() as u64 * HALF_TRIP_MIN_NS), "{p50:?}");
+        let achieved = cell.observation("zone_rtt").expect("every factor is observed");
+        assert!(achieved.observed_ns >= Some(2 * HALF_TRIP_MIN_NS - 50_000), "{achieved:?}");
+        let floor = cell.floor.as_ref().expect("an open loop has one");
+        assert_eq!(floor.formula.ends_with("+ 2Z"), transfers.len() == 4, "{floor:?}");
+        assert!(floor.floor_ns > transfers.len() as u64 * 5_000_000, "{floor:?}");
+    }
+}
+
+#[test]
+fn an_isr_change_crosses_to_the_controller_and_between_its_voters() {
+    let run = Run::of(
+        "name = 't'\n[cluster]\ncontrollers = 3\nsegment_bytes = '2MiB'\nzone_rtt = '10ms'\n\
+         controller_rtt = '20ms'\nreplica_lag_time_max = '300ms'\nreplica_fetch_wait_max = '50ms'\n\
+         [load]\nwarmup = '100ms'\nduration = '3s'\nrepeats = 1\n\
+         [matrix]\nacks = [1]\nrate = ['200/s']\n\
+         [[fault]]\nkind = 'cut'\ntarget = 'follower -> leader'\nat = '100ms'\nfor = '2s'",
+    );
+    let result = run.after("measuring the floor again", |_| {}).result();
+    let isr = result.cells[0].isr.as_ref().expect("the follower left the ISR");
+    let alter = isr.intervals.iter().find(|it| it.name == "alter_commit").expect("a proposal");
+    let least = serde_json::to_value(&alter.latency).expect("JSON")["min_ns"].as_u64();
+    assert!(least >= Some(6 * HALF_TRIP_MIN_NS), "{alter:?}");
+}
+
 fn crossed(result: &RunResult, cell: usize, purpose: Purpose) -> u64 {
     let flows = result.cells[cell].traffic.iter();
     let flows = flows.filter(|flow| flow.crosses() && flow.purpose == purpose.name());

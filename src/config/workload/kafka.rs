@@ -89,7 +89,8 @@ impl Workload {
 /// Whether a key of the matrix means nothing to Kafka: its cells would differ in nothing but their
 /// names. The rules and settings that a matrix varies are this product's own.
 fn is_own(factor: &Factor<Factors>) -> bool {
-    matches!(factor.level, Level::Topic | Level::Cluster) || factor.key == "engine"
+    let is_setting = matches!(factor.level, Level::Topic | Level::Cluster);
+    (is_setting && factor.key != "zone_rtt") || factor.key == "engine"
 }
 
 /// Why `workload` cannot run on Kafka's nodes, if it is to and cannot.

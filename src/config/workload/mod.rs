@@ -4,6 +4,7 @@
 //! the same for editors in `schema`; what a workload runs, in which order, is in [`super::cells`].
 
 mod backlog;
+mod distance;
 mod fault;
 mod group;
 pub(crate) mod input;
@@ -27,6 +28,7 @@ pub use crate::experiment::replication::load::{
     Arrival, ConsumerThread, LingerScope, Load, Mode, Pacing, Partitioner, Retry,
 };
 pub use crate::experiment::replication::matrix::Matrix;
+pub(crate) use crate::experiment::replication::zones::{Site, Zones};
 pub use fault::{Fault, FaultKind};
 pub use group::GroupExperiment;
 pub use schema::json_schema;

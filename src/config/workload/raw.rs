@@ -13,6 +13,7 @@ use crate::config::{defaults, election, units};
 use crate::experiment::keys::Table;
 use crate::experiment::rebalance::group::{Group, OffsetsTopic};
 use crate::experiment::rebalance::varied::Varied;
+use crate::experiment::replication::distance::Distances;
 use crate::experiment::replication::election::ElectionConfig;
 use crate::experiment::replication::load::FlushTable;
 use crate::experiment::replication::matrix::RECORD_BYTES_MIN;
@@ -28,7 +29,7 @@ use super::{Cluster, CommitRouteChoice, Load, Matrix, Mode, Pacing, Retry, Workl
 struct RawWorkload {
     name: Field,
     #[serde(default)]
-    cluster: Raw<Cluster>,
+    cluster: Raw<ClusterTable>,
     #[serde(default)]
     election: Raw<ElectionConfig>,
     #[serde(default)]
@@ -44,6 +45,15 @@ struct RawWorkload {
     offsets_topic: Raw<OffsetsTopic>,
     #[serde(default)]
     group_event: Vec<Spanned<RawGroupEvent>>,
+}
+
+/// The keys of `[cluster]`.
+struct ClusterTable;
+
+impl Known for ClusterTable {
+    fn keys() -> Vec<String> {
+        Cluster::KEYS.iter().chain(Distances::KEYS).map(|&key| key.to_owned()).collect()
+    }
 }
 
 /// What a matrix may list: of the load's and of the group's.
@@ -62,7 +72,10 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     let election = Reader { source: &source, prefix: "election.", raw: &raw.election };
     let cluster = cluster(&source, &raw.cluster, election::checked(&election)?)?;
     let offsets_topic = group::offsets_topic(&source, &raw.offsets_topic, &cluster)?;
-    let cluster = Cluster { offsets_topic, ..cluster };
+    let distances =
+        Reader { source: &source, prefix: "cluster.", raw: &raw.cluster.within::<Distances>("") };
+    let zones = cluster.zones.clone().with_distances(Distances::read(&distances)?);
+    let cluster = Cluster { offsets_topic, zones, ..cluster };
     let load = load(&source, &raw)?;
     if load.batch_bytes > cluster.message_bytes_max {
         let problem =
@@ -108,6 +121,7 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
         return Err(source.refused("matrix.system", list.span(), "[…]", problem));
     }
     check_journal_directory(&source, &raw.cluster, &workload)?;
+    super::distance::check(&distances, &mut workload)?;
     super::backlog::check(&Reader { source: &source, prefix: "load.", raw: &raw.load }, &workload)?;
     Ok(workload)
 }
@@ -146,7 +160,7 @@ fn group(
 /// One route for all modes must be one that each of them allows.
 fn check_routes(
     source: &Source<'_>,
-    raw: &Raw<Cluster>,
+    raw: &Raw<ClusterTable>,
     cluster: &Cluster,
     matrix: &Matrix,
 ) -> Result<(), ConfigError> {
@@ -166,7 +180,7 @@ fn check_routes(
 
 fn check_journal_directory(
     source: &Source<'_>,
-    raw: &Raw<Cluster>,
+    raw: &Raw<ClusterTable>,
     workload: &Workload,
 ) -> Result<(), ConfigError> {
     let is_set = workload.cluster.journal_directory.is_some();
@@ -213,7 +227,7 @@ const MESSAGE_LIMIT: &str = "cluster.message_bytes_max";
 
 fn cluster(
     source: &Source<'_>,
-    raw: &Raw<Cluster>,
+    raw: &Raw<ClusterTable>,
     election: ElectionConfig,
 ) -> Result<Cluster, ConfigError> {
     let reader = Reader { source, prefix: "cluster.", raw };
@@ -295,7 +309,10 @@ fn matrix(
     let unpaced = unpaced(source, raw, load.mode)?;
     let flush = Reader { source, prefix: "flush.", raw: &raw.flush };
     let flush = FlushTable::read(&flush)?.flush();
-    let cluster_reader = Reader { source, prefix: "cluster.", raw: &raw.cluster };
+    let cluster_reader = (
+        Reader { source, prefix: "cluster.", raw: &raw.cluster.within::<Cluster>("") },
+        Reader { source, prefix: "cluster.", raw: &raw.cluster.within::<Distances>("") },
+    );
     let reader = MatrixReader {
         source,
         lists: &raw.matrix.within::<Matrix>(""),

@@ -35,7 +35,7 @@ keys! {
         /// Broker processes.
         brokers: usize = key(3, count(1..=64));
         /// broker.rack of the brokers, in turn: "a,b,c" puts each of three into a zone of its own.
-        /// The load and the controllers are in the first zone. Results then tell what crossed zones.
+        /// Controllers take the zones in turn too. Results then tell what crossed zones.
         zones: Zones = key(Zones::NONE, ZoneNames);
         /// Replicas of each partition; at most brokers.
         replication_factor: usize = key(3, count(1..=64));

@@ -92,6 +92,9 @@ pub struct Factors {
     /// `storage` has the layout that was used.
     #[serde(default = "unvaried::log_layout", skip_serializing_if = "unvaried::is_log_layout")]
     pub log_layout: String,
+    /// The emulated round trip between zones, a duration; absent for `0s`.
+    #[serde(default = "unvaried::zone_rtt", skip_serializing_if = "unvaried::is_zone_rtt")]
+    pub zone_rtt: String,
 }
 
 /// What held in results written before the factor could be varied.
@@ -147,6 +150,14 @@ mod unvaried {
     pub(super) fn is_log_layout(layout: &str) -> bool {
         layout == log_layout()
     }
+
+    pub(super) fn zone_rtt() -> String {
+        "0s".to_owned()
+    }
+
+    pub(super) fn is_zone_rtt(round_trip: &str) -> bool {
+        round_trip == zone_rtt()
+    }
 }
 
 impl Factors {
@@ -181,12 +192,13 @@ impl Factors {
             commit_route: route.under(cell.durability).name().to_owned(),
             group: cell.group.as_ref().map(varied::factors).unwrap_or_default(),
             log_layout: cell.cluster.log_layout.name().to_owned(),
+            zone_rtt: show_duration(cell.cluster.zone_rtt),
         }
     }
 }
 
 /// In the order in which a cell's name has them.
-pub const FACTORS: [Factor<Factors>; 25] = [
+pub const FACTORS: [Factor<Factors>; 26] = [
     Factor {
         key: "acks",
         level: Level::Load,
@@ -264,6 +276,9 @@ pub const FACTORS: [Factor<Factors>; 25] = [
         }),
         in_words: Said::Words(|factors| format!("{} configured", factors.log_layout)),
     },
+    setting("zone_rtt", Level::Cluster, "zone\nrtt", "zone.rtt", |factors| {
+        factors.zone_rtt.clone()
+    }),
     setting("hwm_gate", Level::Topic, "hwm.gate", "hwm.gate", |factors| factors.hwm_gate.clone()),
     setting("isr_wait", Level::Topic, "isr.wait", "isr.wait", |factors| factors.isr_wait.clone()),
     setting("isr_expand", Level::Topic, "isr.expand", "isr.expand", |factors| {
@@ -362,6 +377,7 @@ mod tests {
             "idle",
             "idle_partitions",
             "log_layout",
+            "zone_rtt",
         ];
         let load = ["partitions", "connections", "idempotent", "record_bytes", "mode", "rate"];
         assert_eq!(keys, [&["system", "engine"][..], &rules, &nodes, &load].concat());

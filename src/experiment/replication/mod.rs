@@ -4,6 +4,7 @@
 mod backlog;
 pub mod buckets;
 pub mod cluster;
+pub(crate) mod distance;
 pub mod election;
 pub mod factors;
 mod kafka;
@@ -16,6 +17,7 @@ use super::keys::{Row, Table};
 use super::{Kind, TableRows};
 use crate::experiment::factor::Factor;
 use cluster::Cluster;
+use distance::Distances;
 use election::ElectionConfig;
 use factors::Factors;
 use load::{FlushTable, Load};
@@ -30,12 +32,13 @@ impl Kind for Replication {
 
     fn tables() -> Vec<TableRows> {
         let mut varied = Matrix::rows();
-        for row in varied.iter_mut().filter(|row| Cluster::KEYS.contains(&row.name)) {
+        let cluster = Vec::from_iter(Cluster::rows().into_iter().chain(Distances::rows()));
+        for row in varied.iter_mut().filter(|row| cluster.iter().any(|it| it.name == row.name)) {
             row.default_shown = format!("`{}.{}`", Cluster::NAME, row.name);
         }
         let table = |name, about, rows: Vec<Row>| TableRows { name, about, rows };
         vec![
-            table(Cluster::NAME, "The cluster each cell runs on.", Cluster::rows()),
+            table(Cluster::NAME, "The cluster each cell runs on.", cluster),
             table(Load::NAME, "How load is made.", Load::rows()),
             table(Matrix::NAME, "What is varied: a cell for each combination.", varied),
             table(

@@ -1,7 +1,10 @@
-//! Which zone each broker is in.
+//! Which zone each broker, controller and the driver is in, and how far apart they are.
+
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::distance::{Distances, OWN_ZONE};
 use crate::experiment::units::{self, Scalar};
 use crate::experiment::values::Values;
 use crate::types::BrokerId;
@@ -9,22 +12,76 @@ use crate::types::BrokerId;
 const ALLOWED: &str = "must be names of zones with commas between them, such as \"a,b,c\"; letters, \
                        digits, . _ and - make a name";
 
+/// A process of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Site {
+    Driver,
+    Broker(BrokerId),
+    /// From 0, in order of their ids.
+    Controller(usize),
+}
+
 /// The brokers' zones, in turn; empty if they have none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Zones {
     names: Vec<String>,
     /// Where the load is, unless that is in the first.
     load: Option<String>,
+    distances: Distances,
 }
 
 impl Zones {
     /// No zones.
-    pub const NONE: Zones = Zones { names: Vec::new(), load: None };
+    pub const NONE: Zones = Zones { names: Vec::new(), load: None, distances: Distances::NONE };
 
     /// Those of nodes on hosts of their own, which brokers and controllers take in turn, and of the load
     /// on another.
     pub fn of_hosts(names: Vec<String>, load: String) -> Zones {
-        Zones { names, load: Some(load) }
+        Zones { names, load: Some(load), distances: Distances::NONE }
+    }
+
+    pub(crate) fn with_distances(self, distances: Distances) -> Zones {
+        Zones { distances, ..self }
+    }
+
+    /// Their `zone_rtt` is that of `[cluster]`; a cell has its own.
+    pub(crate) fn distances(&self) -> &Distances {
+        &self.distances
+    }
+
+    /// The zone of `site`. Without names, each broker is a zone and so is the driver.
+    pub(crate) fn name(&self, site: Site) -> String {
+        let (name, number) = match site {
+            Site::Driver => {
+                let chosen = Some(self.distances.driver_zone.as_str()).filter(|it| !it.is_empty());
+                return chosen.or(self.first()).unwrap_or(OWN_ZONE).to_owned();
+            }
+            Site::Broker(id) => (self.of(id), i64::from(id.0)),
+            Site::Controller(index) => {
+                let mut distinct = Vec::new();
+                for name in &self.names {
+                    if !distinct.contains(&name.as_str()) {
+                        distinct.push(name.as_str());
+                    }
+                }
+                (distinct.into_iter().cycle().nth(index), index as i64 + 1)
+            }
+        };
+        name.map_or_else(|| format!("broker-{number}"), str::to_owned)
+    }
+
+    pub(crate) fn are_apart(&self, one: Site, other: Site) -> bool {
+        self.name(one) != self.name(other)
+    }
+
+    /// The round trip that is added between two processes in a cell with `zone_rtt`.
+    pub(crate) fn round_trip(&self, one: Site, other: Site, zone_rtt: Duration) -> Duration {
+        let is_controller = |site| matches!(site, Site::Controller(_));
+        let controller_rtt = self.distances.controller_rtt;
+        if is_controller(one) != is_controller(other) && !controller_rtt.is_zero() {
+            return controller_rtt;
+        }
+        if self.are_apart(one, other) { zone_rtt } else { Duration::ZERO }
     }
 
     /// Where broker `id` is; the first has id 1.
@@ -35,12 +92,17 @@ impl Zones {
 
     /// Where the load is.
     pub fn home(&self) -> Option<&str> {
-        self.load.as_deref().or(self.first())
+        let chosen = Some(self.distances.driver_zone.as_str()).filter(|it| !it.is_empty());
+        self.load.as_deref().or(self.first().map(|first| chosen.unwrap_or(first)))
     }
 
     /// Where the `count` controllers are; `None` if that is not one zone.
     pub fn of_controllers(&self, count: usize) -> Option<&str> {
-        self.first().filter(|_| count == 1 || self.load.is_none())
+        let is_one_zone = self.load.is_none() && self.names.iter().all(|it| *it == self.names[0]);
+        let first = self.first().filter(|_| count == 1 || is_one_zone);
+        first.map(
+            |first| if self.distances.controller_rtt.is_zero() { first } else { "controllers" },
+        )
     }
 
     fn first(&self) -> Option<&str> {
@@ -62,7 +124,7 @@ impl Values for ZoneNames {
         let is_of_name = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
         let names: Vec<String> = text.split(',').map(|name| name.trim().to_owned()).collect();
         match names.iter().all(|name| !name.is_empty() && name.chars().all(is_of_name)) {
-            true => Ok(Zones { names, load: None }),
+            true => Ok(Zones { names, ..Zones::NONE }),
             false => Err(ALLOWED.to_owned()),
         }
     }

@@ -6,6 +6,7 @@ use std::net::TcpStream as Stream;
 use std::thread;
 
 use super::*;
+use crate::measure::delay::{Delay, Holds};
 
 const BROKER_1: End = End::Node(BrokerId(1));
 const BROKER_2: End = End::Node(BrokerId(2));
@@ -123,6 +124,26 @@ fn a_delay_is_added_to_every_byte_of_its_direction_and_keeps_the_order() {
 }
 
 #[test]
+fn a_distance_delays_both_directions_between_its_nodes_only() {
+    let (relay, door) = relay();
+    let round_trip = Duration::from_millis(20);
+    let link = Arc::new(Link::new(Delay { round_trip, jitter: Duration::ZERO }));
+    relay.set_link(BROKER_1, BROKER_2, &link);
+    let held = || {
+        let mut holds = Holds::default();
+        link.add_to(&mut holds);
+        holds.round_trip(round_trip, 1)
+    };
+    call(door, "ackmark-driver");
+    assert_eq!(held(), None);
+    let started = std::time::Instant::now();
+    call(door, "broker-1-fetcher-0");
+    // A timer may be set up to 0.1 ms early.
+    assert!(started.elapsed() >= round_trip - Duration::from_micros(100));
+    assert!(held().is_some());
+}
+
+#[test]
 fn a_door_without_a_target_refuses_and_opens_again_on_its_port() {
     let (mut relay, door) = relay();
     call(door, "x");
@@ -138,6 +159,9 @@ fn a_door_without_a_target_refuses_and_opens_again_on_its_port() {
 #[test]
 fn callers_are_known_by_their_client_id() {
     assert_eq!(caller_named(b"ackmark-broker-17"), End::Node(BrokerId(17)));
+    for kafka in ["broker-2-fetcher-0", "raft-client-2", "2"] {
+        assert_eq!(caller_named(kafka.as_bytes()), BROKER_2);
+    }
     assert_eq!(caller_named(b"ackmark-broker-x"), End::Clients);
     assert_eq!(caller_named(b"ackmark-driver"), End::Clients);
     assert_eq!(caller_named(b""), End::Clients);

@@ -177,7 +177,8 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
         };
         let sink = events.as_ref().map_or_else(EventSink::nowhere, EventWriter::sink);
         let (config, open) = (config.clone(), open_replicas.clone());
-        let process = Process::new(config.clone(), mailboxes.clone(), storage, open)
+        let peers: Vec<Mailbox> = mailboxes.iter().map(Mailbox::batching).collect();
+        let process = Process::new(config.clone(), peers.clone(), storage, open)
             .with_metrics(metrics)
             .with_traffic(traffic.clone())
             .with_store(store.clone(), mailboxes[index].clone())
@@ -189,6 +190,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
         let run = move || {
             let host = Host::new(id, config.clone(), clock::clock_id(), process, link);
             let mut shard = Shard::new(host, mailbox, inbox);
+            shard.peers = peers;
             shard.publisher = publisher;
             shard.slow_disk = disk_faults.map(SlowDisk::new);
             // The other end is gone only when another shard has already failed the process.
@@ -240,8 +242,8 @@ fn run_shard(shard: Shard, config: &BrokerConfig, cpu: Option<usize>) -> Result<
     };
     let manner = Manner { cpu, idle: config.idle };
     let shard = match config.engine {
-        EngineKind::Uring => engine::uring::run(shard, limits, manner)?,
-        EngineKind::Glommio => engine::glommio::run(shard, limits, manner)?,
+        EngineKind::Uring => engine::delayed::run_uring(shard, limits, manner)?,
+        EngineKind::Glommio => engine::delayed::run_glommio(shard, limits, manner)?,
     };
     Ok(shard.into_result()?)
 }

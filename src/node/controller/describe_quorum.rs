@@ -20,7 +20,7 @@ use uuid::Uuid;
 use super::connection::{Closed, Service, read_frame, write_frame};
 use super::raft::{QuorumView, VoterView};
 use super::wall_clock_ms;
-use crate::measure::clock;
+use crate::measure::{clock, delay};
 use crate::types::{BrokerId, ErrorCode, MonotonicTime, Offset};
 use crate::wire::{self, ApiKey, QUORUM_VOTER_CLIENT_ID, Request, RequestHead, Response};
 
@@ -173,8 +173,10 @@ async fn pass_on(
     stream.set_nodelay(true)?;
     let request = Request::DescribeQuorum(request);
     let frame = wire::encode_request(0, QUORUM_VOTER_CLIENT_ID, VERSION, &request)?;
+    delay::cross(address).await?;
     write_frame(&mut stream, &[frame]).await?;
     let answer = read_frame(&mut stream, &mut BytesMut::new(), ANSWER_BYTES_MAX).await?;
+    delay::cross(address).await?;
     let parsed = |answer| wire::parse_response(ApiKey::DescribeQuorum, VERSION, answer);
     Ok(match answer.map(parsed).transpose()? {
         Some((_, Response::DescribeQuorum(response))) => Some(response),

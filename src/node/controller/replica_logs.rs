@@ -9,6 +9,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::connection::{Ask, read_frame, write_frame};
 use crate::host::controller_api::replica_logs;
+use crate::measure::delay;
 use crate::protocol::controller::{QueryId, ReplicaLogs, ReplicaLogsAnswer, Request};
 use crate::protocol::metadata::Endpoint;
 use crate::types::{BrokerId, TopicPartition};
@@ -44,11 +45,14 @@ async fn exchange(question: &Question) -> io::Result<Option<ReplicaLogsAnswer>> 
     let mut stream = TcpStream::connect((host.as_str(), *port)).await?;
     stream.set_nodelay(true)?;
     let Some(frame) = replica_logs::request(&question.partitions) else { return Ok(None) };
+    let broker = stream.peer_addr()?;
+    delay::cross(broker).await?;
     let mut buffer = bytes::BytesMut::new();
     let frame = match write_frame(&mut stream, &[frame]).await {
         Ok(()) => read_frame(&mut stream, &mut buffer, ANSWER_BYTES_MAX).await,
         Err(closed) => Err(closed),
     };
     let Ok(Some(frame)) = frame else { return Ok(None) };
+    delay::cross(broker).await?;
     Ok(replica_logs::answer(frame))
 }

@@ -18,7 +18,7 @@ const STAGE_SHARE_MIN: f64 = 0.04;
 const MEDIANS_OFF_PERCENT: f64 = 5.0;
 
 /// The symbols of floor formulas and their meanings.
-const FLOOR_SYMBOLS: [(&str, &str); 7] = [
+const FLOOR_SYMBOLS: [(&str, &str); 8] = [
     ("R", "loopback round trip"),
     ("R(n)", "loopback round trip to n peers in parallel"),
     ("W", "page-cache write"),
@@ -26,6 +26,7 @@ const FLOOR_SYMBOLS: [(&str, &str); 7] = [
     ("I", "upload interval"),
     ("P", "object PUT"),
     ("G", "object GET"),
+    ("Z", "emulated round trip between zones"),
 ];
 
 /// The workload and the host.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::measure::delay::Holds;
 use crate::measure::evidence::LoadEvidence;
 use crate::types::SystemKind;
 
@@ -22,6 +23,17 @@ pub(crate) struct Evidence {
     pub(crate) topic_configs: Result<BTreeMap<String, String>, String>,
     /// `None` unless the nodes were started by this run.
     pub(crate) placement: Option<PlacementEvidence>,
+    /// How long each process held frames; `None` where the network is real.
+    pub(crate) holds: Option<Vec<(String, Holds)>>,
+}
+
+/// The round trips between zones that an acknowledgement waits for.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Crossings {
+    /// Under `acks=1`.
+    pub(crate) leader: u32,
+    /// Under `acks=all`.
+    pub(crate) all: u32,
 }
 
 /// Over all brokers, during the repeat.
@@ -40,6 +52,8 @@ pub(crate) struct TopicEvidence {
     pub(crate) replicas: usize,
     /// Smallest ISR of a partition.
     pub(crate) in_sync: usize,
+    /// Of the median partition, after the load.
+    pub(crate) crossings: Crossings,
 }
 
 /// CPU affinities as the kernel reports them.

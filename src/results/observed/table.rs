@@ -1,6 +1,6 @@
 //! For every factor, how it is observed or why it is not.
 
-use super::{Context, Observation, Verdict, cluster, load};
+use super::{Context, Observation, Verdict, cluster, distance, load};
 use crate::config::units::show_duration;
 use crate::config::workload::{LingerScope, Workload};
 use crate::experiment;
@@ -42,6 +42,8 @@ pub(super) const RULES: &[Rule] = &[
     Rule("system", Source::Measured(cluster::system), Needs::Nothing),
     Rule("engine", Source::Brokers, Needs::Nothing),
     Rule("log_layout", Source::Measured(cluster::log_layout), Needs::Nothing),
+    Rule("zone_rtt", Source::Measured(distance::round_trip), Needs::Nothing),
+    Rule("controller_rtt", Source::Measured(distance::round_trip), Needs::Nothing),
     Rule("fetch_pipeline", Source::Brokers, Needs::Followers),
     Rule("serve_followers", Source::Brokers, Needs::Followers),
     Rule("commit_pipeline_depth", Source::Brokers, Needs::Nothing),
@@ -122,7 +124,15 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
         ("driver", "load on schedule".to_owned()),
     ];
     let scope = linger_scope(workload, factors).map(|name| ("linger_scope", name.to_owned()));
-    of_factors.filter(|(_, value)| !value.is_empty()).chain(others).chain(scope).collect()
+    let controller_rtt = cluster.zones.distances().controller_rtt;
+    let distant =
+        (!controller_rtt.is_zero()).then(|| ("controller_rtt", show_duration(controller_rtt)));
+    of_factors
+        .filter(|(_, value)| !value.is_empty())
+        .chain(others)
+        .chain(scope)
+        .chain(distant)
+        .collect()
 }
 
 /// The workload's `linger_scope`, if the cell's requests depend on it: batches linger, or a request

@@ -1,10 +1,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use super::evidence::{PlacementEvidence, StoreEvidence, TopicEvidence};
+use super::evidence::{Crossings, PlacementEvidence, StoreEvidence, TopicEvidence};
 use super::table::{RULES, Source};
 use super::*;
 use crate::experiment;
+use crate::measure::delay::Holds;
 use crate::measure::evidence::{ConsumerEvidence, LoadEvidence, ProducerEvidence, ThreadEvidence};
 use crate::results::measured::{self, tests::repeat};
 use crate::results::storage::Storage;
@@ -51,9 +52,15 @@ fn observed(tables: &str, change: impl FnOnce(&mut Measured, &mut Evidence)) -> 
         driver_cpus: Some(0.1),
         brokers: vec![settings.clone(); 3],
         store: Some(StoreEvidence::default()),
-        topic: Ok(TopicEvidence { partitions: 1, replicas: 3, in_sync: 3 }),
+        topic: Ok(TopicEvidence {
+            partitions: 1,
+            replicas: 3,
+            in_sync: 3,
+            crossings: Crossings::default(),
+        }),
         topic_configs: Ok(settings.clone()),
         placement: Some(PlacementEvidence { cpus, shares_cores: true, cores: 3, cores_needed: 5 }),
+        holds: Some(Vec::new()),
     };
     change(&mut measured, &mut evidence);
     let repeats = [measured];
@@ -84,9 +91,40 @@ fn read_from_store(measured: &mut Measured, bytes: u64) {
     measured.traffic = vec![flow("put"), flow("get")];
 }
 
+fn held(name: &str, asked_us: u64, achieved_us: u64, frames: u64) -> (String, Holds) {
+    let [asked, achieved] = [asked_us, achieved_us].map(Duration::from_micros);
+    (name.to_owned(), Holds::of(asked, achieved, frames))
+}
+
+#[test]
+fn the_round_trip_of_the_worst_process_is_recorded_and_marked_beyond_its_tolerance() {
+    for (asked, achieved, frames, verdict) in [
+        (200, 245, 100, Verdict::Confirmed),
+        (200, 255, 100, Verdict::Differs),
+        (2_000, 1_820, 100, Verdict::Confirmed),
+        (2_000, 1_780, 100, Verdict::Differs),
+        (2_000, 9_000, 99, Verdict::Confirmed),
+    ] {
+        let holds = vec![held("a", asked, asked, 5_000), held("b", asked, achieved, frames)];
+        let tables = format!("[cluster]\nzone_rtt = '{asked}us'");
+        let cell = observed(&tables, |_, evidence| evidence.holds = Some(holds));
+        let found = cell.observation("zone_rtt").unwrap();
+        assert_eq!(found.verdict, verdict, "{found:?}");
+        let expected_ns = 1_000 * if frames < 100 { asked } else { achieved };
+        assert!(found.observed_ns.unwrap().abs_diff(expected_ns) < expected_ns / 200, "{found:?}");
+    }
+    for (holds, verdict) in [(Some(Vec::new()), Verdict::NotExercised), (None, Verdict::Invalid)] {
+        let cell = observed("[cluster]\nzone_rtt = '1ms'", |_, evidence| evidence.holds = holds);
+        assert_eq!(cell.observation("zone_rtt").unwrap().verdict, verdict);
+    }
+}
+
 #[test]
 fn every_factor_has_an_observation_or_a_stated_reason() {
-    let cell = observed(REMOTE, |measured, _| read_from_store(measured, 100));
+    let cell = observed(&format!("{REMOTE}\ncontroller_rtt = '1ms'"), |measured, evidence| {
+        read_from_store(measured, 100);
+        evidence.holds = Some(vec![held("broker 1", 1_000, 1_000, 10)]);
+    });
     assert_eq!(cell.warnings, [""; 0]);
     for factor in experiment::factors() {
         assert!(table::rule(factor.key).is_some(), "{} has no row in RULES", factor.key);

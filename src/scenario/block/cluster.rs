@@ -167,7 +167,8 @@ impl<'a> Run<'a> {
     fn comes_again(&self, block: &Block, repeat: usize) -> bool {
         let workload = &self.settings.workload;
         let is_last = repeat + 1 == workload.load.repeats || self.is_stopped();
-        block.system == SystemKind::Kafka && workload.faults.is_empty() && !is_last
+        let is_reusable = workload.faults.is_empty() && !workload.varies("zone_rtt");
+        block.system == SystemKind::Kafka && is_reusable && !is_last
     }
 
     fn plan(&self, premises: &'a Premises, folder: PathBuf, block: &Block) -> Plan<'a> {

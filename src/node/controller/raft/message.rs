@@ -35,6 +35,18 @@ pub(super) enum Call {
     View,
 }
 
+impl Call {
+    /// The voter that sent it, if a voter did.
+    pub(super) fn caller(&self) -> Option<NodeId> {
+        match self {
+            Call::Append(AppendEntriesRequest { vote, .. })
+            | Call::Vote(VoteRequest { vote, .. })
+            | Call::Snapshot(InstallSnapshotRequest { vote, .. }) => vote.leader_id.voted_for,
+            Call::View => None,
+        }
+    }
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Reply {
     Append(Result<AppendEntriesResponse<NodeId>, RaftError<NodeId>>),

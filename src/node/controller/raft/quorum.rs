@@ -20,7 +20,7 @@ use super::store::LogStore;
 use super::voter::{Applied, Heard, Voter};
 use super::{MetadataBatch, Node, NodeId, Raft, TypeConfig, entry};
 use crate::config::node::ControllerConfig;
-use crate::measure::clock;
+use crate::measure::{clock, delay};
 use crate::node::controller::metadata_log::{MetadataLogError, Recovery};
 use crate::node::controller::metrics::Now;
 use crate::protocol::metadata::ClusterMetadata;
@@ -138,7 +138,7 @@ impl Quorum {
             config.voters.iter().map(|&(id, address)| (node_id(id), address)).collect();
         addresses.entry(node).or_insert(config.listen);
         let addresses = Rc::new(addresses);
-        let cluster = crc32c::crc32c(config.cluster_id.as_bytes());
+        let cluster = crate::types::crc::crc32c(config.cluster_id.as_bytes());
         let network = Network {
             voter: voter.clone(),
             cluster,
@@ -265,12 +265,21 @@ impl Quorum {
         if cluster != self.cluster || to.is_some_and(|to| to != self.voter.node) {
             return None;
         }
+        // An emulated distance is waited for here, in both directions: a leader's own sync would
+        // keep it from sending on time.
+        let caller = call.caller().and_then(|caller| self.addresses.get(&caller).copied());
+        if let Some(caller) = caller {
+            delay::cross(caller).await.ok()?;
+        }
         let reply = match call {
             Call::Append(request) => Reply::Append(self.raft.append_entries(request).await),
             Call::Vote(request) => Reply::Vote(self.raft.vote(request).await),
             Call::Snapshot(request) => Reply::Snapshot(self.raft.install_snapshot(request).await),
             Call::View => Reply::View(self.view()),
         };
+        if let Some(caller) = caller {
+            delay::cross(caller).await.ok()?;
+        }
         encode_reply(&reply).ok()
     }
 
