@@ -19,7 +19,7 @@ fn achieved_us(delay: Delay, late_us: impl Fn(u64) -> u64) -> u128 {
 #[test]
 fn late_timers_are_compensated_and_rare_stalls_are_not() {
     for asked in [200, 2_000, 20_000] {
-        let late_us = |frame| if frame % 50 == 7 { 5_000 } else { 30 + frame * 7 % 20 };
+        let late_us = |frame: u64| if frame % 50 == 7 { 5_000 } else { 30 + frame * 7 % 20 };
         let achieved = achieved_us(micros(asked, 0), late_us);
         assert!(achieved.abs_diff(asked.into()) <= u128::from(asked) / 40, "{achieved} of {asked}");
     }
