@@ -74,19 +74,23 @@ pub(super) fn marks(result: &RunResult) -> String {
     titled("?: did not run as labelled; the causes are under \"warnings\"", lines)
 }
 
-/// Sockets, CPU placement and use of the store, where a cell asks for more than the default.
+/// Sockets, CPU placement, use of the store and distance, where a cell asks for more than the default.
 pub(super) fn observed(result: &RunResult) -> String {
     let line = |cell: &Cell| {
-        let details: Vec<&str> =
-            [("connections", "1"), ("pin", "false"), ("replication", "direct")]
-                .into_iter()
-                .filter_map(|(factor, default)| {
-                    cell.observation(factor).filter(|it| {
-                        it.asked != default && it.observed.is_some() && !it.is_marked()
-                    })
-                })
-                .map(|observation| observation.detail.as_str())
-                .collect();
+        let details: Vec<&str> = [
+            ("connections", "1"),
+            ("pin", "false"),
+            ("replication", "direct"),
+            ("zone_rtt", "0s"),
+            ("controller_rtt", "0s"),
+        ]
+        .into_iter()
+        .filter_map(|(factor, default)| {
+            cell.observation(factor)
+                .filter(|it| it.asked != default && it.observed.is_some() && !it.is_marked())
+        })
+        .map(|observation| observation.detail.as_str())
+        .collect();
         details.join("; ")
     };
     titled("observed", lines_by_cell(result, line))

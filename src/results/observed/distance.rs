@@ -37,11 +37,14 @@ pub(super) fn round_trip(context: &Context<'_>) -> Observation {
         return Observation { verdict, ..found };
     };
     let holds = achieved.abs_diff(asked) <= TOLERANCE_MIN.max(asked / 10);
-    let mut detail = format!("emulated; twice the median time that frames were held in {name}");
-    if !holds {
-        detail.push_str(", which was short of CPU or blocked; lower the load or use more cores");
-    }
     let shown = show_duration(Duration::from_micros(achieved.as_micros() as u64));
+    let detail = match holds {
+        true => format!("median emulated round trip {shown} in {name}"),
+        false => format!(
+            "frames were not passed on in time by {name}, probably for lack of CPU; lower the \
+             load or the jitter, or use more cores"
+        ),
+    };
     let observed_ns = u64::try_from(achieved.as_nanos()).ok();
     Observation { observed_ns, ..context.judged(holds, shown, detail) }
 }
