@@ -48,6 +48,7 @@ type Failure = Box<dyn Error>;
 struct Broker {
     shard: Shard,
     io: MemoryIo,
+    deadline: Option<MonotonicTime>,
 }
 
 struct Cluster {
@@ -110,14 +111,15 @@ impl Broker {
         mailbox.send(Message::Metadata(Arc::new((0..).map(Offset).zip(metadata()).collect())));
         let mut io = MemoryIo::new(u64::from(node_id.0.unsigned_abs()) * IDS_PER_BROKER)?;
         io.events.push(Event::Woken);
-        Ok(Broker { shard: Shard::new(host, mailbox, inbox), io })
+        Ok(Broker { shard: Shard::new(host, mailbox, inbox), io, deadline: None })
     }
 }
 
 impl Cluster {
     /// Sends the request and runs the brokers until it is acknowledged.
     fn produce(&mut self) -> Result<(), Failure> {
-        (self.now, self.response) = (self.now.plus(INTERVAL), None);
+        self.advance_time();
+        self.response = None;
         let io = &mut self.brokers[0].io;
         let frame = io.frame(&self.request, &[]);
         io.events.push(Event::Frame { connection: PRODUCER, frame, received: self.now });
@@ -133,21 +135,28 @@ impl Cluster {
                 return Err(format!("a request was not acknowledged within {TIMEOUT:?}").into());
             }
             std::thread::sleep(INTERVAL);
-            self.now = self.now.plus(INTERVAL);
+            self.advance_time();
             self.brokers.iter_mut().for_each(|broker| broker.io.events.push(Event::Woken));
+        }
+    }
+
+    fn advance_time(&mut self) {
+        self.now = self.now.plus(INTERVAL);
+        for broker in &mut self.brokers {
+            if broker.deadline.is_some_and(|deadline| deadline <= self.now) {
+                broker.io.events.push(Event::Deadline);
+            }
         }
     }
 
     /// One iteration of a broker's event loop, and the delivery of what it sent.
     fn run_batch(&mut self, index: usize) {
-        let (Broker { shard, io }, now) = (&mut self.brokers[index], self.now);
+        let (Broker { shard, io, deadline }, now) = (&mut self.brokers[index], self.now);
         io.now = now;
         std::mem::swap(&mut self.events, &mut io.events);
         self.events.drain(..).for_each(|event| shard.on_event(io, event));
         shard.on_batch_end(io);
-        if shard.deadline().is_some_and(|deadline| deadline <= now) {
-            io.events.push(Event::Deadline);
-        }
+        *deadline = shard.deadline();
         std::mem::swap(&mut self.frames, &mut io.frames);
         while let Some(connection) = self.brokers[index].io.connecting.pop() {
             self.brokers[index].io.events.push(Event::Connected { connection });
