@@ -1,6 +1,5 @@
 //! Runs a survey.
 
-use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
@@ -14,7 +13,6 @@ use crate::survey::schedule::Step;
 use crate::survey::stored::Survey;
 use crate::survey::{questions, render};
 
-const BUDGET: RangeInclusive<Duration> = Duration::from_secs(10)..=Duration::from_secs(7_200);
 /// Three brokers and a controller.
 const DATA_DIRS_MAX: usize = 4;
 
@@ -38,7 +36,7 @@ impl Runner {
         let refused = |problem: &str| {
             Error::new(format!("survey budget {}: {problem}", show_duration(budget)))
         };
-        if !BUDGET.contains(&budget) {
+        if !run::BUDGETS.contains(&budget) {
             return Err(refused("must be 10s to 2h"));
         }
         let count = self.data_dirs.len();

@@ -18,10 +18,10 @@ pub struct KeepArguments {
     role: String,
     /// Names the node's file and what it writes
     name: String,
-    /// Holds all of the run on this host
+    /// Holds all of the run on this host; removed if the last connection is lost
     #[arg(long, value_name = "DIR")]
     run: PathBuf,
-    /// The node's own folder in it; removed if the connection is lost
+    /// The node's own folder in it
     #[arg(long, value_name = "NAME")]
     folder: PathBuf,
     /// How long standard input may be silent

@@ -11,12 +11,13 @@ use clap::Args;
 use self::flags::{NeedFlags, TuningFlags};
 use super::exit::{Exit, Failure};
 use super::{print, run, say, signals};
+use crate::config::hosts::HostFile;
 use crate::config::units::{duration_from_str, show_duration};
 use crate::results::schema::RunResult;
 use crate::results::{folder, time};
 use crate::scenario::reason::with_sources;
 use crate::survey::need;
-use crate::survey::run::{Outcome, Request, SurveyError};
+use crate::survey::run::{BUDGETS, Options, Outcome, Request, SurveyError};
 use crate::survey::schedule::Step;
 use crate::survey::stored::{self, Record};
 use crate::survey::{self, questions, render};
@@ -26,8 +27,12 @@ use crate::survey::{self, questions, render};
 pub struct SurveyArguments {
     /// Directories on the disks to measure. The three brokers take them in turn; a fourth is the
     /// controller's. Everything written there is deleted
-    #[arg(value_name = "DIR", required = true, num_args = 1..=4)]
+    #[arg(value_name = "DIR", required_unless_present = "hosts", num_args = 1..=4)]
     directories: Vec<PathBuf>,
+    /// Run the nodes over ssh on the hosts in this file and measure their disks instead of DIR; the
+    /// load generator stays here
+    #[arg(long, value_name = "HOSTS.toml")]
+    hosts: Option<PathBuf>,
     /// Total time, 10s to 2h. From 10m on, many partitions and steady state are included
     #[arg(long, value_name = "TIME", default_value = "3m", value_parser = budget)]
     budget: Duration,
@@ -48,8 +53,7 @@ pub struct SurveyArguments {
 
 fn budget(text: &str) -> Result<Duration, String> {
     let budget = duration_from_str(text)?;
-    let allowed = Duration::from_secs(10)..=Duration::from_secs(7_200);
-    allowed.contains(&budget).then_some(budget).ok_or_else(|| "must be 10s to 2h".to_owned())
+    BUDGETS.contains(&budget).then_some(budget).ok_or_else(|| "must be 10s to 2h".to_owned())
 }
 
 /// `ackmark survey`
@@ -99,8 +103,16 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
     let earlier =
         rates_from.as_ref().map(|path| Record::load(path).map(|it| (path.clone(), it.plan)));
     let need = need.need()?;
+    let hosts = arguments.hosts.as_deref().map(HostFile::from_file).transpose();
+    let hosts = hosts.map_err(|error| Failure::usage(&error))?;
+    if hosts.is_some() && !directories.is_empty() {
+        say("DIR is not measured: with --hosts, the disks are those under `data` in its file.");
+    }
     Ok(Request {
-        directories: directories.clone(),
+        directories: match hosts {
+            Some(_) => vec![directories.first().cloned().unwrap_or_else(std::env::temp_dir)],
+            None => directories.clone(),
+        },
         budget: *budget,
         steps: match (&need, only.is_empty()) {
             (Some(_), _) => Step::OF_NEED.into(),
@@ -109,7 +121,7 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
         },
         earlier: earlier.transpose().map_err(|error| Failure::usage(&error))?,
         executable: run::executable()?,
-        options: tuning.options(need),
+        options: Options { hosts, ..tuning.options(need) },
     })
 }
 

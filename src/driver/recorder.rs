@@ -389,7 +389,7 @@ impl Recorder {
             self.outcome.stages.untraced_count += 1;
             return;
         };
-        let broker = self.clocks.told(self.cell.clock, broker);
+        let broker = self.clocks.aligned(self.cell.clock, broker, (batch.sent, acked));
         let trace = Trace {
             clock: self.cell.clock,
             intended: batch.dues.oldest(),

@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{io, thread};
 
+use serde::{Deserialize, Serialize};
+
 use super::pattern::{Pattern, PatternFile};
 use crate::measure::histogram::LatencyHistogram;
 use crate::measure::{clock, threads};
@@ -17,8 +19,9 @@ const WRITE_BYTES_MAX: u64 = 2 << 20;
 /// For the threads to start.
 const LEAD: Duration = Duration::from_millis(2);
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct BareLoad {
+    #[serde(with = "by_name")]
     pub(crate) mode: DurabilityMode,
     /// Writers per replica, which divide the rate among them.
     pub(crate) shards: u32,
@@ -30,13 +33,17 @@ pub(crate) struct BareLoad {
     pub(crate) duration: Duration,
 }
 
-/// A completed write: how many records are stored now, and when.
-type Commit = (u64, MonotonicTime);
+/// A completed write: how many records are stored now, and the nanoseconds since the start.
+type Commit = (u64, u64);
+
+/// The writes of one replica, by shard.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ReplicaWrites(Vec<Vec<Commit>>);
 
 impl BareLoad {
     /// Runs it with a replica in each of `folders`. The files stay there.
-    pub(crate) fn run(&self, folders: &[PathBuf]) -> io::Result<LatencyHistogram> {
-        let all = (0..self.shards).flat_map(|_| folders);
+    pub(crate) fn run(&self, folders: &[PathBuf]) -> io::Result<Vec<ReplicaWrites>> {
+        let all = folders.iter().flat_map(|folder| (0..self.shards).map(move |_| folder));
         let files: Vec<PatternFile> = all.map(|it| self.create(it)).collect::<Result<_, _>>()?;
         let start = clock::now().plus(LEAD);
         let commits = thread::scope(|scope| {
@@ -48,11 +55,17 @@ impl BareLoad {
                 .map(|it| it.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
                 .collect::<io::Result<Vec<_>>>()
         })?;
+        Ok(commits.chunks(self.shards as usize).map(|it| ReplicaWrites(it.to_vec())).collect())
+    }
+
+    /// Replicas may be of different hosts: each is timed from its own start.
+    pub(crate) fn latency(&self, replicas: &[ReplicaWrites]) -> LatencyHistogram {
         let mut latency = LatencyHistogram::new();
-        for replicas in commits.chunks(folders.len()) {
-            self.record(replicas, start, &mut latency);
+        for shard in 0..self.shards as usize {
+            let writers = replicas.iter().filter_map(|it| it.0.get(shard).map(Vec::as_slice));
+            self.record(&Vec::from_iter(writers), &mut latency);
         }
-        Ok(latency)
+        latency
     }
 
     fn per_writer_s(&self) -> f64 {
@@ -98,16 +111,16 @@ impl BareLoad {
             let due = self.due_within(clock::now().since(start)).clamp(stored + 1, all);
             file.append(((due - stored) * self.record_bytes).next_multiple_of(block_bytes))?;
             stored = due;
-            commits.push((stored, clock::now()));
+            commits.push((stored, clock::now().since(start).as_nanos() as u64));
         }
         Ok(commits)
     }
 
     /// Counts the records after the warm-up, each at the commit of its slowest replica.
-    fn record(&self, replicas: &[Vec<Commit>], start: MonotonicTime, into: &mut LatencyHistogram) {
+    fn record(&self, replicas: &[&[Commit]], into: &mut LatencyHistogram) {
         let mut from = self.due_within(self.warmup) - 1;
         loop {
-            let next = |commits: &Vec<Commit>| {
+            let next = |commits: &&[Commit]| {
                 commits.get(commits.partition_point(|(stored, _)| *stored <= from)).copied()
             };
             let Some(next) = replicas.iter().map(next).collect::<Option<Vec<Commit>>>() else {
@@ -115,9 +128,35 @@ impl BareLoad {
             };
             let all = next.into_iter().reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
             let Some((until, at)) = all else { return };
-            into.record_batch((from..until).map(|record| (self.due(start, record), 1)), at);
+            let dues = (from..until).map(|record| (self.due(MonotonicTime::ZERO, record), 1));
+            into.record_batch(dues, MonotonicTime(at));
             from = until;
         }
+    }
+}
+
+/// The modes without parameters.
+mod by_name {
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    use crate::types::DurabilityMode::{self, Direct, DirectDsync, DirectFsync, Fsync, PageCache};
+
+    pub(super) fn serialize<S: Serializer>(
+        mode: &DurabilityMode,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        to.serialize_str(mode.name())
+    }
+
+    pub(super) fn deserialize<'a, D: Deserializer<'a>>(
+        from: D,
+    ) -> Result<DurabilityMode, D::Error> {
+        let name = String::deserialize(from)?;
+        let mut modes = [PageCache, Fsync, Direct, DirectFsync, DirectDsync].into_iter();
+        modes
+            .find(|it| it.name() == name)
+            .ok_or_else(|| D::Error::custom("not a bare writer's mode"))
     }
 }
 
@@ -137,10 +176,9 @@ mod tests {
 
     #[test]
     fn a_record_waits_from_its_due_time_for_the_slowest_replica() {
-        let at = |ms: u64| MonotonicTime(ms * 1_000_000);
+        let at = |ms: u64| ms * 1_000_000;
         let replicas = [vec![(2, at(2)), (4, at(9))], vec![(3, at(5)), (4, at(6))]];
-        let mut latency = LatencyHistogram::new();
-        LOAD.record(&replicas, at(0), &mut latency);
+        let latency = LOAD.latency(&replicas.map(|commits| ReplicaWrites(vec![commits])));
         let ms = Vec::from_iter(latency.buckets().iter().map(|(ns, _)| ns / 1_000_000));
         assert_eq!(ms, [4, 6, 7]);
     }
@@ -149,7 +187,7 @@ mod tests {
     fn every_replica_gets_every_record() {
         let root = tempfile::tempdir().expect("a folder");
         let load = BareLoad { mode: DurabilityMode::PageCache, shards: 2, ..LOAD };
-        let latency = load.run(&vec![root.path().to_owned(); 3]).expect("room");
+        let latency = load.latency(&load.run(&vec![root.path().to_owned(); 3]).expect("room"));
         let files = std::fs::read_dir(root.path()).expect("files").flatten();
         let sizes = Vec::from_iter(files.map(|it| it.metadata().expect("a file").len()));
         assert_eq!((latency.count(), sizes), (22, vec![1_100; 6]));

@@ -3,21 +3,23 @@
 //! CPU time alone does not show a thread that is starved by a quota or by other processes.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::fs;
 use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
 
 use super::text;
 
 /// Runnable time by thread id; empty if the kernel keeps no scheduler statistics.
-#[derive(Clone, Debug)]
-pub(crate) struct Demand(BTreeMap<OsString, Duration>);
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Demand(BTreeMap<String, Duration>);
 
 impl Demand {
     pub(crate) fn of(pid: u32) -> Demand {
         let tasks = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
         let read = |task: fs::DirEntry| {
-            Some((task.file_name(), runnable(&text::read(task.path().join("schedstat"))?)?))
+            let id = task.file_name().into_string().ok()?;
+            Some((id, runnable(&text::read(task.path().join("schedstat"))?)?))
         };
         Demand(tasks.filter_map(read).collect())
     }
@@ -42,7 +44,8 @@ mod tests {
     #[test]
     fn waiting_for_a_cpu_counts_and_new_threads_do_not() {
         let demand = |threads: &[(&str, &str)]| {
-            let parsed = threads.iter().filter_map(|(id, it)| Some((id.into(), runnable(it)?)));
+            let parsed =
+                threads.iter().filter_map(|(id, it)| Some(((*id).to_owned(), runnable(it)?)));
             Demand(parsed.collect())
         };
         let before = demand(&[("1", "10 10 1"), ("2", "10 0 1")]);

@@ -2,15 +2,16 @@
 //! which nothing ran. Complements [`super::contamination`], which has the kernel's own totals.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{DeviceCounters, DeviceFacts, text};
+use super::{DeviceCounters, DeviceFacts, HostSample, text};
 use crate::measure::threads;
 
 /// Long enough not to keep a CPU out of its idle states.
@@ -22,10 +23,28 @@ const PF_KTHREAD: u64 = 0x0020_0000;
 const METADATA_SHARE: f64 = 0.25;
 const COMMIT_BYTES: u64 = 48 << 10;
 
-/// Watches the host from its start until [`Watch::finish`].
-pub(crate) struct Watch<'a> {
+/// The processes of a run on several hosts, which are not children of the one that watches.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct RunProcesses {
+    /// The name of the folders that hold the copies of this program.
+    pub(crate) folder: String,
+    /// The driver's process id, if it runs on this kernel.
+    pub(crate) driver: Option<u32>,
+}
+
+/// The kernel's totals from its start until [`Observation::finish`], and optionally what other
+/// processes did.
+#[derive(Debug)]
+pub(crate) struct Observation {
+    before: HostSample,
+    watch: Option<Watch>,
+}
+
+#[derive(Debug)]
+struct Watch {
     /// One on each device.
-    directories: Vec<&'a Path>,
+    directories: Vec<PathBuf>,
+    run: Option<RunProcesses>,
     started: Instant,
     before: Snapshot,
     running: Sender<()>,
@@ -46,20 +65,61 @@ struct Snapshot {
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Process {
     name: String,
-    /// This process or a child of it.
+    /// This process, a child of it, or one of its [`RunProcesses`].
     is_own: bool,
     /// Both include the children that it has waited for.
     ticks: u64,
     written_bytes: u64,
 }
 
-impl<'a> Watch<'a> {
-    pub(crate) fn start(directories: &[&'a Path]) -> io::Result<Watch<'a>> {
-        let device = |it: &&'a Path| Some((DeviceFacts::capture(it)?.name, *it));
-        let devices: BTreeMap<String, &Path> = directories.iter().filter_map(device).collect();
+impl RunProcesses {
+    /// All of ssh counts: sshd inherits the totals of the nodes that end.
+    fn include(&self, pid: u32, name: &str) -> bool {
+        // A zombie has no executable.
+        let is_copy = || {
+            fs::read_link(format!("/proc/{pid}/exe"))
+                .ok()
+                .is_none_or(|file| file.parent().is_some_and(|it| it.ends_with(&self.folder)))
+        };
+        self.driver == Some(pid) || name.starts_with("ssh") || (name == "ackmark" && is_copy())
+    }
+}
+
+impl Observation {
+    /// Only the kernel's totals.
+    pub(crate) fn totals() -> Observation {
+        Observation { before: HostSample::sample(), watch: None }
+    }
+
+    /// Also other processes, their writes to the devices of `directories`, and a timer.
+    pub(crate) fn full(
+        directories: &[impl AsRef<Path>],
+        run: Option<RunProcesses>,
+    ) -> io::Result<Observation> {
+        let directories = Vec::from_iter(directories.iter().map(|it| it.as_ref()));
+        Ok(Observation {
+            before: HostSample::sample(),
+            watch: Some(Watch::start(&directories, run)?),
+        })
+    }
+
+    /// A repeat's `contamination`.
+    pub(crate) fn finish(self) -> Value {
+        let mut contamination = HostSample::sample().since(&self.before).to_json();
+        if let Some(watch) = self.watch {
+            watch.finish(&mut contamination);
+        }
+        contamination
+    }
+}
+
+impl Watch {
+    fn start(directories: &[&Path], run: Option<RunProcesses>) -> io::Result<Watch> {
+        let device = |it: &&Path| Some((DeviceFacts::capture(it)?.name, it.to_path_buf()));
+        let devices: BTreeMap<String, PathBuf> = directories.iter().filter_map(device).collect();
         let directories = Vec::from_iter(devices.into_values());
         let (running, ended) = mpsc::channel::<()>();
-        let before = Snapshot::take(&directories);
+        let before = Snapshot::take(&directories, run.as_ref());
         let timer = threads::start("host timer", move || {
             let (mut latest, mut from) = (Duration::ZERO, Instant::now());
             while ended.recv_timeout(TIMER_PERIOD) == Err(RecvTimeoutError::Timeout) {
@@ -68,15 +128,15 @@ impl<'a> Watch<'a> {
             }
             latest.max(from.elapsed().saturating_sub(TIMER_PERIOD))
         })?;
-        Ok(Watch { directories, started: Instant::now(), before, running, timer })
+        Ok(Watch { directories, run, started: Instant::now(), before, running, timer })
     }
 
     /// Adds what it saw to `contamination`, a JSON object.
-    pub(crate) fn finish(self, contamination: &mut Value) {
+    fn finish(self, contamination: &mut Value) {
         drop(self.running);
         let late = self.timer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         let seconds = self.started.elapsed().as_secs_f64();
-        let after = Snapshot::take(&self.directories);
+        let after = Snapshot::take(&self.directories, self.run.as_ref());
         let cpus = after.other_ticks(&self.before) as f64 / TICKS_PER_S / seconds;
         let written = after.other_bytes(&self.before) as f64 / seconds;
         contamination["timer_late_us"] = json!(late.as_micros() as u64);
@@ -89,11 +149,12 @@ impl<'a> Watch<'a> {
 }
 
 impl Snapshot {
-    fn take(directories: &[&Path]) -> Snapshot {
+    fn take(directories: &[PathBuf], run: Option<&RunProcesses>) -> Snapshot {
         let read = |entry: fs::DirEntry| {
-            let pid = entry.file_name().to_str()?.parse().ok()?;
+            let pid: u32 = entry.file_name().to_str()?.parse().ok()?;
             let stat = fs::read(entry.path().join("stat")).ok()?;
             let mut process = Process::parse(&String::from_utf8_lossy(&stat), std::process::id())?;
+            process.is_own |= run.is_some_and(|run| run.include(pid, &process.name));
             let io = text::read(entry.path().join("io")).unwrap_or_default();
             process.written_bytes =
                 text::field(&io, "write_bytes").and_then(|it| it.parse().ok()).unwrap_or(0);
@@ -184,6 +245,17 @@ mod tests {
         assert_eq!((process.name.as_str(), process.is_own, process.ticks), ("a) (b?", true, 4321));
         assert!(!Process::parse(&stat(0), 8).expect("a process").is_own);
         assert_eq!(Process::parse(&stat(PF_KTHREAD), 7), None);
+    }
+
+    #[test]
+    fn a_remote_run_consists_of_its_copies_its_driver_and_ssh() {
+        let (pid, program) = (std::process::id(), std::env::current_exe().unwrap());
+        let own = program.parent().unwrap().file_name().unwrap().to_str().unwrap();
+        let run = |folder: &str, driver| RunProcesses { folder: folder.to_owned(), driver };
+        assert!(run(own, None).include(pid, "ackmark") && !run(own, None).include(pid, "make"));
+        assert!(!run("another", None).include(pid, "ackmark"));
+        assert!(run("another", Some(pid)).include(pid, "renamed"));
+        assert!(run("another", None).include(pid, "sshd-session"));
     }
 
     #[test]

@@ -7,8 +7,7 @@ mod ballast;
 mod directory;
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -17,14 +16,13 @@ use serde_json::{Value, json};
 use self::ballast::Ballast;
 pub(crate) use self::ballast::BallastPlan;
 pub(crate) use self::directory::Directory;
-use super::cpu::topology::{Affinities, process_cpus};
 pub(crate) use super::device::telemetry::Reading;
 use super::device::telemetry::Sensors;
 use super::{DeviceCounters, SyncPath, text, write_back};
 use crate::types::DurabilityMode;
 
 /// `folder` is an index into the monitor's folders.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Responds with a [`Directory`].
     Probe { folder: usize, flushes: bool, speed: bool },
@@ -38,8 +36,6 @@ pub(crate) enum Request {
     Sample { with_health: bool },
     /// Responds as [`SyncPath::doubt`].
     Doubt { folder: usize, is_dsync: bool, needed: u64, writes: u64, flushes: Option<u64> },
-    /// Responds with the [`Affinities`] of the nodes whose files are in the folders.
-    Affinities,
 }
 
 /// A host at one instant.
@@ -81,6 +77,9 @@ impl Monitor {
                 self.ballast.push(Ballast::start(path(folder)?, plan)?);
                 Value::Null
             }
+            Request::Remaining if self.ballast.is_empty() => {
+                return Err(std::io::Error::other("the connection was lost while it was written"));
+            }
             Request::Remaining => {
                 let each = self.ballast.iter_mut().map(Ballast::remaining_bytes);
                 each.sum::<std::io::Result<u64>>()?.into()
@@ -102,11 +101,6 @@ impl Monitor {
                 };
                 SyncPath::capture(path(folder)?).doubt(mode, needed, Some(&sent)).into()
             }
-            Request::Affinities => {
-                let processes = fs::read_dir("/proc")?.flatten();
-                let pids = processes.filter_map(|it| it.file_name().to_str()?.parse().ok());
-                json!(Affinities::of(pids.filter_map(|pid| self.node(pid))))
-            }
         })
     }
 
@@ -117,14 +111,6 @@ impl Monitor {
             dirty_bytes: text::read("/proc/meminfo").as_deref().and_then(dirty_bytes),
             devices: self.devices.iter().filter_map(read).collect(),
         }
-    }
-
-    /// The name and CPUs of process `pid`, if it is `ackmark ROLE --config FOLDER/…/NAME.toml`.
-    fn node(&self, pid: u32) -> Option<(String, Vec<usize>)> {
-        let command = text::read(format!("/proc/{pid}/cmdline"))?;
-        let file = Path::new(command.split('\0').skip_while(|word| *word != "--config").nth(1)?);
-        self.folders.iter().find(|folder| file.starts_with(folder))?;
-        Some((file.file_stem()?.to_str()?.to_owned(), process_cpus(pid)?))
     }
 }
 

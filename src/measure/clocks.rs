@@ -1,10 +1,19 @@
-//! Other hosts' clocks, set against this one's, so that instants of both can be compared.
+//! Offsets of other hosts' clocks from this one's, so that their timestamps can be compared.
 //!
-//! A clock is set by asking what it shows and reading the own one before and after: it showed that
-//! somewhere in between, so that half of the round trip is the most that the difference can be off. Of
-//! several answers the one that came soonest tells most.
+//! A remote clock is read between two readings of the local one, so the offset is known to within
+//! half the round trip. Clocks drift apart, so offsets are renewed while a cell runs.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use crate::types::{BrokerStamps, ClockId, MonotonicTime};
+
+/// An offset is assumed to age by 100 ppm, the tolerance of a common oscillator.
+const NS_PER_DRIFTED_NS: u128 = 10_000;
+/// Two clocks that are being slewed agree on a duration to within one part in so many.
+const RATES_AGREE_TO: u64 = 1_000;
 
 /// What another clock showed once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,145 +43,197 @@ impl Sighting {
     pub fn uncertainty_ns(&self) -> u64 {
         self.round_trip_ns.div_ceil(2)
     }
+
+    /// Whether `next`, taken `age` later, is the better estimate: it is no less certain than this
+    /// one has become, or contradicts it.
+    pub(crate) fn is_superseded_by(&self, next: &Sighting, age: Duration) -> bool {
+        let drifted_ns = (age.as_nanos() / NS_PER_DRIFTED_NS) as u64;
+        next.uncertainty_ns() <= self.uncertainty_ns() + drifted_ns
+            || next.ahead_ns.abs_diff(self.ahead_ns) > self.uncertainty_ns() + next.uncertainty_ns()
+    }
 }
 
-/// The clocks of other hosts.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Clocks(Vec<Sighting>);
+/// The current offsets of other hosts' clocks. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct Clocks(Vec<(ClockId, Arc<AtomicI64>)>);
+
+impl PartialEq for Clocks {
+    fn eq(&self, other: &Clocks) -> bool {
+        self.0.len() == other.0.len()
+            && self.0.iter().all(|(clock, _)| self.ahead_ns(*clock) == other.ahead_ns(*clock))
+    }
+}
+
+impl Eq for Clocks {}
 
 impl Clocks {
-    /// Those of `sightings`; of several of one clock the surest counts.
+    /// Those of `sightings`; of several of one clock the most certain counts.
     pub fn new(sightings: impl IntoIterator<Item = Sighting>) -> Clocks {
         let mut known: Vec<Sighting> = sightings.into_iter().collect();
         known.sort_by_key(|one| (one.clock.0, one.round_trip_ns));
         known.dedup_by_key(|one| one.clock);
-        Clocks(known)
+        Clocks(known.iter().map(|it| (it.clock, Arc::new(AtomicI64::new(it.ahead_ns)))).collect())
     }
 
-    /// What this host's clock showed when `clock` showed `at`; `None` if that one is not known. What
-    /// never happened stays so.
+    /// Renews the offset of a known clock, also in every clone.
+    pub(crate) fn update(&self, sighting: &Sighting) {
+        if let Some(offset) = self.offset(sighting.clock) {
+            offset.store(sighting.ahead_ns, Ordering::Relaxed);
+        }
+    }
+
+    fn offset(&self, clock: ClockId) -> Option<&AtomicI64> {
+        self.0.iter().find(|(known, _)| *known == clock).map(|(_, offset)| &**offset)
+    }
+
+    fn ahead_ns(&self, clock: ClockId) -> Option<i64> {
+        self.offset(clock).map(|offset| offset.load(Ordering::Relaxed))
+    }
+
+    /// What this host's clock showed when `clock` showed `at`; `None` if that one is not known.
+    /// [`MonotonicTime::ZERO`] stays zero.
     pub fn here(&self, clock: ClockId, at: MonotonicTime) -> Option<MonotonicTime> {
-        let known = self.0.iter().find(|known| known.clock == clock)?;
-        let here = at.0.wrapping_sub(known.ahead_ns.cast_unsigned());
-        Some(if at == MonotonicTime::ZERO { at } else { MonotonicTime(here) })
+        Some(set_back(at, self.ahead_ns(clock)?))
     }
 
-    /// `stamps` with all instants that can be told on the clock `own`, which is this host's. The
-    /// follower's are left out if they cannot, or come to lie outside of what its leader saw of it: the
-    /// whole round is then all that is known.
+    /// `stamps` on this host's clock, `own`; unchanged if the leader's clock is unknown. The
+    /// follower's are left out if its clock is unknown, or they do not fit the leader's view of it.
     pub fn told(&self, own: ClockId, stamps: BrokerStamps) -> BrokerStamps {
+        self.aligned(own, stamps, (MonotonicTime::ZERO, MonotonicTime(u64::MAX)))
+    }
+
+    /// As [`Clocks::told`], for a request that was `sent` and `acked` at these local times.
+    ///
+    /// Where an offset would put an effect before its cause, all timestamps of that host move by
+    /// the least amount that restores the order. Stages on one clock keep their lengths.
+    pub(crate) fn aligned(
+        &self,
+        own: ClockId,
+        stamps: BrokerStamps,
+        (sent, acked): (MonotonicTime, MonotonicTime),
+    ) -> BrokerStamps {
         if (stamps.clock, stamps.follower_clock) == (own, own) {
             return stamps;
         }
-        let on = |clock, at| if clock == own { Some(at) } else { self.here(clock, at) };
-        let leaders = |at| on(stamps.clock, at);
-        let all = || {
-            Some(BrokerStamps {
-                clock: own,
-                received: leaders(stamps.received)?,
-                append_started: leaders(stamps.append_started)?,
-                appended: leaders(stamps.appended)?,
-                durable: leaders(stamps.durable)?,
-                follower_served: leaders(stamps.follower_served)?,
-                follower_acknowledged: leaders(stamps.follower_acknowledged)?,
-                committed: leaders(stamps.committed)?,
-                answered: leaders(stamps.answered)?,
-                ..stamps
-            })
+        let leader = match self.ahead_ns(stamps.clock) {
+            _ if stamps.clock == own => Conversion::exact(0),
+            None => return stamps,
+            Some(ahead_ns) => {
+                Conversion::within(ahead_ns, (stamps.received, stamps.answered), (sent, acked))
+                    .unwrap_or(Conversion::exact(ahead_ns))
+            }
         };
-        let Some(told) = all() else { return stamps };
-        let BrokerStamps { follower_received, follower_appended, follower_durable, .. } = stamps;
-        let [received, appended, durable] =
-            [follower_received, follower_appended, follower_durable]
-                .map(|at| on(stamps.follower_clock, at).unwrap_or(MonotonicTime::ZERO));
-        let is_within = told.follower_served <= received && durable <= told.follower_acknowledged;
-        let [received, appended, durable] = match is_within {
-            true => [received, appended, durable],
-            false => [MonotonicTime::ZERO; 3],
+        let round =
+            (leader.apply(stamps.follower_served), leader.apply(stamps.follower_acknowledged));
+        let span = (stamps.follower_received, stamps.follower_durable);
+        let follower = match stamps.follower_clock {
+            clock if clock == stamps.clock => {
+                let is_within =
+                    stamps.follower_served <= span.0 && span.1 <= stamps.follower_acknowledged;
+                is_within.then_some(leader)
+            }
+            clock if clock == own => Conversion::within(0, span, round),
+            clock => self.ahead_ns(clock).and_then(|it| Conversion::within(it, span, round)),
         };
+        let followers = |at| follower.map_or(MonotonicTime::ZERO, |it| it.apply(at));
         BrokerStamps {
+            clock: own,
+            received: leader.apply(stamps.received),
+            append_started: leader.apply(stamps.append_started),
+            appended: leader.apply(stamps.appended),
+            durable: leader.apply(stamps.durable),
+            follower_served: round.0,
             follower_clock: own,
-            follower_received: received,
-            follower_appended: appended,
-            follower_durable: durable,
-            ..told
+            follower_received: followers(stamps.follower_received),
+            follower_appended: followers(stamps.follower_appended),
+            follower_durable: followers(stamps.follower_durable),
+            follower_acknowledged: round.1,
+            committed: leader.apply(stamps.committed),
+            answered: leader.apply(stamps.answered),
         }
+    }
+}
+
+/// A remote timestamp on this host's clock. Zero stands for an event that did not happen.
+pub(crate) fn set_back(at: MonotonicTime, ahead_ns: i64) -> MonotonicTime {
+    match at {
+        MonotonicTime::ZERO => at,
+        _ => MonotonicTime(at.0.wrapping_sub(ahead_ns.cast_unsigned())),
+    }
+}
+
+/// Moves one host's timestamps of one batch to this host's clock.
+#[derive(Clone, Copy)]
+struct Conversion {
+    ahead_ns: i64,
+    /// Cuts off the excess of a clock that runs faster.
+    latest: MonotonicTime,
+}
+
+impl Conversion {
+    fn exact(ahead_ns: i64) -> Conversion {
+        Conversion { ahead_ns, latest: MonotonicTime(u64::MAX) }
+    }
+
+    /// The one nearest to `ahead_ns` that puts the remote span within the local bounds; `None` if
+    /// the span is incomplete or too long for them.
+    fn within(
+        ahead_ns: i64,
+        (first, last): (MonotonicTime, MonotonicTime),
+        (earliest, latest): (MonotonicTime, MonotonicTime),
+    ) -> Option<Conversion> {
+        let (length, room) = (last.0.checked_sub(first.0)?, latest.0.checked_sub(earliest.0)?);
+        if first == MonotonicTime::ZERO || length - length / RATES_AGREE_TO > room {
+            return None;
+        }
+        let start = first.0.saturating_add_signed(ahead_ns.saturating_neg());
+        let start = start.min(latest.0.saturating_sub(length)).max(earliest.0);
+        Some(Conversion { ahead_ns: first.0.wrapping_sub(start).cast_signed(), latest })
+    }
+
+    fn apply(self, at: MonotonicTime) -> MonotonicTime {
+        set_back(at, self.ahead_ns).min(self.latest)
+    }
+}
+
+/// Every offset that was in force, by clock and by the time on that clock from which it was.
+/// Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ClockHistory(Arc<Mutex<BTreeMap<(u64, u64), Sighting>>>);
+
+impl ClockHistory {
+    /// `sighting` is in force from the local time `now` on. Returns that time on its clock.
+    pub(crate) fn add(&self, now: MonotonicTime, sighting: Sighting) -> MonotonicTime {
+        let from = now.0.wrapping_add_signed(sighting.ahead_ns);
+        self.entries().insert((sighting.clock.0, from), sighting);
+        MonotonicTime(from)
+    }
+
+    /// Those in force for `length` after `clock` showed `from`, in order. The first one also stands
+    /// for earlier times.
+    pub(crate) fn during(
+        &self,
+        clock: ClockId,
+        from: MonotonicTime,
+        length: Duration,
+    ) -> Vec<Sighting> {
+        let entries = self.entries();
+        let before = entries.range((clock.0, 0)..=(clock.0, from.0)).next_back();
+        let first = before.or_else(|| entries.range((clock.0, 0)..=(clock.0, u64::MAX)).next());
+        let Some((&first, _)) = first else { return Vec::new() };
+        let last = first.max((clock.0, from.plus(length).0));
+        entries.range(first..=last).map(|(_, sighting)| *sighting).collect()
+    }
+
+    /// The offset when `clock` showed `at`; `None` for this host's clock and unknown ones.
+    pub(crate) fn ahead_ns(&self, clock: ClockId, at: MonotonicTime) -> Option<i64> {
+        self.during(clock, at, Duration::ZERO).first().map(|it| it.ahead_ns)
+    }
+
+    fn entries(&self) -> MutexGuard<'_, BTreeMap<(u64, u64), Sighting>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const OWN: ClockId = ClockId(1);
-    const LEADERS: ClockId = ClockId(2);
-    const FOLLOWERS: ClockId = ClockId(3);
-
-    fn clocks(followers_ahead_ns: i64) -> Clocks {
-        let sighting = |clock, ahead_ns, round_trip_ns| Sighting { clock, ahead_ns, round_trip_ns };
-        Clocks::new([
-            sighting(LEADERS, 7_000, 90),
-            sighting(LEADERS, 1_000, 10),
-            sighting(FOLLOWERS, followers_ahead_ns, 10),
-        ])
-    }
-
-    fn stamps() -> BrokerStamps {
-        let at = |ns: u64| MonotonicTime(1_000 + ns);
-        BrokerStamps {
-            clock: LEADERS,
-            received: at(1),
-            append_started: at(2),
-            appended: at(3),
-            durable: at(4),
-            follower_served: at(5),
-            follower_clock: FOLLOWERS,
-            follower_received: MonotonicTime(6),
-            follower_appended: MonotonicTime(7),
-            follower_durable: MonotonicTime(8),
-            follower_acknowledged: at(9),
-            committed: at(10),
-            answered: MonotonicTime::ZERO,
-        }
-    }
-
-    #[test]
-    fn a_clock_is_as_sure_as_half_the_round_trip() {
-        let shown = |at| {
-            Sighting::new(LEADERS, MonotonicTime(at), (MonotonicTime(100), MonotonicTime(141)))
-        };
-        assert_eq!((shown(520).ahead_ns, shown(520).uncertainty_ns()), (400, 21));
-        assert_eq!(shown(20).ahead_ns, -100, "it may be behind");
-    }
-
-    #[test]
-    fn instants_of_three_clocks_come_to_stand_on_one() {
-        let told = clocks(-500)
-            .told(OWN, BrokerStamps { follower_received: MonotonicTime(5), ..stamps() });
-        assert_eq!(told.follower_served, MonotonicTime(5));
-        assert_eq!(told.follower_received, MonotonicTime::ZERO, "505 is after the acknowledgement");
-        let told = clocks(0).told(OWN, stamps());
-        let instants = [
-            told.received,
-            told.append_started,
-            told.appended,
-            told.durable,
-            told.follower_served,
-            told.follower_received,
-            told.follower_appended,
-            told.follower_durable,
-            told.follower_acknowledged,
-            told.committed,
-        ];
-        assert_eq!(instants.map(|at| at.0), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
-        assert_eq!((told.clock, told.answered), (OWN, MonotonicTime::ZERO));
-    }
-
-    #[test]
-    fn a_clock_nobody_has_asked_stays_another() {
-        assert_eq!(Clocks::default().told(OWN, stamps()), stamps());
-        let leader_only = Clocks::new(clocks(0).0.into_iter().filter(|one| one.clock == LEADERS));
-        let told = leader_only.told(OWN, stamps());
-        assert_eq!((told.follower_served.0, told.follower_received.0), (5, 0));
-    }
-}
+mod tests;

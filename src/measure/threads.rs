@@ -3,7 +3,9 @@
 //! leaves the others waiting for it.
 
 use std::io;
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{Builder, JoinHandle, Scope, ScopedJoinHandle};
+use std::time::Duration;
 
 /// As far back as the scheduler lets a thread stand.
 const NICENESS: i32 = 19;
@@ -40,6 +42,41 @@ pub fn start_in<'scope, T: Send + 'scope>(
     let run: Box<dyn FnOnce() -> T + Send + 'scope> = Box::new(run);
     let builder = Builder::new().name(name.to_owned());
     builder.spawn_scoped(scope, run).map_err(|error| refused(name, &error))
+}
+
+/// Threads that each repeat a task. Dropping it ends them after a last run.
+#[derive(Debug, Default)]
+pub(crate) struct Periodic(Vec<(Sender<()>, JoinHandle<()>)>);
+
+impl Periodic {
+    /// Runs `task` after every `pause`. Its argument is whether this is the last run.
+    pub(crate) fn add(
+        &mut self,
+        name: &str,
+        pause: Duration,
+        mut task: impl FnMut(bool) + Send + 'static,
+    ) -> io::Result<()> {
+        let (running, ended) = mpsc::channel::<()>();
+        let thread = start(name, move || {
+            while ended.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+                task(false);
+            }
+            task(true);
+        })?;
+        self.0.push((running, thread));
+        Ok(())
+    }
+}
+
+impl Drop for Periodic {
+    fn drop(&mut self) {
+        let (senders, threads): (Vec<_>, Vec<_>) = self.0.drain(..).unzip();
+        drop(senders);
+        for thread in threads {
+            // A panic has printed its message.
+            let _ = thread.join();
+        }
+    }
 }
 
 fn refused(name: &str, error: &io::Error) -> io::Error {

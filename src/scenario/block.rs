@@ -10,21 +10,25 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::client::clocks::clocks;
+use crate::client::clocks::DriftTracker;
 use crate::client::traffic::traffic;
 use crate::config::cells::{Block, Cell};
 use crate::config::workload::Pacing;
 use crate::driver::error::DriverError;
 use crate::driver::spec::CellSpec;
-use crate::environment::{DeviceCounters, HostSample, ProcessUse};
+use crate::environment::cpu::topology::Affinities;
+use crate::environment::{DeviceCounters, ProcessUse};
 use crate::measure::clock;
-use crate::measure::clocks::Clocks;
+use crate::measure::clocks::ClockHistory;
 use crate::measure::histogram::PERCENTILES;
 use crate::results::clocks::Link;
 use crate::results::measured::Measured;
+use crate::results::observed::evidence::PlacementEvidence;
 use crate::results::{described, schema};
 use crate::system::System;
 use crate::system::embedded::{Cluster, ClusterError};
+use crate::system::hosts::prefix;
+use crate::system::monitor::agent::HostRequest;
 use crate::system::rest::Rest;
 use crate::types::DurabilityMode;
 
@@ -102,6 +106,7 @@ pub(super) struct Cells<'a, 'b> {
     watch: Option<Watch<'b>>,
     /// The ways between brokers on hosts of their own.
     between: Vec<Link>,
+    clock_history: ClockHistory,
 }
 
 impl<'a, 'b> Cells<'a, 'b> {
@@ -114,6 +119,7 @@ impl<'a, 'b> Cells<'a, 'b> {
             cpu: CpuUse::default(),
             watch: None,
             between: Vec::new(),
+            clock_history: ClockHistory::default(),
         }
     }
 
@@ -192,7 +198,10 @@ impl<'a, 'b> Cells<'a, 'b> {
     /// What was written before must not be written during the next cell. If that fails, the cell
     /// shows it: its brokers write to the same file system.
     fn settle(&self) {
-        self.run.book.devices.write_back();
+        match self.run.deployment.hosts() {
+            Some(hosts) => drop(hosts.each::<()>(&HostRequest::WriteBack)),
+            None => self.run.book.devices.write_back(),
+        }
     }
 
     /// `spec` as this system can be told it.
@@ -219,19 +228,21 @@ impl<'a, 'b> Cells<'a, 'b> {
         let storage = self.sample_storage(None);
         let sample =
             |deployment: &Deployment<'_>| deployment.data_dir().and_then(DeviceCounters::sample);
-        let before = (HostSample::sample(), sample(&self.run.deployment));
+        let before = sample(&self.run.deployment);
         let used = self.system.seen().map(usage).unwrap_or_default();
         let access = self.system.access();
         let baseline = Baseline::take(&self.system, planned.cluster.shards);
         let exchanged = traffic(&access, self.system.bootstrap(), TRAFFIC_TIMEOUT);
-        self.cpu = CpuUse::new(self.run.book.samples_threads);
-        let seen = clocks(&access, self.system.bootstrap(), TRAFFIC_TIMEOUT).unwrap_or_default();
-        let spec = CellSpec { clocks: Clocks::new(seen.iter().map(|(_, one)| *one)), ..spec };
+        self.cpu = CpuUse::new(self.run.book.samples_threads, self.run.deployment.hosts());
+        let bootstrap = self.system.bootstrap();
+        let drift = DriftTracker::start(&access, bootstrap, TRAFFIC_TIMEOUT, &self.clock_history)
+            .map_err(RunError::Thread)?;
+        let spec = CellSpec { clocks: drift.clocks.clone(), ..spec };
         let judge = Judge::new(workload, planned);
         let spec = CellSpec { warmup: judge.warmup, duration: judge.window, ..spec };
         let (recording, samplers) = self.run.book.devices.record().map_err(RunError::Thread)?;
         self.watch = Some(Watch { judge, recording: recording.clone() });
-        let (host, flushers) = (self.run.watch_host()?, self.start_flushers()?);
+        let (interference, flushers) = (self.run.watch_hosts()?, self.start_flushers()?);
         let driven = self.drive_cell(&spec, planned.group);
         let written_back = flushers.map(|flushers| {
             drop(flushers);
@@ -239,10 +250,8 @@ impl<'a, 'b> Cells<'a, 'b> {
             clock::now()
         });
         drop(samplers);
-        let mut contamination = HostSample::sample().since(&before.0).to_json();
-        if let Some(host) = host {
-            host.finish(&mut contamination);
-        }
+        let contamination = interference.finish();
+        self.cpu.finish();
         let watch = self.watch.take();
         let Driven { mut outcome, load, events, failovers, group, readers } = match driven {
             Ok(driven) => driven,
@@ -252,13 +261,13 @@ impl<'a, 'b> Cells<'a, 'b> {
         if let (Some(at), Some(slices)) = (written_back, &mut self.run.slices) {
             slices.write_backs.push(at.since(outcome.measured_from.plus(spec.duration)));
         }
-        let seen_after =
-            clocks(&access, self.system.bootstrap(), TRAFFIC_TIMEOUT).unwrap_or_default();
+        self.run.book.clocks.clone_from(&drift.first);
+        let offsets = drift.finish();
         let exchanged = exchanged.zip(traffic(&access, self.system.bootstrap(), TRAFFIC_TIMEOUT));
         let zones = &workload.cluster.zones;
         let controllers = zones.of_controllers(workload.cluster.controllers);
         let unnamed = (zones.home(), controllers);
-        let sent = sample(&self.run.deployment).zip(before.1).map(|(now, then)| now.since(&then));
+        let sent = sample(&self.run.deployment).zip(before).map(|(now, then)| now.since(&then));
         let needed = cell::flushes_needed(workload, planned, &outcome.counts);
         let surroundings = CellObservations {
             nodes: self.system.seen().map(|it| self.nodes(it, &used)).unwrap_or_default(),
@@ -269,20 +278,16 @@ impl<'a, 'b> Cells<'a, 'b> {
             failovers,
             check: None,
             group,
-            links: links::seen(&seen, &seen_after, &self.between),
+            links: links::seen(&offsets, &self.between),
             traffic: exchanged.map_or_else(Vec::new, |(then, now)| flows(&then, &now, unnamed)),
         };
-        self.record_storage(planned, &storage, &spec.clocks, &mut outcome);
-        self.run.book.clocks = seen;
+        self.record_storage(planned, &storage, &mut outcome);
         if let Some(watch) = watch {
             watch.finish(repeat, &outcome, &mut self.run.book.machine[planned.index]);
         }
         let mut evidence =
             baseline.evidence(&self.system, &spec.topic, load, self.cpu.cpus("driver"));
-        evidence.placement = evidence.placement.or_else(|| {
-            let hosts = self.run.book.devices.remote_affinities()?;
-            remote_placement(&hosts, planned.cluster.shards, workload.cluster.pin)
-        });
+        evidence.placement = evidence.placement.or_else(|| self.remote_placement(planned));
         self.run.book.evidence[planned.index].push(evidence);
         self.run.book.readers[planned.index].push(readers);
         let history = outcome.history.clone();
@@ -303,18 +308,23 @@ impl<'a, 'b> Cells<'a, 'b> {
         Ok(Some(measured))
     }
 
+    /// `None` if the nodes are local, or a host does not respond.
+    fn remote_placement(&self, planned: &Cell) -> Option<PlacementEvidence> {
+        let hosts = self.run.deployment.hosts()?;
+        let request = HostRequest::Affinities { prefix: prefix(self.system.seen()?.folder()) };
+        let each: Option<Vec<Affinities>> = hosts.each(&request).into_iter().collect();
+        let names = Vec::from_iter(hosts.machines().iter().map(|it| it.host().address.to_string()));
+        let each = Vec::from_iter(names.iter().map(String::as_str).zip(each?));
+        remote_placement(&each, planned.cluster.shards, self.run.settings.workload.cluster.pin)
+    }
+
     /// The processes now, with the CPU time since `before`, and how busy they were while the cell was
     /// measured.
     fn nodes(&self, cluster: &Cluster, before: &[(String, ProcessUse)]) -> Vec<schema::Node> {
         let node = |(name, used): (String, ProcessUse)| {
             let before = before.iter().find(|(known, _)| *known == name).map(|(_, before)| before);
             let mut process = used.to_json_since(before);
-            if let Some(cpus) = self.cpu.cpus(&name) {
-                process["measured_cpus"] = cpus.into();
-            }
-            if let Some(share) = self.cpu.busiest_thread(&name) {
-                process["busiest_thread_runnable"] = share.into();
-            }
+            self.cpu.add_to(&name, &mut process);
             schema::Node { process, name }
         };
         usage(cluster).into_iter().map(node).collect()

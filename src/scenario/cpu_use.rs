@@ -1,12 +1,19 @@
 //! How busy a cluster's processes are while a cell is measured: without the creation of its topic, its
 //! warm-up and its end, which cost the same at every rate.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
+
+use serde_json::Value;
 
 use crate::driver::{Phase, Progress};
 use crate::environment::cpu_time;
 use crate::environment::demand::Demand;
+use crate::environment::host_facts::kernel_id;
 use crate::system::embedded::Cluster;
+use crate::system::hosts::{Hosts, prefix};
+use crate::system::monitor::agent::{HostRequest, NodesUse};
+use crate::system::monitor::remote::Pending;
 
 /// CPU time of every process at two instants of the measured part, as far apart as was seen.
 #[derive(Debug, Default)]
@@ -14,6 +21,12 @@ pub(super) struct CpuUse {
     first: Option<Sample>,
     last: Option<Sample>,
     samples_threads: bool,
+    /// Set if threads are sampled there too.
+    hosts: Option<Hosts>,
+    /// The first and the last request to each of them.
+    requests: Vec<Vec<Pending>>,
+    /// Their responses, by host.
+    remote: Vec<CpuUse>,
 }
 
 #[derive(Clone, Debug)]
@@ -26,13 +39,14 @@ struct Sample {
 
 impl CpuUse {
     /// Sampling threads reads a file for each, which would show in tail latencies.
-    pub(super) fn new(samples_threads: bool) -> CpuUse {
-        CpuUse { samples_threads, ..CpuUse::default() }
+    pub(super) fn new(samples_threads: bool, hosts: Option<&Hosts>) -> CpuUse {
+        let hosts = hosts.filter(|_| samples_threads).cloned();
+        CpuUse { samples_threads, hosts, ..CpuUse::default() }
     }
 
     /// Forgets the samples so far.
     pub(super) fn restart(&mut self) {
-        *self = CpuUse::new(self.samples_threads);
+        *self = CpuUse::new(self.samples_threads, self.hosts.as_ref());
     }
 
     /// Looks where the cell is measuring: two system calls a process, on the load's own thread.
@@ -49,6 +63,60 @@ impl CpuUse {
         let sample = Sample { at: now.elapsed, used, threads };
         self.first.get_or_insert_with(|| sample.clone());
         self.last = Some(sample);
+        if let Some((hosts, cluster)) = self.hosts.as_ref().zip(cluster) {
+            self.requests.truncate(1);
+            self.requests.push(hosts.send(&HostRequest::Use { prefix: prefix(cluster.folder()) }));
+        }
+    }
+
+    /// Waits for the hosts' samples, once the cell is over.
+    pub(super) fn finish(&mut self) {
+        let sample = |pending: Pending| {
+            let NodesUse { at, used, threads } = pending.wait().ok()?;
+            Some(Sample { at, used, threads })
+        };
+        let mut requests = std::mem::take(&mut self.requests).into_iter();
+        let pairs = requests.next().into_iter().flatten().zip(requests.flatten());
+        self.remote = pairs
+            .map(|(first, last)| CpuUse {
+                first: sample(first),
+                last: sample(last),
+                ..CpuUse::default()
+            })
+            .collect();
+    }
+
+    /// Adds what is known of the process `name` to its entry in a result.
+    pub(super) fn add_to(&self, name: &str, process: &mut Value) {
+        let all = self.by_kernel();
+        let Some((kernel, _, own)) = all.iter().find(|(_, _, it)| it.cpus(name).is_some()) else {
+            return;
+        };
+        process["measured_cpus"] = own.cpus(name).into();
+        if let Some(share) = own.busiest_thread(name) {
+            process["busiest_thread_runnable"] = share.into();
+        }
+        let mut shares: BTreeMap<&str, f64> = BTreeMap::new();
+        for (kernel, cpus, host) in &all {
+            let names = host.last.iter().flat_map(|it| &it.used);
+            *shares.entry(*kernel).or_default() +=
+                names.filter_map(|(name, _)| host.cpus(name)).sum::<f64>() / cpus;
+        }
+        // On one machine it follows from the environment.
+        if shares.len() > 1 {
+            process["host_cpu_share"] = shares[*kernel].into();
+        }
+    }
+
+    /// This machine and each host: its kernel, its CPUs and its samples.
+    fn by_kernel(&self) -> Vec<(&str, f64, &CpuUse)> {
+        let machines = self.hosts.iter().flat_map(Hosts::machines).zip(&self.remote);
+        let remote =
+            machines.map(|(it, samples)| (it.facts.kernel.as_str(), it.facts.cpus, samples));
+        let cpus = std::thread::available_parallelism().map_or(1.0, |count| count.get() as f64);
+        let mut all = Vec::from_iter(remote);
+        all.push((kernel_id(), cpus, self));
+        all
     }
 
     /// How many CPUs the process `name` kept busy between the first look and the last.
@@ -63,7 +131,7 @@ impl CpuUse {
     }
 
     /// The share of that time in which the busiest thread of `name` ran or waited for a CPU.
-    pub(super) fn busiest_thread(&self, name: &str) -> Option<f64> {
+    fn busiest_thread(&self, name: &str) -> Option<f64> {
         let (first, last) = self.first.as_ref().zip(self.last.as_ref())?;
         let [then, now] =
             [first, last].map(|it| it.threads.iter().find(|(known, _)| known == name));

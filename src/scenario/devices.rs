@@ -17,7 +17,6 @@ use super::deployment::Deployment;
 use super::run::RunError;
 use super::subject::RunFolder;
 use crate::config::workload::Workload;
-use crate::environment::cpu::topology::Affinities;
 use crate::environment::monitor::{Directory, Monitor, Request};
 use crate::system::child::ChildError;
 use crate::system::embedded::ClusterError;
@@ -67,7 +66,7 @@ impl Host {
     }
 
     fn call<T: DeserializeOwned>(&self, request: &Request) -> io::Result<T> {
-        self.connection.lock().unwrap_or_else(PoisonError::into_inner).call(request)
+        self.connection.lock().unwrap_or_else(PoisonError::into_inner).call(*request)
     }
 
     /// The name of a device or directory, unique among hosts.
@@ -119,11 +118,10 @@ pub(super) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
     let cluster = &workload.cluster;
     let mut devices = Devices::default();
     let mut warnings = Vec::new();
-    if let Some((hosts, file)) = hosts.zip(premises.hosts.as_ref()) {
-        let slots = layout::slots(cluster, file.hosts.len());
-        for (index, remote) in file.hosts.iter().enumerate() {
-            let log = folder.join(format!("monitor-{index}.log"));
-            let connection = hosts.monitor(remote, log).map_err(ClusterError::from)?;
+    if let Some(hosts) = hosts {
+        let slots = layout::slots(cluster, hosts.machines().len());
+        for (index, machine) in hosts.machines().iter().enumerate() {
+            let (remote, connection) = (machine.host(), Connection::Remote(machine.remote.clone()));
             let mut host = Host::new(Some(remote.address.to_string()), connection);
             let slots: Vec<&Slot> = slots.iter().filter(|slot| slot.host == index).collect();
             warnings.extend(host.assign(&remote.directories(), &slots));
@@ -204,12 +202,6 @@ impl Devices {
         for host in &self.hosts {
             let _ = host.call::<()>(&Request::WriteBack);
         }
-    }
-
-    /// The nodes' CPUs on each remote host; `None` if one does not respond.
-    pub(super) fn remote_affinities(&self) -> Option<Vec<(&str, Affinities)>> {
-        let remote = self.hosts.iter().filter_map(|host| Some((host.name.as_deref()?, host)));
-        remote.map(|(name, host)| Some((name, host.call(&Request::Affinities).ok()?))).collect()
     }
 
     /// `environment` with the probe of each data directory.

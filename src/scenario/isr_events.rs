@@ -5,10 +5,9 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use crate::measure::clock;
-use crate::measure::clocks::Sighting;
+use crate::measure::clocks::{ClockHistory, Sighting};
 use crate::measure::isr::IsrEvent;
-use crate::types::BrokerId;
+use crate::types::{BrokerId, MonotonicTime};
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -21,10 +20,11 @@ pub(super) struct IsrEvents {
 
 impl IsrEvents {
     /// Reads all of `files`. One that is not there told nothing. Instants are set to this host's clock by
-    /// what is known of the brokers' `clocks`.
+    /// the `history` of the brokers' `clocks`.
     pub(super) fn read<'a>(
         files: impl IntoIterator<Item = &'a Path>,
         clocks: &[(BrokerId, Sighting)],
+        history: &ClockHistory,
     ) -> IsrEvents {
         let mut events = IsrEvents::default();
         for file in files {
@@ -36,8 +36,9 @@ impl IsrEvents {
         }
         for event in events.by_topic.values_mut().flatten() {
             let clock = clocks.iter().find(|(broker, _)| broker.0 == event.broker);
-            if let Some((_, seen)) = clock.filter(|(_, seen)| seen.clock != clock::clock_id()) {
-                event.set_back(seen.ahead_ns);
+            let at = MonotonicTime(event.ended_ns());
+            if let Some(ahead_ns) = clock.and_then(|(_, seen)| history.ahead_ns(seen.clock, at)) {
+                event.set_back(ahead_ns);
             }
         }
         for list in events.by_topic.values_mut() {
@@ -93,12 +94,15 @@ mod tests {
         fs::write(&files[0], line("t", 30) + &line("u", 5)).expect("a writable folder");
         fs::write(&files[1], line("t", 20) + &line("t", 40) + "{\"topic\":").expect("writable");
         fs::write(&files[2], broken).expect("a writable folder");
-        // Another host's, 5 ns ahead.
-        let clock = ClockId(clock::clock_id().0 ^ 1);
+        // Another host's: 5 ns ahead, and later 7.
+        let (clock, history) = (ClockId(1), ClockHistory::default());
         let clocks = [(BrokerId(1), Sighting { clock, ahead_ns: 5, round_trip_ns: 0 })];
-        let mut events = IsrEvents::read(files.iter().map(|file| file.as_path()), &clocks);
+        history.add(MonotonicTime(0), clocks[0].1);
+        history.add(MonotonicTime(30), Sighting { ahead_ns: 7, ..clocks[0].1 });
+        let files = files.iter().map(|file| file.as_path());
+        let mut events = IsrEvents::read(files, &clocks, &history);
         let ends: Vec<u64> = events.take("t").iter().map(IsrEvent::ended_ns).collect();
-        assert_eq!(ends, [15, 25, 35]);
+        assert_eq!(ends, [15, 25, 33]);
         assert_eq!(events.take("u").len(), 2, "one after a line that is no text");
         assert!(events.take("t").is_empty());
         let told = &events.complaints[..];

@@ -7,7 +7,7 @@ use crate::client::access::Access;
 use crate::client::clocks::clocks;
 use crate::measure::clock;
 use crate::measure::clocks::Sighting;
-use crate::results::clocks::{Link, links};
+use crate::results::clocks::{Link, links, merged};
 use crate::system::hosts::{HostError, Hosts};
 use crate::types::BrokerId;
 
@@ -34,12 +34,29 @@ pub(super) fn between(
     Ok(from.collect())
 }
 
-/// All that a repeat saw: `before` and `after` it from here, and those `between` brokers.
-pub(super) fn seen(
-    before: &[(BrokerId, Sighting)],
-    after: &[(BrokerId, Sighting)],
-    between: &[Link],
-) -> Vec<Link> {
-    let from_here = links(before, after, clock::clock_id());
-    from_here.into_iter().chain(between.iter().cloned()).collect()
+/// All links of a repeat: from here, by the offsets that were in force, and `between` brokers.
+pub(super) fn seen(offsets: &[(BrokerId, Vec<Sighting>)], between: &[Link]) -> Vec<Link> {
+    let mut all = Vec::new();
+    for (broker, offsets) in offsets {
+        for (index, held) in offsets.iter().enumerate() {
+            let next = offsets.get(index + 1).map(|next| (*broker, *next));
+            all.extend(links(&[(*broker, *held)], next.as_slice(), clock::clock_id()));
+        }
+    }
+    merged(&all).into_iter().chain(between.iter().cloned()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::ClockId;
+
+    #[test]
+    fn only_the_drift_between_two_renewals_is_uncertain() {
+        let clock = ClockId(clock::clock_id().0 ^ 1);
+        let offsets = (0..100).map(|n| Sighting { clock, ahead_ns: 4 * n, round_trip_ns: 40 });
+        let links = seen(&[(BrokerId(2), offsets.collect())], &[]);
+        let link = Link { from_broker: None, broker: 2, round_trip_ns: 40, uncertainty_ns: 24 };
+        assert_eq!(links, [link]);
+    }
 }

@@ -31,6 +31,7 @@ use super::member_hosts::MemberHostError;
 use super::objects::RunObjects;
 use super::progress::Progress;
 use super::reason::with_sources;
+use super::remote;
 use super::space;
 use super::subject::{self, Premises, RunFolder, Subject, UnfitError};
 
@@ -94,6 +95,13 @@ pub enum RunError {
     Thread(std::io::Error),
 }
 
+impl RunError {
+    /// Whether a node ended only because the connection to its host did.
+    pub(super) fn is_connection_lost(&self) -> bool {
+        matches!(self, RunError::Cluster(ClusterError::Child(it)) if it.is_connection_lost())
+    }
+}
+
 /// Runs the workload until it is over or `stop` is set.
 ///
 /// Call it on the main thread: the kernel kills the nodes when the calling thread ends.
@@ -115,7 +123,9 @@ pub(crate) fn run_with_topics(
     stop: &AtomicBool,
     progress: &mut Progress,
 ) -> Result<schema::RunResult, RunError> {
-    let settings = &space::with_retention(settings, progress);
+    let hosts = connect(settings, stop, progress)?;
+    let hosts = hosts.as_ref();
+    let settings = &space::with_retention(settings, hosts, progress);
     let workload = &settings.workload;
     let origin = Origin {
         workload,
@@ -127,7 +137,9 @@ pub(crate) fn run_with_topics(
     let mut book = Book::new(workload);
     let mut cluster = None;
     let (environment, floors) = match &settings.subject {
-        Subject::Embedded(premises) => on_premises(settings, premises, stop, progress, &mut book)?,
+        Subject::Embedded(premises) => {
+            on_premises(settings, (premises, hosts), stop, progress, &mut book)?
+        }
         Subject::External(bootstrap, access) => {
             subject::check_external(workload, &bootstrap.to_string())?;
             let external = subject::ask((*bootstrap, access), workload, &settings.run_id, topics)?;
@@ -148,7 +160,26 @@ pub(crate) fn run_with_topics(
     if let Some(cluster) = cluster {
         result.environment["cluster"] = cluster;
     }
+    if let Some(hosts) = hosts {
+        remote::describe(&mut result, hosts, &environment, &workload.cluster);
+        result.warnings.extend(hosts.clear());
+    }
     Ok(result)
+}
+
+/// The hosts of a run, if it has any, once their nodes are shown to reach each other.
+fn connect(
+    settings: &Settings,
+    stop: &AtomicBool,
+    progress: &Progress,
+) -> Result<Option<Hosts>, RunError> {
+    let Subject::Embedded(premises) = &settings.subject else { return Ok(None) };
+    let Some(file) = &premises.hosts else { return Ok(None) };
+    premises.check(&settings.workload)?;
+    progress.note(&format!("copying this program to {} hosts", file.hosts.len()));
+    let hosts = Hosts::prepare(file, &premises.executable, &settings.run_id)?;
+    hosts.reserve(&settings.workload.cluster, stop)?;
+    Ok(Some(hosts))
 }
 
 /// On this host: nodes, and this one too.
@@ -164,7 +195,7 @@ fn processes(settings: &Settings) -> usize {
 
 fn on_premises(
     settings: &Settings,
-    premises: &Premises,
+    (premises, hosts): (&Premises, Option<&Hosts>),
     stop: &AtomicBool,
     progress: &mut Progress,
     book: &mut Book,
@@ -176,7 +207,7 @@ fn on_premises(
     premises.check(workload)?;
     let _journals = space::journal_folder(settings)?;
     let objects = RunObjects::of(workload, folder.path()).map_err(UnfitError::from)?;
-    let outcome = in_folder(settings, premises, &folder, stop, progress, book);
+    let outcome = in_folder(settings, (premises, hosts), &folder, stop, progress, book);
     let mut leftovers = objects.map(|mut objects| objects.clear()).unwrap_or_default();
     if let Err(error) = std::fs::remove_dir_all(folder.path())
         && folder.path().exists()
@@ -191,7 +222,7 @@ fn on_premises(
 
 fn in_folder(
     settings: &Settings,
-    premises: &Premises,
+    (premises, hosts): (&Premises, Option<&Hosts>),
     folder: &RunFolder,
     stop: &AtomicBool,
     progress: &mut Progress,
@@ -199,22 +230,13 @@ fn in_folder(
 ) -> Result<(Environment, RunFloors), RunError> {
     let workload = &settings.workload;
     let environment = Environment::capture(&premises.data_dir);
-    if let Some(file) = &premises.hosts {
-        progress.note(&format!("copying this program to {} hosts", file.hosts.len()));
-        let hosts = Hosts::prepare(file, &premises.executable, &settings.run_id)?;
-        let deployment =
-            Deployment::Managed { premises, folder: folder.path(), hosts: Some(&hosts) };
-        let ran = {
-            let mut run = Run::new(settings, deployment, stop, progress, book);
-            devices::attach(&mut run).and_then(|()| run_rounds(&mut run))
-        };
-        book.warnings.push(subject::elsewhere(file));
-        book.warnings.extend(hosts.clear());
-        return ran.map(|()| (environment, RunFloors::default()));
+    if hosts.is_some() {
+        let bytes = workload.planned_bytes();
+        space::require((premises, hosts), workload, bytes).map_err(UnfitError::from)?;
     }
-    let deployment = Deployment::Managed { premises, folder: folder.path(), hosts: None };
+    let deployment = Deployment::Managed { premises, folder: folder.path(), hosts };
     devices::attach(&mut Run::new(settings, deployment, stop, progress, book))?;
-    let wants_floors = premises.floors;
+    let wants_floors = premises.floors && hosts.is_none();
     let before = match wants_floors {
         true => floors_before(workload, folder.path(), stop, progress)?,
         false => RunFloors::default(),
@@ -253,15 +275,16 @@ fn floors_before(
 
 fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
     devices::precondition(run)?;
+    let mut lost = None;
     for round in run.settings.workload.rounds() {
         for (index, block) in run.deployment.blocks(round.blocks).iter().enumerate() {
             if run.is_stopped() {
                 return Ok(());
             }
             let Err(error) = run.block(block, index, round.repeat) else { continue };
-            // With nothing measured yet the failure is the run's; later it is the block's. Whoever
-            // stops the run may have stopped its nodes with the same signal.
-            if run.book.is_empty() && !run.is_stopped() {
+            // With nothing measured yet the failure is the run's, unless it is transient; later it is
+            // the block's. Whoever stops the run may have stopped its nodes with the same signal.
+            if run.book.is_empty() && !run.is_stopped() && !error.is_connection_lost() {
                 return Err(error);
             }
             let reason = with_sources(&error);
@@ -270,7 +293,8 @@ fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
                     run.book.failures[cell.index] = Some(reason.clone());
                 }
             }
+            lost = lost.or(error.is_connection_lost().then_some(error));
         }
     }
-    Ok(())
+    lost.filter(|_| run.book.is_empty()).map_or(Ok(()), Err)
 }

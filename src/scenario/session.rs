@@ -1,6 +1,7 @@
-//! A local run that is advanced one repeat at a time, so that the repeats of several workloads can
+//! A run that is advanced one repeat at a time, so that the repeats of several workloads can
 //! be interleaved and their number can follow a time budget. Floors are not measured.
 
+use std::fs;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
@@ -11,9 +12,11 @@ use crate::environment::Environment;
 use crate::measure::clock::BothClocks;
 use crate::results::measured::Measured;
 use crate::results::schema::RunResult;
+use crate::system::hosts::Hosts;
 use crate::types::DurabilityMode;
 
 use super::block::Run;
+use super::block::machine::MachineUse;
 pub(crate) use super::block::slices::Method;
 use super::block::slices::Slices;
 use super::book::{Book, Origin};
@@ -21,15 +24,18 @@ use super::deployment::Deployment;
 use super::floors::RunFloors;
 use super::progress::Progress;
 use super::reason::with_sources;
+use super::remote::{self, SharedHosts};
 use super::run::{RunError, Settings};
-use super::subject::{Premises, RunFolder, Subject};
+use super::space;
+use super::subject::{Premises, RunFolder, Subject, UnfitError};
 
-/// Dropping it removes its data.
+/// Dropping it removes its data on this machine.
 pub(crate) struct Session {
     /// First, so that its clusters end before their folders are removed.
     slices: Slices,
     settings: Settings,
     premises: Premises,
+    hosts: Option<Hosts>,
     folder: RunFolder,
     environment: Environment,
     book: Book,
@@ -39,21 +45,35 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Checks that `workload` can run here and has room, without starting anything.
-    pub(crate) fn check(workload: &Workload, premises: &Premises) -> Result<(), RunError> {
-        Ok(premises.check(workload)?)
+    /// Checks that `workload` can run here or on `hosts` and has room, without starting anything.
+    pub(crate) fn check(
+        workload: &Workload,
+        premises: &Premises,
+        hosts: Option<&SharedHosts>,
+    ) -> Result<(), RunError> {
+        let Some(SharedHosts { file, hosts, .. }) = hosts else {
+            return Ok(premises.check(workload)?);
+        };
+        Premises { hosts: Some(file.clone()), ..premises.clone() }.check(workload)?;
+        hosts.reserve(&workload.cluster, &AtomicBool::new(false))?;
+        let bytes = workload.planned_bytes();
+        Ok(space::require((premises, Some(hosts)), workload, bytes).map_err(UnfitError::from)?)
     }
 
     pub(crate) fn open(
-        workload: Workload,
+        mut workload: Workload,
         premises: Premises,
         method: Method,
+        hosts: Option<&SharedHosts>,
     ) -> Result<Session, RunError> {
+        if let Some(hosts) = hosts {
+            workload.cluster.zones = hosts.file.zones();
+        }
         let run_id = uuid::Uuid::new_v4().to_string();
         let directory = &premises.data_dir;
         let folder = RunFolder::create(directory, &run_id)
             .map_err(|source| RunError::DataDirectory { directory: directory.clone(), source })?;
-        premises.check(&workload)?;
+        Session::check(&workload, &premises, hosts)?;
         let mut book = Book::new(&workload);
         book.samples_threads = method.samples_threads;
         Ok(Session {
@@ -61,6 +81,7 @@ impl Session {
             environment: Environment::capture(directory),
             settings: Settings { workload, subject: Subject::Embedded(premises.clone()), run_id },
             premises,
+            hosts: hosts.map(|it| it.hosts.clone()),
             folder,
             book,
             started: (SystemTime::now(), Instant::now()),
@@ -75,24 +96,33 @@ impl Session {
         let repeat = self.repeats;
         let machine = self.book.machine.clone();
         let outcome = self.run_blocks(stop);
-        let is_wrong = |it: &Measured| it.check.iter().any(|check| !check.violations.is_empty());
-        let book = &mut self.book;
-        if stop.load(Ordering::Relaxed) && !book.repeats.iter().flatten().any(is_wrong) {
-            book.repeats.iter_mut().for_each(|cell| cell.truncate(repeat));
-            book.storage.iter_mut().for_each(|cell| cell.truncate(repeat));
-            book.evidence.iter_mut().for_each(|cell| cell.truncate(repeat));
-            book.readers.iter_mut().for_each(|cell| cell.truncate(repeat));
-            book.machine = machine;
+        if stop.load(Ordering::Relaxed) && !self.has_wrong_data() {
+            self.discard(machine);
             return Ok(());
         }
         self.repeats += 1;
         if let Err(error) = &outcome {
-            let cells = book.repeats.iter().zip(&mut book.failures);
+            let cells = self.book.repeats.iter().zip(&mut self.book.failures);
             for (_, failure) in cells.filter(|(done, _)| done.len() <= repeat) {
                 *failure = Some(with_sources(error));
             }
         }
         outcome
+    }
+
+    fn has_wrong_data(&self) -> bool {
+        let is_wrong = |it: &Measured| it.check.iter().any(|check| !check.violations.is_empty());
+        self.book.repeats.iter().flatten().any(is_wrong)
+    }
+
+    /// Forgets the current repeat. `machine` is as before it.
+    fn discard(&mut self, machine: Vec<MachineUse>) {
+        let (book, repeat) = (&mut self.book, self.repeats);
+        book.repeats.iter_mut().for_each(|cell| cell.retain(|it| it.repeat < repeat));
+        book.storage.iter_mut().for_each(|cell| cell.truncate(repeat));
+        book.evidence.iter_mut().for_each(|cell| cell.truncate(repeat));
+        book.readers.iter_mut().for_each(|cell| cell.truncate(repeat));
+        book.machine = machine;
     }
 
     fn run_blocks(&mut self, stop: &AtomicBool) -> Result<(), RunError> {
@@ -101,7 +131,27 @@ impl Session {
         self.run(&round.blocks, stop)
     }
 
+    /// A repeat that loses the connection to a host is measured once more, on new clusters.
     fn run(&mut self, blocks: &[Block], stop: &AtomicBool) -> Result<(), RunError> {
+        let (machine, write_backs) = (self.book.machine.clone(), self.slices.write_backs.len());
+        match self.attempt(blocks, stop) {
+            Err(error) if error.is_connection_lost() && !self.has_wrong_data() => {
+                self.book.warnings.push(format!("a slice was repeated: {error}"));
+                self.discard(machine);
+                self.slices.write_backs.truncate(write_backs);
+                self.stop_clusters();
+                // The new clusters get the same names. What stays makes their start fail.
+                for cluster in fs::read_dir(self.folder.path()).into_iter().flatten().flatten() {
+                    let _ = self.hosts.as_ref().map(|hosts| hosts.remove(&cluster.path()));
+                    let _ = fs::remove_dir_all(cluster.path());
+                }
+                self.attempt(blocks, stop)
+            }
+            outcome => outcome,
+        }
+    }
+
+    fn attempt(&mut self, blocks: &[Block], stop: &AtomicBool) -> Result<(), RunError> {
         let repeat = self.repeats;
         let outcome = self.with_run(stop, |run| {
             if repeat == 0 {
@@ -123,7 +173,7 @@ impl Session {
         let deployment = Deployment::Managed {
             premises: &self.premises,
             folder: self.folder.path(),
-            hosts: None,
+            hosts: self.hosts.as_ref(),
         };
         let run = Run::new(&self.settings, deployment, stop, &mut progress, &mut self.book);
         act(&mut Run { slices: Some(&mut self.slices), ..run })
@@ -151,7 +201,7 @@ impl Session {
     pub(crate) fn stop_clusters(&mut self) {
         let standing = std::mem::take(&mut self.slices.standing);
         self.with_run(&AtomicBool::new(false), |run| {
-            standing.into_iter().for_each(|cluster| run.stop_cluster(cluster, None));
+            standing.into_iter().for_each(|cluster| run.stop_cluster(cluster));
         });
     }
 
@@ -180,14 +230,19 @@ impl Session {
         }
         self.settings.workload.load.repeats = self.repeats;
         let workload = &self.settings.workload;
+        let nodes = workload.cluster.controllers + workload.cluster.brokers;
         let origin = Origin {
             workload,
             run_id: &self.settings.run_id,
-            processes: workload.cluster.controllers + workload.cluster.brokers + 1,
+            processes: if self.hosts.is_some() { 1 } else { nodes + 1 },
             started: self.started,
             clocks: self.clocks,
         };
-        Some(self.book.result(&origin, &self.environment, &RunFloors::default(), false))
+        let mut result = self.book.result(&origin, &self.environment, &RunFloors::default(), false);
+        if let Some(hosts) = &self.hosts {
+            remote::describe(&mut result, hosts, &self.environment, &workload.cluster);
+        }
+        Some(result)
     }
 }
 

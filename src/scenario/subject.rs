@@ -123,7 +123,7 @@ impl Premises {
     /// [`UnfitError`], naming the directory and what is missing.
     pub(super) fn check(&self, workload: &Workload) -> Result<(), UnfitError> {
         if self.hosts.is_some() {
-            // What the nodes need their hosts have or lack: each says so itself when it starts.
+            // Space is checked once the hosts are connected; a node reports what else it lacks.
             check_hosts(workload)?;
             uring_available(1)?;
             return Ok(());
@@ -138,7 +138,7 @@ impl Premises {
                 direct_io(directory).map_err(direct)?;
             }
         }
-        Ok(super::space::require(self, workload, workload.planned_bytes())?)
+        Ok(super::space::require((self, None), workload, workload.planned_bytes())?)
     }
 
     /// All local data directories, in order.
@@ -282,16 +282,6 @@ pub(super) fn warnings(external: &External) -> Vec<String> {
         format!("connections to {bootstrap} are encrypted (TLS), which is part of every latency")
     });
     [elsewhere].into_iter().chain(encrypted).chain(left_out(external)).collect()
-}
-
-/// What a reader must know of a run with its nodes on the hosts of `file`.
-pub(super) fn elsewhere(file: &HostFile) -> String {
-    let names: Vec<&str> = file.hosts.iter().map(|host| host.ssh.as_str()).collect();
-    format!(
-        "the nodes ran on {}: environment (except data_directories) and interference are those of the machine that \
-         drove, floors were not measured, and when a controller decided is told by its wall clock",
-        names.join(", ")
-    )
 }
 
 /// Which settings it was not told, if any.

@@ -45,7 +45,9 @@ pub(super) struct Evidence {
     /// Share of the time that the busiest thread ran or waited for a CPU.
     pub(super) broker_thread: Option<f64>,
     pub(super) driver_thread: Option<f64>,
-    /// Shares of all CPUs.
+    /// Whether the nodes and the driver ran on several machines.
+    pub(super) is_apart: bool,
+    /// Shares of all CPUs; if apart, what the run used of the busiest machine of each.
     pub(super) broker_cpus: Option<f64>,
     pub(super) driver_cpus: Option<f64>,
     /// Share of a follower's fetch cycle spent writing and syncing, over all rounds.
@@ -63,7 +65,10 @@ impl Evidence {
             let nodes = repeat.nodes.iter().filter(|node| node.name.starts_with(name));
             nodes.filter_map(|node| node.process[key].as_f64()).reduce(combine)
         };
-        let share = |name: &str| Some(over(name, "measured_cpus", |a, b| a + b)? / cpus?);
+        let of_host = |name: &str| over(name, "host_cpu_share", f64::max);
+        let share = |name: &str| {
+            of_host(name).or_else(|| Some(over(name, "measured_cpus", |a, b| a + b)? / cpus?))
+        };
         let stage = |name: &str| cell.stages.iter().find(|it| it.name == name)?.latency.mean_ns;
         let others = ["follower_fetch_transfer", "follower_append", "acknowledge_transfer"];
         let others: f64 = others.into_iter().filter_map(stage).sum();
@@ -73,6 +78,7 @@ impl Evidence {
             writing_back: None,
             broker_thread: over("broker", "busiest_thread_runnable", f64::max),
             driver_thread: over("driver", "busiest_thread_runnable", f64::max),
+            is_apart: of_host("driver").is_some(),
             broker_cpus: share("broker"),
             driver_cpus: share("driver"),
             syncing: stage("follower_sync").map(|sync| sync / (sync + others)),
@@ -85,7 +91,8 @@ impl Evidence {
         if reaches(self.writing_back, WRITE_BACK_BOUND) && !reaches(self.driver_thread, SATURATED) {
             return Limit::WriteBack;
         }
-        let all_cpus = self.broker_cpus.zip(self.driver_cpus).map(|(a, b)| a + b);
+        let both = self.broker_cpus.zip(self.driver_cpus);
+        let all_cpus = both.map(|(a, b)| if self.is_apart { a.max(b) } else { a + b });
         let larger_user =
             if self.driver_cpus > self.broker_cpus { Limit::Driver } else { Limit::BrokerCpu };
         match (reaches(self.broker_thread, SATURATED), reaches(self.driver_thread, SATURATED)) {

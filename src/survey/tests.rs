@@ -203,6 +203,7 @@ fn the_limit_follows_the_evidence() {
             shares.map(Some);
         let evidence = Evidence {
             is_synced,
+            is_apart: false,
             of_disk,
             writing_back: None,
             broker_thread,
@@ -219,6 +220,9 @@ fn the_limit_follows_the_evidence() {
     let starved = Evidence { broker_thread: Some(0.1), driver_thread: Some(1.0), ..behind };
     assert_eq!(starved.limit(), Limit::Driver);
     assert_eq!(Evidence::default().limit(), Limit::Unclear);
+    let halves = Evidence { broker_cpus: Some(0.5), driver_cpus: Some(0.4), ..Evidence::default() };
+    assert_eq!(halves.limit(), Limit::BrokerCpu);
+    assert_eq!(Evidence { is_apart: true, ..halves }.limit(), Limit::Unclear);
 }
 
 /// Two rounds of page-cache and direct-dsync, each with acks 1 and all, as the result of `part`.

@@ -339,7 +339,12 @@ impl Child {
     fn ended(&self, status: ExitStatus) -> ChildError {
         let name = self.launch.name.clone();
         let how = end::explain(status, self.was_killed, self.oom_kills, OomKills::counted());
-        ChildError::Ended { name, how, said: self.words.at_the_end() }
+        let said = self.words.at_the_end();
+        let how = match banner::destination(&self.launch.arguments) {
+            Some(host) if !self.was_killed => end::explain_remote(&host, status, &how, &said),
+            _ => how,
+        };
+        ChildError::Ended { name, how, said }
     }
 
     fn said(&self) -> String {
@@ -414,6 +419,8 @@ fn signal(pid: u32, number: libc::c_int) {
 pub(super) mod banner;
 mod end;
 pub mod keep;
+pub(super) mod lease;
+pub(super) mod nat;
 mod said;
 #[cfg(test)]
 pub(in crate::system) mod tests;

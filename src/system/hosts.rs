@@ -1,57 +1,113 @@
-//! Other machines that nodes run on, reached by the system's own `ssh`: the user's configuration,
-//! keys and jump hosts hold as they do at a prompt.
+//! Other machines that nodes run on.
 //!
-//! Each has a folder for the run: this program, and the nodes' own folders. A node is started and kept
-//! over a connection of its own (`child::keep`); all else is one command after the other.
+//! Each has a folder for the run, with this program and the nodes' own folders. A node is started
+//! and kept over an ssh connection of its own (`child::keep`). One more connection per host lasts
+//! for the whole run and serves requests (`monitor`). `login` makes the connections, and `reach`
+//! checks the network.
+
+pub(super) mod login;
+mod reach;
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
-use std::fmt;
-use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::SocketAddr;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::Stdio;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+use std::{fmt, fs, thread};
 
-use crate::config::hosts::{Host, HostFile};
-use crate::types::BrokerId;
+use serde::de::DeserializeOwned;
 
+use self::login::{Login, quoted};
+use super::child::Launch;
 use super::child::keep::NODES;
-use super::child::{Child, ChildError, Launch, banner};
 use super::embedded::Plan;
 use super::layout;
-use super::monitor::Connection;
+use super::monitor::agent::HostRequest;
+use super::monitor::remote::{Pending, Remote};
 use super::node_files::events_file;
+use crate::config::hosts::{Host, HostFile};
+use crate::config::workload::Cluster as Settings;
+use crate::environment::host_facts::HostFacts;
+use crate::measure::threads;
+use crate::types::BrokerId;
 
 /// Controllers' ports begin so much after the brokers'.
 const CONTROLLER_PORTS_AFTER: u16 = 100;
+/// How long a run waits for a host whose connection was lost.
+const OUTAGE_MAX: Duration = Duration::from_secs(60);
+const OUTAGE_POLL: Duration = Duration::from_millis(200);
 
-/// What every connection is told. Nobody is there to type a password; one that is silent for 15 s is
-/// lost; and none may stay behind to be shared.
-const OPTIONS: [&str; 5] = [
-    "BatchMode=yes",
-    "ConnectTimeout=10",
-    "ServerAliveInterval=5",
-    "ServerAliveCountMax=3",
-    "ControlMaster=no",
-];
-
-/// A host did not do what it was told.
-#[derive(Debug, thiserror::Error)]
+/// A host cannot be used.
+#[derive(Clone, Debug, thiserror::Error)]
 #[error("host {host}: cannot {doing}: {why}")]
 pub struct HostError {
     host: String,
-    doing: &'static str,
+    doing: String,
     why: String,
 }
 
-/// The hosts of a run, with this program on each.
-#[derive(Debug)]
+impl HostError {
+    pub(super) fn new(host: &str, doing: &str, why: impl fmt::Display) -> HostError {
+        HostError { host: host.to_owned(), doing: doing.to_owned(), why: why.to_string() }
+    }
+}
+
+/// The hosts of a run, with this program on each. Dropping the last clone removes the run's folders.
+#[derive(Clone, Debug)]
 pub struct Hosts {
-    file: HostFile,
-    /// Below each host's `data`.
+    shared: Arc<Shared>,
+    /// Added to every port; reserved while a clone has it.
+    port_offset: Arc<u16>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    /// The name of the run's folder in each data directory.
     folder: String,
+    machines: Vec<Machine>,
+    ports: Mutex<Ports>,
+}
+
+#[derive(Debug, Default)]
+struct Ports {
+    reserved: Vec<Weak<u16>>,
+    /// Shown to be reachable.
+    reached: BTreeSet<SocketAddr>,
+}
+
+/// One host of a run.
+#[derive(Debug)]
+pub(crate) struct Machine {
+    login: Login,
+    pub(crate) remote: Remote,
+    pub(crate) facts: HostFacts,
+    is_behind_nat: AtomicBool,
+}
+
+impl Machine {
+    pub(crate) fn host(&self) -> &Host {
+        &self.login.host
+    }
+}
+
+impl Shared {
+    fn ports(&self) -> MutexGuard<'_, Ports> {
+        self.ports.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn clear(&self) -> Vec<String> {
+        let closing = Vec::from_iter(self.machines.iter().map(|it| it.remote.close()));
+        closing.iter().filter_map(|it| Some(it.recv().ok()?.err()?.to_string())).collect()
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        self.clear();
+    }
 }
 
 impl Hosts {
@@ -60,73 +116,97 @@ impl Hosts {
     /// # Errors
     /// [`HostError`] of the first that fails; then nothing is left on the others.
     pub fn prepare(file: &HostFile, executable: &Path, run_id: &str) -> Result<Hosts, HostError> {
-        let hosts = Hosts { file: file.clone(), folder: format!("ackmark-run-{run_id}") };
-        for (place, host) in file.hosts.iter().enumerate() {
-            if let Err(error) = hosts.copy_to(host, executable) {
-                for made in &file.hosts[..=place] {
-                    // The first error is the one to tell.
-                    let _ = hosts.clear_on(made);
+        let folder = format!("ackmark-run-{run_id}");
+        let mut shared = Shared { folder, machines: Vec::new(), ports: Mutex::default() };
+        let mut pending = Vec::new();
+        for host in &file.hosts {
+            let login = Login::new(host, file.ssh_config.as_deref(), &shared.folder);
+            let remote = Remote::start(login.clone(), executable.to_owned())?;
+            pending.push(remote.send(&HostRequest::Facts));
+            let (facts, is_behind_nat) = Default::default();
+            shared.machines.push(Machine { login, remote, facts, is_behind_nat });
+        }
+        for (machine, facts) in shared.machines.iter_mut().zip(pending) {
+            machine.facts = facts.wait()?;
+        }
+        Ok(Hosts { shared: Arc::new(shared), port_offset: Arc::new(0) })
+    }
+
+    /// Removes all that the run has made there. Returns a message for what is left.
+    pub fn clear(&self) -> Vec<String> {
+        self.shared.clear()
+    }
+
+    /// In the order of the host file.
+    pub(crate) fn machines(&self) -> &[Machine] {
+        &self.shared.machines
+    }
+
+    /// The name of the run's folder in each data directory.
+    pub(crate) fn folder(&self) -> &str {
+        &self.shared.folder
+    }
+
+    /// Sends `request` to all hosts at once.
+    pub(crate) fn send(&self, request: &HostRequest) -> Vec<Pending> {
+        self.machines().iter().map(|machine| machine.remote.send(request)).collect()
+    }
+
+    /// The response of each host. A lost connection also shows in [`Hosts::warnings`].
+    pub(crate) fn each<T: DeserializeOwned>(&self, request: &HostRequest) -> Vec<Option<T>> {
+        self.send(request).into_iter().map(|pending| pending.wait().ok()).collect()
+    }
+
+    /// As [`Hosts::each`], for a request without a result. `doing` completes "cannot …".
+    pub(crate) fn all(&self, doing: &str, request: &HostRequest) -> Result<(), HostError> {
+        self.send(request).into_iter().try_for_each(|pending| pending.wait_for(doing))
+    }
+
+    /// One for each host whose connection was lost.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        self.machines().iter().filter_map(|machine| machine.remote.warning())
+    }
+
+    /// These hosts for one more cluster, on ports that no running one has. Waits for hosts that
+    /// were lost lately, and checks that the nodes can reach each other.
+    pub(crate) fn reserve(
+        &self,
+        settings: &Settings,
+        stop: &AtomicBool,
+    ) -> Result<Hosts, HostError> {
+        for Machine { remote, .. } in self.machines() {
+            while let Err(error) = remote.send(&HostRequest::Ping).wait::<()>() {
+                let is_recent = !remote.lost_for().is_zero() && remote.lost_for() < OUTAGE_MAX;
+                if !is_recent || stop.load(Ordering::Relaxed) {
+                    return Err(error);
                 }
-                return Err(error);
+                thread::sleep(OUTAGE_POLL);
             }
         }
-        Ok(hosts)
+        let mut ports = self.shared.ports();
+        ports.reserved.retain(|it| it.strong_count() > 0);
+        let taken = Vec::from_iter(ports.reserved.iter().filter_map(|it| Some(*it.upgrade()?)));
+        let mut offsets =
+            (0..CONTROLLER_PORTS_AFTER).step_by(settings.brokers.max(settings.controllers));
+        let port_offset = Arc::new(offsets.find(|it| !taken.contains(it)).ok_or_else(|| {
+            HostError::new(&self.machines()[0].host().ssh, "start a cluster", "no ports are left")
+        })?);
+        ports.reserved.push(Arc::downgrade(&port_offset));
+        drop(ports);
+        let reserved = Hosts { shared: Arc::clone(&self.shared), port_offset };
+        reserved.check_reachable(settings)?;
+        Ok(reserved)
     }
 
-    fn copy_to(&self, host: &Host, executable: &Path) -> Result<(), HostError> {
-        let doing = "copy this program there";
-        let program = File::open(executable).map_err(|error| self.failed(host, doing, error))?;
-        let (folders, nodes) = (self.in_each(host, ""), self.in_each(host, NODES));
-        let copy = quoted(&self.path(host).join("ackmark"));
-        let script = format!(
-            "umask 077 && mkdir {folders} {nodes} && cat > {copy} && chmod 700 {copy} && \
-             {copy} --version"
-        );
-        self.run(host, doing, &script, program.into()).map(drop)
+    /// The host of the broker at `index`, from 0, and which of its data directories the broker has.
+    pub(crate) fn place(&self, index: usize) -> (&Machine, usize) {
+        let machines = self.machines();
+        let machine = &machines[index % machines.len()];
+        (machine, index / machines.len() % machine.login.folders.len())
     }
 
-    /// Removes all that the run has made there. What is left is named in the answer.
-    pub fn clear(&self) -> Vec<String> {
-        let left = |host: &Host| {
-            let error = self.clear_on(host).err()?;
-            Some(format!("{error}; {} is left there", self.in_each(host, "")))
-        };
-        self.file.hosts.iter().filter_map(left).collect()
-    }
-
-    fn clear_on(&self, host: &Host) -> Result<(), HostError> {
-        let script = format!("rm -rf {}", self.in_each(host, ""));
-        self.run(host, "remove the run's folder", &script, Stdio::null()).map(drop)
-    }
-
-    /// The run's folder in each of the host's data directories.
-    fn paths(&self, host: &Host) -> Vec<PathBuf> {
-        host.directories().iter().map(|directory| directory.join(&self.folder)).collect()
-    }
-
-    /// The first, which holds the program.
-    fn path(&self, host: &Host) -> PathBuf {
-        self.paths(host).swap_remove(0)
-    }
-
-    /// `name` in each distinct one, as words of a shell.
-    fn in_each(&self, host: &Host, name: &str) -> String {
-        let paths = BTreeSet::from_iter(self.paths(host));
-        Vec::from_iter(paths.iter().map(|path| quoted(&path.join(name)))).join(" ")
-    }
-
-    /// Starts the monitor of the host's devices; its error output goes to `log`.
-    pub(crate) fn monitor(&self, host: &Host, log: PathBuf) -> Result<Connection, ChildError> {
-        let folders = Vec::from_iter(self.paths(host).iter().map(|path| quoted(path))).join(" ");
-        let name = format!("the monitor on {}", host.ssh);
-        let launch = self.command(host, &name, &format!("monitor {folders}"), "", log);
-        Ok(Connection::Remote(Box::new(Child::start(launch)?)))
-    }
-
-    /// Where broker `id` runs; the first has id 1.
-    fn of_broker(&self, id: BrokerId) -> &Host {
-        let place = usize::try_from(id.0 - 1).unwrap_or(0);
-        &self.file.hosts[place % self.file.hosts.len()]
+    fn place_of(&self, id: BrokerId) -> (&Machine, usize) {
+        self.place(usize::try_from(id.0 - 1).unwrap_or(0))
     }
 
     /// Where `count` brokers listen.
@@ -140,12 +220,13 @@ impl Hosts {
     }
 
     fn seats(&self, count: usize, after: u16) -> Vec<SocketAddr> {
-        let hosts = self.file.hosts.iter().cycle().take(count);
-        hosts.zip(after..).map(|(host, n)| SocketAddr::new(host.address, host.port + n)).collect()
+        let hosts = self.machines().iter().map(Machine::host).cycle().take(count);
+        let ports = after + *self.port_offset..;
+        hosts.zip(ports).map(|(host, n)| SocketAddr::new(host.address, host.port + n)).collect()
     }
 
     /// How the node that listens at `seat` is started, a member of `plan`; its `file` is
-    /// sent with it, its words are kept in `log`.
+    /// sent with it, its error output is kept in `log`.
     pub(super) fn launch(
         &self,
         seat: SocketAddr,
@@ -153,154 +234,103 @@ impl Hosts {
         file: &str,
         log: PathBuf,
     ) -> Launch {
-        let hosts = &self.file.hosts;
-        let is_its = |host: &&Host| host.address == seat.ip();
-        let host = hosts.iter().find(is_its).unwrap_or(&hosts[0]);
-        let paths = self.paths(host);
-        let slot = layout::slots(plan.settings, hosts.len()).into_iter().find(|it| it.name == name);
+        let machines = self.machines();
+        let is_its = |machine: &&Machine| machine.host().address == seat.ip();
+        let login = &machines.iter().find(is_its).unwrap_or(&machines[0]).login;
+        let slot =
+            layout::slots(plan.settings, machines.len()).into_iter().find(|it| it.name == name);
+        let directory = slot.as_ref().map_or(0, |slot| slot.directory(login.folders.len()));
         let mut command = format!(
-            "keep {role} {name} --run {} --folder {}",
-            quoted(&paths[slot.as_ref().map_or(0, |slot| slot.directory(paths.len()))]),
-            quoted(Path::new(&node_folder(&folder_name(&plan.folder), name))),
+            "keep {role} {name} --run {} --folder={}",
+            quoted(&login.folders[directory]),
+            quoted(Path::new(&format!("{}{name}", prefix(&plan.folder)))),
         );
         if let Some(slot) = slot.filter(|_| plan.settings.pin) {
             command += &format!(" --pin {} {} {}", slot.rank, slot.brokers, plan.variant.shards);
         }
-        self.command(host, name, &command, file, log)
+        login.launch(name, &command, file, log)
     }
 
-    /// A subcommand of the copied program that lives as long as its connection.
-    fn command(&self, host: &Host, name: &str, command: &str, file: &str, log: PathBuf) -> Launch {
-        let script = format!("exec {} {command}", quoted(&self.path(host).join("ackmark")));
-        Launch {
-            name: name.to_owned(),
-            executable: PathBuf::from("ssh"),
-            arguments: self.arguments(host, &banner::marked(&script)),
-            log,
-            takes_orders: false,
-            stopped_status: 0,
-            kept: Some(file.to_owned()),
-        }
-    }
-
-    /// Brings what the `brokers` of a stopped cluster have told of ISRs into its folder here, and removes
-    /// what they have there. What cannot be had is named in the answer.
+    /// Copies the ISR events of the `brokers` of a stopped cluster into its folder here, and removes
+    /// its data there. Returns a message for each failure.
     pub fn collect(&self, cluster: &Path, brokers: usize) -> Vec<String> {
-        let name = folder_name(cluster);
-        let bring = |id: BrokerId| {
-            let host = self.of_broker(id);
-            let folder = self.broker_path(&name, id);
-            let events = quoted(&folder.join(events_file(id)));
-            // One that is not there told nothing.
-            let script = format!("if test -e {events}; then cat {events}; fi");
-            let doing = "read what its broker tells of ISRs";
-            let told = self.run(host, doing, &script, Stdio::null())?;
-            fs::write(cluster.join(events_file(id)), told)
-                .map_err(|error| self.failed(host, doing, error))
-        };
-        let ids = (1..=brokers).filter_map(|id| i32::try_from(id).ok()).map(BrokerId);
-        let brought = ids.filter_map(|id| bring(id).err());
-        let mut complaints: Vec<String> = brought.map(|error| error.to_string()).collect();
-        complaints.extend(self.file.hosts.iter().filter_map(|host| {
-            let nodes = self.in_each(host, NODES);
-            // The name has no character that means something to a shell.
-            let script =
-                format!("for nodes in {nodes}; do rm -rf \"$nodes\"/{name}.* || exit; done");
-            let removed = self.run(host, "remove the nodes' data", &script, Stdio::null());
-            Some(removed.err()?.to_string())
-        }));
+        let mut complaints = self.fetch_events(cluster, brokers);
+        complaints.extend(self.remove(cluster).err().map(|error| error.to_string()));
         complaints
     }
 
-    /// Has this program on each host say how far the brokers of `bootstrap` are from there. Gives
-    /// its words by the first broker there.
+    /// The first part of [`Hosts::collect`].
+    pub(crate) fn fetch_events(&self, cluster: &Path, brokers: usize) -> Vec<String> {
+        let fetch = |id: BrokerId| -> Result<(), HostError> {
+            let (machine, folder) = self.place_of(id);
+            let path = Path::new(&format!("{}broker-{id}", prefix(cluster))).join(events_file(id));
+            let doing = format!("read the ISR events of broker {id}");
+            let events: String =
+                machine.remote.send(&HostRequest::Read { folder, path }).wait_for(&doing)?;
+            fs::write(cluster.join(events_file(id)), events)
+                .map_err(|error| HostError::new(&machine.host().ssh, &doing, error))
+        };
+        let ids = (1..).map(BrokerId).take(brokers);
+        ids.filter_map(|id| Some(fetch(id).err()?.to_string())).collect()
+    }
+
+    /// Removes the data of a stopped cluster.
+    pub(crate) fn remove(&self, cluster: &Path) -> Result<(), HostError> {
+        self.all("remove the nodes' data", &HostRequest::Remove { prefix: prefix(cluster) })
+    }
+
+    /// Has this program on each host measure the round trips to the brokers of `bootstrap`. Returns
+    /// its output by the first broker there. A host behind NAT that cannot reach itself is left out.
     ///
     /// # Errors
-    /// [`HostError`], with its own words.
+    /// [`HostError`], with its error output.
     pub fn links(&self, bootstrap: SocketAddr) -> Result<Vec<(BrokerId, Vec<u8>)>, HostError> {
-        let ask = |(id, host): (i32, &Host)| {
-            let script = format!("{} links {bootstrap}", quoted(&self.path(host).join("ackmark")));
-            let said =
-                self.run(host, "have the way to the others measured", &script, Stdio::null())?;
-            Ok((BrokerId(id), said))
-        };
-        (1..).zip(&self.file.hosts).map(ask).collect()
+        let doing = "measure the round trips to the brokers";
+        thread::scope(|scope| {
+            let mut running = Vec::new();
+            for Machine { login, .. } in self.machines() {
+                let script = format!("{} links {bootstrap}", login.program());
+                let measure = move || login.run(doing, &script, Stdio::null());
+                let started = threads::start_in(scope, "links", measure);
+                running.push(started.map_err(|it| HostError::new(&login.host.ssh, doing, it))?);
+            }
+            let mut links = Vec::new();
+            for ((id, machine), thread) in (1..).zip(self.machines()).zip(running) {
+                match thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)) {
+                    Err(_) if machine.is_behind_nat.load(Ordering::Relaxed) => {}
+                    output => links.push((BrokerId(id), output?)),
+                }
+            }
+            Ok(links)
+        })
     }
 
     /// Has this program on the host of broker `id` answer `question` about that broker's logs.
     ///
     /// # Errors
-    /// [`HostError`], with its own words.
+    /// [`HostError`], with its error output.
     pub fn read_log(
         &self,
         (cluster, id): (&Path, BrokerId),
         question: &[u8],
     ) -> Result<Vec<u8>, HostError> {
-        let host = self.of_broker(id);
+        let (Machine { login, .. }, folder) = self.place_of(id);
         let name = format!("broker-{id}");
-        let data = self.broker_path(&folder_name(cluster), id).join(&name);
-        let program = quoted(&self.path(host).join("ackmark"));
-        let script = format!("{program} read-log {}", quoted(&data));
-        let doing = "have a broker's log read";
-        let failed = |error: io::Error| self.failed(host, doing, error);
+        let node = login.folders[folder].join(NODES).join(format!("{}{name}", prefix(cluster)));
+        let script = format!("{} read-log {}", login.program(), quoted(&node.join(name)));
+        let doing = format!("read the log of broker {id}");
+        let failed = |error: io::Error| HostError::new(&login.host.ssh, &doing, error);
         let (theirs, mut ours) = io::pipe().map_err(failed)?;
         // Less than a pipe holds, so that nobody needs to read it yet.
         ours.write_all(question).map_err(failed)?;
         drop(ours);
-        self.run(host, doing, &script, theirs.into())
-    }
-
-    fn broker_path(&self, cluster: &str, id: BrokerId) -> PathBuf {
-        let paths = self.paths(self.of_broker(id));
-        let rank = usize::try_from(id.0 - 1).unwrap_or(0) / self.file.hosts.len();
-        paths[rank % paths.len()].join(NODES).join(node_folder(cluster, &format!("broker-{id}")))
-    }
-
-    fn arguments(&self, host: &Host, script: &str) -> Vec<OsString> {
-        let own = self.file.ssh_config.iter().flat_map(|file| ["-F".into(), file.into()]);
-        let options = OPTIONS.iter().flat_map(|option| ["-o", option]).map(OsString::from);
-        let last = ["-T", &host.ssh, script].map(OsString::from);
-        own.chain(options).chain(last).collect()
-    }
-
-    /// Runs `script` there; gives its output.
-    fn run(
-        &self,
-        host: &Host,
-        doing: &'static str,
-        script: &str,
-        input: Stdio,
-    ) -> Result<Vec<u8>, HostError> {
-        let mut ssh = Command::new("ssh");
-        // An interrupt at the terminal is for this program alone, which then clears up.
-        ssh.args(self.arguments(host, &banner::enclosed(script))).stdin(input).process_group(0);
-        let output = ssh.output().map_err(|error| self.failed(host, doing, error))?;
-        let Output { status, stdout, stderr } = output;
-        if status.success() {
-            return banner::strip(&stdout).map(<[u8]>::to_vec).ok_or_else(|| {
-                let printed = String::from_utf8_lossy(&stdout);
-                self.failed(host, doing, format!("the login ran no command: {}", printed.trim()))
-            });
-        }
-        let said = String::from_utf8_lossy(&stderr).trim().to_owned();
-        let why = if said.is_empty() { format!("ssh ended with {status}") } else { said };
-        Err(self.failed(host, doing, why))
-    }
-
-    fn failed(&self, host: &Host, doing: &'static str, why: impl fmt::Display) -> HostError {
-        HostError { host: host.ssh.clone(), doing, why: why.to_string() }
+        login.run(&doing, &script, theirs.into())
     }
 }
 
-fn folder_name(cluster: &Path) -> String {
-    cluster.file_name().unwrap_or_default().to_string_lossy().into_owned()
-}
-
-fn node_folder(cluster: &str, name: &str) -> String {
-    format!("{cluster}.{name}")
-}
-
-/// As one word of a shell.
-fn quoted(path: &Path) -> String {
-    format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"))
+/// How the remote folders of a cluster's nodes begin, given its folder here, `…/RUN/CLUSTER`.
+/// Several runs may share their hosts.
+pub(crate) fn prefix(cluster: &Path) -> String {
+    let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    format!("{}.{}.", cluster.parent().map(name).unwrap_or_default(), name(cluster))
 }

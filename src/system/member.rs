@@ -1,6 +1,7 @@
 //! One node of a cluster over several lives: its process, where it listens, whether it is meant to
 //! run.
 
+use std::io;
 use std::net::SocketAddr;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -10,6 +11,7 @@ use crate::environment::cpu::topology::Confinement;
 use crate::measure::clock;
 use crate::types::{BrokerId, MonotonicTime};
 
+use super::child::keep::REPLACE_DISK;
 use super::child::{Child, ChildError, Launch};
 
 /// How long a node may take to obey an order.
@@ -145,6 +147,27 @@ impl Member {
         // Dropping a child kills it and waits for its end.
         self.state = State::Down;
         at
+    }
+
+    /// Whether it has a process on another host.
+    pub(crate) fn is_remote(&self) -> bool {
+        self.child().is_some_and(|child| !child.is_here())
+    }
+
+    /// As [`Member::kill`] for a remote node, whose keeper then empties its data directory.
+    pub(crate) fn kill_and_empty(&mut self) -> (MonotonicTime, io::Result<()>) {
+        let at = clock::now();
+        let response = match std::mem::replace(&mut self.state, State::Down) {
+            State::Running(mut child) | State::Paused(mut child) | State::Stopping(mut child) => {
+                child.call(REPLACE_DISK, ORDER_TIMEOUT)
+            }
+            State::Down => Ok("it was down".to_owned()),
+        };
+        (
+            at,
+            response
+                .and_then(|it| if it == REPLACE_DISK { Ok(()) } else { Err(io::Error::other(it)) }),
+        )
     }
 
     /// SIGSTOP. Gives the instant.

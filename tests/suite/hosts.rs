@@ -4,7 +4,7 @@
 //! Needs root, `sshd` and `ip`; without them it says that it was skipped.
 
 use std::fs;
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::thread;
@@ -13,8 +13,11 @@ use std::time::{Duration, Instant};
 use ackmark::experiment::keys::Table;
 use ackmark::experiment::{TableRows, hosts, reference};
 use ackmark::results::folder;
+use ackmark::results::schema::{RunResult, Status};
 use ackmark::results::traffic::Flow;
 use expect_test::expect_file;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
 
 const HOSTS: [u8; 3] = [1, 2, 3];
 const DRIVER: u8 = 9;
@@ -147,11 +150,32 @@ impl Lab {
     /// Ready to run `workload` from the driver's host.
     fn driving(&self, workload: &str) -> Command {
         fs::write(self.path("t.toml"), workload).unwrap();
-        fs::create_dir(self.path("data")).unwrap();
+        fs::create_dir_all(self.path("data")).unwrap();
+        self.ackmark(&["run", "t.toml", "--data", "data"])
+    }
+
+    fn ackmark(&self, arguments: &[&str]) -> Command {
         let mut driver = self.within(DRIVER, env!("CARGO_BIN_EXE_ackmark"));
-        driver.args(["run", "t.toml", "--hosts", "hosts.toml", "--data", "data", "--out", "out"]);
+        driver.args(arguments).args(["--hosts", "hosts.toml", "--out", "out"]);
         driver.current_dir(self.folder.path()).stdin(Stdio::null());
         driver
+    }
+
+    fn stored(&self, name: &str) -> PathBuf {
+        fs::read_dir(self.path("out").join(name)).unwrap().next().unwrap().unwrap().path()
+    }
+
+    /// The result of `workload`, which must end with `status`.
+    fn result(&self, workload: &str, status: i32) -> RunResult {
+        let output = run(&mut self.driving(workload));
+        assert_eq!(output.status.code(), Some(status), "{output:?}");
+        folder::load(&self.stored("t")).unwrap()
+    }
+
+    fn replace_in(&self, file: &str, old: &str, new: &str) {
+        let text = fs::read_to_string(self.path(file)).unwrap();
+        assert!(text.contains(old), "{text}");
+        fs::write(self.path(file), text.replace(old, new)).unwrap();
     }
 
     /// Processes of this program on a host.
@@ -208,8 +232,7 @@ fn a_run_on_three_hosts_loses_nothing_and_says_how_sure_it_is() {
     let [said, report] =
         [output.stderr, output.stdout].map(|text| String::from_utf8_lossy(&text).into_owned());
     assert_eq!(output.status.code(), Some(0), "{said}\n{report}");
-    let stored = fs::read_dir(lab.path("out/t")).unwrap().next().unwrap().unwrap().path();
-    let result = folder::load(&stored).unwrap();
+    let result = folder::load(&lab.stored("t")).unwrap();
     let [cell] = &result.cells[..] else { panic!("one cell") };
 
     let check = cell.repeats[0].check.as_ref().expect("it was audited");
@@ -245,6 +268,10 @@ fn a_run_on_three_hosts_loses_nothing_and_says_how_sure_it_is() {
     }
     assert!(report.contains("round trips: driver to broker 2"), "{report}");
 
+    assert!(report.contains("3 hosts of ") && report.contains("; driver on "), "{report}");
+    assert_eq!(result.environment["hosts"][2]["address"], "10.99.0.3");
+    let directory = result.environment["filesystem"]["directory"].as_str().unwrap();
+    assert!(directory.ends_with("disk 1"), "{directory}");
     let directories = result.environment["data_directories"].as_array().unwrap();
     let nodes: Vec<_> = directories.iter().map(|it| &it["nodes"][0]).collect();
     assert_eq!(nodes, ["broker-1", "controller", "broker-2", "broker-3"]);
@@ -274,6 +301,135 @@ fn nothing_is_left_on_any_host_when_the_driver_is_gone() {
     lab.wait("end of the nodes", || HOSTS.iter().all(|host| lab.nodes(*host).is_empty()));
     lab.wait("end of their data", || lab.left().is_empty());
     assert!(controller.is_some_and(|command| command.contains("/disk 0/")));
+}
+
+#[test]
+fn the_data_of_a_broker_that_is_down_goes_with_the_driver() {
+    let Some(lab) = Lab::build("down") else { return };
+    let fault = "[[fault]]\nkind = \"kill\"\ntarget = \"leader\"\nat = \"200ms\"\nfor = \"500s\"\n";
+    let mut driver = lab.driving(&workload("600s", fault));
+    let mut driver = driver.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(driver.stderr.take().unwrap()).lines().map_while(Result::ok);
+    let has_killed = lines.any(|line| line.contains("killed"));
+    driver.kill().unwrap();
+    driver.wait().unwrap();
+    assert!(has_killed);
+    lab.wait("end of the data", || lab.left().is_empty());
+    lab.wait("end of the nodes", || HOSTS.iter().all(|host| lab.nodes(*host).is_empty()));
+}
+
+/// The login cuts the input of the first repeat's broker 2, and of the third host's first monitor.
+#[test]
+fn a_lost_connection_is_named_and_costs_only_its_repeat() {
+    let Some(lab) = Lab::build("lost") else { return };
+    let command = r#"eval "$SSH_ORIGINAL_COMMAND""#;
+    let cut = format!(
+        "case $SSH_ORIGINAL_COMMAND in\n\
+         *repeat-0-block-0.broker-2*) sed -u 2q | {command}; exit;;\n\
+         *monitor*'disk 3'*) mkdir '{}' && {{ sed -u 6q | {command}; exit; }};;\n\
+         esac; {command}",
+        lab.path("once").display()
+    );
+    lab.replace_in("login", command, &cut);
+    let result = lab.result(&workload("1s", "").replace("repeats = 1", "repeats = 2"), 3);
+    let cell = &result.cells[0];
+    let reason = cell.status_reason.as_deref().unwrap_or_default();
+    assert!(reason.contains("broker-2 lost the connection to its host 10.99.0.2"), "{reason}");
+    assert_eq!(cell.repeats.last().map(|it| it.status), Some(Status::Complete));
+    let has_device = result.environment["device"] != "unknown";
+    assert_eq!(cell.devices.len(), if has_device { HOSTS.len() } else { 0 });
+    let restored = "monitor on 10.99.0.3 was lost and restored";
+    assert!(result.warnings.iter().any(|it| it.contains(restored)), "{:?}", result.warnings);
+    lab.wait("end of the data", || lab.left().is_empty());
+}
+
+#[test]
+fn what_a_host_lacks_is_named_before_the_run() {
+    let Some(lab) = Lab::build("lack") else { return };
+    let refused = |workload: &str, status: i32, words: &str| {
+        let output = run(&mut lab.driving(workload));
+        assert!(String::from_utf8_lossy(&output.stderr).contains(words), "{words}: {output:?}");
+        assert_eq!(output.status.code(), Some(status), "{output:?}");
+        assert_eq!(lab.left(), [""; 0].map(PathBuf::from));
+    };
+    let short = workload("1s", "");
+    let endless = workload("1h", "record_bytes = [\"512KiB\"]\n").replace("500/s", "10M/s");
+    refused(&endless, 2, &format!("10.99.0.1:{}: ", lab.path("disk 1").display()));
+
+    lab.ip(2, "route add unreachable 10.99.0.3");
+    let pair = "host 10.99.0.2: cannot connect broker-2 to broker-3 at 10.99.0.3:19094 on host";
+    refused(&short, 3, pair);
+    lab.ip(2, "route del unreachable 10.99.0.3");
+
+    lab.replace_in("hosts.toml", "address = \"10.99.0.3\"", "address = \"10.99.0.9\"");
+    refused(&short, 3, "10.99.0.9 is on none of that host's interfaces");
+
+    // Each sshd has a mount namespace of its own.
+    let mount = format!("mount -t tmpfs -o noexec none '{}'", lab.path("disk 2").display());
+    assert!(run(lab.on(2).arg(mount)).status.success());
+    refused(&short, 3, "disk 2 does not allow execution");
+}
+
+/// The first host, with the controller, cannot reach itself at its public address.
+#[test]
+fn a_host_behind_nat_serves_and_a_remote_disk_is_replaced() {
+    let Some(lab) = Lab::build("nat") else { return };
+    let rules = "add table ip nat; add chain ip nat in { type nat hook prerouting priority 0; }; \
+                 add rule ip nat in ip daddr 10.99.0.101 dnat to 10.99.0.1";
+    if !run(lab.within(1, "nft").arg(rules)).status.success() {
+        eprintln!("SKIPPED: no nft here; a host behind NAT was not tested");
+        return;
+    }
+    lab.ip(1, "route add unreachable 10.99.0.101");
+    for host in [2, 3, DRIVER] {
+        lab.ip(host, "route add 10.99.0.101 via 10.99.0.1");
+    }
+    lab.replace_in("hosts.toml", "address = \"10.99.0.1\"", "address = \"10.99.0.101\"");
+    let fault = "[[fault]]\nkind = \"replace-disk\"\ntarget = \"follower\"\nat = \"200ms\"\n\
+                 for = \"500ms\"\n";
+    let result = lab.result(&workload("4s", fault).replace("\"10s\"", "\"2s\""), 0);
+    let repeat = &result.cells[0].repeats[0];
+    let events = format!("{:?}", repeat.events);
+    assert!(events.contains("its disk replaced by an empty one"), "{events}");
+    assert_eq!(repeat.check.as_ref().map(|it| (it.lost, it.acknowledged > 0)), Some((0, true)));
+}
+
+#[test]
+fn a_survey_measures_the_hosts_and_not_the_driver_s_machine() {
+    let Some(lab) = Lab::build("survey") else { return };
+    let plan = json!({"shards": 1, "driver_threads": 1, "pin": false, "slow_disk": true,
+        "cell_ms": 400, "half_per_s": 700});
+    let earlier = json!({"survey_version": 1, "started_at": "", "budget_s": 180, "plan": plan,
+        "devices": 1, "disk_bytes_per_s": [], "notes": [], "results": []});
+    fs::write(lab.path("survey.json"), earlier.to_string()).unwrap();
+    let mut survey = lab.ackmark(&["survey", "--only", "throughput,light", "--rates-from", "."]);
+    let mut survey = survey.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut said = Vec::new();
+    for line in BufReader::new(survey.stderr.take().unwrap()).lines().map_while(Result::ok) {
+        if line.contains("round 2:") {
+            kill_process(Pid::from_child(&survey), Signal::INT).unwrap();
+        }
+        said.push(line);
+    }
+    let output = survey.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(130), "{said:?}");
+    let screen = String::from_utf8_lossy(&output.stdout);
+    assert!(screen.contains("3 hosts of "), "{screen}");
+    assert_eq!(lab.left(), [""; 0].map(PathBuf::from));
+
+    let record = fs::read(lab.stored("survey").join("survey.json")).unwrap();
+    let record: Value = serde_json::from_slice(&record).unwrap();
+    assert_eq!(record["devices"], 1, "the hosts of the lab are one machine");
+    let light = folder::load(&lab.stored("survey-light")).unwrap();
+    let slice = &light.cells[0].repeats[0].contamination;
+    for seen in [slice, &record["bare"]["survey-light"][0]["contamination"]] {
+        assert!(seen["by_host"]["10.99.0.3"]["timer_late_us"].is_number(), "{seen}");
+    }
+    let peak = folder::load(&lab.stored("survey-peak-cached")).unwrap();
+    let nodes = &peak.cells[0].repeats[0].nodes;
+    let measured = nodes.iter().filter(|node| node.process["measured_cpus"].is_number());
+    assert!([0, nodes.len()].contains(&measured.count()), "sampled with the driver: {nodes:?}");
+    assert!(record["write_back_s"][0].is_number(), "{record}");
 }
 
 /// As after a cable was pulled: the line is open, and nobody speaks.

@@ -109,6 +109,7 @@ impl TuningFlags {
             write_bytes_max: self.max_write,
             outage: self.outage.unwrap_or_default(),
             settings: self.set.iter().cloned().collect(),
+            hosts: None,
         }
     }
 }

@@ -9,6 +9,8 @@ use super::{Cells, Run};
 use crate::config::cells::Block;
 use crate::config::workload::{Fault, GroupExperiment};
 use crate::environment::{drop_cached, write_back};
+use crate::measure::clocks::ClockHistory;
+use crate::results::clocks::Link;
 use crate::scenario::deployment::Deployment;
 use crate::scenario::isr_events::IsrEvents;
 use crate::scenario::run::RunError;
@@ -16,7 +18,9 @@ use crate::scenario::subject::{Premises, UnfitError};
 use crate::scenario::{cell, links, space};
 use crate::system::System;
 use crate::system::embedded::{Cluster, Plan};
+use crate::system::hosts::{Hosts, prefix};
 use crate::system::layout::mirrored;
+use crate::system::monitor::agent::HostRequest;
 use crate::types::SystemKind;
 
 /// What a loop disk holds beside the planned bytes: its file system's own, and recovery's segments.
@@ -31,6 +35,9 @@ pub(in crate::scenario) struct Standing {
     repeats: RangeInclusive<usize>,
     folder: PathBuf,
     events_files: Vec<PathBuf>,
+    /// Reserves its ports there.
+    hosts: Option<Hosts>,
+    clock_history: ClockHistory,
 }
 
 impl<'a> Run<'a> {
@@ -59,10 +66,9 @@ impl<'a> Run<'a> {
         };
         standing.repeats = *standing.repeats.start()..=repeat;
         let _confined = standing.system.seen().map(Cluster::confine_driver).transpose()?;
-        let bootstrap = standing.system.bootstrap();
-        let measure = |hosts| links::between(hosts, bootstrap, plan.settings.brokers);
-        let between = plan.hosts.map(measure).transpose()?.unwrap_or_default();
-        let cells = Cells { between, ..Cells::new(self, standing.system, repeat, is_warm) };
+        let (between, clock_history) = (self.between(&standing)?, standing.clock_history.clone());
+        let cells =
+            Cells { between, clock_history, ..Cells::new(self, standing.system, repeat, is_warm) };
         let outcome;
         (standing.system, outcome) = cells.run(block);
         let (folder, comes_again) = (standing.folder.clone(), self.comes_again(block, repeat));
@@ -74,10 +80,17 @@ impl<'a> Run<'a> {
                 self.rest.put(cluster);
                 return Ok(());
             }
-            (system, _) => self.stop_cluster(Standing { system, ..standing }, Some(&plan)),
+            (system, _) => self.stop_cluster(Standing { system, ..standing }),
+        }
+        // The next block gets the same memory: pages never used before are slow in a virtual machine.
+        if let Some(hosts) = plan.hosts {
+            let prefix = prefix(&folder);
+            hosts.each::<()>(&match outcome {
+                Ok(()) => HostRequest::DropCached { prefix },
+                Err(_) => HostRequest::Remove { prefix },
+            });
         }
         if outcome.is_ok() {
-            // The next block gets the same memory: pages never used before are slow in a virtual machine.
             let more = plan.settings.more_data_dirs.iter().map(|it| mirrored(&folder, it));
             for folder in more.chain([folder.clone()]) {
                 let _ = write_back(&folder).and_then(|()| drop_cached(&folder));
@@ -87,6 +100,20 @@ impl<'a> Run<'a> {
             }
         }
         outcome
+    }
+
+    /// The round trips between the hosts of a cluster.
+    fn between(&mut self, cluster: &Standing) -> Result<Vec<Link>, RunError> {
+        let Some(hosts) = &cluster.hosts else { return Ok(Vec::new()) };
+        if let Some(known) = self.slices.as_ref().and_then(|it| it.between.clone()) {
+            return Ok(known);
+        }
+        let brokers = self.settings.workload.cluster.brokers;
+        let measured = links::between(hosts, cluster.system.bootstrap(), brokers)?;
+        if let Some(slices) = &mut self.slices {
+            slices.between = Some(measured.clone());
+        }
+        Ok(measured)
     }
 
     fn take_standing(&mut self, block: &Block) -> Option<Standing> {
@@ -103,6 +130,8 @@ impl<'a> Run<'a> {
         block: &Block,
         repeat: usize,
     ) -> Result<(Standing, bool), RunError> {
+        let hosts = plan.hosts.map(|it| it.reserve(plan.settings, self.stop)).transpose()?;
+        let plan = &Plan { hosts: hosts.as_ref(), ..plan.clone() };
         let rested = match block.system {
             SystemKind::Ackmark => None,
             SystemKind::Kafka => self.rest.take()?,
@@ -120,20 +149,21 @@ impl<'a> Run<'a> {
             block: block.clone(),
             repeats: repeat..=repeat,
             events_files: Cluster::events_files(plan),
+            hosts: hosts.clone(),
+            clock_history: ClockHistory::default(),
         };
         Ok((standing, is_warm))
     }
 
-    /// Stops it and adds its ISR events to the book. `plan` is needed for nodes on other hosts.
-    pub(in crate::scenario) fn stop_cluster(&mut self, it: Standing, plan: Option<&Plan<'_>>) {
+    /// Stops it and adds its ISR events to the book.
+    pub(in crate::scenario) fn stop_cluster(&mut self, it: Standing) {
         let mut complaints = it.system.stop();
-        if let Some(plan) = plan
-            && let Some(hosts) = plan.hosts
-        {
-            complaints.extend(hosts.collect(&plan.folder, plan.settings.brokers));
+        if let Some(hosts) = &it.hosts {
+            complaints
+                .extend(hosts.fetch_events(&it.folder, self.settings.workload.cluster.brokers));
         }
         let files = it.events_files.iter().map(PathBuf::as_path);
-        let mut events = IsrEvents::read(files, &self.book.clocks);
+        let mut events = IsrEvents::read(files, &self.book.clocks, &it.clock_history);
         complaints.append(&mut events.complaints);
         for repeat in it.repeats {
             for cell in &it.block.cells {
@@ -149,18 +179,20 @@ impl<'a> Run<'a> {
     /// Makes room for `bytes`. The files of stopped clusters are deleted only if they are in the
     /// way, or with the run's folder: the disk would stall over them in the next cell.
     pub(super) fn make_room(&mut self, bytes: u64) -> Result<(), UnfitError> {
-        let Deployment::Managed { premises, hosts: None, .. } = self.deployment else {
+        let Deployment::Managed { premises, hosts, .. } = self.deployment else {
             return Ok(());
         };
         let workload = &self.settings.workload;
-        if !self.over.is_empty() && space::require(premises, workload, bytes).is_err() {
+        if !self.over.is_empty() && space::require((premises, hosts), workload, bytes).is_err() {
             for folder in self.over.drain(..) {
+                // What stays shows as missing space.
+                let _ = hosts.map(|hosts| hosts.remove(&folder));
                 let _ = fs::remove_dir_all(folder);
             }
             self.book.devices.write_back();
             thread::sleep(REMOVAL_REST);
         }
-        Ok(space::require(premises, workload, bytes)?)
+        Ok(space::require((premises, hosts), workload, bytes)?)
     }
 
     /// Whether the next round goes on with the cluster of `block`: Kafka's, if nothing broke it.

@@ -1,10 +1,5 @@
 //! What a session adds to its cells: warm clusters, a watch on the host, and write-back.
 
-use std::fs::{self, File};
-use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::mpsc::{self, RecvTimeoutError, Sender};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use super::cluster::Standing;
@@ -12,16 +7,18 @@ use super::{Cells, Run};
 use crate::config::cells::Block;
 use crate::driver::error::DriverError;
 use crate::driver::spec::CellSpec;
-use crate::environment::interference::Watch;
-use crate::measure::threads;
+use crate::environment::flushers;
+use crate::measure::threads::Periodic;
+use crate::results::clocks::Link;
 use crate::scenario::cell;
 use crate::scenario::deployment::Deployment;
+use crate::scenario::interference::Interference;
 use crate::scenario::run::RunError;
+use crate::system::hosts::prefix;
+use crate::system::monitor::agent::HostRequest;
 
 /// The load on a new cluster before its first slice.
 const WARM_UP: Duration = Duration::from_millis(80);
-/// Between two passes over the files.
-const FLUSH_PAUSE: Duration = Duration::from_millis(20);
 
 /// How a session measures.
 #[derive(Clone, Copy, Debug, Default)]
@@ -42,19 +39,18 @@ pub(in crate::scenario) struct Slices {
     pub(in crate::scenario) standing: Vec<Standing>,
     /// From the end of each cell's load until its records were on disk.
     pub(in crate::scenario) write_backs: Vec<Duration>,
+    /// The round trips between hosts, which a session measures once.
+    pub(in crate::scenario) between: Option<Vec<Link>>,
 }
 
-/// One thread per broker. Dropping it ends them after a last pass.
-pub(super) struct Flushers(Vec<(Sender<()>, JoinHandle<()>)>);
-
 impl<'a> Run<'a> {
-    pub(super) fn watch_host(&self) -> Result<Option<Watch<'a>>, RunError> {
-        let (Some(_), Deployment::Managed { premises, .. }) = (&self.slices, self.deployment)
-        else {
-            return Ok(None);
+    pub(super) fn watch_hosts(&self) -> Result<Interference<'a>, RunError> {
+        let directories = match self.deployment {
+            Deployment::Managed { premises, .. } => premises.data_dirs(&self.settings.workload),
+            Deployment::External(_) => Vec::new(),
         };
-        let settings = self.settings;
-        Watch::start(&premises.data_dirs(&settings.workload)).map(Some).map_err(RunError::Thread)
+        Interference::start(&directories, self.deployment.hosts(), self.slices.is_some())
+            .map_err(RunError::Thread)
     }
 }
 
@@ -77,50 +73,17 @@ impl Cells<'_, '_> {
         }
     }
 
-    pub(super) fn start_flushers(&self) -> Result<Option<Flushers>, RunError> {
-        let cluster = self.system.seen().filter(|_| self.method().writes_back);
-        let folders = cluster.map(|cluster| {
-            Vec::from_iter(cluster.brokers().iter().map(|it| cluster.data_dir(it.id)))
-        });
-        folders.map(Flushers::start).transpose().map_err(RunError::Thread)
-    }
-}
-
-impl Flushers {
-    fn start(folders: Vec<PathBuf>) -> io::Result<Flushers> {
-        let mut flushers = Flushers(Vec::new());
-        for folder in folders {
-            let (running, ended) = mpsc::channel::<()>();
-            let thread = threads::start("write-back", move || {
-                while ended.recv_timeout(FLUSH_PAUSE) == Err(RecvTimeoutError::Timeout) {
-                    flush(&folder);
-                }
-                flush(&folder);
-            })?;
-            flushers.0.push((running, thread));
+    /// Those on other hosts run until the next [`Cells::settle`].
+    pub(super) fn start_flushers(&self) -> Result<Option<Periodic>, RunError> {
+        let Some(cluster) = self.system.seen().filter(|_| self.method().writes_back) else {
+            return Ok(None);
+        };
+        if let Some(hosts) = self.run.deployment.hosts() {
+            let request = HostRequest::Flush { prefix: prefix(cluster.folder()) };
+            hosts.all("write the brokers' files back", &request)?;
+            return Ok(Some(Periodic::default()));
         }
-        Ok(flushers)
-    }
-}
-
-impl Drop for Flushers {
-    fn drop(&mut self) {
-        let (senders, threads): (Vec<_>, Vec<_>) = self.0.drain(..).unzip();
-        drop(senders);
-        for thread in threads {
-            let _ = thread.join();
-        }
-    }
-}
-
-/// Syncs each file from this thread, so that the limits of our control group apply. Errors are
-/// ignored: files are renamed meanwhile, and the caller ends with syncfs(2).
-fn flush(folder: &Path) {
-    for path in fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()) {
-        if path.is_dir() {
-            flush(&path);
-        } else {
-            let _ = File::open(&path).and_then(|file| file.sync_data());
-        }
+        let folders = cluster.brokers().iter().map(|it| cluster.data_dir(it.id));
+        flushers::start(folders).map(Some).map_err(RunError::Thread)
     }
 }

@@ -9,8 +9,7 @@ use crate::client::storage::{StorageReports, storage_reports};
 use crate::config::cells::Cell;
 use crate::driver::outcome::CellOutcome;
 use crate::environment::{DeviceCounters, DeviceFacts, write_back};
-use crate::measure::clock::clock_id;
-use crate::measure::clocks::Clocks;
+use crate::measure::clocks::set_back;
 use crate::measure::storage::StorageReport;
 use crate::measure::storage::stalls::StalledRead;
 use crate::results::storage::{Storage, StorageMark};
@@ -20,6 +19,9 @@ use super::Cells;
 
 /// For each broker's response.
 const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A frame is matched with its response within this time.
+const RESPONSE_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The counters at one time.
 pub(super) struct StorageSample {
@@ -49,7 +51,6 @@ impl Cells<'_, '_> {
         &mut self,
         cell: &Cell,
         before: &StorageSample,
-        clocks: &Clocks,
         outcome: &mut CellOutcome,
     ) {
         let after = self.sample_storage(Some(before));
@@ -62,18 +63,22 @@ impl Cells<'_, '_> {
         let mut marks: BTreeMap<(u64, &str), u64> = BTreeMap::new();
         let measured = outcome.measured_from..outcome.measured_from.plus(outcome.wall);
         for (clock, report) in after.reports.values() {
-            let is_remote = *clock != clock_id();
             let here = |ns| {
-                clocks
-                    .here(*clock, MonotonicTime(ns))
-                    .filter(|_| is_remote)
-                    .unwrap_or(MonotonicTime(ns))
+                let at = MonotonicTime(ns);
+                set_back(at, self.clock_history.ahead_ns(*clock, at).unwrap_or(0))
             };
-            reads.extend(report.stalled_reads.iter().map(|read| StalledRead {
-                read_ns: here(read.read_ns).0,
-                from_ns: here(read.from_ns).0,
-                until_ns: here(read.until_ns).0,
-            }));
+            for read in &report.stalled_reads {
+                // A read is identified by its exact time, which the driver converted with the
+                // offset in force when the response arrived.
+                let at = MonotonicTime(read.read_ns);
+                let offsets = self.clock_history.during(*clock, at, RESPONSE_TIME_MAX);
+                reads.extend(offsets.is_empty().then_some(*read));
+                reads.extend(offsets.iter().map(|it| {
+                    let [read_ns, from_ns, until_ns] = [read.read_ns, read.from_ns, read.until_ns]
+                        .map(|ns| set_back(MonotonicTime(ns), it.ahead_ns).0);
+                    StalledRead { read_ns, from_ns, until_ns }
+                }));
+            }
             for (at_ns, kind) in
                 report.marks.iter().filter(|(at_ns, _)| measured.contains(&here(*at_ns)))
             {

@@ -42,6 +42,7 @@ pub(in crate::scenario) fn precondition(run: &mut Run<'_>) -> Result<(), Cluster
         }
     }
     let hosts = &run.book.devices.hosts;
+    let busy: BTreeSet<usize> = plans.iter().map(|(host, ..)| *host).collect();
     let total: u64 = plans.iter().map(|(_, _, plan, _)| plan.written_bytes).sum();
     for (host, folder, plan, what) in plans {
         let started = hosts[host].call::<()>(&Request::Precondition { folder, plan });
@@ -53,7 +54,7 @@ pub(in crate::scenario) fn precondition(run: &mut Run<'_>) -> Result<(), Cluster
     let mut reported = 0;
     while reported < 100 && !run.is_stopped() {
         thread::sleep(POLL);
-        let left = hosts.iter().map(remaining).sum::<Result<u64, _>>()?;
+        let left = busy.iter().map(|host| remaining(&hosts[*host])).sum::<Result<u64, _>>()?;
         let percent = 100 - (100 * left).div_ceil(total.max(1));
         if percent > reported {
             run.progress.note(&format!("preconditioning: {percent} %"));

@@ -1,14 +1,13 @@
 //! Samples every host during one repeat of a cell, off the load's threads.
 
 use std::io;
-use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use super::{Devices, Host, Volume};
 use crate::environment::monitor::{Reading, Request, Sample};
-use crate::measure::{clock, threads};
+use crate::measure::clock;
+use crate::measure::threads::Periodic;
 use crate::scenario::steady::Written;
 use crate::types::MonotonicTime;
 
@@ -31,37 +30,18 @@ pub(in crate::scenario) struct Recording {
     pub(super) tracks: Vec<Arc<Track>>,
 }
 
-/// One thread per host. Dropping it takes a last sample and ends them.
-pub(in crate::scenario) struct Samplers(Vec<(Sender<()>, JoinHandle<()>)>);
-
-impl Drop for Samplers {
-    fn drop(&mut self) {
-        let (senders, threads): (Vec<_>, Vec<_>) = self.0.drain(..).unzip();
-        drop(senders);
-        for thread in threads {
-            // Missing samples are reported as unknown.
-            let _ = thread.join();
-        }
-    }
-}
-
 impl Devices {
-    /// Returns once each host has its first sample.
-    pub(in crate::scenario) fn record(&self) -> io::Result<(Recording, Samplers)> {
-        let (mut tracks, mut samplers) = (Vec::new(), Samplers(Vec::new()));
+    /// Returns once each host has its first sample. Dropping the threads takes a last one.
+    pub(in crate::scenario) fn record(&self) -> io::Result<(Recording, Periodic)> {
+        let (mut tracks, mut samplers) = (Vec::new(), Periodic::default());
         for host in &self.hosts {
             let track = Arc::new(Track { host: host.clone(), samples: Mutex::default() });
             track.sample(true);
             tracks.push(Arc::clone(&track));
-            let (sender, stop) = mpsc::channel::<()>();
-            let thread = threads::start("device sampler", move || {
-                while stop.recv_timeout(PERIOD) == Err(RecvTimeoutError::Timeout) {
-                    let count = track.samples().len();
-                    track.sample(count.is_multiple_of(SAMPLES_PER_HEALTH));
-                }
-                track.sample(true);
+            samplers.add("device sampler", PERIOD, move |is_last| {
+                let count = track.samples().len();
+                track.sample(is_last || count.is_multiple_of(SAMPLES_PER_HEALTH));
             })?;
-            samplers.0.push((sender, thread));
         }
         Ok((Recording { tracks }, samplers))
     }

@@ -47,8 +47,9 @@ fn kill(cluster: &mut Cluster, id: BrokerId) -> Result<MonotonicTime, Missed> {
 
 /// Waits until all replicas are in sync, so that the disk is not the only one with a record.
 fn replace_disk(cluster: &mut Cluster, id: BrokerId, topic: &str) -> Injected {
-    if cluster.broker(id).and_then(Member::pid).is_none() {
-        return Err("its disk is on another host".into());
+    let is_remote = cluster.broker(id).is_some_and(Member::is_remote);
+    if !is_remote && cluster.broker(id).and_then(Member::pid).is_none() {
+        return Err("it is not running".into());
     }
     let partitions = cluster.ask_all(topic).unwrap_or_default().partitions;
     if partitions.iter().any(|partition| partition.replicas == [id]) {
@@ -57,11 +58,13 @@ fn replace_disk(cluster: &mut Cluster, id: BrokerId, topic: &str) -> Injected {
     if partitions.is_empty() || partitions.iter().any(|it| it.isr.len() < it.replicas.len()) {
         return Err(Missed::Vacant("not all replicas are in sync"));
     }
-    let at = kill(cluster, id)?;
     let data_dir = cluster.data_dir(id);
-    let emptied = match cluster.system() {
-        SystemKind::Ackmark => empty(&data_dir),
-        SystemKind::Kafka => empty_and_format(&data_dir),
+    let (at, emptied) = match cluster.system() {
+        _ if is_remote => {
+            cluster.member_mut(id).ok_or("the target is not a node")?.kill_and_empty()
+        }
+        SystemKind::Ackmark => (kill(cluster, id)?, empty(&data_dir)),
+        SystemKind::Kafka => (kill(cluster, id)?, empty_and_format(&data_dir)),
     };
     Ok(match emptied {
         Ok(()) => (at, "killed, and its disk replaced by an empty one".to_owned()),

@@ -18,8 +18,6 @@ use crate::results::schema::{Cell, Factors, Repeat, Status};
 /// A figure in each round.
 type Rounds = Vec<Option<f64>>;
 
-const NO_NEED: &str = "For a verdict on your own load: ackmark survey DIR --need 50MB/s --p99 10ms";
-
 pub(crate) fn answer(survey: &Survey) -> Summary {
     let verdict = survey.record.need.as_ref().map(|need| verdict::of(survey, need));
     let mut sections = match &verdict {
@@ -42,6 +40,9 @@ pub(crate) fn answer(survey: &Survey) -> Summary {
         }
     }
     let (cautions, warnings) = cautions::of(survey, &sections);
+    let place = if is_on_hosts(survey) { "--hosts FILE" } else { "DIR" };
+    let no_need =
+        format!("For a verdict on your own load: ackmark survey {place} --need 50MB/s --p99 10ms");
     Summary {
         host: survey.results.first().map(origin::host).unwrap_or_default(),
         setup: setup(survey),
@@ -49,18 +50,33 @@ pub(crate) fn answer(survey: &Survey) -> Summary {
         sections,
         cautions,
         warnings,
-        conclusion: verdict.as_ref().map_or(NO_NEED.to_owned(), verdict::conclusion),
+        conclusion: verdict.as_ref().map_or(no_need, |it| verdict::conclusion(survey, it)),
         verdict,
     }
+}
+
+/// Whether the brokers ran on other machines than the driver.
+fn is_on_hosts(survey: &Survey) -> bool {
+    survey.results.first().is_some_and(|result| result.environment["hosts"].is_array())
+}
+
+/// The longest round trip between two brokers' hosts, as a clause.
+fn distance(survey: &Survey) -> Option<String> {
+    let cells = survey.results.iter().flat_map(|result| &result.cells);
+    let links = crate::results::clocks::merged(cells.flat_map(|cell| &cell.links));
+    let between = links.iter().filter(|link| link.from_broker.is_some() && is_on_hosts(survey));
+    let ns = between.map(|link| link.round_trip_ns).max()?;
+    Some(format!(", round trips of up to {} ms between them", number(ns as f64 / 1e6)))
 }
 
 fn setup(survey: &Survey) -> String {
     let (record, plan) = (&survey.record, &survey.record.plan);
     let settings = record.settings.iter().map(|(key, value)| format!(", {key} = {value}"));
     format!(
-        "3 brokers of {}{}, {}, 3 replicas, min ISR 2, {}, {} records{}",
+        "3 brokers of {}{}{}, {}, 3 replicas, min ISR 2, {}, {} records{}",
         counted(plan.shards.into(), "shard"),
         if plan.pin { " (pinned)" } else { "" },
+        distance(survey).unwrap_or_default(),
         counted(record.partitions() as usize, "partition"),
         counted(plan.driver_threads.into(), "driver thread"),
         show_size(record.record_bytes().into()),

@@ -75,7 +75,7 @@ fn mode(survey: &Survey, need: &Need, cell: &Cell) -> ModeVerdict {
         rung.keeps_up && peak.is_none_or(|peak| megabytes(rung) < NEAR_PEAK * peak.median)
     };
     let limited_by = match exceeded.filter(is_latency) {
-        Some(rung) => slowest_stage(rung),
+        Some(rung) => slowest_stage(rung, super::is_on_hosts(survey)),
         None => burst.and_then(|it| it.limit()).map(|limit| limit.name().to_owned()),
     };
     ModeVerdict {
@@ -111,7 +111,7 @@ fn reason(need: &Need, finding: &Finding, slices: usize) -> String {
 }
 
 /// What the slowest records waited for in the slice with the highest latency.
-fn slowest_stage(rung: &Rung) -> Option<String> {
+fn slowest_stage(rung: &Rung, is_on_hosts: bool) -> Option<String> {
     let worst = rung.slices.iter().max_by_key(|it| it.latency.max_ns)?;
     let words = match worst.slowest_stage.as_deref()? {
         // A follower fetches again only once it has synced.
@@ -119,6 +119,15 @@ fn slowest_stage(rung: &Rung) -> Option<String> {
         "leader_sync" | "follower_sync" => "disk latency",
         "schedule_lag" => "late sends",
         "linger" => "linger",
+        "send"
+        | "return"
+        | "follower_fetch_wait"
+        | "follower_fetch_transfer"
+        | "acknowledge_transfer"
+            if is_on_hosts =>
+        {
+            "the network, or waits for a CPU"
+        }
         _ => "waits for a CPU",
     };
     Some(words.to_owned())
@@ -200,11 +209,12 @@ fn rebuild_text(it: &ModeVerdict) -> String {
     format!("{}{p99}{took}", outcome.name())
 }
 
-pub(super) fn conclusion(verdict: &Verdict) -> String {
+pub(super) fn conclusion(survey: &Survey, verdict: &Verdict) -> String {
+    let subject = if super::is_on_hosts(survey) { "cluster" } else { "machine" };
     let (modes, load) = (verdict.need.durability.join(" and "), load(&verdict.need));
     match verdict.outcome {
-        Outcome::Holds => format!("HOLDS: this machine carries {load} under {modes}."),
-        Outcome::Fails => format!("FAILS: this machine does not carry {load} under {modes}."),
+        Outcome::Holds => format!("HOLDS: this {subject} carries {load} under {modes}."),
+        Outcome::Fails => format!("FAILS: this {subject} does not carry {load} under {modes}."),
         Outcome::Inconclusive => {
             format!("INCONCLUSIVE for {load} under {modes}: raise --budget, or use a calmer host.")
         }

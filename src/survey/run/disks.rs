@@ -1,25 +1,27 @@
 //! The data directories of a survey: their facts, their own speed, and deleting what rounds leave.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use std::{fs, io};
 
-use super::SurveyError;
+use super::{Request, SurveyError};
 use crate::environment::bare_writer::BareLoad;
-use crate::environment::interference::Watch;
+use crate::environment::host_facts::{Space, kernel_id};
 use crate::environment::monitor::Directory;
 use crate::environment::scratch::Scratch;
-use crate::environment::{
-    FilesystemFacts, HostSample, direct_io, drop_cached, sequential, write_back,
-};
+use crate::environment::{direct_io, drop_cached, sequential, write_back};
 use crate::results::measured::latency;
+use crate::scenario::interference::Interference;
+use crate::scenario::remote::SharedHosts;
 use crate::survey::plan::REPLICAS;
 use crate::survey::slices::Slice;
 
 pub(super) const PROBE_LENGTH: Duration = Duration::from_millis(600);
 
 pub(super) struct Disks {
+    /// On this machine; not measured if there are hosts.
     scratch: Vec<Scratch>,
+    pub(super) hosts: Option<SharedHosts>,
     /// Why O_DIRECT cannot be measured, if so.
     pub(super) no_direct: Option<String>,
     /// By the probes and the bare writer.
@@ -27,11 +29,17 @@ pub(super) struct Disks {
 }
 
 impl Disks {
-    pub(super) fn open(directories: &[PathBuf]) -> Result<Disks, SurveyError> {
+    pub(super) fn open(request: &Request) -> Result<Disks, SurveyError> {
+        let Request { directories, executable, options, .. } = request;
         let scratch = directories.iter().map(|it| Scratch::create(it)).collect::<Result<_, _>>()?;
-        let no_direct = directories.iter().find_map(|it| direct_io(it).err());
-        let no_direct = no_direct.map(|error| error.to_string());
-        Ok(Disks { scratch, no_direct, written_bytes: 0.0 })
+        let hosts = options.hosts.as_ref();
+        let hosts =
+            hosts.map(|file| SharedHosts::open(file, executable, REPLICAS as usize)).transpose()?;
+        let no_direct = match &hosts {
+            Some(hosts) => hosts.no_direct()?,
+            None => directories.iter().find_map(|it| Some(direct_io(it).err()?.to_string())),
+        };
+        Ok(Disks { scratch, hosts, no_direct, written_bytes: 0.0 })
     }
 
     /// Brokers take the directories in turn.
@@ -40,45 +48,67 @@ impl Disks {
     }
 
     /// Volumes on one drive count once.
-    pub(super) fn device_count(&self) -> usize {
-        let all: Vec<_> = self.of_replicas().map(|it| Directory::probe(it, false, false)).collect();
-        (0..all.len()).filter(|&at| !all[..at].iter().any(|it| it.overlaps(&all[at]))).count()
+    pub(super) fn device_count(&self) -> Result<usize, SurveyError> {
+        let all: Vec<(&str, Directory)> = match &self.hosts {
+            Some(hosts) => hosts.directories()?,
+            None => self
+                .of_replicas()
+                .map(|it| (kernel_id(), Directory::probe(it, false, false)))
+                .collect(),
+        };
+        let is_new = |at: &usize| {
+            let (kernel, directory) = &all[*at];
+            !all[..*at].iter().any(|it| it.0 == *kernel && it.1.overlaps(directory))
+        };
+        Ok((0..all.len()).filter(is_new).count())
     }
 
     /// In the fullest directory.
     pub(super) fn free_bytes(&self) -> u64 {
-        let free = self.of_replicas().filter_map(|it| FilesystemFacts::capture(it).free_bytes);
-        free.min().unwrap_or(u64::MAX)
+        let least = match &self.hosts {
+            Some(hosts) => hosts.free_bytes(),
+            None => self.of_replicas().filter_map(|it| Some(Space::of(it)?.free_bytes)).min(),
+        };
+        least.unwrap_or(u64::MAX)
     }
 
     /// Bytes per second and replica.
     pub(super) fn probe(&mut self) -> Result<f64, SurveyError> {
-        let (folders, is_direct) = (self.folders(), self.no_direct.is_none());
-        let rate = self
-            .write_back()
-            .and_then(|()| sequential::rate_per_replica(&folders, is_direct, PROBE_LENGTH))
-            .map_err(SurveyError::Probe)?;
+        let is_direct = self.no_direct.is_none();
+        self.write_back()?;
+        let rate = match &self.hosts {
+            Some(hosts) => hosts.sequential(is_direct, PROBE_LENGTH)?,
+            None => sequential::rate_per_replica(&self.folders(), is_direct, PROBE_LENGTH)
+                .map_err(SurveyError::Probe)?,
+        };
         self.written_bytes += rate * f64::from(REPLICAS) * PROBE_LENGTH.as_secs_f64();
         Ok(rate)
     }
 
     pub(super) fn write_bare(&mut self, load: &BareLoad) -> Result<Slice, SurveyError> {
-        let slice = self.watch_bare(load).map_err(SurveyError::Probe)?;
+        let slice = self.watch_bare(load)?;
         let bytes_per_s = f64::from(REPLICAS * load.records_per_s) * load.record_bytes as f64;
         self.written_bytes += bytes_per_s * (load.warmup + load.duration).as_secs_f64();
         Ok(slice)
     }
 
-    fn watch_bare(&self, load: &BareLoad) -> io::Result<Slice> {
+    fn watch_bare(&self, load: &BareLoad) -> Result<Slice, SurveyError> {
         let directories = Vec::from_iter(self.of_replicas());
-        let (before, watch) = (HostSample::sample(), Watch::start(&directories)?);
-        let histogram = load.run(&self.folders())?;
-        let mut contamination = HostSample::sample().since(&before).to_json();
-        watch.finish(&mut contamination);
+        let hosts = self.hosts.as_ref();
+        let interference = Interference::start(&directories, hosts.map(|it| &it.hosts), true)
+            .map_err(SurveyError::Probe)?;
+        let writes = match hosts {
+            Some(hosts) => hosts.bare(*load)?,
+            None => load.run(&self.folders()).map_err(SurveyError::Probe)?,
+        };
+        let contamination = interference.finish();
         self.write_back()?;
-        if !load.mode.is_direct() {
-            self.scratch.iter().try_for_each(|it| drop_cached(it.path()))?;
+        match hosts {
+            _ if load.mode.is_direct() => {}
+            Some(hosts) => hosts.drop_cached()?,
+            None => self.of_replicas().try_for_each(drop_cached).map_err(SurveyError::Probe)?,
         }
+        let histogram = load.latency(&writes);
         Ok(Slice {
             durability: load.mode.name().to_owned(),
             rate_per_s: load.records_per_s.into(),
@@ -94,7 +124,7 @@ impl Disks {
         self.of_replicas().map(Path::to_owned).collect()
     }
 
-    /// Empties `folders` and the probe's, and waits for the file systems.
+    /// Empties `folders`, the probe's and the hosts', and waits for the file systems.
     pub(super) fn delete(&self, folders: impl Iterator<Item = PathBuf>) -> Result<(), SurveyError> {
         for folder in folders.chain(self.scratch.iter().map(|it| it.path().to_owned())) {
             for path in fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path()) {
@@ -103,10 +133,18 @@ impl Disks {
                 removed.map_err(|error| SurveyError::Delete(path, error))?;
             }
         }
-        self.write_back().map_err(SurveyError::Probe)
+        self.hosts.as_ref().map_or(Ok(()), SharedHosts::delete)?;
+        self.write_back()
     }
 
-    fn write_back(&self) -> io::Result<()> {
-        self.scratch.iter().try_for_each(|it| write_back(it.path()))
+    fn write_back(&self) -> Result<(), SurveyError> {
+        match &self.hosts {
+            Some(hosts) => Ok(hosts.write_back()?),
+            None => self
+                .scratch
+                .iter()
+                .try_for_each(|it| write_back(it.path()))
+                .map_err(SurveyError::Probe),
+        }
     }
 }

@@ -2,10 +2,12 @@
 
 mod cost;
 mod disks;
+mod machines;
 mod steps;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant, SystemTime};
@@ -15,22 +17,23 @@ use self::disks::Disks;
 use self::steps::Steps;
 use super::need::Need;
 use super::outage::Outage;
-use super::plan::{Host, Plan, REPLICAS, Sizes};
+use super::plan::{Plan, REPLICAS, Sizes};
 use super::schedule::{Cost, Schedule, Step, steady_share};
 use super::stored::{Record, Survey};
 use super::summary::number;
 use super::workloads::{ALL_MODES, MODES, Site};
 use crate::config::ConfigError;
+use crate::config::hosts::HostFile;
 use crate::config::units::show_duration;
-use crate::environment::Environment;
-use crate::environment::cpu::topology::allowed_cores;
-use crate::environment::limits::Limit;
 use crate::environment::scratch::ScratchError;
 use crate::measure::threads;
 use crate::results::time;
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::RunError;
 
+/// The budgets that are allowed.
+pub(crate) const BUDGETS: RangeInclusive<Duration> =
+    Duration::from_secs(10)..=Duration::from_secs(7_200);
 /// For each device. A 1 TB drive is rated for some 2,400 times as much.
 const WRITE_BYTES_MAX: f64 = 250e9;
 const WATCH_INTERVAL: Duration = Duration::from_millis(20);
@@ -45,7 +48,7 @@ const CORRECTED_FROM: f64 = 1.5;
 /// What was asked for.
 #[derive(Debug)]
 pub(crate) struct Request {
-    /// At least one.
+    /// At least one. With hosts, it only holds the nodes' error output.
     pub(crate) directories: Vec<PathBuf>,
     pub(crate) budget: Duration,
     pub(crate) steps: Vec<Step>,
@@ -65,6 +68,8 @@ pub(crate) struct Options {
     pub(crate) outage: Duration,
     /// Keys of `[cluster]`.
     pub(crate) settings: BTreeMap<String, String>,
+    /// Where the nodes run, if not on this machine.
+    pub(crate) hosts: Option<HostFile>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -110,14 +115,17 @@ pub(crate) fn run(
 ) -> Result<Outcome, SurveyError> {
     let (started, started_at) = (Instant::now(), time::rfc3339(SystemTime::now()));
     let Request { budget, options, .. } = request;
-    let mut disks = Disks::open(&request.directories)?;
+    let mut disks = Disks::open(request)?;
     let modes = modes(options.need.as_ref(), &disks)?;
-    let host = host(&request.directories[0], &mut disks)?;
-    let own_plan = || Plan::new(&host, *budget, options.sizes);
+    let host = machines::host(&request.directories[0], &mut disks)?;
+    let own_plan = || {
+        let plan = Plan::new(&host, *budget, options.sizes);
+        machines::beside_driver(plan, options.sizes, &request.directories[0], &disks)
+    };
     let plan = request.earlier.as_ref().map_or_else(own_plan, |it| it.1);
     let no_direct = disks.no_direct.iter().map(|why| format!("O_DIRECT was not measured: {why}"));
     let record = Record {
-        devices: disks.device_count(),
+        devices: disks.device_count()?,
         disk_bytes_per_s: vec![host.disk_bytes_per_s],
         notes: no_direct.collect(),
         settings: options.settings.clone(),
@@ -155,21 +163,6 @@ fn modes(need: Option<&Need>, disks: &Disks) -> Result<Vec<&'static str>, Survey
         }
     }
     Ok(modes)
-}
-
-fn host(directory: &Path, disks: &mut Disks) -> Result<Host, SurveyError> {
-    let environment = Environment::capture(directory);
-    let limit = match environment.limits.cgroup_memory {
-        Some(Limit::At(bytes)) => bytes,
-        _ => u64::MAX,
-    };
-    Ok(Host {
-        cores: allowed_cores().map_or(1, |cores| cores.len() as u32),
-        cpus: environment.effective_cpus().unwrap_or(1.0),
-        memory_bytes: environment.kernel.memory_bytes.unwrap_or(u64::MAX).min(limit),
-        free_bytes: disks.free_bytes(),
-        disk_bytes_per_s: disks.probe()?,
-    })
 }
 
 impl Runner<'_> {

@@ -93,8 +93,9 @@ impl<'a> Steps<'a> {
     }
 
     pub(super) fn check(&self, step: Step) -> Result<(), SurveyError> {
+        let (premises, hosts) = (self.premises(), self.disks.hosts.as_ref());
         let check =
-            |part: &Part| Ok(Session::check(&self.workload(*part, &self.site)?, &self.premises())?);
+            |part: &Part| Ok(Session::check(&self.workload(*part, &self.site)?, &premises, hosts)?);
         step.parts().iter().try_for_each(check)
     }
 
@@ -197,7 +198,8 @@ impl<'a> Steps<'a> {
             }
             if !site.modes.is_empty() {
                 let workload = self.workload(part, &site)?;
-                let session = Session::open(workload.clone(), self.premises(), part.method())?;
+                let (premises, hosts) = (self.premises(), self.disks.hosts.as_ref());
+                let session = Session::open(workload.clone(), premises, part.method(), hosts)?;
                 self.sessions.insert(part, Open { session, workload, site });
             }
         }

@@ -22,6 +22,12 @@ pub(super) fn is_marked(arguments: &[OsString]) -> bool {
     arguments.last().is_some_and(|script| script.to_string_lossy().starts_with(&marked("")))
 }
 
+/// The host, if `arguments` are those of an `ssh` that runs a [`marked`] script.
+pub(super) fn destination(arguments: &[OsString]) -> Option<String> {
+    let [.., host, _] = arguments else { return None };
+    is_marked(arguments).then(|| host.to_string_lossy().into_owned())
+}
+
 /// Reads through the first marker, or to the end. A banner need not be UTF-8 or end its last line.
 pub(super) fn skip(output: impl BufRead) {
     output.split(b'\n').map_while(Result::ok).find(|line| line.ends_with(BEGIN.as_bytes()));

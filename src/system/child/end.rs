@@ -3,7 +3,28 @@
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
+use super::{ChildError, keep};
 use crate::environment::OomKills;
+
+const LOST: &str = "lost the connection to its host";
+/// The status of ssh's own failures.
+const SSH_FAILED: i32 = 255;
+
+impl ChildError {
+    /// Whether a remote node ended only because its ssh connection did.
+    pub(crate) fn is_connection_lost(&self) -> bool {
+        matches!(self, ChildError::Ended { how, .. } if how.starts_with(LOST))
+    }
+}
+
+/// For a node on `host`, whose ssh ended as `how` says. A keeper turns its node's signal into an
+/// exit status, so a signal has hit ssh itself.
+pub(super) fn explain_remote(host: &str, status: ExitStatus, how: &str, said: &str) -> String {
+    match status.code().is_none_or(|code| code == SSH_FAILED) || said.ends_with(keep::LOST) {
+        true => format!("{LOST} {host} and was stopped; check the network and sshd (ssh {how})"),
+        false => format!("on {host} {how}"),
+    }
+}
 
 /// `was_killed`: this process sent SIGKILL. The OOM counts are from before the child started and
 /// after it ended.

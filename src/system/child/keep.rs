@@ -2,11 +2,11 @@
 //!
 //! The line is the standard input of an `ssh`. Its first words are the node's file; then come beats,
 //! signals and the node's own orders, each a line. A keeper that hears nothing takes the connection for
-//! lost, whether it was closed or went silent, and ends its node: nobody else would. What a lost
-//! node had written goes with it.
+//! lost, whether it was closed or went silent, and ends its node. The run's data goes with
+//! the last connection to the host: see `lease`.
 
 use std::fs;
-use std::io::{self, BufRead, Write};
+use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child as Process, ChildStdin, Command, ExitStatus, Stdio};
@@ -21,7 +21,8 @@ use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use crate::environment::{OomKills, ProcessUse};
 use crate::measure::threads;
 
-use super::{end, end_with_parent, signal};
+use super::lease::{self, Lease};
+use super::{end, end_with_parent, nat, signal};
 
 /// Between two beats.
 const BEAT_INTERVAL: Duration = Duration::from_secs(2);
@@ -35,6 +36,10 @@ pub(in crate::system) const BEAT: &str = ":";
 pub(super) const USE: &str = ":use ";
 /// Before a signal's number.
 pub(in crate::system) const SIGNAL: &str = ":signal ";
+/// Kills the node and empties its data directory. The response is the same line, or the error.
+pub(in crate::system) const REPLACE_DISK: &str = ":replace-disk";
+/// The last message of a keeper or monitor that gave the connection up.
+pub(in crate::system) const LOST: &str = "the connection is lost";
 
 /// Below the folder that a host holds for a run: the nodes' own.
 pub const NODES: &str = "nodes";
@@ -134,10 +139,19 @@ impl Keeper {
         let file: String = serde_json::from_str(&first)?;
         let folder = self.run.join(NODES).join(&self.folder);
         fs::create_dir_all(&folder)?;
+        let lease = Lease::take(&self.run)?;
+        let (file, public) = match nat::translate(&file) {
+            Some((translated, public)) => (translated, Some(public)),
+            None => (file, None),
+        };
         let config = folder.join(&self.name).with_extension("toml");
         fs::write(&config, file)?;
         let oom_kills = OomKills::counted();
-        let mut node = self.start(&config)?;
+        let mut node = self.start(&config, public.is_some())?;
+        if let Some((output, public)) = node.stdout.take().zip(public) {
+            let forward = move || nat::forward(BufReader::new(output), io::stdout(), public);
+            threads::start("output of the node", forward)?;
+        }
         let (tells, told) = mpsc::channel();
         listen(tells.clone())?;
         watch(node.id(), tells)?;
@@ -146,18 +160,20 @@ impl Keeper {
             // Both fail only when it is gone already.
             let _ = node.kill();
             let _ = node.wait();
-            let _ = writeln!(io::stderr(), "{}: the connection is lost", self.name);
-            self.clear(&folder);
+            let _ = writeln!(io::stderr(), "{}: {LOST}", self.name);
+            drop(lease);
+            lease::remove_if_unused(&self.run);
             return Ok(1);
         }
         let status = node.wait()?;
         Ok(self.explained(status, oom_kills))
     }
 
-    fn start(&self, config: &Path) -> io::Result<Process> {
+    fn start(&self, config: &Path, pipes_output: bool) -> io::Result<Process> {
         let mut command = Command::new(&self.executable);
         command.arg(&self.role).arg("--config").arg(config).arg("--stop-with-stdin");
         command.stdin(Stdio::piped()).process_group(0);
+        command.stdout(if pipes_output { Stdio::piped() } else { Stdio::inherit() });
         end_with_parent(&mut command, libc::SIGKILL);
         command.spawn()
     }
@@ -177,6 +193,15 @@ impl Keeper {
                 // Whoever asked is gone then, which the line will tell.
                 let _ = writeln!(out, "{USE}{number} {}", used.unwrap_or_default())
                     .and_then(|()| out.flush());
+            } else if line == REPLACE_DISK {
+                let data = self.run.join(NODES).join(&self.folder).join(&self.name);
+                let emptied = node
+                    .kill()
+                    .and_then(|()| node.wait())
+                    .and_then(|_| fs::remove_dir_all(&data).and_then(|()| fs::create_dir(&data)));
+                let response = emptied.map_or_else(|error| error.to_string(), |()| line);
+                let _ = writeln!(io::stdout(), "{response}");
+                return false;
             } else if let Some(number) = line.strip_prefix(SIGNAL) {
                 if let Ok(number) = number.parse() {
                     // Not waited for yet, so that its id is still its own.
@@ -201,20 +226,6 @@ impl Keeper {
             return u8::try_from(128 + number).unwrap_or(u8::MAX);
         }
         status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)
-    }
-
-    /// Removes what a lost node leaves; with the last node of a run all that the run left here.
-    fn clear(&self, folder: &Path) {
-        // What cannot be removed has the run's name on it.
-        let _ = fs::remove_dir_all(folder);
-        remove_if_unused(&self.run);
-    }
-}
-
-/// Removes a run's folder unless it holds a node's.
-pub(in crate::system) fn remove_if_unused(run: &Path) {
-    if fs::remove_dir(run.join(NODES)).is_ok() {
-        let _ = fs::remove_dir_all(run);
     }
 }
 

@@ -42,6 +42,24 @@ fn a_child_that_ends_is_reported_with_its_own_words() {
 }
 
 #[test]
+fn a_lost_connection_is_told_from_a_remote_node_s_own_end() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    for (text, is_lost) in [
+        ("exit 255", true),
+        ("kill -9 $$", true),
+        ("echo 'broker-1: the connection is lost' >&2; exit 1", true),
+        ("exit 137", false),
+    ] {
+        let arguments = vec!["node-2".into(), banner::marked("keep").into()];
+        let launch = Launch { arguments, ..launch(folder.path(), text) };
+        let mut child = Child::start(launch).expect("a shell starts");
+        let error = child.listening(TIMEOUT).expect_err("it ended");
+        assert_eq!(error.is_connection_lost(), is_lost, "{error}");
+        assert!(error.to_string().contains(" node-2 "), "{error}");
+    }
+}
+
+#[test]
 fn a_child_that_says_something_else_is_refused() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut child = script(folder.path(), "echo hello; sleep 60");

@@ -1,0 +1,230 @@
+#!/usr/bin/env python3
+"""Check --hosts on three network namespaces, and zone_rtt against a delay that is not ackmark's.
+
+`survey`: a survey and a verdict over the hosts give figures, and leave nothing behind.
+`delay`: over delayed links, the median of acks=all is within 15 % of a local run's whose zone_rtt is
+the measured round trip. The delay is netem's or, on a kernel without it, wirefilter's.
+
+Needs root, sshd and iproute2; without netem also vde-switch and vde-wirefilter. Everything runs in
+namespaces that end with this script. Exit status: 0 if all checks hold, else 1.
+"""
+
+import argparse
+import json
+import os
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+from statistics import median
+
+HOSTS = (1, 2, 3)
+DRIVER = 9
+ECHO_PORT = 7007
+TOLERANCE = 0.15
+RATE_PER_S = 50
+WORKLOAD = """name = "{name}"
+[cluster]
+{cluster}
+[load]
+warmup = "500ms"
+duration = "4s"
+repeats = 3
+[matrix]
+acks = ["all"]
+durability = ["page-cache"]
+rate = [{rate}]
+"""
+
+
+def address(host: int) -> str:
+    return f"10.99.0.{host}"
+
+
+def within(host: int) -> list[str]:
+    return ["ip", "netns", "exec", f"host{host}"]
+
+
+def run(*commands: str) -> None:
+    for command in commands:
+        subprocess.run(command.split(), check=True, stdin=subprocess.DEVNULL)
+
+
+def report(holds: bool, what: str) -> bool:
+    print("ok  " if holds else "FAIL", what, flush=True)
+    return holds
+
+
+def echo() -> None:
+    with socket.create_server(("", ECHO_PORT)) as server:
+        while True:
+            connection, _ = server.accept()
+            with connection:
+                while byte := connection.recv(1):
+                    connection.sendall(byte)
+
+
+def ping(to: str) -> None:
+    """Prints the median round trip in microseconds, at the pace of the workload."""
+    times = []
+    with socket.create_connection((to, ECHO_PORT), timeout=10) as connection:
+        for _ in range(RATE_PER_S):
+            time.sleep(1 / RATE_PER_S)
+            started = time.perf_counter()
+            connection.sendall(b".")
+            connection.recv(1)
+            times.append(time.perf_counter() - started)
+    print(1e6 * median(times))
+
+
+class Lab:
+    """Three hosts and a driver on a bridge, in the current directory. Each host has its own clock."""
+
+    def __init__(self, ackmark: Path) -> None:
+        self.ackmark = ackmark
+        self.daemons: list[subprocess.Popen[bytes]] = []
+        run("mount -t tmpfs none /run", "mkdir /run/sshd", "ip link set lo up")
+        run("ip link add name switch up type bridge")
+        for host in (*HOSTS, DRIVER):
+            run(
+                f"ip netns add host{host}",
+                f"ip link add port{host} type veth peer name eth0 netns host{host}",
+                f"ip link set port{host} master switch up",
+                f"ip -n host{host} addr add {address(host)}/24 dev eth0",
+                f"ip -n host{host} link set eth0 up",
+                f"ip -n host{host} link set lo up",
+            )
+        for key in ("host", "user"):
+            subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
+        root = Path.cwd()
+        Path("sshd_config").write_text(
+            f'HostKey "{root}/host"\nAuthorizedKeysFile "{root}/user.pub"\nStrictModes no\nUsePAM no\n'
+            "PidFile none\nPermitRootLogin yes\n"
+        )
+        Path("ssh_config").write_text(
+            f'User root\nIdentityFile "{root}/user"\nIdentitiesOnly yes\nStrictHostKeyChecking no\n'
+            "UserKnownHostsFile /dev/null\nLogLevel ERROR\nConnectionAttempts 10\n"
+        )
+        tables = ['ssh_config = "ssh_config"']
+        for host in HOSTS:
+            data = root / f"disk{host}"
+            data.mkdir()
+            ip = json.dumps(address(host))
+            tables.append(f"[[host]]\nssh = {ip}\naddress = {ip}\ndata = {json.dumps(str(data))}")
+            clock = ["unshare", "--time", "--monotonic", str(1000 * host)]
+            self.start([*within(host), *clock, "/usr/sbin/sshd", "-D", "-f", f"{root}/sshd_config"])
+            self.start([*within(host), sys.executable, __file__, "--echo"])
+        Path("hosts.toml").write_text("\n".join(tables))
+        for host in HOSTS:
+            subprocess.run([*within(DRIVER), "ssh", "-F", "ssh_config", address(host), "true"], check=True)
+
+    def start(self, command: list[str]) -> None:
+        """Its input stays open: wirefilter ends without it."""
+        self.daemons.append(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL))
+
+    def drive(self, *arguments: str) -> int:
+        return subprocess.run([*within(DRIVER), self.ackmark, *arguments], check=False).returncode
+
+    def delay(self, milliseconds: int) -> str:
+        """Delays both directions of every link to the bridge, and returns the tool's name."""
+        netem = f"root netem delay {milliseconds}ms"
+        trial = ["tc", "qdisc", "add", "dev", f"port{DRIVER}", *netem.split()]
+        if subprocess.run(trial, check=False, stderr=subprocess.DEVNULL).returncode == 0:
+            for host in (*HOSTS, DRIVER):
+                run(f"tc qdisc replace dev port{host} {netem}")
+                run(f"tc -n host{host} qdisc add dev eth0 {netem}")
+            return "netem"
+        if not (shutil.which("vde_switch") and shutil.which("wirefilter")):
+            sys.exit("this kernel has no netem: install vde-switch and vde-wirefilter")
+        for host in (*HOSTS, DRIVER):
+            run(
+                f"ip link add name stub{host} up type bridge",
+                f"ip tuntap add near{host} mode tap",
+                f"ip tuntap add far{host} mode tap",
+                f"ip link set port{host} master stub{host}",
+                f"ip link set near{host} master stub{host} up",
+                f"ip link set far{host} master switch up",
+                f"vde_switch --daemon --hub --tap near{host} --sock /run/vde{host}",
+            )
+            self.start(["wirefilter", "-v", f"/run/vde{host}:tap://far{host}", "-d", str(milliseconds)])
+        return "wirefilter"
+
+    def round_trip_us(self, host: int, to: str) -> float:
+        return float(subprocess.check_output([*within(host), sys.executable, __file__, "--ping", to]))
+
+    def median_us(self, name: str, cluster: str, *arguments: str) -> float:
+        Path(f"{name}.toml").write_text(WORKLOAD.format(name=name, cluster=cluster, rate=RATE_PER_S))
+        if status := self.drive("run", f"{name}.toml", "--no-floors", *arguments):
+            sys.exit(f"the run `{name}` ended with status {status}")
+        result = json.loads((max(Path("results", name).iterdir()) / "result.json").read_text())
+        return float(result["cells"][0]["latency"]["acknowledged"]["percentiles_ns"]["p50"]) / 1e3
+
+
+def check_survey(lab: Lab, budget: str) -> bool:
+    status = lab.drive("survey", "--hosts", "hosts.toml", "--budget", budget, "--out", "full")
+    if not report(status == 0, f"the survey ends with status {status}"):
+        return False
+    summary = json.loads((max(Path("full/survey").iterdir()) / "survey.json").read_text())["summary"]
+    answered = sum(bool(section["tables"]) for section in summary["sections"])
+    need = ["--need", "1MB/s", "--p99", "2s", "--budget", budget]
+    status = lab.drive("survey", "--hosts", "hosts.toml", *need, "--out", "need")
+    return all(
+        [
+            report(summary["host"].startswith("3 hosts of"), f"it describes {summary['host']}"),
+            report(answered >= 3, f"it answers {answered} questions"),
+            report(status == 0, f"the verdict on an easy load has status {status}"),
+            report(not any(Path().glob("disk*/*")), "nothing is left on the hosts"),
+        ]
+    )
+
+
+def check_delay(lab: Lab, milliseconds: int) -> bool:
+    tool = lab.delay(milliseconds)
+    pairs = [(DRIVER, 1), (1, 2), (2, 3), (3, 1)]
+    round_trip = median(lab.round_trip_us(host, address(to)) for host, to in pairs)
+    # zone_rtt is added to the round trip of loopback.
+    added = round(round_trip - lab.round_trip_us(1, "127.0.0.1"))
+    remote = lab.median_us("delayed", "", "--hosts", "hosts.toml")
+    local = lab.median_us("emulated", f'zone_rtt = "{added}us"')
+    return report(
+        abs(local / remote - 1) <= TOLERANCE,
+        f"at a round trip of {round_trip:.0f} us, acks=all has a median of {remote:.0f} us over {tool} "
+        f"and {local:.0f} us with zone_rtt = {added}us: {local / remote - 1:+.1%}",
+    )
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--ackmark", type=Path, default=Path("target/release/ackmark"))
+    parser.add_argument("--data", type=Path, default=Path())
+    parser.add_argument("--only", choices=["survey", "delay"])
+    parser.add_argument("--budget", default="70s", help="of the survey, and again of the verdict")
+    parser.add_argument("--delay-ms", type=int, default=1, help="a round trip has four of them")
+    parser.add_argument("--echo", action="store_true", help=argparse.SUPPRESS)
+    parser.add_argument("--ping", help=argparse.SUPPRESS)
+    parser.add_argument("--isolated", action="store_true", help=argparse.SUPPRESS)
+    options = parser.parse_args()
+    if options.echo:
+        echo()
+    if options.ping:
+        ping(options.ping)
+        return 0
+    if os.geteuid() != 0:
+        sys.exit("network namespaces need root")
+    if not options.isolated:
+        namespaces = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+        with tempfile.TemporaryDirectory(prefix="ackmark-hosts-", dir=options.data.resolve()) as folder:
+            own = ["--isolated", "--ackmark", str(options.ackmark.resolve())]
+            command = [*namespaces, sys.executable, __file__, *sys.argv[1:], *own]
+            return subprocess.run(command, cwd=folder, check=False).returncode
+    lab = Lab(options.ackmark)
+    passed = options.only == "delay" or check_survey(lab, options.budget)
+    passed &= options.only == "survey" or check_delay(lab, options.delay_ms)
+    return 0 if passed else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,73 @@
+//! The size and the environment of a host, in a form that can be sent to the driver.
+
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::cpu::topology::allowed_cores;
+use super::limits::Limit;
+use super::{Environment, Warning, filesystem, system_calls, text};
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct HostFacts {
+    /// As [`kernel_id`].
+    pub(crate) kernel: String,
+    /// Physical cores that this process may use.
+    pub(crate) cores: u32,
+    /// Logical CPUs, or fewer under a quota.
+    pub(crate) cpus: f64,
+    /// Installed, or less under a limit.
+    pub(crate) memory_bytes: u64,
+    /// As in a result.
+    pub(crate) environment: Value,
+    /// Without those that depend on the build or the number of processes.
+    pub(crate) warnings: Vec<String>,
+}
+
+impl HostFacts {
+    pub(crate) fn capture(directory: &Path) -> HostFacts {
+        let environment = Environment::capture(directory);
+        let limit = match environment.limits.cgroup_memory {
+            Some(Limit::At(bytes)) => bytes,
+            _ => u64::MAX,
+        };
+        let mut warnings = environment.warnings(0);
+        warnings.retain(|it| !matches!(it, Warning::DebugBuild));
+        HostFacts {
+            kernel: kernel_id().to_owned(),
+            cores: allowed_cores().map_or(1, |cores| cores.len() as u32),
+            cpus: environment.effective_cpus().unwrap_or(1.0),
+            memory_bytes: environment.kernel.memory_bytes.unwrap_or(u64::MAX).min(limit),
+            environment: environment.to_json(),
+            warnings: warnings.iter().map(ToString::to_string).collect(),
+        }
+    }
+}
+
+/// Equal for hosts that are containers or namespaces on one machine, and share its CPUs and drives.
+pub(crate) fn kernel_id() -> &'static str {
+    static ID: std::sync::OnceLock<String> = std::sync::OnceLock::new();
+    ID.get_or_init(|| {
+        text::read("/proc/sys/kernel/random/boot_id")
+            .unwrap_or_else(|| uuid::Uuid::new_v4().to_string())
+    })
+}
+
+/// The file system of a directory at one time.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Space {
+    /// Its kernel and device number.
+    pub(crate) filesystem: (String, Option<(u32, u32)>),
+    pub(crate) free_bytes: u64,
+}
+
+impl Space {
+    /// `None` if the file system does not tell.
+    pub(crate) fn of(directory: &Path) -> Option<Space> {
+        Some(Space {
+            filesystem: (kernel_id().to_owned(), filesystem::device_number(directory)),
+            free_bytes: system_calls::file_system_status(directory).ok()?.free_bytes,
+        })
+    }
+}
