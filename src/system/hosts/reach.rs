@@ -29,10 +29,15 @@ impl Hosts {
         };
         let slots = layout::slots(settings, self.machines().len());
         let nodes = Vec::from_iter(slots.into_iter().zip(&addresses).map(node));
-        let checked = self.listen(&nodes).and_then(|()| self.connect(&nodes));
-        // A listener ends with its connection.
-        self.each::<()>(&HostRequest::CloseListeners);
-        checked?;
+        let check = || {
+            let checked = self.listen(&nodes).and_then(|()| self.connect(&nodes));
+            self.each::<()>(&HostRequest::CloseListeners);
+            checked
+        };
+        // Listeners end with their agent's connection, which says nothing about the routes.
+        let losses = || self.machines().iter().map(|it| it.remote.losses()).sum::<usize>();
+        let before = losses();
+        check().or_else(|error| if losses() > before { check() } else { Err(error) })?;
         self.shared.ports().reached.extend(addresses);
         Ok(())
     }

@@ -83,6 +83,11 @@ impl Remote {
         removed
     }
 
+    /// How often the connection was lost so far.
+    pub(in crate::system) fn losses(&self) -> usize {
+        locked(&self.health).losses
+    }
+
     /// For how long the connection has been lost; zero if it is not.
     pub(in crate::system) fn lost_for(&self) -> Duration {
         locked(&self.health).lost_at.map_or(Duration::ZERO, |at| at.elapsed())
