@@ -245,7 +245,7 @@ clean:
 	$(CARGO) clean
 
 ## Long tests
-.PHONY: sim model torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits survey-answers survey-hosts history-calibration gate-calibration
+.PHONY: sim model torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits survey-answers history-calibration gate-calibration
 
 # simulate clusters under seeded faults and check the replication rules: SEEDS=10000 make sim
 sim: build
@@ -301,6 +301,7 @@ survey-limits: build
 survey-answers: build
 	scripts/survey/answers.py --ackmark $(ACKMARK) --data "$(DATA)"
 
+.PHONY: survey-hosts
 # survey three hosts in network namespaces, and check zone_rtt against delayed links; needs root
 survey-hosts: build
 	scripts/survey/hosts.py --ackmark $(ACKMARK) --data "$(DATA)"
