@@ -122,6 +122,8 @@ pub(super) fn journal_folder(settings: &Settings) -> Result<Option<RunFolder>, R
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
 
     #[test]
