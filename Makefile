@@ -313,6 +313,11 @@ survey-limits: build
 survey-answers: build
 	scripts/survey/answers.py --ackmark $(ACKMARK) --data "$(DATA)"
 
+.PHONY: survey-hosts
+# survey three hosts in network namespaces, and check zone_rtt against delayed links; needs root
+survey-hosts: build
+	scripts/survey/hosts.py --ackmark $(ACKMARK) --data "$(DATA)"
+
 # show how often the gate is wrong: 40 pairs of equals, 20 with one side slowed down (20 minutes)
 gate-calibration: build
 	rm -f target/gate-calibration.csv
