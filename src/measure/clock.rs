@@ -8,6 +8,9 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
 
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
 use crate::types::{ClockId, MonotonicTime};
 
 /// Readings taken by [`stamp_cost_ns`]: enough that the loop itself takes well over a millisecond.
@@ -119,8 +122,8 @@ pub fn use_finest_timers() -> io::Result<()> {
     if status == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// A non-blocking timerfd(2) on the clock of [`now`].
-pub(super) fn timer() -> io::Result<OwnedFd> {
+/// A timerfd(2) on the clock of [`now`], registered with the current tokio runtime.
+pub(super) fn timer() -> io::Result<AsyncFd<OwnedFd>> {
     let flags = libc::TFD_NONBLOCK | libc::TFD_CLOEXEC;
     // SAFETY: timerfd_create(2) takes no pointers.
     let fd = unsafe { libc::timerfd_create(libc::CLOCK_MONOTONIC, flags) };
@@ -128,7 +131,9 @@ pub(super) fn timer() -> io::Result<OwnedFd> {
         return Err(io::Error::last_os_error());
     }
     // SAFETY: a non-negative result is a new descriptor that nothing else owns.
-    Ok(unsafe { OwnedFd::from_raw_fd(fd) })
+    let timer = unsafe { OwnedFd::from_raw_fd(fd) };
+    // SAFETY: an `OwnedFd` keeps its descriptor open until it is dropped with the `AsyncFd`.
+    Ok(unsafe { AsyncFd::register_with_interest(timer, Interest::READABLE) }?)
 }
 
 /// Makes a [`timer`] readable at `at`, which is not zero.

@@ -1,4 +1,4 @@
-//! The keys of `[cluster]` that put zones at a distance.
+//! The keys of `[cluster]` that concern the traffic between zones.
 
 #![allow(dead_code, reason = "`keys!` also declares what only node files need")]
 

@@ -3,7 +3,6 @@
 use std::io;
 use std::os::fd::OwnedFd;
 
-use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
 use crate::measure::clock;
@@ -19,7 +18,7 @@ impl Timer {
         while clock::now() < at {
             let timer = match &mut self.0 {
                 Some(timer) => timer,
-                none => none.insert(AsyncFd::with_interest(clock::timer()?, Interest::READABLE)?),
+                none => none.insert(clock::timer()?),
             };
             // Setting it discards earlier expirations, so it is never read.
             clock::set_timer(timer.get_ref(), at)?;
