@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::answers::{Answer, Answers, Turn};
 use super::env::ShardEnv;
+use super::response_queue::{Answer, ResponseQueue, Turn};
 use super::shard::{Context, Shard};
 use super::traffic::Peer;
 use crate::engine::{ConnectionId, Io};
@@ -18,14 +18,14 @@ const UNSENT_BYTES_MAX: usize = 8 << 20;
 
 /// Whose request, and where its answer goes.
 #[derive(Debug)]
-pub(super) struct Asker {
+pub(super) struct RequestContext {
     pub(super) connection: ConnectionId,
     pub(super) turn: Turn,
     pub(super) head: RequestHead,
 }
 
 struct Client {
-    answers: Answers,
+    answers: ResponseQueue,
     peer: Peer,
     /// When its last request arrived, or it did.
     heard: MonotonicTime,
@@ -47,18 +47,19 @@ impl Clients {
     /// connections is open already.
     pub(super) fn accept<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         connection: ConnectionId,
     ) {
-        let config = &at.shard.config;
-        let most = (at.env.connections_max() / config.shards as u64).max(1);
+        let config = &cx.shard.config;
+        let most = (cx.env.connections_max() / config.shards as u64).max(1);
         if self.connected.len() as u64 >= most {
-            at.env.refused(most);
-            return at.io.close(connection);
+            cx.env.refused(most);
+            return cx.io.close(connection);
         }
-        let heard = at.io.now();
-        let peer = Peer::new(at.env.traffic());
-        self.connected.insert(connection, Client { answers: Answers::default(), peer, heard });
+        let heard = cx.io.now();
+        let peer = Peer::new(cx.env.traffic());
+        self.connected
+            .insert(connection, Client { answers: ResponseQueue::default(), peer, heard });
         self.look_at.get_or_insert(heard.plus(config.connections_idle_max));
     }
 
@@ -68,17 +69,17 @@ impl Clients {
     }
 
     /// Ends the connections of those who have asked nothing for too long, and wait for nothing.
-    pub(super) fn tick<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
-        let now = at.io.now();
+    pub(super) fn tick<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
+        let now = cx.io.now();
         if self.look_at.is_none_or(|look_at| now < look_at) {
             return;
         }
-        let idle_max = at.shard.config.connections_idle_max;
+        let idle_max = cx.shard.config.connections_idle_max;
         let since = |client: &Client| if client.answers.owed() > 0 { now } else { client.heard };
         let due = |client: &Client| since(client).plus(idle_max);
         let silent = self.connected.iter().filter(|(_, client)| due(client) <= now);
         let silent: Vec<ConnectionId> = silent.map(|(&connection, _)| connection).collect();
-        silent.into_iter().for_each(|connection| self.end(at.io, connection));
+        silent.into_iter().for_each(|connection| self.end(cx.io, connection));
         self.look_at = self.connected.values().map(due).min();
     }
 
@@ -105,19 +106,19 @@ impl Clients {
     /// Counts the frame of a request.
     pub(super) fn note_request<P: ShardEnv>(
         &mut self,
-        at: &Context<'_, P>,
+        cx: &Context<'_, P>,
         connection: ConnectionId,
         request: &Request,
         (bytes, received): (usize, MonotonicTime),
     ) {
         if let Some(client) = self.connected.get_mut(&connection) {
             client.heard = received;
-            client.peer.asked(at.shard, at.env.traffic(), request, bytes);
+            client.peer.asked(cx.shard, cx.env.traffic(), request, bytes);
         }
     }
 
     /// Answers; the frame leaves when its turn has come.
-    pub(super) fn answer(&mut self, io: &mut dyn Io, asker: &Asker, response: &Response) {
+    pub(super) fn answer(&mut self, io: &mut dyn Io, asker: &RequestContext, response: &Response) {
         match wire::encode_response(&asker.head, response) {
             Ok(frame) => self.send(io, asker, Answer::Frame(vec![frame])),
             Err(_) => self.end(io, asker.connection),
@@ -125,7 +126,7 @@ impl Clients {
     }
 
     /// As [`Clients::answer`], with what is encoded already.
-    pub(super) fn send(&mut self, io: &mut dyn Io, asker: &Asker, answer: Answer) {
+    pub(super) fn send(&mut self, io: &mut dyn Io, asker: &RequestContext, answer: Answer) {
         let Some(client) = self.connected.get_mut(&asker.connection) else { return };
         if let Answer::Frame(pieces) = &answer {
             client.peer.answered(asker.head.api, pieces);
@@ -153,13 +154,13 @@ impl Clients {
     /// A client with too much unanswered, or unread, is not read from until it has caught up.
     pub(super) fn pause_if_behind<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         connection: ConnectionId,
         undurable_bytes: usize,
     ) {
-        let is_behind = self.is_behind(at.io, at.shard, connection, undurable_bytes);
+        let is_behind = self.is_behind(cx.io, cx.shard, connection, undurable_bytes);
         if is_behind && self.paused.insert(connection) {
-            at.io.pause_reading(connection, true);
+            cx.io.pause_reading(connection, true);
         }
     }
 
@@ -178,18 +179,18 @@ impl Clients {
 
     pub(super) fn resume_paused<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         undurable_bytes: usize,
     ) {
         if self.paused.is_empty() {
             return;
         }
-        let is_behind = |&id: &ConnectionId| self.is_behind(at.io, at.shard, id, undurable_bytes);
+        let is_behind = |&id: &ConnectionId| self.is_behind(cx.io, cx.shard, id, undurable_bytes);
         let caught_up = self.paused.iter().copied().filter(|id| !is_behind(id));
         let caught_up: Vec<ConnectionId> = caught_up.collect();
         for connection in caught_up {
             self.paused.remove(&connection);
-            at.io.pause_reading(connection, false);
+            cx.io.pause_reading(connection, false);
         }
     }
 }

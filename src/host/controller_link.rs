@@ -140,20 +140,20 @@ impl ControllerLink {
     }
 
     /// The broker listens: from now on it may be registered.
-    pub(super) fn start<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, bound: SocketAddr) {
-        let bound = at.shard.config.advertised.unwrap_or(bound);
+    pub(super) fn start<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, bound: SocketAddr) {
+        let bound = cx.shard.config.advertised.unwrap_or(bound);
         self.registration.endpoints = vec![metadata::Endpoint::plain_text(bound)];
         let registration = self.registration.clone();
-        let lifecycle = Lifecycle::new(registration, self.heartbeat_interval, at.io.now());
+        let lifecycle = Lifecycle::new(registration, self.heartbeat_interval, cx.io.now());
         self.lifecycle = Some(lifecycle);
-        self.tick(at);
+        self.tick(cx);
     }
 
     /// Everything whose time has come.
-    pub(super) fn tick<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
-        let now = at.io.now();
+    pub(super) fn tick<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
+        let now = cx.io.now();
         if self.shutdown_deadline.take_if(|at| *at <= now).is_some() {
-            return at.shard.post(ShardId::FIRST, Message::Close);
+            return cx.shard.post(ShardId::FIRST, Message::Close);
         }
         let Some(lifecycle) = &self.lifecycle else { return };
         let is_registered = lifecycle.epoch().is_some();
@@ -161,20 +161,20 @@ impl ControllerLink {
             // Once: that they are closed is told later.
             self.last_heard = now;
             let open = [self.requests.id(), self.feed.id()];
-            open.into_iter().flatten().for_each(|connection| at.io.close(connection));
+            open.into_iter().flatten().for_each(|connection| cx.io.close(connection));
             return;
         }
         if self.requests.is_due(now) {
-            self.requests = Channel::Connecting(at.io.connect(self.address()));
+            self.requests = Channel::Connecting(cx.io.connect(self.address()));
             self.last_heard = now;
         }
         if is_registered && self.feed.is_due(now) {
-            self.connect_feed(at.io);
+            self.connect_feed(cx.io);
             self.last_heard = now;
         }
         if self.requests.up().is_some() {
-            self.step_lifecycle(at, LifecycleInput::Tick);
-            self.step_proposals(at, IsrProposalsInput::Tick);
+            self.step_lifecycle(cx, LifecycleInput::Tick);
+            self.step_proposals(cx, IsrProposalsInput::Tick);
         }
     }
 
@@ -185,7 +185,7 @@ impl ControllerLink {
     /// A connection is up, if it is one of this link's.
     pub(super) fn connected<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         connection: ConnectionId,
     ) {
         if self.requests.id() == Some(connection) {
@@ -193,37 +193,37 @@ impl ControllerLink {
             // at this address would take the others for those of its own broker with this id.
             match self.lifecycle.as_ref().and_then(Lifecycle::epoch) {
                 Some(_) => {
-                    let probe = metadata_feed::probe(at.shard, self.position.end);
-                    at.tell_controller(connection, probe);
+                    let probe = metadata_feed::probe(cx.shard, self.position.end);
+                    cx.tell_controller(connection, probe);
                 }
-                None => self.open_requests(at, connection),
+                None => self.open_requests(cx, connection),
             }
         } else if self.feed.id() == Some(connection) {
             self.feed = Channel::Up(connection);
-            self.fetch_metadata(at);
+            self.fetch_metadata(cx);
         }
     }
 
-    fn open_requests<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, connection: ConnectionId) {
+    fn open_requests<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, connection: ConnectionId) {
         self.requests = Channel::Up(connection);
         match self.passed_on.take() {
             Some(asked) => {
                 self.asked.push_back(asked);
-                at.tell_controller(connection, self.lifecycle_frame.clone());
+                cx.tell_controller(connection, self.lifecycle_frame.clone());
             }
             // A request decided while the link was down has not left.
-            None => self.step_lifecycle(at, LifecycleInput::Disconnected),
+            None => self.step_lifecycle(cx, LifecycleInput::Disconnected),
         }
-        self.step_proposals(at, IsrProposalsInput::Connected);
+        self.step_proposals(cx, IsrProposalsInput::Connected);
     }
 
     /// Logs, once per address, that the current controller belongs to another cluster.
-    fn report_foreign<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
+    fn report_foreign<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         let address = self.address();
         if self.foreign.insert(address) {
-            at.env.tell(format_args!(
+            cx.env.tell(format_args!(
                 "controllers: {address} belongs to another cluster than cluster_id = {:?} and is not used",
-                at.shard.config.cluster_id
+                cx.shard.config.cluster_id
             ));
         }
     }
@@ -231,136 +231,136 @@ impl ControllerLink {
     /// A connection is gone, if it is one of this link's.
     pub(super) fn closed<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         connection: ConnectionId,
     ) {
         let is_feed = self.feed.id() == Some(connection);
         let is_requests = self.requests.id() == Some(connection);
         let is_moving = self.addresses.len() > 1;
         if is_feed || (is_requests && is_moving) {
-            self.feed.disconnect(at.io, connection);
+            self.feed.disconnect(cx.io, connection);
         }
         if is_requests || (is_feed && is_moving) {
-            self.requests.disconnect(at.io, connection);
+            self.requests.disconnect(cx.io, connection);
             self.turn += 1;
             for asked in std::mem::take(&mut self.asked) {
                 if let Asked::Forward(part, ..) = asked {
-                    at.shard.post(part.origin, Message::Forwarded(part, None));
+                    cx.shard.post(part.origin, Message::Forwarded(part, None));
                 }
             }
             if self.passed_on.is_none() {
-                self.step_lifecycle(at, LifecycleInput::Disconnected);
+                self.step_lifecycle(cx, LifecycleInput::Disconnected);
             }
-            self.step_proposals(at, IsrProposalsInput::Disconnected);
+            self.step_proposals(cx, IsrProposalsInput::Disconnected);
         }
     }
 
     /// A frame from the controller.
     pub(super) fn answered<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         connection: ConnectionId,
         frame: Bytes,
     ) {
-        self.last_heard = at.io.now();
-        at.heard_controller(&frame);
+        self.last_heard = cx.io.now();
+        cx.heard_controller(&frame);
         let understood = if self.feed.id() == Some(connection) {
-            self.metadata_fetched(at, frame)
+            self.metadata_fetched(cx, frame)
         } else if matches!(self.requests, Channel::Connecting(probed) if probed == connection) {
             let is_own = metadata_feed::is_own_cluster(frame);
             match is_own {
-                Some(true) => self.open_requests(at, connection),
-                Some(false) => self.report_foreign(at),
+                Some(true) => self.open_requests(cx, connection),
+                Some(false) => self.report_foreign(cx),
                 None => {}
             }
             is_own == Some(true)
         } else if self.requests.id() == Some(connection)
             && let Some(asked) = self.asked.pop_front()
         {
-            self.request_answered(at, asked, frame)
+            self.request_answered(cx, asked, frame)
         } else {
             false
         };
         if !understood {
-            at.io.close(connection);
+            cx.io.close(connection);
         }
     }
 
     // --- what shards want of the controller ------------------------------------------------------
 
     /// A shard's message.
-    pub(super) fn take<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, message: ToController) {
+    pub(super) fn take<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, message: ToController) {
         match message {
             ToController::Propose(id, proposal) => {
-                self.step_proposals(at, IsrProposalsInput::Propose(id, proposal));
+                self.step_proposals(cx, IsrProposalsInput::Propose(id, proposal));
             }
             ToController::Forward(part, version, request) => {
                 if self.requests.up().is_none() {
-                    return at.shard.post(part.origin, Message::Forwarded(part, None));
+                    return cx.shard.post(part.origin, Message::Forwarded(part, None));
                 }
                 let asked = Asked::Forward(part, request.api(), version);
-                self.ask(at, asked, &request);
+                self.ask(cx, asked, &request);
             }
             ToController::Applied(shard, end) => {
                 self.applied.insert(shard, end);
-                let applied = at.shard.shards().map(|shard| self.applied.get(&shard));
+                let applied = cx.shard.shards().map(|shard| self.applied.get(&shard));
                 // `None`, the least, while some shard has not applied anything.
                 if let Some(Some(&end)) = applied.min() {
-                    self.step_lifecycle(at, LifecycleInput::MetadataApplied(end));
-                    self.step_lifecycle(at, LifecycleInput::Ready);
+                    self.step_lifecycle(cx, LifecycleInput::MetadataApplied(end));
+                    self.step_lifecycle(cx, LifecycleInput::Ready);
                 }
             }
         }
     }
 
     /// Asked to stop: hand leaderships over first. Asked again: stop now.
-    pub(super) fn begin_shutdown<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
+    pub(super) fn begin_shutdown<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         if self.shutdown_deadline.is_some() || self.requests.up().is_none() {
-            return at.shard.post(ShardId::FIRST, Message::Close);
+            return cx.shard.post(ShardId::FIRST, Message::Close);
         }
-        self.shutdown_deadline = Some(at.io.now().plus(SHUTDOWN_WAIT_MAX));
-        self.step_lifecycle(at, LifecycleInput::ShutDown);
+        self.shutdown_deadline = Some(cx.io.now().plus(SHUTDOWN_WAIT_MAX));
+        self.step_lifecycle(cx, LifecycleInput::ShutDown);
     }
 
     // --- the metadata log ------------------------------------------------------------------------
 
-    fn fetch_metadata<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
+    fn fetch_metadata<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         if let Some(connection) = self.feed.up() {
-            let frame = metadata_feed::request(at.shard, self.position.fetch_offset());
-            at.tell_controller(connection, frame);
+            let frame = metadata_feed::request(cx.shard, self.position.fetch_offset());
+            cx.tell_controller(connection, frame);
         }
     }
 
-    fn metadata_fetched<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, frame: Bytes) -> bool {
+    fn metadata_fetched<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, frame: Bytes) -> bool {
         match metadata_feed::answer(frame, &self.position) {
             Ok(Fed::Records(records)) => {
                 if let Some(records) = self.position.advance(records) {
                     let records = Arc::new(records);
-                    at.shard.post_all(|| Message::Metadata(records.clone()));
+                    cx.shard.post_all(|| Message::Metadata(records.clone()));
                 }
-                self.fetch_metadata(at);
+                self.fetch_metadata(cx);
                 true
             }
             Ok(Fed::Purged) => {
-                at.env.tell(format_args!(
+                cx.env.tell(format_args!(
                     "metadata log: offset {} is below the controller's log start; loading its snapshot",
                     self.position.fetch_offset()
                 ));
                 self.position.reload();
-                self.fetch_metadata(at);
+                self.fetch_metadata(cx);
                 true
             }
             Ok(Fed::NotActive) => {
-                self.feed.up().into_iter().for_each(|connection| at.io.close(connection));
+                self.feed.up().into_iter().for_each(|connection| cx.io.close(connection));
                 true
             }
             Ok(Fed::Foreign) => {
-                self.report_foreign(at);
+                self.report_foreign(cx);
                 false
             }
             Ok(Fed::Nonsense) => false,
             Err(error) => {
-                at.shard.fail(error);
+                cx.shard.fail(error);
                 true
             }
         }

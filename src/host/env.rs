@@ -179,7 +179,7 @@ pub enum Opened<L> {
 }
 
 /// What became of a read.
-pub enum Reading<R> {
+pub enum LogRead<R> {
     /// What was wanted was in memory; the offset after the last batch.
     Done(Offset),
     /// A disk read is under way: [`Log::finish_read`] takes its result.
@@ -222,9 +222,9 @@ pub trait Log {
         &self,
         io: &mut dyn Io,
         operation: OperationId,
-        wanted: Wanted,
+        wanted: ReadRange,
         out: &mut Vec<Bytes>,
-    ) -> Result<Reading<Self::DiskRead>, StorageError>;
+    ) -> Result<LogRead<Self::DiskRead>, StorageError>;
 
     /// Whether a read from here on needs no disk.
     fn is_in_memory(&self, from: Offset) -> bool;
@@ -357,7 +357,7 @@ pub trait Log {
 
 /// Which records a read is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wanted {
+pub struct ReadRange {
     /// The first.
     pub from: Offset,
     /// Exclusive end.

@@ -8,8 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 pub(super) use self::min_bytes::Accumulator;
-use super::message::{Allowance, FetchPart, Fetched, Question};
-use super::scatter::{Gathering, Scatter, Spot};
+use super::message::{Allowance, FetchPart, Fetched, PartitionRequest};
+use super::scatter::{PartialResponse, ResponseIndex, SplitRequest};
 use crate::protocol::metadata::ClusterMetadata;
 use crate::protocol::partition::{Fetch, Fetcher};
 use crate::types::{
@@ -29,7 +29,7 @@ pub(super) struct FetchedAnswer {
     request: FetchRequest,
     /// A session is to go on from this response.
     opens: bool,
-    accumulator: Option<Accumulator<Spot>>,
+    accumulator: Option<Accumulator<ResponseIndex>>,
     allowance: Arc<Allowance>,
     received: MonotonicTime,
 }
@@ -41,10 +41,10 @@ pub(super) fn split(
     request: FetchRequest,
     opens: bool,
     received: MonotonicTime,
-) -> Scatter {
+) -> SplitRequest {
     let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     let allowance = Arc::new(Allowance::new(bytes(request.max_bytes).max(1)));
-    let mut questions = Vec::with_capacity(count);
+    let mut parts = Vec::with_capacity(count);
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
         let (id, unknown) = resolve(metadata, version, topic);
@@ -54,10 +54,11 @@ pub(super) fn split(
             match id {
                 None => answer.error = unknown,
                 Some(topic) => {
-                    let spot = Spot { topic: topics.len(), partition: partitions.len() };
+                    let position =
+                        ResponseIndex { topic: topics.len(), partition: partitions.len() };
                     let id = TopicPartition { topic, partition: asked.partition };
                     let part = part(&request, id, asked, &allowance, received);
-                    questions.push((spot, Question::Fetch(part)));
+                    parts.push((position, PartitionRequest::Fetch(part)));
                 }
             }
             partitions.push(answer);
@@ -65,10 +66,10 @@ pub(super) fn split(
         topics.push(FetchTopicResponse { topic: topic.topic.clone(), partitions });
     }
     // A partition that is refused is news.
-    let is_finishing = questions.len() < count;
+    let is_finishing = parts.len() < count;
     if is_finishing {
-        for (_, question) in &mut questions {
-            if let Question::Fetch(part) = question {
+        for (_, question) in &mut parts {
+            if let PartitionRequest::Fetch(part) = question {
                 part.deadline = MonotonicTime::ZERO;
             }
         }
@@ -76,8 +77,8 @@ pub(super) fn split(
     let accumulator = Accumulator::of(&request).filter(|_| !is_finishing);
     let response = FetchResponse { error: ErrorCode::None, session_id: 0, topics };
     let answer = FetchedAnswer { response, request, opens, accumulator, allowance, received };
-    let gathering = Gathering::Fetch(answer);
-    Scatter { gathering, questions, is_finishing }
+    let partial = PartialResponse::Fetch(answer);
+    SplitRequest { partial, parts, is_finishing }
 }
 
 pub(super) fn bytes(told: i32) -> usize {
@@ -149,32 +150,41 @@ fn resolve(
 
 impl FetchedAnswer {
     /// Whether the other parts need not wait any longer.
-    pub(super) fn fill(&mut self, spot: Spot, fetched: Fetched, clock: ClockId) -> bool {
+    pub(super) fn fill(
+        &mut self,
+        position: ResponseIndex,
+        fetched: Fetched,
+        clock: ClockId,
+    ) -> bool {
         if let Some(accumulator) = &mut self.accumulator {
-            accumulator.add(spot, fetched);
+            accumulator.add(position, fetched);
             return accumulator.is_complete();
         }
         let has_news = fetched.has_news();
-        let response = &mut self.response.topics[spot.topic].partitions[spot.partition];
+        let response = &mut self.response.topics[position.topic].partitions[position.partition];
         *response = told(response.partition, fetched, clock);
         has_news
     }
 
     /// The question for more records of a partition, while `min_bytes` are not reached.
-    pub(super) fn read_on(&mut self, spot: Spot, id: TopicPartition) -> Option<FetchPart> {
+    pub(super) fn read_on(
+        &mut self,
+        position: ResponseIndex,
+        id: TopicPartition,
+    ) -> Option<FetchPart> {
         let accumulator = self.accumulator.as_mut().filter(|it| !it.is_complete())?;
-        let asked = &self.request.topics[spot.topic].partitions[spot.partition];
+        let asked = &self.request.topics[position.topic].partitions[position.partition];
         let mut part = part(&self.request, id, asked, &self.allowance, self.received);
-        accumulator.resume(&spot, &mut part);
+        accumulator.resume(&position, &mut part);
         Some(part)
     }
 
     /// The answer, and what a session may go on from.
     pub(super) fn into_parts(mut self, clock: ClockId) -> (FetchResponse, Option<FetchRequest>) {
-        for (spot, fetched) in
+        for (position, fetched) in
             self.accumulator.take().into_iter().flat_map(Accumulator::into_fetched)
         {
-            self.fill(spot, fetched, clock);
+            self.fill(position, fetched, clock);
         }
         if self.request.replica.is_none() {
             self.enforce_limits();

@@ -5,18 +5,19 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::answers::Answer;
-use super::clients::{Asker, Clients};
-use super::dues::Dues;
+use super::clients::{Clients, RequestContext};
 use super::env::ShardEnv;
 use super::fetch::{self, Accumulator};
 use super::message::{
-    Allowance, FetchPart, Fetched, Message, Part, Question, Standing, StandingPart, next_ticket,
+    Allowance, FetchPart, Fetched, Message, Part, PartitionRequest, SessionRead, Standing,
+    next_ticket,
 };
+use super::response_queue::Answer;
 use super::scatter::refine;
 use super::shard::{Context, Shard};
+use super::timers::Timers;
 use crate::engine::ConnectionId;
-use crate::protocol::fetch_session::{Cache, Claim, Found, Marks, NO_SESSION, Reading, Told};
+use crate::protocol::fetch_session::{Cache, Claim, FetchSession, Found, Marks, NO_SESSION, Told};
 use crate::types::{ClockId, ErrorCode, MonotonicTime, TopicPartition};
 use crate::wire::{
     self, FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopicResponse,
@@ -30,13 +31,13 @@ const SLOTS: usize = 1000;
 pub(super) struct FetchSessions {
     sessions: Cache<ConnectionId, Session>,
     /// When requests that wait are answered without news, or earlier.
-    dues: Dues<ConnectionId>,
+    dues: Timers<ConnectionId>,
     /// Their requests may have an answer by now.
     stirred: Vec<ConnectionId>,
 }
 
 struct Session {
-    reading: Reading<FetchPartition, Fetched>,
+    reading: FetchSession<FetchPartition, Fetched>,
     waiting: Option<Waiting>,
     allowance: Arc<Allowance>,
     /// Its place among the dues.
@@ -45,7 +46,7 @@ struct Session {
 
 /// A request without an answer.
 struct Waiting {
-    asker: Asker,
+    asker: RequestContext,
     /// Without what it has named.
     ask: FetchRequest,
     received: MonotonicTime,
@@ -57,7 +58,7 @@ struct Waiting {
 
 impl Waiting {
     /// Whether there is enough for a response. Under `min_bytes` the news moves to the accumulator.
-    fn is_satisfied(&mut self, reading: &mut Reading<FetchPartition, Fetched>) -> bool {
+    fn is_satisfied(&mut self, reading: &mut FetchSession<FetchPartition, Fetched>) -> bool {
         let Some(accumulator) = &mut self.accumulator else { return reading.has_news() };
         accumulate(accumulator, reading);
         accumulator.is_complete()
@@ -66,7 +67,7 @@ impl Waiting {
 
 fn accumulate(
     accumulator: &mut Accumulator<TopicPartition>,
-    reading: &mut Reading<FetchPartition, Fetched>,
+    reading: &mut FetchSession<FetchPartition, Fetched>,
 ) {
     for Told { partition, marks, news } in reading.answer() {
         let mut fetched = news.unwrap_or_else(|| Fetched::failed(ErrorCode::None));
@@ -87,7 +88,7 @@ impl FetchSessions {
     pub(super) fn new(shards: usize) -> FetchSessions {
         FetchSessions {
             sessions: Cache::new(SLOTS.div_ceil(shards)),
-            dues: Dues::default(),
+            dues: Timers::default(),
             stirred: Vec::new(),
         }
     }
@@ -99,9 +100,9 @@ impl FetchSessions {
     /// It cannot go on.
     pub(super) fn claim<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         clients: &mut Clients,
-        asker: &Asker,
+        asker: &RequestContext,
         ask: &FetchRequest,
         received: MonotonicTime,
     ) -> Result<Claim, ErrorCode> {
@@ -110,8 +111,8 @@ impl FetchSessions {
         Ok(match claim {
             Claim::Whole { opens } => {
                 if opens || ask.session_id != NO_SESSION {
-                    self.answer_waiting(at, clients, connection);
-                    self.end(at.shard, connection);
+                    self.answer_waiting(cx, clients, connection);
+                    self.end(cx.shard, connection);
                 }
                 Claim::Whole { opens: opens && asker.head.version >= fetch::TOPIC_IDS_FROM }
             }
@@ -123,7 +124,7 @@ impl FetchSessions {
     /// there, if there is one.
     pub(super) fn open<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         clients: &mut Clients,
         connection: ConnectionId,
         (asked, told): (FetchRequest, &FetchResponse),
@@ -131,7 +132,7 @@ impl FetchSessions {
         if !clients.owns(connection) {
             return NO_SESSION;
         }
-        let mut reading = Reading::new(asked.replica.is_some());
+        let mut reading = FetchSession::new(asked.replica.is_some());
         for (asked, told) in asked.topics.iter().zip(&told.topics) {
             for (partition, told) in asked.partitions.iter().zip(&told.partitions) {
                 let id = TopicPartition { topic: asked.topic.id, partition: partition.partition };
@@ -146,14 +147,14 @@ impl FetchSessions {
         }
         let allowance = Arc::new(Allowance::new(0));
         let session = Session { reading, waiting: None, allowance, due: None };
-        let (is_follower, now) = (asked.replica.is_some(), at.io.now());
+        let (is_follower, now) = (asked.replica.is_some(), cx.io.now());
         let size = |session: &Session| session.reading.len();
         let (id, evicted) = self.sessions.open(connection, is_follower, now, session, size);
         if let Some(mut evicted) = evicted {
-            withdraw(at.shard, &evicted);
+            withdraw(cx.shard, &evicted);
             // Its client begins anew.
             if let Some(waiting) = evicted.waiting.take() {
-                answer(at, clients, waiting, NO_SESSION, Vec::new());
+                answer(cx, clients, waiting, NO_SESSION, Vec::new());
             }
         }
         id
@@ -162,15 +163,15 @@ impl FetchSessions {
     /// A request that goes on from the session's last.
     pub(super) fn next<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         clients: &mut Clients,
-        (asker, mut ask): (Asker, FetchRequest),
+        (asker, mut ask): (RequestContext, FetchRequest),
         tickets: &mut u64,
         received: MonotonicTime,
     ) {
         let connection = asker.connection;
         // A follower's next request may come while the last one waits.
-        self.answer_waiting(at, clients, connection);
+        self.answer_waiting(cx, clients, connection);
         let Some((_, session)) = self.sessions.get_mut(connection) else { return };
         let mut outdated = Vec::new();
         let mut withdraws = |partition, question: Option<u64>| {
@@ -195,22 +196,22 @@ impl FetchSessions {
         if session.reading.is_empty() {
             // Kafka ends a session that reads nothing.
             self.sessions.end(connection);
-            answer(at, clients, waiting, NO_SESSION, Vec::new());
+            answer(cx, clients, waiting, NO_SESSION, Vec::new());
         } else {
             session.waiting = Some(waiting);
-            self.ask_due(at, connection, tickets);
+            self.ask_due(cx, connection, tickets);
             if until > received {
                 self.wake_at(connection, until);
             }
             self.stirred.push(connection);
         }
-        outdated.into_iter().for_each(|(id, question)| void(at.shard, id, question));
+        outdated.into_iter().for_each(|(id, question)| void(cx.shard, id, question));
     }
 
     /// Asks what is due, for the request that waits.
     fn ask_due<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         connection: ConnectionId,
         tickets: &mut u64,
     ) {
@@ -234,9 +235,9 @@ impl FetchSessions {
             if until <= received {
                 awaited.insert(*tickets);
             }
-            let part = Part { origin: at.shard.id, index: 0, ticket: *tickets };
-            let owner = at.shard.owner_of(id);
-            at.shard.post(owner, Message::Ask(part, Question::Fetch(asked)));
+            let part = Part { origin: cx.shard.id, index: 0, ticket: *tickets };
+            let owner = cx.shard.owner_of(id);
+            cx.shard.post(owner, Message::Ask(part, PartitionRequest::Fetch(asked)));
             *tickets
         });
     }
@@ -244,8 +245,8 @@ impl FetchSessions {
     // --- what becomes of questions ---------------------------------------------------------------
 
     /// A question has ended, be it void or not.
-    pub(super) fn found(&mut self, part: StandingPart, fetched: Fetched) {
-        let StandingPart { connection, partition, ticket } = part;
+    pub(super) fn found(&mut self, part: SessionRead, fetched: Fetched) {
+        let SessionRead { connection, partition, ticket } = part;
         let Some((_, session)) = self.sessions.get_mut(connection) else { return };
         let marks = marks_of(&fetched);
         let found = match fetched.has_news() {
@@ -261,7 +262,7 @@ impl FetchSessions {
     }
 
     /// See [`Message::Moved`].
-    pub(super) fn moved(&mut self, part: StandingPart, marks: Marks) {
+    pub(super) fn moved(&mut self, part: SessionRead, marks: Marks) {
         if let Some((_, session)) = self.sessions.get_mut(part.connection) {
             session.reading.moved(part.partition, part.ticket, marks);
         }
@@ -304,7 +305,7 @@ impl FetchSessions {
     /// brought is in by now, and leaves together.
     pub(super) fn answer_ready<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         clients: &mut Clients,
         tickets: &mut u64,
     ) {
@@ -318,11 +319,11 @@ impl FetchSessions {
             if !waiting.awaited.is_empty() {
                 continue;
             }
-            if waiting.is_satisfied(reading) || waiting.until <= at.io.now() {
-                self.answer_waiting(at, clients, connection);
+            if waiting.is_satisfied(reading) || waiting.until <= cx.io.now() {
+                self.answer_waiting(cx, clients, connection);
             } else if !allowance.is_spent() {
                 // What has stood long enough must not miss the next record.
-                self.ask_due(at, connection, tickets);
+                self.ask_due(cx, connection, tickets);
             }
         }
         self.stirred = stirred;
@@ -330,25 +331,25 @@ impl FetchSessions {
 
     fn answer_waiting<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         clients: &mut Clients,
         connection: ConnectionId,
     ) {
         let Some((id, session)) = self.sessions.get_mut(connection) else { return };
         let Some(mut waiting) = session.waiting.take() else { return };
         let Some(mut accumulator) = waiting.accumulator.take() else {
-            return answer(at, clients, waiting, id, session.reading.answer());
+            return answer(cx, clients, waiting, id, session.reading.answer());
         };
         accumulate(&mut accumulator, &mut session.reading);
         let mut told = Vec::new();
         for (partition, fetched) in accumulator.into_fetched() {
             // The question for what follows these records is not the client's own.
             if let Some(question) = session.reading.withdraw(partition) {
-                void(at.shard, partition, question);
+                void(cx.shard, partition, question);
             }
             told.push(Told { partition, marks: marks_of(&fetched), news: Some(fetched) });
         }
-        answer(at, clients, waiting, id, told);
+        answer(cx, clients, waiting, id, told);
     }
 }
 
@@ -363,7 +364,7 @@ fn void(shard: &mut Shard, id: TopicPartition, ticket: u64) {
 }
 
 fn answer<P: ShardEnv>(
-    at: &mut Context<'_, P>,
+    cx: &mut Context<'_, P>,
     clients: &mut Clients,
     Waiting { asker, .. }: Waiting,
     session_id: i32,
@@ -372,8 +373,8 @@ fn answer<P: ShardEnv>(
     let mut topics: Vec<FetchTopicResponse> = Vec::new();
     for told in told {
         let (asked, id) = (told.partition, told.partition.topic);
-        let mut partition = response(told, at.shard.clock);
-        refine(&mut partition.error, &at.shard.metadata, asked);
+        let mut partition = response(told, cx.shard.clock);
+        refine(&mut partition.error, &cx.shard.metadata, asked);
         // As Kafka: a topic may be named again.
         match topics.last_mut().filter(|topic| topic.topic.id == id) {
             Some(topic) => topic.partitions.push(partition),
@@ -385,7 +386,7 @@ fn answer<P: ShardEnv>(
     }
     let response = FetchResponse { error: ErrorCode::None, session_id, topics };
     let frame = wire::encode_fetch_response(&asker.head, &response);
-    clients.send(at.io, &asker, Answer::Frame(frame));
+    clients.send(cx.io, &asker, Answer::Frame(frame));
 }
 
 fn response(told: Told<Fetched>, clock: ClockId) -> FetchPartitionResponse {

@@ -20,9 +20,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use self::fetch::{Appetite, fetch_answers, send_request, take_answers};
-use self::leader_offsets::Asking;
-use self::objects::{Answered, Reading, Unread};
+use self::fetch::{FetchLimits, fetch_answers, send_request, take_answers};
+use self::leader_offsets::OffsetLookup;
+use self::objects::{FetchedPartition, ObjectReads, Unread};
 use super::env::{Log, ShardEnv};
 use super::replicas::Replicas;
 use super::shard::Context;
@@ -53,7 +53,7 @@ enum Asked {
     /// An acknowledgement: its answer says nothing.
     Acknowledgement,
     /// One end of the leader's log.
-    Offset(Asking),
+    Offset(OffsetLookup),
 }
 
 /// One leader's connection.
@@ -62,9 +62,9 @@ struct Fetcher {
     /// In the order of the requests, which is that of the answers.
     asked: VecDeque<Asked>,
     /// What the leader was asked for.
-    session: fetch_session::Asking<FollowerFetch>,
+    session: fetch_session::FetchSessionHandler<FollowerFetch>,
     /// Answers whose records are being read from the object store.
-    reading: Vec<Reading>,
+    reading: Vec<ObjectReads>,
 }
 
 impl Fetcher {
@@ -114,36 +114,36 @@ impl Following {
     /// Sends every fetch that may leave now, and the acknowledgements that no fetch took along.
     pub(super) fn send_fetches<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
     ) {
         self.deadline = None;
         let leaders: Vec<BrokerId> = replicas.followed.leaders().collect();
         for leader in leaders {
-            self.send_fetch(at, replicas, leader);
-            self.send_acknowledgements(at, replicas, leader);
+            self.send_fetch(cx, replicas, leader);
+            self.send_acknowledgements(cx, replicas, leader);
         }
     }
 
     fn send_fetch<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         leader: BrokerId,
     ) {
         let fetcher = self.by_leader.entry(leader).or_insert_with(|| Fetcher {
             link: Link::Down { retry_at: MonotonicTime::ZERO },
             asked: VecDeque::new(),
-            session: fetch_session::Asking::default(),
+            session: fetch_session::FetchSessionHandler::default(),
             reading: Vec::new(),
         });
         match fetcher.link {
             Link::Down { .. } if !replicas.followed.has_any(leader) => {}
-            Link::Down { retry_at } if retry_at > at.io.now() => self.wake_at(retry_at),
+            Link::Down { retry_at } if retry_at > cx.io.now() => self.wake_at(retry_at),
             Link::Down { .. } => {
-                fetcher.link = match at.shard.address_of(leader) {
-                    Some(address) => Link::Connecting(at.io.connect(address)),
-                    None => Link::Down { retry_at: at.io.now().plus(RECONNECT_BACKOFF) },
+                fetcher.link = match cx.shard.address_of(leader) {
+                    Some(address) => Link::Connecting(cx.io.connect(address)),
+                    None => Link::Down { retry_at: cx.io.now().plus(RECONNECT_BACKOFF) },
                 };
                 if let Link::Down { retry_at } = fetcher.link {
                     self.wake_at(retry_at);
@@ -153,9 +153,9 @@ impl Following {
                 let (is_idle, may_fetch) = (fetcher.asked.is_empty(), fetcher.may_fetch());
                 // A question goes first, once no fetch can keep its answer waiting.
                 if is_idle && let Some(asking) = leader_offsets::wanted(replicas, leader) {
-                    self.ask_offset(at, replicas, leader, asking);
+                    self.ask_offset(cx, replicas, leader, asking);
                 } else if may_fetch && replicas.followed.of(leader).asking.is_empty() {
-                    self.send_next(at, replicas, (leader, connection));
+                    self.send_next(cx, replicas, (leader, connection));
                 }
             }
             Link::Connecting(_) => {}
@@ -165,11 +165,11 @@ impl Following {
     /// The session's next request, if there is anything to ask.
     fn send_next<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         (leader, connection): (BrokerId, ConnectionId),
     ) {
-        let config = &at.shard.config;
+        let config = &cx.shard.config;
         let is_classic = config.replica_fetch_pipeline == FetchPipeline::Classic;
         // A disk slower than the leader's must not fill the memory; a write that ends comes back here.
         if !is_classic && replicas.overview.undurable_bytes > config.undurable_bytes_max {
@@ -177,13 +177,13 @@ impl Following {
         }
         let wait_ms = config.replica_fetch_wait_max.as_millis() as i32;
         let partition_max_bytes = config.replica_fetch_bytes_max as i32;
-        let new = self.take_new(at.io.now(), replicas, leader);
+        let new = self.take_new(cx.io.now(), replicas, leader);
         let Some(fetcher) = self.by_leader.get_mut(&leader) else { return };
         let Some(ask) = fetcher.session.ask(new) else { return };
         fetcher.asked.push_back(Asked::Fetch);
         let max_wait_ms = if ask.is_first { 0 } else { wait_ms };
-        let appetite = Appetite { max_wait_ms, partition_max_bytes, session: ask.session };
-        send_request(at, replicas, connection, ask.fetches, appetite);
+        let appetite = FetchLimits { max_wait_ms, partition_max_bytes, session: ask.session };
+        send_request(cx, replicas, connection, ask.fetches, appetite);
     }
 
     /// A request to `leader` has left.
@@ -197,7 +197,7 @@ impl Following {
     /// fetch says it.
     fn send_acknowledgements<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         leader: BrokerId,
     ) {
@@ -209,7 +209,7 @@ impl Following {
             acknowledged.extend(news.map(|fetch| (replica.id, fetch)));
         }
         if let (Link::Up(connection), false) = (fetcher.link, acknowledged.is_empty()) {
-            send_request(at, replicas, connection, &acknowledged, Appetite::NONE);
+            send_request(cx, replicas, connection, &acknowledged, FetchLimits::NONE);
             self.asked(leader, Asked::Acknowledgement);
         }
     }
@@ -242,18 +242,18 @@ impl Following {
 
     fn ask_offset<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         leader: BrokerId,
-        asking: Asking,
+        asking: OffsetLookup,
     ) {
         let Some(Link::Up(connection)) = self.by_leader.get(&leader).map(|it| it.link) else {
             return;
         };
         // Without a topic there is no question any more.
-        if let Some(frame) = leader_offsets::request(at.shard, replicas, &asking) {
+        if let Some(frame) = leader_offsets::request(cx.shard, replicas, &asking) {
             self.asked(leader, Asked::Offset(asking));
-            at.io.send(connection, frame, &[]);
+            cx.io.send(connection, frame, &[]);
         }
     }
 
@@ -269,12 +269,12 @@ impl Following {
 
     pub(super) fn closed<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         connection: ConnectionId,
     ) -> bool {
         let Some(leader) = self.leader_of(connection) else { return false };
-        let retry_at = at.io.now().plus(RECONNECT_BACKOFF);
+        let retry_at = cx.io.now().plus(RECONNECT_BACKOFF);
         let Some(fetcher) = self.by_leader.get_mut(&leader) else { return false };
         fetcher.link = Link::Down { retry_at };
         let questions = fetcher.asked.drain(..).filter_map(|asked| match asked {
@@ -287,7 +287,7 @@ impl Following {
         for (slot, fetch) in unanswered {
             let error = ErrorCode::NetworkException;
             let request_leader_epoch = fetch.leader_epoch;
-            replicas.step(at, slot, Input::FetchFailed { request_leader_epoch, error });
+            replicas.step(cx, slot, Input::FetchFailed { request_leader_epoch, error });
         }
         true
     }
@@ -295,7 +295,7 @@ impl Following {
     /// A frame from a leader.
     pub(super) fn answered<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         connection: ConnectionId,
         frame: Bytes,
@@ -303,7 +303,7 @@ impl Following {
     ) {
         let Some(leader) = self.leader_of(connection) else { return };
         let Some(fetcher) = self.by_leader.get_mut(&leader) else { return };
-        let Some(asked) = fetcher.asked.pop_front() else { return at.io.close(connection) };
+        let Some(asked) = fetcher.asked.pop_front() else { return cx.io.close(connection) };
         let misunderstood = match asked {
             Asked::Acknowledgement => None,
             Asked::Fetch => match fetch_answers(frame) {
@@ -311,18 +311,18 @@ impl Following {
                     fetcher.session.answered(session_id);
                     let answered = answers.filter_map(|(id, answer)| {
                         let fetch = fetcher.session.take(id, answer.has_news())?;
-                        Some(Answered { id, fetch, answer })
+                        Some(FetchedPartition { id, fetch, answer })
                     });
                     // What is there already waits for no object: it may say that a fetch stands with
                     // the leader, which holds for this connection only.
                     let (stored, whole): (Vec<_>, Vec<_>) =
                         answered.partition(|it| !it.answer.objects.is_empty());
                     if !stored.is_empty() {
-                        let reading = Reading::of(stored, &mut self.reads);
-                        reading.requests().for_each(|request| at.env.ask_store(request));
+                        let reading = ObjectReads::of(stored, &mut self.reads);
+                        reading.requests().for_each(|request| cx.env.ask_store(request));
                         fetcher.reading.push(reading);
                     }
-                    take_answers(at, replicas, whole, received);
+                    take_answers(cx, replicas, whole, received);
                     None
                 }
                 None => Some(Asked::Fetch),
@@ -330,11 +330,11 @@ impl Following {
             Asked::Offset(asking) => match leader_offsets::answer(frame) {
                 Some(found) => {
                     match asking.found(found) {
-                        ControlFlow::Continue(next) => self.ask_offset(at, replicas, leader, next),
+                        ControlFlow::Continue(next) => self.ask_offset(cx, replicas, leader, next),
                         ControlFlow::Break(input) => {
-                            let Asking { slot, fetch, .. } = asking;
-                            let input = fetch::with_files(at, replicas, slot, &fetch, input);
-                            replicas.step(at, slot, input);
+                            let OffsetLookup { slot, fetch, .. } = asking;
+                            let input = fetch::with_files(cx, replicas, slot, &fetch, input);
+                            replicas.step(cx, slot, input);
                         }
                     }
                     None
@@ -347,14 +347,14 @@ impl Following {
             if let Some(fetcher) = self.by_leader.get_mut(&leader) {
                 fetcher.asked.push_front(asked);
             }
-            at.io.close(connection);
+            cx.io.close(connection);
         }
     }
 
     /// A part of an object was read, or could not be.
     pub(super) fn read<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         number: u64,
         result: Result<Bytes, StoreError>,
@@ -368,12 +368,12 @@ impl Following {
         if !readings[index].take(number, result) {
             return;
         }
-        let now = at.io.now();
+        let now = cx.io.now();
         let answered = readings.remove(index).into_answered(|id, object, why| {
             let (topic, key) = (id.topic, &object.key);
-            at.env.tell(format_args!("{topic}-{}: object {key}: {why}", id.partition));
+            cx.env.tell(format_args!("{topic}-{}: object {key}: {why}", id.partition));
             if matches!(why, Unread::Damaged(_)) {
-                let counted = at.env.traffic().with(object.zone.as_deref());
+                let counted = cx.env.traffic().with(object.zone.as_deref());
                 counted.received(Purpose::Damaged, object.length as usize);
             }
             // What the store does not have the leader does.
@@ -381,6 +381,6 @@ impl Following {
                 replica.wants_records_until = now.plus(BUCKET_RETRY);
             }
         });
-        take_answers(at, replicas, answered, now);
+        take_answers(cx, replicas, answered, now);
     }
 }

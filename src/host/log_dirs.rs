@@ -6,8 +6,8 @@ use kafka_protocol::messages::describe_log_dirs_response::{
 use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName};
 
 use super::describe::is_named;
-use super::message::Question;
-use super::scatter::{Gathering, Scatter, Spot};
+use super::message::PartitionRequest;
+use super::scatter::{PartialResponse, ResponseIndex, SplitRequest};
 use super::shard::Shard;
 use crate::types::TopicPartition;
 use crate::wire::Response;
@@ -18,9 +18,9 @@ const ROOM_FROM: i16 = 4;
 const UNKNOWN_BYTES: i64 = -1;
 
 /// An answer being put together.
-pub(super) struct LogDirsAnswer(DescribeLogDirsResponse);
+pub(super) struct LogDirsResponse(DescribeLogDirsResponse);
 
-impl LogDirsAnswer {
+impl LogDirsResponse {
     /// Replicas that this broker does not have (yet) are left out, as in Kafka.
     pub(super) fn into_response(mut self) -> Response {
         for topic in self.0.results.iter_mut().flat_map(|directory| &mut directory.topics) {
@@ -29,8 +29,9 @@ impl LogDirsAnswer {
         Response::DescribeLogDirs(self.0)
     }
 
-    pub(super) fn fill(&mut self, spot: Spot, stored_bytes: Option<u64>) {
-        let partition = &mut self.0.results[0].topics[spot.topic].partitions[spot.partition];
+    pub(super) fn fill(&mut self, position: ResponseIndex, stored_bytes: Option<u64>) {
+        let partition =
+            &mut self.0.results[0].topics[position.topic].partitions[position.partition];
         let bytes = stored_bytes.map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
         partition.partition_size = bytes.unwrap_or(UNKNOWN_BYTES);
     }
@@ -43,12 +44,12 @@ pub(super) fn split(
     version: i16,
     request: &DescribeLogDirsRequest,
     free_bytes: Option<u64>,
-) -> Scatter {
+) -> SplitRequest {
     let asked = request
         .topics
         .as_ref()
         .map(|topics| topics.iter().map(|topic| (&topic.topic, topic.partitions.as_slice())));
-    let (mut topics, mut questions) = (Vec::new(), Vec::new());
+    let (mut topics, mut parts) = (Vec::new(), Vec::new());
     for topic in shard.metadata.topics() {
         let own = topic.partitions.iter().filter(|(index, partition)| {
             partition.replicas.contains(&shard.config.node_id)
@@ -56,9 +57,9 @@ pub(super) fn split(
         });
         let mut partitions = Vec::new();
         for (&index, _) in own {
-            let spot = Spot { topic: topics.len(), partition: partitions.len() };
+            let position = ResponseIndex { topic: topics.len(), partition: partitions.len() };
             let id = TopicPartition { topic: topic.id, partition: index };
-            questions.push((spot, Question::StoredBytes(id)));
+            parts.push((position, PartitionRequest::StoredBytes(id)));
             partitions.push(DescribeLogDirsPartition::default().with_partition_index(index.0));
         }
         if !partitions.is_empty() {
@@ -73,6 +74,6 @@ pub(super) fn split(
     let free = free_bytes.and_then(|bytes| i64::try_from(bytes).ok()).unwrap_or(UNKNOWN_BYTES);
     let directory = if version < ROOM_FROM { directory } else { directory.with_usable_bytes(free) };
     let response = DescribeLogDirsResponse::default().with_results(vec![directory]);
-    let gathering = Gathering::LogDirs(LogDirsAnswer(response));
-    Scatter { gathering, questions, is_finishing: false }
+    let partial = PartialResponse::LogDirs(LogDirsResponse(response));
+    SplitRequest { partial, parts, is_finishing: false }
 }

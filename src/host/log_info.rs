@@ -3,9 +3,9 @@
 //! for the replicas it owns.
 
 use super::env::Log;
-use super::message::Question;
+use super::message::PartitionRequest;
 use super::replicas::Replica;
-use super::scatter::{Gathering, Scatter, Spot};
+use super::scatter::{PartialResponse, ResponseIndex, SplitRequest};
 use super::shard::Shard;
 use crate::protocol::metadata::ClusterMetadata;
 use crate::types::{ErrorCode, Offset, PartitionId, TopicPartition};
@@ -15,20 +15,20 @@ use crate::wire::{ReplicaLogInfo, ReplicaLogInfoRequest, ReplicaLogInfoResponse,
 const REPLICAS_MAX: usize = 1000;
 
 /// An answer being put together.
-pub(super) struct LogInfoAnswer(ReplicaLogInfoResponse);
+pub(super) struct LogInfoResponse(ReplicaLogInfoResponse);
 
-impl LogInfoAnswer {
+impl LogInfoResponse {
     pub(super) fn into_response(self) -> Response {
         Response::GetReplicaLogInfo(self.0)
     }
 
-    pub(super) fn fill(&mut self, spot: Spot, info: ReplicaLogInfo) {
-        self.0.topics[spot.topic].1[spot.partition] = info;
+    pub(super) fn fill(&mut self, position: ResponseIndex, info: ReplicaLogInfo) {
+        self.0.topics[position.topic].1[position.partition] = info;
     }
 }
 
 /// The parts of a request: one for each replica asked for.
-pub(super) fn split(shard: &Shard, request: ReplicaLogInfoRequest) -> Scatter {
+pub(super) fn split(shard: &Shard, request: ReplicaLogInfoRequest) -> SplitRequest {
     let mut asked: Vec<TopicPartition> = match request.topics {
         None => own_replicas(shard),
         Some(topics) => topics
@@ -42,18 +42,21 @@ pub(super) fn split(shard: &Shard, request: ReplicaLogInfoRequest) -> Scatter {
     asked.truncate(REPLICAS_MAX);
     let mut response =
         ReplicaLogInfoResponse { broker_epoch: shard.epoch, has_more_data, topics: Vec::new() };
-    let mut questions = Vec::with_capacity(asked.len());
+    let mut parts = Vec::with_capacity(asked.len());
     for id in asked {
         if response.topics.last().is_none_or(|(topic, _)| *topic != id.topic) {
             response.topics.push((id.topic, Vec::new()));
         }
         let topic = response.topics.len() - 1;
         let (_, replicas) = &mut response.topics[topic];
-        questions.push((Spot { topic, partition: replicas.len() }, Question::LogInfo(id)));
+        parts.push((
+            ResponseIndex { topic, partition: replicas.len() },
+            PartitionRequest::LogInfo(id),
+        ));
         replicas.push(nothing_known(id.partition, ErrorCode::UnknownServerError));
     }
-    let gathering = Gathering::LogInfo(LogInfoAnswer(response));
-    Scatter { gathering, questions, is_finishing: false }
+    let partial = PartialResponse::LogInfo(LogInfoResponse(response));
+    SplitRequest { partial, parts, is_finishing: false }
 }
 
 fn own_replicas(shard: &Shard) -> Vec<TopicPartition> {

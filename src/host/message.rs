@@ -64,14 +64,14 @@ impl Part {
     }
 
     /// What a coordinator of `shard` asks under this number of its own.
-    pub(super) fn of_coordinators(shard: ShardId, ticket: u64) -> Part {
+    pub(super) fn of_coordinator(shard: ShardId, ticket: u64) -> Part {
         let ticket = COORDINATORS_TICKETS | next_ticket(ticket);
         Part { origin: shard, index: 0, ticket }
     }
 
     /// What is asked in the object store's affairs.
     pub(super) fn of_store(shard: ShardId, ticket: u64) -> Part {
-        Part { index: 1, ..Part::of_coordinators(shard, ticket) }
+        Part { index: 1, ..Part::of_coordinator(shard, ticket) }
     }
 
     /// Whether a coordinator asked, not a client.
@@ -149,7 +149,7 @@ pub(super) struct Standing {
 
 /// Names a fetch session's question.
 #[derive(Clone, Copy, Debug)]
-pub struct StandingPart {
+pub struct SessionRead {
     /// Whose session.
     pub(super) connection: ConnectionId,
     /// What it asks of.
@@ -159,18 +159,40 @@ pub struct StandingPart {
 }
 
 impl FetchPart {
+    /// A fetch by the broker itself, outside any session.
+    pub(super) fn internal(
+        partition: TopicPartition,
+        fetch: Fetch,
+        bytes_max: usize,
+        received: MonotonicTime,
+        deadline: MonotonicTime,
+    ) -> FetchPart {
+        FetchPart {
+            partition,
+            fetch,
+            deadline,
+            bytes_max,
+            allowance: Arc::new(Allowance::new(bytes_max)),
+            received,
+            standing: None,
+            follower_stamps: None,
+            wants_steps: false,
+            takes_objects: false,
+        }
+    }
+
     /// The answer to this part, for whoever asked.
     pub(super) fn answer(&self, part: Part, fetched: Fetched) -> Message {
         match self.standing {
             Some(standing) => Message::Found(standing.part(part, self.partition), fetched),
-            None => Message::Answer(part, Answered::Fetched(fetched)),
+            None => Message::Answer(part, PartitionResponse::Fetched(fetched)),
         }
     }
 }
 
 impl Standing {
-    pub(super) fn part(&self, part: Part, partition: TopicPartition) -> StandingPart {
-        StandingPart { connection: self.connection, partition, ticket: part.ticket }
+    pub(super) fn part(&self, part: Part, partition: TopicPartition) -> SessionRead {
+        SessionRead { connection: self.connection, partition, ticket: part.ticket }
     }
 }
 
@@ -272,7 +294,8 @@ pub struct OffsetFound {
 
 /// A part of a request, for the shard that owns its partition.
 #[derive(Debug)]
-pub enum Question {
+#[non_exhaustive]
+pub enum PartitionRequest {
     /// Append.
     Produce(ProducePart),
     /// Read.
@@ -290,29 +313,37 @@ pub enum Question {
     /// Which groups belong to this partition of the offsets topic?
     Groups(TopicPartition),
     /// Delete the records before an offset; answered with the low watermark.
-    DeleteRecords { partition: TopicPartition, before: Offset, deadline: MonotonicTime },
+    DeleteRecords {
+        /// The partition.
+        partition: TopicPartition,
+        /// The new log start offset.
+        before: Offset,
+        /// When the request times out.
+        deadline: MonotonicTime,
+    },
 }
 
-impl Question {
+impl PartitionRequest {
     /// Whose.
     pub(super) fn partition(&self) -> TopicPartition {
         match self {
-            Question::Produce(produce) => produce.partition,
-            Question::Fetch(fetch) => fetch.partition,
-            Question::Offset(partition, _)
-            | Question::Moment(partition, _)
-            | Question::LogInfo(partition)
-            | Question::StoredBytes(partition)
-            | Question::Group(partition, _)
-            | Question::DeleteRecords { partition, .. }
-            | Question::Groups(partition) => *partition,
+            PartitionRequest::Produce(produce) => produce.partition,
+            PartitionRequest::Fetch(fetch) => fetch.partition,
+            PartitionRequest::Offset(partition, _)
+            | PartitionRequest::Moment(partition, _)
+            | PartitionRequest::LogInfo(partition)
+            | PartitionRequest::StoredBytes(partition)
+            | PartitionRequest::Group(partition, _)
+            | PartitionRequest::DeleteRecords { partition, .. }
+            | PartitionRequest::Groups(partition) => *partition,
         }
     }
 }
 
-/// The answer to a [`Question`].
+/// The answer to a [`PartitionRequest`].
 #[derive(Debug)]
-pub enum Answered {
+#[non_exhaustive]
+pub enum PartitionResponse {
     /// To a produce: base offset or error, and the stamps asked for.
     Produced(Result<Offset, ErrorCode>, Option<BrokerStamps>),
     /// To a fetch.
@@ -349,16 +380,16 @@ pub enum Message {
     /// This broker's epoch, once registered.
     Registered(BrokerEpoch),
     /// A part of a request.
-    Ask(Part, Question),
+    Ask(Part, PartitionRequest),
     /// Its answer.
-    Answer(Part, Answered),
+    Answer(Part, PartitionResponse),
     /// Answer a parked fetch with what there is: another part of its request has news, or nobody wants
     /// the answer any more.
     Finish(Part),
     /// The answer to a fetch session's question.
-    Found(StandingPart, Fetched),
+    Found(SessionRead, Fetched),
     /// Where a fetch session's question stands, high watermark or log start have moved.
-    Moved(StandingPart, Marks),
+    Moved(SessionRead, Marks),
     /// The client is gone whose JoinGroup this is a part of.
     Abandoned(Part),
     /// For shard 0.
@@ -406,7 +437,7 @@ mod tests {
     #[test]
     fn a_coordinators_question_is_never_taken_for_a_clients() {
         for ticket in [0, 41, COORDINATORS_TICKETS - 1] {
-            let part = Part::of_coordinators(ShardId(1), ticket);
+            let part = Part::of_coordinator(ShardId(1), ticket);
             assert!(part.is_of_coordinators() && !part.is_of_store());
             let part = Part::of_store(ShardId(1), ticket);
             assert!(part.is_of_store() && !part.is_of_coordinators());

@@ -17,13 +17,11 @@
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
-mod answers;
 mod clients;
 pub mod controller_api;
 mod controller_link;
 mod describe;
 mod describe_configs;
-mod dues;
 mod env;
 mod error;
 mod fetch;
@@ -41,6 +39,7 @@ mod producer_ids;
 mod remote_wal;
 mod replicas;
 mod requests;
+mod response_queue;
 mod roles;
 mod scatter;
 mod shard;
@@ -48,6 +47,7 @@ mod slots;
 mod stopping;
 #[cfg(test)]
 mod tests;
+mod timers;
 mod topic_pages;
 mod trace;
 mod traffic;
@@ -59,7 +59,7 @@ use bytes::Bytes;
 
 use self::clients::Clients;
 pub use self::controller_link::{ControllerLink, registration};
-pub use self::env::{Log, Opened, Reading, ShardEnv, Wanted};
+pub use self::env::{Log, LogRead, Opened, ReadRange, ShardEnv};
 pub use self::error::HostError;
 use self::following::Following;
 use self::groups::Groups;
@@ -75,7 +75,11 @@ use self::shard::Shard;
 pub(crate) use self::shard::shard_of;
 use self::stopping::Stopping;
 #[doc(hidden)]
-pub use self::{env::ShardEnv as Place, shard::Context as Surroundings};
+pub use self::{
+    env::LogRead as Reading, env::ReadRange as Wanted, env::ShardEnv as Place,
+    message::PartitionRequest as Question, message::PartitionResponse as Answered,
+    message::SessionRead as StandingPart, shard::Context as Surroundings,
+};
 use crate::config::node::BrokerConfig;
 use crate::engine::{CloseReason, ConnectionId, Event, Io, OperationId};
 use crate::protocol::metadata::ClusterMetadata;
@@ -83,12 +87,12 @@ use crate::protocol::partition::Partition;
 use crate::types::{ClockId, MonotonicTime, TopicPartition};
 
 /// What a part may touch beside itself.
-macro_rules! at {
+macro_rules! cx {
     ($host:ident, $io:ident) => {
         &mut Context { io: $io, shard: &mut $host.shard, env: &mut $host.env }
     };
 }
-use at;
+use cx;
 
 /// One shard of a broker.
 pub struct Host<P: ShardEnv> {
@@ -202,7 +206,7 @@ impl<P: ShardEnv> Host<P> {
         match event {
             Event::Deadline => self.tick(io),
             Event::Woken => {}
-            Event::Accepted { connection } => self.clients.accept(at!(self, io), connection),
+            Event::Accepted { connection } => self.clients.accept(cx!(self, io), connection),
             Event::Connected { connection } => self.connected(io, connection),
             Event::Frame { connection, frame, received } => {
                 self.frame(io, connection, frame.freeze(), received);
@@ -218,9 +222,9 @@ impl<P: ShardEnv> Host<P> {
             }
             Event::Read { operation, result } => match &mut self.remote_wal {
                 Some(remote_wal) if remote_wal.is_reading(operation) => {
-                    remote_wal.read_done(at!(self, io), &mut self.replicas, result);
+                    remote_wal.read_done(cx!(self, io), &mut self.replicas, result);
                 }
-                _ => self.replicas.read_done(at!(self, io), operation, result),
+                _ => self.replicas.read_done(cx!(self, io), operation, result),
             },
         }
         self.read_mail(io);
@@ -237,17 +241,17 @@ impl<P: ShardEnv> Host<P> {
             return;
         }
         self.resume_waiting(io);
-        self.replicas.start_writes(at!(self, io));
+        self.replicas.start_writes(cx!(self, io));
         self.on_store_event(io, StoreEvent::Idle);
         self.read_mail(io);
         self.serve_later(io);
-        self.following.send_fetches(at!(self, io), &mut self.replicas);
-        self.clients.resume_paused(at!(self, io), self.replicas.overview.undurable_bytes);
+        self.following.send_fetches(cx!(self, io), &mut self.replicas);
+        self.clients.resume_paused(cx!(self, io), self.replicas.overview.undurable_bytes);
         self.read_mail(io);
         if self.stopping.is_draining() {
             before_close(self);
         }
-        self.stopping.close_when_quiet(at!(self, io), &mut self.replicas);
+        self.stopping.close_when_quiet(cx!(self, io), &mut self.replicas);
         self.send_mail();
     }
 
@@ -273,7 +277,7 @@ impl<P: ShardEnv> Host<P> {
                     self.shard.fail(error);
                 }
                 if let Some(link) = &mut self.link {
-                    link.start(at!(self, io), bound);
+                    link.start(cx!(self, io), bound);
                 }
             }
             Ok(_) => {}
@@ -285,7 +289,7 @@ impl<P: ShardEnv> Host<P> {
         if !self.following.connected(connection)
             && let Some(link) = &mut self.link
         {
-            link.connected(at!(self, io), connection);
+            link.connected(cx!(self, io), connection);
         }
     }
 
@@ -300,44 +304,44 @@ impl<P: ShardEnv> Host<P> {
             self.hold(io, connection, frame, received);
         } else if self.clients.owns(connection) {
             let (clients, requests) = (&mut self.clients, &mut self.requests);
-            requests.take(at!(self, io), clients, connection, frame, received);
+            requests.take(cx!(self, io), clients, connection, frame, received);
             let undurable_bytes = self.replicas.overview.undurable_bytes;
-            self.clients.pause_if_behind(at!(self, io), connection, undurable_bytes);
+            self.clients.pause_if_behind(cx!(self, io), connection, undurable_bytes);
         } else if self.following.owns(connection) {
             let replicas = &mut self.replicas;
-            self.following.answered(at!(self, io), replicas, connection, frame, received);
+            self.following.answered(cx!(self, io), replicas, connection, frame, received);
         } else if let Some(link) = &mut self.link {
-            link.answered(at!(self, io), connection, frame);
+            link.answered(cx!(self, io), connection, frame);
         }
     }
 
     fn closed(&mut self, io: &mut dyn Io, connection: ConnectionId) {
         self.requests.fetch_sessions.end(&mut self.shard, connection);
         if self.clients.forget(connection) {
-            return self.requests.abandon(at!(self, io), connection);
+            return self.requests.abandon(cx!(self, io), connection);
         }
-        if self.following.closed(at!(self, io), &mut self.replicas, connection) {
+        if self.following.closed(cx!(self, io), &mut self.replicas, connection) {
             return;
         }
         if let Some(link) = &mut self.link {
-            link.closed(at!(self, io), connection);
+            link.closed(cx!(self, io), connection);
         }
     }
 
     fn on_store_event(&mut self, io: &mut dyn Io, event: StoreEvent) {
         if let Some(remote_wal) = &mut self.remote_wal {
-            remote_wal.on_event(at!(self, io), &mut self.replicas, event);
+            remote_wal.on_event(cx!(self, io), &mut self.replicas, event);
         }
     }
 
     fn tick(&mut self, io: &mut dyn Io) {
-        self.replicas.tick(at!(self, io));
+        self.replicas.tick(cx!(self, io));
         self.on_store_event(io, StoreEvent::Tick);
-        self.groups.tick(at!(self, io));
+        self.groups.tick(cx!(self, io));
         self.requests.fetch_sessions.tick(io.now());
-        self.clients.tick(at!(self, io));
+        self.clients.tick(cx!(self, io));
         if let Some(link) = &mut self.link {
-            link.tick(at!(self, io));
+            link.tick(cx!(self, io));
         }
     }
 
@@ -349,7 +353,7 @@ impl<P: ShardEnv> Host<P> {
         result: std::io::Result<()>,
         completed: MonotonicTime,
     ) {
-        self.replicas.written(at!(self, io), operation, result, completed);
+        self.replicas.written(cx!(self, io), operation, result, completed);
         self.read_mail(io);
     }
 
@@ -366,7 +370,7 @@ impl<P: ShardEnv> Host<P> {
         if has_answered_producer {
             self.env.let_clients_run();
         }
-        self.replicas.serve_later(at!(self, io));
+        self.replicas.serve_later(cx!(self, io));
         self.read_mail(io);
     }
 }

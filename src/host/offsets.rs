@@ -20,8 +20,8 @@ use kafka_protocol::messages::{
 };
 
 use super::describe::is_internal;
-use super::message::{Moment, OffsetFound, OffsetQuery, Question};
-use super::scatter::{Gathering, Scatter, Spot};
+use super::message::{Moment, OffsetFound, OffsetQuery, PartitionRequest};
+use super::scatter::{PartialResponse, ResponseIndex, SplitRequest};
 use crate::protocol::metadata::ClusterMetadata;
 use crate::types::{
     ErrorCode, LeaderEpoch, MonotonicTime, Offset, PartitionId, TopicId, TopicPartition,
@@ -40,7 +40,7 @@ const LATEST_TIERED: i64 = -5;
 const LEADER_EPOCH_FROM: i16 = 4;
 
 /// An answer being put together.
-pub(super) enum OffsetsAnswer {
+pub(super) enum OffsetsResponse {
     /// With leader epochs, if the version has room for them.
     List {
         response: ListOffsetsResponse,
@@ -50,20 +50,20 @@ pub(super) enum OffsetsAnswer {
     LowWatermarks(DeleteRecordsResponse),
 }
 
-impl OffsetsAnswer {
+impl OffsetsResponse {
     pub(super) fn into_response(self) -> Response {
         match self {
-            OffsetsAnswer::List { response, .. } => Response::ListOffsets(response),
-            OffsetsAnswer::EpochEnds(response) => Response::OffsetForLeaderEpoch(response),
-            OffsetsAnswer::LowWatermarks(response) => Response::DeleteRecords(response),
+            OffsetsResponse::List { response, .. } => Response::ListOffsets(response),
+            OffsetsResponse::EpochEnds(response) => Response::OffsetForLeaderEpoch(response),
+            OffsetsResponse::LowWatermarks(response) => Response::DeleteRecords(response),
         }
     }
 
-    pub(super) fn fill(&mut self, spot: Spot, result: Result<OffsetFound, ErrorCode>) {
+    pub(super) fn fill(&mut self, position: ResponseIndex, result: Result<OffsetFound, ErrorCode>) {
         let error = result.err().unwrap_or(ErrorCode::None).code();
         match self {
-            OffsetsAnswer::List { response, has_epochs } => {
-                let answer = &mut response.topics[spot.topic].partitions[spot.partition];
+            OffsetsResponse::List { response, has_epochs } => {
+                let answer = &mut response.topics[position.topic].partitions[position.partition];
                 answer.error_code = error;
                 if let Ok(found) = result {
                     answer.offset = found.offset.0;
@@ -72,13 +72,13 @@ impl OffsetsAnswer {
                     answer.leader_epoch = epoch.map_or(-1, |epoch| epoch.0);
                 }
             }
-            OffsetsAnswer::LowWatermarks(response) => {
-                let answer = &mut response.topics[spot.topic].partitions[spot.partition];
+            OffsetsResponse::LowWatermarks(response) => {
+                let answer = &mut response.topics[position.topic].partitions[position.partition];
                 answer.error_code = error;
                 answer.low_watermark = result.map_or(-1, |found| found.offset.0);
             }
-            OffsetsAnswer::EpochEnds(response) => {
-                let answer = &mut response.topics[spot.topic].partitions[spot.partition];
+            OffsetsResponse::EpochEnds(response) => {
+                let answer = &mut response.topics[position.topic].partitions[position.partition];
                 answer.error_code = error;
                 if let Ok(found) = result {
                     answer.end_offset = found.offset.0;
@@ -94,7 +94,7 @@ pub(super) fn split_list(
     metadata: &ClusterMetadata,
     version: i16,
     request: &ListOffsetsRequest,
-) -> Scatter {
+) -> SplitRequest {
     let is_replica = request.replica_id.0 >= 0;
     let mut mentions: BTreeMap<(&str, i32), usize> = BTreeMap::new();
     for topic in &request.topics {
@@ -102,7 +102,7 @@ pub(super) fn split_list(
             *mentions.entry((topic.name.as_str(), asked.partition_index)).or_default() += 1;
         }
     }
-    let (mut questions, mut topics) = (Vec::new(), Vec::new());
+    let (mut parts, mut topics) = (Vec::new(), Vec::new());
     for topic in &request.topics {
         let id = metadata.topic_id(&topic.name);
         let mut partitions = Vec::with_capacity(topic.partitions.len());
@@ -117,8 +117,9 @@ pub(super) fn split_list(
                 Err(error) => answer.error_code = error.code(),
                 Ok(None) => {}
                 Ok(Some(question)) => {
-                    let spot = Spot { topic: topics.len(), partition: partitions.len() };
-                    questions.push((spot, question));
+                    let position =
+                        ResponseIndex { topic: topics.len(), partition: partitions.len() };
+                    parts.push((position, question));
                 }
             }
             partitions.push(answer);
@@ -130,8 +131,8 @@ pub(super) fn split_list(
         );
     }
     let response = ListOffsetsResponse::default().with_topics(topics);
-    let answer = OffsetsAnswer::List { response, has_epochs: version >= LEADER_EPOCH_FROM };
-    Scatter { gathering: Gathering::Offsets(answer), questions, is_finishing: false }
+    let answer = OffsetsResponse::List { response, has_epochs: version >= LEADER_EPOCH_FROM };
+    SplitRequest { partial: PartialResponse::Offsets(answer), parts, is_finishing: false }
 }
 
 /// `None` if the answer is "no such offset" for every log.
@@ -140,14 +141,14 @@ fn list_question(
     timestamp: i64,
     version: i16,
     is_replica: bool,
-) -> Result<Option<Question>, ErrorCode> {
+) -> Result<Option<PartitionRequest>, ErrorCode> {
     Ok(Some(match (timestamp, version) {
-        (LATEST, _) if is_replica => Question::Offset(id, OffsetQuery::LogEnd),
-        (LATEST, _) => Question::Offset(id, OffsetQuery::Latest),
-        (EARLIEST | EARLIEST_LOCAL, _) => Question::Offset(id, OffsetQuery::Earliest),
-        (NEWEST, _) => Question::Moment(id, Moment::Newest),
+        (LATEST, _) if is_replica => PartitionRequest::Offset(id, OffsetQuery::LogEnd),
+        (LATEST, _) => PartitionRequest::Offset(id, OffsetQuery::Latest),
+        (EARLIEST | EARLIEST_LOCAL, _) => PartitionRequest::Offset(id, OffsetQuery::Earliest),
+        (NEWEST, _) => PartitionRequest::Moment(id, Moment::Newest),
         (LATEST_TIERED, 9..) => return Ok(None),
-        (0.., _) => Question::Moment(id, Moment::Since(timestamp)),
+        (0.., _) => PartitionRequest::Moment(id, Moment::Since(timestamp)),
         _ => return Err(ErrorCode::UnsupportedVersion),
     }))
 }
@@ -172,8 +173,8 @@ fn locate(
 pub(super) fn split_epoch_ends(
     metadata: &ClusterMetadata,
     request: &OffsetForLeaderEpochRequest,
-) -> Scatter {
-    let (mut questions, mut topics) = (Vec::new(), Vec::new());
+) -> SplitRequest {
+    let (mut parts, mut topics) = (Vec::new(), Vec::new());
     for topic in &request.topics {
         let id = metadata.topic_id(&topic.topic);
         let mut partitions = Vec::with_capacity(topic.partitions.len());
@@ -184,9 +185,10 @@ pub(super) fn split_epoch_ends(
                 // An undefined epoch has an undefined end.
                 Ok(_) if asked.leader_epoch < 0 => {}
                 Ok(id) => {
-                    let spot = Spot { topic: topics.len(), partition: partitions.len() };
+                    let position =
+                        ResponseIndex { topic: topics.len(), partition: partitions.len() };
                     let query = OffsetQuery::EpochEnd(LeaderEpoch(asked.leader_epoch));
-                    questions.push((spot, Question::Offset(id, query)));
+                    parts.push((position, PartitionRequest::Offset(id, query)));
                 }
             }
             partitions.push(answer);
@@ -198,8 +200,8 @@ pub(super) fn split_epoch_ends(
         );
     }
     let response = OffsetForLeaderEpochResponse::default().with_topics(topics);
-    let answer = OffsetsAnswer::EpochEnds(response);
-    Scatter { gathering: Gathering::Offsets(answer), questions, is_finishing: false }
+    let answer = OffsetsResponse::EpochEnds(response);
+    SplitRequest { partial: PartialResponse::Offsets(answer), parts, is_finishing: false }
 }
 
 /// The parts of a DeleteRecords request.
@@ -207,10 +209,10 @@ pub(super) fn split_delete(
     metadata: &ClusterMetadata,
     request: &DeleteRecordsRequest,
     received: MonotonicTime,
-) -> Scatter {
+) -> SplitRequest {
     let timeout = Duration::from_millis(request.timeout_ms.max(0).unsigned_abs().into());
     let deadline = received.plus(timeout);
-    let (mut questions, mut topics) = (Vec::new(), Vec::new());
+    let (mut parts, mut topics) = (Vec::new(), Vec::new());
     for topic in &request.topics {
         let id = match metadata.topic_id(&topic.name) {
             None => Err(ErrorCode::UnknownTopicOrPartition),
@@ -220,11 +222,14 @@ pub(super) fn split_delete(
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for asked in &topic.partitions {
             if let Ok(topic) = id {
-                let spot = Spot { topic: topics.len(), partition: partitions.len() };
+                let position = ResponseIndex { topic: topics.len(), partition: partitions.len() };
                 let partition =
                     TopicPartition { topic, partition: PartitionId(asked.partition_index) };
                 let before = Offset(asked.offset);
-                questions.push((spot, Question::DeleteRecords { partition, before, deadline }));
+                parts.push((
+                    position,
+                    PartitionRequest::DeleteRecords { partition, before, deadline },
+                ));
             }
             partitions.push(
                 DeleteRecordsPartitionResult::default()
@@ -239,6 +244,7 @@ pub(super) fn split_delete(
                 .with_partitions(partitions),
         );
     }
-    let answer = OffsetsAnswer::LowWatermarks(DeleteRecordsResponse::default().with_topics(topics));
-    Scatter { gathering: Gathering::Offsets(answer), questions, is_finishing: false }
+    let answer =
+        OffsetsResponse::LowWatermarks(DeleteRecordsResponse::default().with_topics(topics));
+    SplitRequest { partial: PartialResponse::Offsets(answer), parts, is_finishing: false }
 }

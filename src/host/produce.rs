@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::answers::Answer;
 use super::describe::is_internal;
-use super::message::{ProducePart, Question};
-use super::scatter::{Gathering, Scatter, Spot};
+use super::message::{PartitionRequest, ProducePart};
+use super::response_queue::Answer;
+use super::scatter::{PartialResponse, ResponseIndex, SplitRequest};
 use crate::protocol::metadata::ClusterMetadata;
 use crate::types::{Acks, BrokerStamps, ErrorCode, MonotonicTime, Offset, TopicPartition};
 use crate::wire::{
@@ -28,10 +28,10 @@ pub(super) fn split(
     version: i16,
     request: ProduceRequest,
     received: MonotonicTime,
-) -> Scatter {
+) -> SplitRequest {
     let acks = Acks::from_wire(request.acks);
     let deadline = received.plus(Duration::from_millis(request.timeout_ms.unsigned_abs().into()));
-    let mut questions = Vec::new();
+    let mut parts = Vec::new();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let id = metadata.topic_id(&topic.name);
@@ -48,7 +48,7 @@ pub(super) fn split(
                 _ => None,
             };
             if let (None, Some(acks), Some(topic)) = (refusal, acks, id) {
-                let spot = Spot { topic: topics.len(), partition: partitions.len() };
+                let position = ResponseIndex { topic: topics.len(), partition: partitions.len() };
                 let part = ProducePart {
                     partition: TopicPartition { topic, partition },
                     acks,
@@ -57,7 +57,7 @@ pub(super) fn split(
                     received,
                     wants_stamps: request.wants_stamps,
                 };
-                questions.push((spot, Question::Produce(part)));
+                parts.push((position, PartitionRequest::Produce(part)));
             }
             partitions.push(ProducePartitionResponse {
                 partition,
@@ -73,17 +73,17 @@ pub(super) fn split(
     }
     let answer =
         ProduceAnswer { acks: acks.unwrap_or(Acks::Leader), response: ProduceResponse { topics } };
-    Scatter { gathering: Gathering::Produce(answer), questions, is_finishing: false }
+    SplitRequest { partial: PartialResponse::Produce(answer), parts, is_finishing: false }
 }
 
 impl ProduceAnswer {
     pub(super) fn fill(
         &mut self,
-        spot: Spot,
+        position: ResponseIndex,
         result: Result<Offset, ErrorCode>,
         stamps: Option<BrokerStamps>,
     ) {
-        let answer = &mut self.response.topics[spot.topic].partitions[spot.partition];
+        let answer = &mut self.response.topics[position.topic].partitions[position.partition];
         match result {
             Ok(base_offset) => answer.base_offset = Some(base_offset),
             Err(error) => answer.error = error,

@@ -6,9 +6,9 @@
 //! `overview` (what is known of all together) with `tally` (what metrics say).
 
 mod by_time;
+mod dispatch;
 mod followed;
 mod overview;
-mod questions;
 mod retention;
 mod serving;
 mod stepping;

@@ -5,7 +5,7 @@ use kafka_protocol::messages::{
     ConsumerGroupHeartbeatResponse, SaslAuthenticateResponse, SaslHandshakeResponse,
 };
 
-use super::clients::{Asker, Clients};
+use super::clients::{Clients, RequestContext};
 use super::env::ShardEnv;
 use super::message::{Message, ShardId, ToController};
 use super::scatter::Requests;
@@ -19,7 +19,7 @@ impl Requests {
     /// One request frame of a client.
     pub(super) fn take<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         clients: &mut Clients,
         connection: ConnectionId,
         frame: Bytes,
@@ -29,123 +29,123 @@ impl Requests {
         let (head, request) = match wire::parse_request(Listener::Broker, frame) {
             Ok(understood) => understood,
             Err(error) => {
-                at.env.misunderstood(format_args!("{error}"));
-                return clients.end(at.io, connection);
+                cx.env.misunderstood(format_args!("{error}"));
+                return clients.end(cx.io, connection);
             }
         };
-        clients.note_request(at, connection, &request, (bytes, received));
+        clients.note_request(cx, connection, &request, (bytes, received));
         let Some(turn) = clients.take_turn(connection) else { return };
-        let asker = Asker { connection, turn, head };
+        let asker = RequestContext { connection, turn, head };
         let response = match request {
             Request::Produce(ask) => {
                 let version = asker.head.version;
-                let scatter = produce::split(&at.shard.metadata, version, ask, received);
-                return self.scatter(at, clients, asker, scatter);
+                let scatter = produce::split(&cx.shard.metadata, version, ask, received);
+                return self.scatter(cx, clients, asker, scatter);
             }
-            Request::Fetch(ask) => return self.fetch(at, clients, (asker, ask), received),
+            Request::Fetch(ask) => return self.fetch(cx, clients, (asker, ask), received),
             Request::ListOffsets(ask) => {
-                let scatter = offsets::split_list(&at.shard.metadata, asker.head.version, &ask);
-                return self.scatter(at, clients, asker, scatter);
+                let scatter = offsets::split_list(&cx.shard.metadata, asker.head.version, &ask);
+                return self.scatter(cx, clients, asker, scatter);
             }
             Request::OffsetForLeaderEpoch(ask) => {
-                let scatter = offsets::split_epoch_ends(&at.shard.metadata, &ask);
-                return self.scatter(at, clients, asker, scatter);
+                let scatter = offsets::split_epoch_ends(&cx.shard.metadata, &ask);
+                return self.scatter(cx, clients, asker, scatter);
             }
             Request::DeleteRecords(ask) => {
-                let scatter = offsets::split_delete(&at.shard.metadata, &ask, received);
-                return self.scatter(at, clients, asker, scatter);
+                let scatter = offsets::split_delete(&cx.shard.metadata, &ask, received);
+                return self.scatter(cx, clients, asker, scatter);
             }
             Request::GetReplicaLogInfo(ask) => {
-                return self.scatter(at, clients, asker, log_info::split(at.shard, ask));
+                return self.scatter(cx, clients, asker, log_info::split(cx.shard, ask));
             }
             Request::DescribeLogDirs(ask) => {
-                let free_bytes = at.env.resources().map(|resources| resources.free_bytes);
-                let scatter = log_dirs::split(at.shard, asker.head.version, &ask, free_bytes);
-                return self.scatter(at, clients, asker, scatter);
+                let free_bytes = cx.env.resources().map(|resources| resources.free_bytes);
+                let scatter = log_dirs::split(cx.shard, asker.head.version, &ask, free_bytes);
+                return self.scatter(cx, clients, asker, scatter);
             }
             Request::FindCoordinator(ask) => {
                 let version = asker.head.version;
-                let found = self.offsets_topic.find_coordinator(at, version, &ask);
+                let found = self.offsets_topic.find_coordinator(cx, version, &ask);
                 Response::FindCoordinator(found)
             }
             Request::JoinGroup(ask) => {
-                let scatter = groups::join(at.shard, &mut self.member_ids, &asker.head, ask);
-                return self.scatter(at, clients, asker, scatter);
+                let scatter = groups::join(cx.shard, &mut self.member_ids, &asker.head, ask);
+                return self.scatter(cx, clients, asker, scatter);
             }
             Request::SyncGroup(ask) => {
-                let scatter = groups::sync(at.shard, asker.head.version, ask);
-                return self.scatter(at, clients, asker, scatter);
+                let scatter = groups::sync(cx.shard, asker.head.version, ask);
+                return self.scatter(cx, clients, asker, scatter);
             }
             Request::Heartbeat(ask) => {
-                let scatter = groups::heartbeat(at.shard, asker.head.version, ask);
-                return self.scatter(at, clients, asker, scatter);
+                let scatter = groups::heartbeat(cx.shard, asker.head.version, ask);
+                return self.scatter(cx, clients, asker, scatter);
             }
-            Request::ConsumerGroupHeartbeat(_) if !at.shard.config.group.reconcile => {
+            Request::ConsumerGroupHeartbeat(_) if !cx.shard.config.group.reconcile => {
                 let refused = ConsumerGroupHeartbeatResponse::default()
                     .with_error_code(ErrorCode::UnsupportedVersion.code());
                 Response::ConsumerGroupHeartbeat(refused)
             }
             Request::ConsumerGroupHeartbeat(ask) => {
-                let scatter = groups::reconcile(at.shard, &mut self.member_ids, &asker.head, ask);
-                return self.scatter(at, clients, asker, scatter);
+                let scatter = groups::reconcile(cx.shard, &mut self.member_ids, &asker.head, ask);
+                return self.scatter(cx, clients, asker, scatter);
             }
             Request::LeaveGroup(ask) => {
-                let scatter = groups::leave(at.shard, asker.head.version, ask);
-                return self.scatter(at, clients, asker, scatter);
+                let scatter = groups::leave(cx.shard, asker.head.version, ask);
+                return self.scatter(cx, clients, asker, scatter);
             }
             Request::OffsetCommit(ask) => {
-                let scatter = groups::commit(at.shard, asker.head.version, ask);
-                return self.scatter(at, clients, asker, scatter);
+                let scatter = groups::commit(cx.shard, asker.head.version, ask);
+                return self.scatter(cx, clients, asker, scatter);
             }
             Request::OffsetFetch(ask) => {
-                let scatter = groups::fetch(at.shard, asker.head.version, ask);
-                return self.scatter(at, clients, asker, scatter);
+                let scatter = groups::fetch(cx.shard, asker.head.version, ask);
+                return self.scatter(cx, clients, asker, scatter);
             }
             Request::OffsetDelete(ask) => {
-                let scatter = groups::delete_offsets(at.shard, asker.head.version, ask);
-                return self.scatter(at, clients, asker, scatter);
+                let scatter = groups::delete_offsets(cx.shard, asker.head.version, ask);
+                return self.scatter(cx, clients, asker, scatter);
             }
             Request::DescribeGroups(ask) => {
-                let scatter = groups::describe(at.shard, asker.head.version, ask);
-                return self.scatter(at, clients, asker, scatter);
+                let scatter = groups::describe(cx.shard, asker.head.version, ask);
+                return self.scatter(cx, clients, asker, scatter);
             }
             Request::DeleteGroups(ask) => {
-                let scatter = groups::delete(at.shard, asker.head.version, ask);
-                return self.scatter(at, clients, asker, scatter);
+                let scatter = groups::delete(cx.shard, asker.head.version, ask);
+                return self.scatter(cx, clients, asker, scatter);
             }
             Request::ListGroups(ask) => {
-                let scatter = groups::list(at.shard, asker.head.version, ask);
-                return self.scatter(at, clients, asker, scatter);
+                let scatter = groups::list(cx.shard, asker.head.version, ask);
+                return self.scatter(cx, clients, asker, scatter);
             }
             wire::forwarded!() => {
                 let version = asker.head.version;
                 let otherwise = controller_api::unanswered(version, &request);
-                let part = self.forward(at, asker, otherwise);
+                let part = self.forward(cx, asker, otherwise);
                 let forward = ToController::Forward(part, version, Box::new(request));
-                return at.shard.post(ShardId::FIRST, Message::ToController(forward));
+                return cx.shard.post(ShardId::FIRST, Message::ToController(forward));
             }
             Request::Metadata(ask) => {
-                Response::Metadata(at.shard.describe_metadata(&asker.head, &ask))
+                Response::Metadata(cx.shard.describe_metadata(&asker.head, &ask))
             }
             Request::DescribeCluster(ask) => {
-                let described = at.shard.describe_cluster(&ask);
-                let described = at.with_status(&ask, described);
-                let described = wire::tell_clock(described, &ask, (at.shard.clock, received));
-                let report = |since| at.env.storage_report(since);
+                let described = cx.shard.describe_cluster(&ask);
+                let described = cx.with_status(&ask, described);
+                let described = wire::tell_clock(described, &ask, (cx.shard.clock, received));
+                let report = |since| cx.env.storage_report(since);
                 let described = wire::with_storage_report(described, &ask, report);
                 Response::DescribeCluster(match wire::asks_traffic(&ask) {
-                    true => wire::tell_traffic(described, &at.told_traffic()),
+                    true => wire::tell_traffic(described, &cx.told_traffic()),
                     false => described,
                 })
             }
             Request::DescribeConfigs(ask) => {
-                Response::DescribeConfigs(at.shard.describe_configs(&ask))
+                Response::DescribeConfigs(cx.shard.describe_configs(&ask))
             }
             Request::ListPartitionReassignments(ask) => {
-                Response::ListPartitionReassignments(at.shard.list_reassignments(&ask))
+                Response::ListPartitionReassignments(cx.shard.list_reassignments(&ask))
             }
             Request::DescribeTopicPartitions(ask) => {
-                Response::DescribeTopicPartitions(at.shard.describe_topic_partitions(&ask))
+                Response::DescribeTopicPartitions(cx.shard.describe_topic_partitions(&ask))
             }
             // Nobody has to log in, which is what Kafka says where nobody has.
             Request::SaslHandshake(_) => Response::SaslHandshake(
@@ -160,22 +160,22 @@ impl Requests {
             Request::InitProducerId(ask) if ask.transactional_id.is_some() => {
                 producer_ids::refuse(ErrorCode::UnsupportedVersion)
             }
-            Request::InitProducerId(_) => return self.identify(at, clients, asker),
+            Request::InitProducerId(_) => return self.identify(cx, clients, asker),
             Request::ApiVersions(_) | Request::UnsupportedApiVersions => {
                 let mut served =
                     wire::api_versions_response(Listener::Broker, &asker.head, &request);
                 // Clients use what is listed.
                 let hidden = ApiKey::ConsumerGroupHeartbeat.code();
-                let reconciles = at.shard.config.group.reconcile;
+                let reconciles = cx.shard.config.group.reconcile;
                 served.api_keys.retain(|listed| reconciles || listed.api_key != hidden);
-                Response::ApiVersions(at.shard.with_features(asker.head.version, served))
+                Response::ApiVersions(cx.shard.with_features(asker.head.version, served))
             }
             // `parse_request` lets none of these through on a broker's port.
             Request::AlterPartition(_)
             | Request::BrokerRegistration(_)
             | Request::BrokerHeartbeat(_)
-            | Request::AllocateProducerIds(_) => return clients.end(at.io, connection),
+            | Request::AllocateProducerIds(_) => return clients.end(cx.io, connection),
         };
-        clients.answer(at.io, &asker, &response);
+        clients.answer(cx.io, &asker, &response);
     }
 }

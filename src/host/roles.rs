@@ -43,35 +43,35 @@ impl Roles {
     /// broker's registration is in it.
     pub(super) fn apply<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         records: &[(Offset, Record)],
     ) {
-        let end = at.shard.metadata.end_offset();
+        let end = cx.shard.metadata.end_offset();
         let applied = match records.first() {
-            Some((first, _)) if *first < end => self.load_snapshot(at.shard, records),
+            Some((first, _)) if *first < end => self.load_snapshot(cx.shard, records),
             _ => records.iter().try_for_each(|(offset, record)| {
-                at.shard.deleted_topics.observe(&at.shard.metadata, record);
-                Ok(self.touched.apply(&mut at.shard.metadata, *offset, record)?)
+                cx.shard.deleted_topics.observe(&cx.shard.metadata, record);
+                Ok(self.touched.apply(&mut cx.shard.metadata, *offset, record)?)
             }),
         };
         if let Err(error) = applied {
-            return at.shard.fail(error);
+            return cx.shard.fail(error);
         }
-        let own = at.shard.config.node_id;
-        if !self.has_roles && may_take_roles(&at.shard.metadata, own, at.shard.epoch) {
+        let own = cx.shard.config.node_id;
+        if !self.has_roles && may_take_roles(&cx.shard.metadata, own, cx.shard.epoch) {
             self.has_roles = true;
-            if let Err(error) = set_unknown_logs_aside(at, &self.touched) {
-                return at.shard.fail(error);
+            if let Err(error) = set_unknown_logs_aside(cx, &self.touched) {
+                return cx.shard.fail(error);
             }
         }
         if self.has_roles {
             let touched = std::mem::take(&mut self.touched);
-            self.take_roles(at, replicas, touched);
-            damage::send_notices(at.shard);
+            self.take_roles(cx, replicas, touched);
+            damage::send_notices(cx.shard);
         }
-        let applied = ToController::Applied(at.shard.id, at.shard.metadata.end_offset());
-        at.shard.post(ShardId::FIRST, Message::ToController(applied));
+        let applied = ToController::Applied(cx.shard.id, cx.shard.metadata.end_offset());
+        cx.shard.post(ShardId::FIRST, Message::ToController(applied));
     }
 
     fn load_snapshot(
@@ -96,20 +96,20 @@ impl Roles {
 
     fn take_roles<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
         mut touched: Touched,
     ) {
         let mut removed = std::mem::take(&mut touched.removed);
         removed.extend(
-            touched.partitions.iter().filter_map(|&id| damage::to_rebuild(at, replicas, id)),
+            touched.partitions.iter().filter_map(|&id| damage::to_rebuild(cx, replicas, id)),
         );
         for (id, last) in removed {
             if let Some(slot) = replicas.slot(id) {
-                drop_replica(at, replicas, id, last);
+                drop_replica(cx, replicas, id, last);
                 self.deleting.push((id.partition, slot));
-            } else if let Err(error) = at.env.delete_stored_log(id) {
-                return at.shard.fail(error);
+            } else if let Err(error) = cx.env.delete_stored_log(id) {
+                return cx.shard.fail(error);
             }
         }
         self.forget_deleted(replicas);
@@ -120,12 +120,12 @@ impl Roles {
             if occupied.contains(&id.partition) && replicas.slot(id).is_none() {
                 self.postponed.insert(id);
             } else {
-                hosted.extend(open_if_hosted(at, replicas, id));
+                hosted.extend(open_if_hosted(cx, replicas, id));
             }
         }
         let told = if touched.all_replicas() { replicas.slots() } else { hosted };
         for slot in told {
-            tell(at, replicas, slot, &touched);
+            tell(cx, replicas, slot, &touched);
         }
     }
 
@@ -142,17 +142,17 @@ impl Roles {
 /// its topic's deletion. If the topic is merely unknown, a snapshot may have replaced that record,
 /// but the controllers may also have lost their data.
 fn set_unknown_logs_aside<P: ShardEnv>(
-    at: &mut Context<'_, P>,
+    cx: &mut Context<'_, P>,
     touched: &Touched,
 ) -> Result<(), HostError> {
     let deleted: BTreeSet<TopicId> = touched.removed.iter().map(|(id, _)| id.topic).collect();
     let is_own = |name: &str, id: TopicPartition| {
-        super::shard_of(name, id.partition, at.shard.config.shards) == at.shard.id
+        super::shard_of(name, id.partition, cx.shard.config.shards) == cx.shard.id
     };
-    for id in at.env.stored_logs(&is_own)? {
-        let is_known = deleted.contains(&id.topic) || at.shard.metadata.topic(id.topic).is_some();
+    for id in cx.env.stored_logs(&is_own)? {
+        let is_known = deleted.contains(&id.topic) || cx.shard.metadata.topic(id.topic).is_some();
         if !is_known {
-            at.env.set_stored_log_aside(id)?;
+            cx.env.set_stored_log_aside(id)?;
         }
     }
     Ok(())
@@ -160,53 +160,53 @@ fn set_unknown_logs_aside<P: ShardEnv>(
 
 /// Where the replica of a partition lives, if this shard has or is to have one.
 fn open_if_hosted<P: ShardEnv>(
-    at: &mut Context<'_, P>,
+    cx: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,
     id: TopicPartition,
 ) -> Option<Slot> {
-    if at.shard.owner_of(id) != at.shard.id {
+    if cx.shard.owner_of(id) != cx.shard.id {
         return None;
     }
     let known = replicas.slot(id);
-    let wanted = &at.shard.metadata.partition(id)?.replicas;
-    let is_replica = wanted.contains(&at.shard.config.node_id);
-    if known.is_none() && is_replica { open(at, replicas, id) } else { known }
+    let wanted = &cx.shard.metadata.partition(id)?.replicas;
+    let is_replica = wanted.contains(&cx.shard.config.node_id);
+    if known.is_none() && is_replica { open(cx, replicas, id) } else { known }
 }
 
 /// Tells a replica's machine of what was touched.
 fn tell<P: ShardEnv>(
-    at: &mut Context<'_, P>,
+    cx: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,
     slot: Slot,
     touched: &Touched,
 ) {
     let Some(id) = replicas.get(slot).map(|replica| replica.id) else { return };
-    let shard = &*at.shard;
+    let shard = &*cx.shard;
     let inputs = touched.inputs(&shard.metadata, id, || settings(shard, id.topic));
     let inputs: Vec<Input> = inputs.collect();
     for input in inputs {
         if let Input::Metadata(metadata) | Input::MetadataAndSettings(metadata, _) = &input {
-            replicas.before_role(slot, metadata, at.shard.config.node_id);
+            replicas.before_role(slot, metadata, cx.shard.config.node_id);
         }
-        replicas.step(at, slot, input);
+        replicas.step(cx, slot, input);
     }
     let may_have_changed = touched.settings || touched.partitions.contains(&id);
-    if may_have_changed && at.shard.config.replication == Replication::RemoteWalTopic {
-        at.shard.post(at.shard.id, Message::Objects(StoreEvent::RoleChanged(id)));
+    if may_have_changed && cx.shard.config.replication == Replication::RemoteWalTopic {
+        cx.shard.post(cx.shard.id, Message::Objects(StoreEvent::RoleChanged(id)));
     }
 }
 
 /// Opens (and recovers) the log of a replica and gives it a machine without a role yet.
 fn open<P: ShardEnv>(
-    at: &mut Context<'_, P>,
+    cx: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,
     id: TopicPartition,
 ) -> Option<Slot> {
-    let epoch = at.shard.epoch?;
-    let name = &at.shard.metadata.topic(id.topic)?.name;
-    let watch = IsrWatch::new(name, id.partition, at.shard.config.node_id);
-    let opened = at.env.open_log(id, name, at.io);
-    let Opened::Log(log) = check(at.shard, opened)? else { return None };
+    let epoch = cx.shard.epoch?;
+    let name = &cx.shard.metadata.topic(id.topic)?.name;
+    let watch = IsrWatch::new(name, id.partition, cx.shard.config.node_id);
+    let opened = cx.env.open_log(id, name, cx.io);
+    let Opened::Log(log) = check(cx.shard, opened)? else { return None };
     let state = LogState {
         log_start_offset: log.log_start_offset(),
         log_end_offset: log.contents().log_end_offset,
@@ -214,17 +214,17 @@ fn open<P: ShardEnv>(
         high_watermark: log.log_start_offset(),
         epochs: LeaderEpochs::from_entries(log.contents().epochs.iter().copied()),
     };
-    let settings = settings(at.shard, id.topic);
-    let machine = Partition::new(at.shard.config.node_id, epoch, settings, state);
-    let trace = Trace::new(at.shard.clock);
+    let settings = settings(cx.shard, id.topic);
+    let machine = Partition::new(cx.shard.config.node_id, epoch, settings, state);
+    let trace = Trace::new(cx.shard.clock);
     let slot = replicas.insert(Replica::new(id, machine, log, trace, watch));
-    let peers = at.shard.metadata.peers();
-    replicas.step(at, slot, Input::Peers(peers));
+    let peers = cx.shard.metadata.peers();
+    replicas.step(cx, slot, Input::Peers(peers));
     Some(slot)
 }
 
 fn drop_replica<P: ShardEnv>(
-    at: &mut Context<'_, P>,
+    cx: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,
     id: TopicPartition,
     mut last: PartitionMetadata,
@@ -234,9 +234,9 @@ fn drop_replica<P: ShardEnv>(
     last.leader = None;
     last.leader_epoch.0 += 1;
     last.partition_epoch.0 += 1;
-    replicas.step(at, slot, Input::Metadata(last));
-    replicas.delete(at, id);
-    at.shard.damaged.forget(id);
+    replicas.step(cx, slot, Input::Metadata(last));
+    replicas.delete(cx, id);
+    cx.shard.damaged.forget(id);
 }
 
 fn settings(shard: &Shard, topic: TopicId) -> Settings {

@@ -4,18 +4,20 @@
 
 use std::collections::BTreeMap;
 
-use super::answers::Answer;
-use super::clients::{Asker, Clients};
+use super::clients::{Clients, RequestContext};
 use super::env::ShardEnv;
 use super::fetch::{self, FetchedAnswer};
 use super::fetch_sessions::FetchSessions;
-use super::groups::{GroupAnswer, MemberIds, OffsetsTopic};
-use super::log_dirs::LogDirsAnswer;
-use super::log_info::LogInfoAnswer;
-use super::message::{Answered, Message, Part, Question, ShardId, ToController, next_ticket};
-use super::offsets::OffsetsAnswer;
+use super::groups::{GroupResponse, MemberIds, OffsetsTopic};
+use super::log_dirs::LogDirsResponse;
+use super::log_info::LogInfoResponse;
+use super::message::{
+    Message, Part, PartitionRequest, PartitionResponse, ShardId, ToController, next_ticket,
+};
+use super::offsets::OffsetsResponse;
 use super::produce::ProduceAnswer;
 use super::producer_ids::{self, ProducerIds};
+use super::response_queue::Answer;
 use super::shard::{Context, Shard};
 use crate::engine::ConnectionId;
 use crate::protocol::fetch_session::{Claim, NO_SESSION};
@@ -25,33 +27,33 @@ use crate::wire::{self, FetchRequest, FetchResponse, Response};
 
 /// Where a part's answer goes in the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Spot {
+pub(super) struct ResponseIndex {
     pub(super) topic: usize,
     pub(super) partition: usize,
 }
 
 /// A response being put together.
-pub(super) enum Gathering {
+pub(super) enum PartialResponse {
     Produce(ProduceAnswer),
     Fetch(FetchedAnswer),
-    Offsets(OffsetsAnswer),
-    LogInfo(LogInfoAnswer),
-    LogDirs(LogDirsAnswer),
-    Group(Box<GroupAnswer>),
+    Offsets(OffsetsResponse),
+    LogInfo(LogInfoResponse),
+    LogDirs(LogDirsResponse),
+    Group(Box<GroupResponse>),
 }
 
 /// A request, split.
-pub(super) struct Scatter {
+pub(super) struct SplitRequest {
     /// The response, with everything that needs no question.
-    pub(super) gathering: Gathering,
-    pub(super) questions: Vec<(Spot, Question)>,
+    pub(super) partial: PartialResponse,
+    pub(super) parts: Vec<(ResponseIndex, PartitionRequest)>,
     /// No part waits for news: another one has some.
     pub(super) is_finishing: bool,
 }
 
 /// A request whose answer is not complete.
 struct Pending {
-    asker: Asker,
+    asker: RequestContext,
     work: Work,
 }
 
@@ -64,7 +66,7 @@ enum Work {
 }
 
 struct Gather {
-    gathering: Gathering,
+    partial: PartialResponse,
     parts: Vec<PartState>,
     waiting: usize,
     /// The parts without an answer were asked to answer with what they have.
@@ -73,7 +75,7 @@ struct Gather {
 
 #[derive(Clone, Copy)]
 struct PartState {
-    spot: Spot,
+    position: ResponseIndex,
     id: TopicPartition,
     owner: ShardId,
     is_answered: bool,
@@ -107,7 +109,7 @@ impl Requests {
         self.tickets
     }
 
-    fn wait(&mut self, asker: Asker, work: Work) -> u64 {
+    fn wait(&mut self, asker: RequestContext, work: Work) -> u64 {
         let ticket = self.next_ticket();
         self.pending.insert(ticket, Pending { asker, work });
         ticket
@@ -116,53 +118,53 @@ impl Requests {
     /// A request goes to the controller; its response will be [`Requests::forwarded`].
     pub(super) fn forward<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
-        asker: Asker,
+        cx: &mut Context<'_, P>,
+        asker: RequestContext,
         otherwise: Option<Response>,
     ) -> Part {
         let ticket = self.wait(asker, Work::Forwarded(otherwise));
-        Part { origin: at.shard.id, index: 0, ticket }
+        Part { origin: cx.shard.id, index: 0, ticket }
     }
 
     /// A producer wants an id: there is one, or the controller gives more.
     pub(super) fn identify<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         clients: &mut Clients,
-        asker: Asker,
+        asker: RequestContext,
     ) {
-        self.producer_ids.discard_below(at.shard.deleted_topics.first_new_id());
+        self.producer_ids.discard_below(cx.shard.deleted_topics.first_new_id());
         if let Some(response) = self.producer_ids.next() {
-            return clients.answer(at.io, &asker, &response);
+            return clients.answer(cx.io, &asker, &response);
         }
         let ticket = self.wait(asker, Work::Identify);
-        let part = Part { origin: at.shard.id, index: 0, ticket };
-        let request = Box::new(producer_ids::request(at.shard));
+        let part = Part { origin: cx.shard.id, index: 0, ticket };
+        let request = Box::new(producer_ids::request(cx.shard));
         let ask = ToController::Forward(part, producer_ids::ALLOCATE_VERSION, request);
-        at.shard.post(ShardId::FIRST, Message::ToController(ask));
+        cx.shard.post(ShardId::FIRST, Message::ToController(ask));
     }
 
     /// A fetch: one that goes on from the last is its session's, any other is split like all requests.
     pub(super) fn fetch<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         clients: &mut Clients,
-        (asker, ask): (Asker, FetchRequest),
+        (asker, ask): (RequestContext, FetchRequest),
         received: MonotonicTime,
     ) {
-        match self.fetch_sessions.claim(at, clients, &asker, &ask, received) {
+        match self.fetch_sessions.claim(cx, clients, &asker, &ask, received) {
             Ok(Claim::Next) => {
                 let tickets = &mut self.tickets;
-                self.fetch_sessions.next(at, clients, (asker, ask), tickets, received);
+                self.fetch_sessions.next(cx, clients, (asker, ask), tickets, received);
             }
             Ok(Claim::Whole { opens }) => {
                 let version = asker.head.version;
-                let scatter = fetch::split(&at.shard.metadata, version, ask, opens, received);
-                self.scatter(at, clients, asker, scatter);
+                let scatter = fetch::split(&cx.shard.metadata, version, ask, opens, received);
+                self.scatter(cx, clients, asker, scatter);
             }
             Err(error) => {
                 let response = FetchResponse { error, session_id: NO_SESSION, topics: Vec::new() };
-                clients.answer(at.io, &asker, &Response::Fetch(response));
+                clients.answer(cx.io, &asker, &Response::Fetch(response));
             }
         }
     }
@@ -170,35 +172,35 @@ impl Requests {
     /// Answers the fetches that go on from their last, where there is an answer.
     pub(super) fn answer_fetches<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         clients: &mut Clients,
     ) {
-        self.fetch_sessions.answer_ready(at, clients, &mut self.tickets);
+        self.fetch_sessions.answer_ready(cx, clients, &mut self.tickets);
     }
 
     /// Asks the owners of all parts.
     pub(super) fn scatter<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         clients: &mut Clients,
-        asker: Asker,
-        scatter: Scatter,
+        asker: RequestContext,
+        scatter: SplitRequest,
     ) {
-        let Scatter { gathering, questions, is_finishing } = scatter;
+        let SplitRequest { partial, parts, is_finishing } = scatter;
         let ticket = self.next_ticket();
-        let ask = |(index, (spot, question)): (u32, (Spot, Question))| {
+        let ask = |(index, (position, question)): (u32, (ResponseIndex, PartitionRequest))| {
             let id = question.partition();
-            let owner = at.shard.owner_of(id);
-            let part = Part { origin: at.shard.id, index, ticket };
-            at.shard.post(owner, Message::Ask(part, question));
-            PartState { spot, id, owner, is_answered: false }
+            let owner = cx.shard.owner_of(id);
+            let part = Part { origin: cx.shard.id, index, ticket };
+            cx.shard.post(owner, Message::Ask(part, question));
+            PartState { position, id, owner, is_answered: false }
         };
-        let parts: Vec<PartState> = (0..).zip(questions).map(ask).collect();
+        let parts: Vec<PartState> = (0..).zip(parts).map(ask).collect();
         let waiting = parts.len();
-        let gather = Gather { gathering, parts, waiting, is_finishing };
+        let gather = Gather { partial, parts, waiting, is_finishing };
         self.pending.insert(ticket, Pending { asker, work: Work::Gather(gather) });
         if waiting == 0 {
-            self.complete(at, clients, ticket);
+            self.complete(cx, clients, ticket);
         }
     }
 
@@ -206,10 +208,10 @@ impl Requests {
     /// others.
     pub(super) fn gather<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         clients: &mut Clients,
         part: Part,
-        mut answered: Answered,
+        mut answered: PartitionResponse,
     ) {
         let Some(Pending { work: Work::Gather(gather), .. }) = self.pending.get_mut(&part.ticket)
         else {
@@ -221,33 +223,33 @@ impl Requests {
         };
         let mut has_records = false;
         match &mut answered {
-            Answered::Produced(Err(error), _) | Answered::Offset(Err(error)) => {
-                refine(error, &at.shard.metadata, state.id)
+            PartitionResponse::Produced(Err(error), _) | PartitionResponse::Offset(Err(error)) => {
+                refine(error, &cx.shard.metadata, state.id)
             }
-            Answered::Fetched(fetched) => {
-                refine(&mut fetched.answer.error, &at.shard.metadata, state.id);
+            PartitionResponse::Fetched(fetched) => {
+                refine(&mut fetched.answer.error, &cx.shard.metadata, state.id);
                 has_records = !fetched.records.is_empty();
             }
             _ => {}
         }
-        let has_news = gather.gathering.fill(state.spot, answered, at.shard);
+        let has_news = gather.partial.fill(state.position, answered, cx.shard);
         if has_records
-            && let Gathering::Fetch(fetch) = &mut gather.gathering
-            && let Some(next) = fetch.read_on(state.spot, state.id)
-            && next.deadline > at.io.now()
+            && let PartialResponse::Fetch(fetch) = &mut gather.partial
+            && let Some(next) = fetch.read_on(state.position, state.id)
+            && next.deadline > cx.io.now()
         {
-            return at.shard.post(state.owner, Message::Ask(part, Question::Fetch(next)));
+            return cx.shard.post(state.owner, Message::Ask(part, PartitionRequest::Fetch(next)));
         }
         state.is_answered = true;
         gather.waiting -= 1;
         if gather.waiting == 0 {
-            return self.complete(at, clients, part.ticket);
+            return self.complete(cx, clients, part.ticket);
         }
         if has_news && !gather.is_finishing {
             gather.is_finishing = true;
             let open = (0..).zip(&gather.parts).filter(|(_, other)| !other.is_answered);
             for (index, other) in open {
-                at.shard.post(other.owner, Message::Finish(Part { index, ..part }));
+                cx.shard.post(other.owner, Message::Finish(Part { index, ..part }));
             }
         }
     }
@@ -255,7 +257,7 @@ impl Requests {
     /// Every part is in: the answer leaves when its turn has come.
     fn complete<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         clients: &mut Clients,
         ticket: u64,
     ) {
@@ -263,49 +265,51 @@ impl Requests {
         else {
             return;
         };
-        match gather.gathering {
-            Gathering::Produce(produce) => match produce.into_answer(&asker.head, at.io.now()) {
-                Some(answer) => {
-                    if answer != Answer::Silence {
-                        clients.note_answered_producer();
+        match gather.partial {
+            PartialResponse::Produce(produce) => {
+                match produce.into_answer(&asker.head, cx.io.now()) {
+                    Some(answer) => {
+                        if answer != Answer::Silence {
+                            clients.note_answered_producer();
+                        }
+                        clients.send(cx.io, &asker, answer);
                     }
-                    clients.send(at.io, &asker, answer);
+                    None => clients.end(cx.io, asker.connection),
                 }
-                None => clients.end(at.io, asker.connection),
-            },
-            Gathering::Fetch(fetch) => {
-                let (mut response, opening) = fetch.into_parts(at.shard.clock);
+            }
+            PartialResponse::Fetch(fetch) => {
+                let (mut response, opening) = fetch.into_parts(cx.shard.clock);
                 if let Some(asked) = opening {
                     let told = (asked, &response);
                     let (sessions, connection) = (&mut self.fetch_sessions, asker.connection);
-                    response.session_id = sessions.open(at, clients, connection, told);
+                    response.session_id = sessions.open(cx, clients, connection, told);
                 }
                 let frame = wire::encode_fetch_response(&asker.head, &response);
-                clients.send(at.io, &asker, Answer::Frame(frame));
+                clients.send(cx.io, &asker, Answer::Frame(frame));
             }
-            Gathering::Offsets(offsets) => {
-                clients.answer(at.io, &asker, &offsets.into_response());
+            PartialResponse::Offsets(offsets) => {
+                clients.answer(cx.io, &asker, &offsets.into_response());
             }
-            Gathering::LogInfo(log_info) => {
-                clients.answer(at.io, &asker, &log_info.into_response());
+            PartialResponse::LogInfo(log_info) => {
+                clients.answer(cx.io, &asker, &log_info.into_response());
             }
-            Gathering::LogDirs(log_dirs) => {
-                clients.answer(at.io, &asker, &log_dirs.into_response());
+            PartialResponse::LogDirs(log_dirs) => {
+                clients.answer(cx.io, &asker, &log_dirs.into_response());
             }
-            Gathering::Group(group) => clients.answer(at.io, &asker, &group.into_response()),
+            PartialResponse::Group(group) => clients.answer(cx.io, &asker, &group.into_response()),
         }
     }
 
     /// The controller's response to a forwarded request, none if it could not be reached.
     pub(super) fn forwarded<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         clients: &mut Clients,
         part: Part,
         response: Option<Response>,
     ) {
         if part.is_of_coordinators() {
-            return self.offsets_topic.created(at, response.as_ref());
+            return self.offsets_topic.created(cx, response.as_ref());
         }
         // The next attempt looks at the metadata.
         if part.is_of_store() {
@@ -318,21 +322,21 @@ impl Requests {
             Work::Gather(_) => None,
         };
         match response {
-            Some(response) => clients.answer(at.io, &asker, &response),
-            None => clients.end(at.io, asker.connection),
+            Some(response) => clients.answer(cx.io, &asker, &response),
+            None => clients.end(cx.io, asker.connection),
         }
     }
 }
 
 impl Requests {
     /// A client is gone. The coordinator of a group that it was about to join need not wait for it.
-    pub(super) fn abandon<P: ShardEnv>(&self, at: &mut Context<'_, P>, connection: ConnectionId) {
+    pub(super) fn abandon<P: ShardEnv>(&self, cx: &mut Context<'_, P>, connection: ConnectionId) {
         for (&ticket, pending) in &self.pending {
             let Work::Gather(gather) = &pending.work else { continue };
-            let joins = matches!(&gather.gathering, Gathering::Group(group) if group.is_join());
+            let joins = matches!(&gather.partial, PartialResponse::Group(group) if group.is_join());
             if pending.asker.connection == connection && joins {
-                let part = Part { origin: at.shard.id, index: 0, ticket };
-                at.shard.post(gather.parts[0].owner, Message::Abandoned(part));
+                let part = Part { origin: cx.shard.id, index: 0, ticket };
+                cx.shard.post(gather.parts[0].owner, Message::Abandoned(part));
             }
         }
     }
@@ -351,23 +355,32 @@ pub(super) fn refine(error: &mut ErrorCode, metadata: &ClusterMetadata, id: Topi
     }
 }
 
-impl Gathering {
+impl PartialResponse {
     /// Whether the answer is one that others need not wait beside.
-    fn fill(&mut self, spot: Spot, answered: Answered, shard: &Shard) -> bool {
+    fn fill(
+        &mut self,
+        position: ResponseIndex,
+        answered: PartitionResponse,
+        shard: &Shard,
+    ) -> bool {
         match (self, answered) {
-            (Gathering::Produce(produce), Answered::Produced(result, stamps)) => {
-                produce.fill(spot, result, stamps);
+            (PartialResponse::Produce(produce), PartitionResponse::Produced(result, stamps)) => {
+                produce.fill(position, result, stamps);
             }
-            (Gathering::Fetch(fetch), Answered::Fetched(fetched)) => {
-                return fetch.fill(spot, fetched, shard.clock);
+            (PartialResponse::Fetch(fetch), PartitionResponse::Fetched(fetched)) => {
+                return fetch.fill(position, fetched, shard.clock);
             }
-            (Gathering::Offsets(offsets), Answered::Offset(result)) => offsets.fill(spot, result),
-            (Gathering::LogInfo(log_info), Answered::LogInfo(info)) => log_info.fill(spot, info),
-            (Gathering::LogDirs(log_dirs), Answered::StoredBytes(bytes)) => {
-                log_dirs.fill(spot, bytes);
+            (PartialResponse::Offsets(offsets), PartitionResponse::Offset(result)) => {
+                offsets.fill(position, result)
             }
-            (Gathering::Group(group), Answered::Group(answer)) => {
-                group.fill(&shard.metadata, spot, answer);
+            (PartialResponse::LogInfo(log_info), PartitionResponse::LogInfo(info)) => {
+                log_info.fill(position, info)
+            }
+            (PartialResponse::LogDirs(log_dirs), PartitionResponse::StoredBytes(bytes)) => {
+                log_dirs.fill(position, bytes);
+            }
+            (PartialResponse::Group(group), PartitionResponse::Group(answer)) => {
+                group.fill(&shard.metadata, position, answer);
             }
             // A question is answered by what it asks for.
             (_, answered) => debug_assert!(false, "{answered:?}"),

@@ -55,49 +55,49 @@ impl Stopping {
 
     pub(super) fn close_when_quiet<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
     ) {
         if self.state != State::Draining || !replicas.is_quiet() {
             return;
         }
-        let closed = replicas.close(at);
+        let closed = replicas.close(cx);
         self.closed_logs.extend(closed);
-        if at.shard.failure.is_some() {
+        if cx.shard.failure.is_some() {
             // Shard 0 waits for this shard's word in vain, or ends itself: nothing is marked clean.
             return;
         }
-        if at.shard.is_first() {
+        if cx.shard.is_first() {
             self.state = State::Closing;
-            self.finish_if_closed(at);
+            self.finish_if_closed(cx);
         } else {
             self.state = State::Finished;
             let logs = std::mem::take(&mut self.closed_logs);
-            at.shard.post(ShardId::FIRST, Message::Stopped(logs));
+            cx.shard.post(ShardId::FIRST, Message::Stopped(logs));
         }
     }
 
     /// Shard 0: another shard's logs are closed.
     pub(super) fn other_stopped<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         logs: Vec<VouchedLog>,
     ) {
         self.closed_logs.extend(logs);
         self.stopped_others += 1;
-        self.finish_if_closed(at);
+        self.finish_if_closed(cx);
     }
 
-    fn finish_if_closed<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
-        let others = at.shard.config.shards - 1;
+    fn finish_if_closed<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
+        let others = cx.shard.config.shards - 1;
         if self.state != State::Closing || self.stopped_others < others {
             return;
         }
         self.state = State::Finished;
-        if let Some(epoch) = at.shard.epoch
-            && let Err(error) = at.env.mark_clean(epoch, &self.closed_logs)
+        if let Some(epoch) = cx.shard.epoch
+            && let Err(error) = cx.env.mark_clean(epoch, &self.closed_logs)
         {
-            at.shard.fail(error);
+            cx.shard.fail(error);
         }
     }
 }

@@ -135,12 +135,12 @@ impl Log for Counted {
         &self,
         io: &mut dyn Io,
         operation: OperationId,
-        wanted: Wanted,
+        wanted: ReadRange,
         out: &mut Vec<Bytes>,
-    ) -> Result<Reading<Offset>, StorageError> {
+    ) -> Result<LogRead<Offset>, StorageError> {
         if !self.is_in_memory(wanted.from) {
             io.submit_read(operation, FileId(0), 0, 0);
-            return Ok(Reading::Started(wanted.from));
+            return Ok(LogRead::Started(wanted.from));
         }
         let (mut end, mut bytes) = (wanted.from, 0);
         let from = |(base, ..): &&(Offset, Offset, Bytes)| *base >= wanted.from;
@@ -152,7 +152,7 @@ impl Log for Counted {
             end = *batch_end;
             out.push(batch.clone());
         }
-        Ok(Reading::Done(end))
+        Ok(LogRead::Done(end))
     }
 
     fn is_in_memory(&self, from: Offset) -> bool {

@@ -40,7 +40,7 @@ impl ControllerLink {
     /// A frame that answers `asked`; whether it makes sense.
     pub(super) fn request_answered<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         asked: Asked,
         frame: Bytes,
     ) -> bool {
@@ -50,13 +50,13 @@ impl ControllerLink {
             && let Some(connection) = self.requests.up()
         {
             self.passed_on = Some(asked);
-            at.io.close(connection);
+            cx.io.close(connection);
             return true;
         }
         match (asked, response) {
             (Asked::Registration, Response::BrokerRegistration(response)) => {
                 let answer = checked(response.error_code, BrokerEpoch(response.broker_epoch));
-                self.step_lifecycle(at, LifecycleInput::Registered(answer));
+                self.step_lifecycle(cx, LifecycleInput::Registered(answer));
             }
             (Asked::Heartbeat, Response::BrokerHeartbeat(response)) => {
                 let reply = HeartbeatReply {
@@ -65,15 +65,15 @@ impl ControllerLink {
                     should_shut_down: response.should_shut_down,
                 };
                 let answer = checked(response.error_code, reply);
-                self.step_lifecycle(at, LifecycleInput::Heartbeat(answer));
+                self.step_lifecycle(cx, LifecycleInput::Heartbeat(answer));
             }
             (Asked::AlterPartition(sent), Response::AlterPartition(response)) => {
                 self.answered_sent_at = sent;
                 let answers = partition_answers(&response);
-                self.step_proposals(at, IsrProposalsInput::Answered(answers));
+                self.step_proposals(cx, IsrProposalsInput::Answered(answers));
             }
             (Asked::Forward(part, ..), response) => {
-                at.shard.post(part.origin, Message::Forwarded(part, Some(Box::new(response))));
+                cx.shard.post(part.origin, Message::Forwarded(part, Some(Box::new(response))));
             }
             _ => return false,
         }
@@ -82,24 +82,24 @@ impl ControllerLink {
 
     pub(super) fn ask<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         asked: Asked,
         request: &Request,
     ) {
         let Some(connection) = self.requests.up() else { return };
         let (_, version) = asked.api();
-        match wire::encode_request(0, &at.shard.client_id, version, request) {
+        match wire::encode_request(0, &cx.shard.client_id, version, request) {
             Ok(frame) => {
                 if matches!(asked, Asked::Registration | Asked::Heartbeat) {
                     self.lifecycle_frame = frame.clone();
                 }
                 if self.asked.is_empty() {
-                    self.last_heard = at.io.now();
+                    self.last_heard = cx.io.now();
                 }
                 self.asked.push_back(asked);
-                at.tell_controller(connection, frame);
+                cx.tell_controller(connection, frame);
             }
-            Err(_) => at.io.close(connection),
+            Err(_) => cx.io.close(connection),
         }
     }
 }

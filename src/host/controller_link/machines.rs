@@ -16,74 +16,74 @@ use crate::wire::{self, Request};
 impl ControllerLink {
     pub(super) fn step_lifecycle<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         input: LifecycleInput,
     ) {
         let Some(lifecycle) = &mut self.lifecycle else { return };
         let mut outputs = std::mem::take(&mut self.lifecycle_outputs);
-        lifecycle.step(at.io.now(), input, &mut outputs);
+        lifecycle.step(cx.io.now(), input, &mut outputs);
         for output in outputs.drain(..) {
-            self.carry_out_lifecycle(at, output);
+            self.carry_out_lifecycle(cx, output);
         }
         self.lifecycle_outputs = outputs;
     }
 
     fn carry_out_lifecycle<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         output: LifecycleOutput,
     ) {
         match output {
             LifecycleOutput::Register(registration) => {
                 let request = Request::BrokerRegistration(to_registration(&registration));
-                self.ask(at, Asked::Registration, &request);
+                self.ask(cx, Asked::Registration, &request);
             }
             LifecycleOutput::Heartbeat(heartbeat) => {
                 let mut request = to_heartbeat(&heartbeat);
-                if let Some(resources) = at.env.resources() {
+                if let Some(resources) = cx.env.resources() {
                     request = wire::with_resources(request, &resources);
                 }
                 let request = Request::BrokerHeartbeat(request);
-                self.ask(at, Asked::Heartbeat, &request);
+                self.ask(cx, Asked::Heartbeat, &request);
             }
             LifecycleOutput::Epoch(epoch) => {
-                at.shard.post_all(|| Message::Registered(epoch));
-                self.step_proposals(at, IsrProposalsInput::Epoch(epoch));
-                if self.feed.is_due(at.io.now()) {
-                    self.connect_feed(at.io);
+                cx.shard.post_all(|| Message::Registered(epoch));
+                self.step_proposals(cx, IsrProposalsInput::Epoch(epoch));
+                if self.feed.is_due(cx.io.now()) {
+                    self.connect_feed(cx.io);
                 }
             }
             LifecycleOutput::State(LifecycleState::ShuttingDown) => {
-                at.shard.post(ShardId::FIRST, Message::Close);
+                cx.shard.post(ShardId::FIRST, Message::Close);
             }
             LifecycleOutput::State(_) => {}
             LifecycleOutput::Refused(error) => {
                 if error == ErrorCode::InconsistentClusterId {
-                    self.report_foreign(at);
+                    self.report_foreign(cx);
                 }
-                at.shard.fail(HostError::Refused(error));
+                cx.shard.fail(HostError::Refused(error));
             }
         }
     }
 
     pub(super) fn step_proposals<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         input: IsrProposalsInput,
     ) {
         let mut outputs = std::mem::take(&mut self.proposal_outputs);
-        self.proposals.step(at.io.now(), input, &mut outputs);
+        self.proposals.step(cx.io.now(), input, &mut outputs);
         let sent = self.answered_sent_at;
         for output in outputs.drain(..) {
             let (id, proposal, decision) = match output {
                 IsrProposalsOutput::Send(request) => {
-                    let asked = Asked::AlterPartition(at.io.now());
+                    let asked = Asked::AlterPartition(cx.io.now());
                     let request = Request::AlterPartition(to_alter_partition(&request));
-                    self.ask(at, asked, &request);
+                    self.ask(cx, asked, &request);
                     continue;
                 }
                 IsrProposalsOutput::ForgetController => {
-                    self.requests.up().into_iter().for_each(|connection| at.io.close(connection));
+                    self.requests.up().into_iter().for_each(|connection| cx.io.close(connection));
                     continue;
                 }
                 IsrProposalsOutput::Committed { id, proposal, committed } => {
@@ -91,8 +91,8 @@ impl ControllerLink {
                 }
                 IsrProposalsOutput::Refused { id, proposal, error } => (id, proposal, Err(error)),
             };
-            let owner = at.shard.owner_of(id);
-            at.shard.post(owner, Message::Decided { id, proposal, decision, sent });
+            let owner = cx.shard.owner_of(id);
+            cx.shard.post(owner, Message::Decided { id, proposal, decision, sent });
         }
         self.proposal_outputs = outputs;
     }

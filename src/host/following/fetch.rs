@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::objects::Answered;
+use super::objects::FetchedPartition;
 use crate::engine::ConnectionId;
 use crate::host::env::ShardEnv;
 use crate::host::replicas::{FetchedBatch, InputData, Replicas};
@@ -22,29 +22,29 @@ const FETCH_VERSION: i16 = 17;
 
 /// How much a fetch asks for, how long it may wait, and to which session it belongs.
 #[derive(Clone, Copy)]
-pub(super) struct Appetite {
+pub(super) struct FetchLimits {
     pub(super) max_wait_ms: i32,
     pub(super) partition_max_bytes: i32,
     pub(super) session: (i32, i32),
 }
 
-impl Appetite {
+impl FetchLimits {
     /// An acknowledgement's. It leaves the session as it is: the fetch that it stands beside goes on.
-    pub(super) const NONE: Appetite =
-        Appetite { max_wait_ms: 0, partition_max_bytes: 0, session: (NO_SESSION, SESSIONLESS) };
+    pub(super) const NONE: FetchLimits =
+        FetchLimits { max_wait_ms: 0, partition_max_bytes: 0, session: (NO_SESSION, SESSIONLESS) };
 }
 
 /// One request for all of `fetches`.
 pub(super) fn send_request<P: ShardEnv>(
-    at: &mut Context<'_, P>,
+    cx: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,
     connection: ConnectionId,
     fetches: &[(TopicPartition, FollowerFetch)],
-    appetite: Appetite,
+    appetite: FetchLimits,
 ) {
-    let Appetite { max_wait_ms, partition_max_bytes, session } = appetite;
-    let takes_objects = partition_max_bytes > 0 && at.shard.config.replication.has_store();
-    let now = at.io.now();
+    let FetchLimits { max_wait_ms, partition_max_bytes, session } = appetite;
+    let takes_objects = partition_max_bytes > 0 && cx.shard.config.replication.has_store();
+    let now = cx.io.now();
     let mut topics: Vec<FetchTopic> = Vec::new();
     for (id, fetch) in fetches {
         let Some(slot) = replicas.slot(*id) else { continue };
@@ -69,32 +69,32 @@ pub(super) fn send_request<P: ShardEnv>(
             }
         }
     }
-    let config = &at.shard.config;
+    let config = &cx.shard.config;
     // As Kafka: ten partitions' worth, at least 10 MiB.
     let max_bytes = i32::try_from(config.replica_fetch_bytes_max * 10).unwrap_or(i32::MAX);
     let request = FetchRequest {
-        replica: Some(FetchingReplica { id: config.node_id, epoch: at.shard.epoch }),
+        replica: Some(FetchingReplica { id: config.node_id, epoch: cx.shard.epoch }),
         min_bytes: i32::from(max_wait_ms > 0),
         session_id: session.0,
         session_epoch: session.1,
         ..FetchRequest::plain(max_wait_ms, max_bytes, topics)
     };
-    let frame = wire::encode_fetch_request(0, &at.shard.client_id, FETCH_VERSION, &request);
-    at.io.send(connection, frame, &[]);
+    let frame = wire::encode_fetch_request(0, &cx.shard.client_id, FETCH_VERSION, &request);
+    cx.io.send(connection, frame, &[]);
 }
 
 pub(super) fn take_answers<P: ShardEnv>(
-    at: &mut Context<'_, P>,
+    cx: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,
-    answered: Vec<Answered>,
+    answered: Vec<FetchedPartition>,
     received: MonotonicTime,
 ) {
-    for Answered { id, fetch, answer } in answered {
+    for FetchedPartition { id, fetch, answer } in answered {
         let Some(slot) = replicas.slot(id) else { continue };
         let has_news = answer.has_news();
         let (input, batches) = input(&fetch, answer);
-        let input = with_files(at, replicas, slot, &fetch, input);
-        replicas.step_with(at, slot, input, &InputData::Fetched { batches: &batches, received });
+        let input = with_files(cx, replicas, slot, &fetch, input);
+        replicas.step_with(cx, slot, input, &InputData::Fetched { batches: &batches, received });
         let not_before = fetch.not_before;
         let is_known = |next: FollowerFetch| FollowerFetch { not_before, ..next } == fetch;
         if let Some(replica) = replicas.get_mut(slot).filter(|_| !has_news) {
@@ -107,7 +107,7 @@ pub(super) fn take_answers<P: ShardEnv>(
 /// Creates the log's files if `input` may move its end: by an append, or by a restart at the leader's
 /// log start. A log without files reopens at offset 0. If they cannot be created, `fetch` fails instead.
 pub(super) fn with_files<P: ShardEnv>(
-    at: &mut Context<'_, P>,
+    cx: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,
     slot: Slot,
     fetch: &FollowerFetch,
@@ -120,7 +120,7 @@ pub(super) fn with_files<P: ShardEnv>(
         Input::LeaderOffsets { log_start_offset, .. } => *log_start_offset > Offset::ZERO,
         _ => false,
     };
-    if needs_files && let Err(error) = replicas.require_files(at, slot) {
+    if needs_files && let Err(error) = replicas.require_files(cx, slot) {
         return Input::FetchFailed { request_leader_epoch: fetch.leader_epoch, error };
     }
     input

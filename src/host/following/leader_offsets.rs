@@ -21,7 +21,7 @@ const EARLIEST: i64 = -2;
 
 /// A question under way.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Asking {
+pub(super) struct OffsetLookup {
     pub(super) slot: Slot,
     /// Where the replica stands.
     pub(super) fetch: FollowerFetch,
@@ -30,7 +30,7 @@ pub(super) struct Asking {
 }
 
 /// The question of a replica that follows `leader` and has one.
-pub(super) fn wanted<L: Log>(replicas: &mut Replicas<L>, leader: BrokerId) -> Option<Asking> {
+pub(super) fn wanted<L: Log>(replicas: &mut Replicas<L>, leader: BrokerId) -> Option<OffsetLookup> {
     let slot = loop {
         let slot = replicas.followed.of(leader).asking.pop()?;
         let asks = |it: &mut Replica<L>| {
@@ -51,14 +51,14 @@ pub(super) fn wanted<L: Log>(replicas: &mut Replicas<L>, leader: BrokerId) -> Op
         log_start_offset: replica.machine.log_start_offset(),
         not_before: MonotonicTime::ZERO,
     };
-    Some(Asking { slot, fetch, log_start_offset: None })
+    Some(OffsetLookup { slot, fetch, log_start_offset: None })
 }
 
 /// The frame that asks; `None` if replica or topic are gone.
 pub(super) fn request<L: Log>(
     shard: &Shard,
     replicas: &Replicas<L>,
-    asking: &Asking,
+    asking: &OffsetLookup,
 ) -> Option<Bytes> {
     let id = replicas.get(asking.slot)?.id;
     let name = shard.metadata.topic(id.topic)?.name.clone();
@@ -89,12 +89,15 @@ pub(super) fn answer(frame: Bytes) -> Option<Result<Offset, ErrorCode>> {
     Some(found.unwrap_or(Err(ErrorCode::UnknownServerError)))
 }
 
-impl Asking {
+impl OffsetLookup {
     /// What comes next: another question, or an input for the machine.
-    pub(super) fn found(self, found: Result<Offset, ErrorCode>) -> ControlFlow<Input, Asking> {
+    pub(super) fn found(
+        self,
+        found: Result<Offset, ErrorCode>,
+    ) -> ControlFlow<Input, OffsetLookup> {
         match (found, self.log_start_offset) {
             (Ok(start), None) => {
-                ControlFlow::Continue(Asking { log_start_offset: Some(start), ..self })
+                ControlFlow::Continue(OffsetLookup { log_start_offset: Some(start), ..self })
             }
             (Ok(log_end_offset), Some(log_start_offset)) => {
                 ControlFlow::Break(Input::LeaderOffsets { log_start_offset, log_end_offset })

@@ -16,15 +16,15 @@ use crate::types::{TopicPartition, UnsupportedVersion};
 use crate::wire::FetchPartitionResponse;
 
 /// A leader's answer for one partition, and the fetch that it answers.
-pub(super) struct Answered {
+pub(super) struct FetchedPartition {
     pub(super) id: TopicPartition,
     pub(super) fetch: FollowerFetch,
     pub(super) answer: FetchPartitionResponse,
 }
 
 /// A leader's answer, until everything it names has been read.
-pub(super) struct Reading {
-    answered: Vec<Answered>,
+pub(super) struct ObjectReads {
+    answered: Vec<FetchedPartition>,
     /// By bucket and name.
     objects: BTreeMap<(Option<String>, String), Read>,
 }
@@ -50,9 +50,9 @@ pub(super) enum Unread {
     Version(#[from] UnsupportedVersion),
 }
 
-impl Reading {
+impl ObjectReads {
     /// Numbers what is to be read from `next_number` on.
-    pub(super) fn of(answered: Vec<Answered>, next_number: &mut u64) -> Reading {
+    pub(super) fn of(answered: Vec<FetchedPartition>, next_number: &mut u64) -> ObjectReads {
         let mut objects: BTreeMap<_, Read> = BTreeMap::new();
         for location in answered.iter().flat_map(|it| &it.answer.objects) {
             let slice = range(location);
@@ -68,7 +68,7 @@ impl Reading {
                 range.start = 0;
             }
         }
-        Reading { answered, objects }
+        ObjectReads { answered, objects }
     }
 
     /// What to ask the store.
@@ -109,8 +109,8 @@ impl Reading {
     pub(super) fn into_answered(
         mut self,
         mut refused: impl FnMut(TopicPartition, &Location, &Unread),
-    ) -> Vec<Answered> {
-        for Answered { id, answer, .. } in &mut self.answered {
+    ) -> Vec<FetchedPartition> {
+        for FetchedPartition { id, answer, .. } in &mut self.answered {
             for location in &answer.objects {
                 match slice(&self.objects, location) {
                     Ok(slice) => answer.records.push(slice),
@@ -210,9 +210,9 @@ mod tests {
             let answered = (0..).zip(&self.answers).map(|(partition, objects)| {
                 let empty = FetchPartitionResponse::empty(PartitionId(partition));
                 let answer = FetchPartitionResponse { objects: objects.clone(), ..empty };
-                Answered { id: id(partition), fetch: FETCH, answer }
+                FetchedPartition { id: id(partition), fetch: FETCH, answer }
             });
-            let mut reading = Reading::of(answered.collect(), &mut 10);
+            let mut reading = ObjectReads::of(answered.collect(), &mut 10);
             let requests: Vec<Request> = reading.requests().collect();
             assert_eq!(requests.len(), 2, "one for each object");
             for (index, request) in requests.into_iter().enumerate() {
@@ -265,7 +265,8 @@ mod tests {
         for (found, taken) in [(records.clone(), 1), (records.slice(1..), 0)] {
             let empty = FetchPartitionResponse::empty(PartitionId(0));
             let answer = FetchPartitionResponse { objects: vec![location.clone()], ..empty };
-            let mut reading = Reading::of(vec![Answered { id, fetch: FETCH, answer }], &mut 0);
+            let mut reading =
+                ObjectReads::of(vec![FetchedPartition { id, fetch: FETCH, answer }], &mut 0);
             assert!(reading.take(1, Ok(found)));
             assert_eq!(reading.into_answered(|_, _, _| {})[0].answer.records.len(), taken);
         }

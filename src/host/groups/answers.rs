@@ -20,7 +20,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::super::scatter::Spot;
+use super::super::scatter::ResponseIndex;
 use crate::protocol::group::coordinator::{
     Answer, ByPartition, CommittedOffset, Description, Joined, ListedGroup, MemberIdentity, Synced,
 };
@@ -49,23 +49,23 @@ const CONSUMER: &str = "consumer";
 const RECONCILED_HEARTBEAT_INTERVAL_MS: i32 = 5_000;
 
 /// A response being put together.
-pub(in crate::host) struct GroupAnswer {
+pub(in crate::host) struct GroupResponse {
     version: i16,
     response: Response,
     /// Of a ListGroups request.
     filter: ListGroupsRequest,
 }
 
-impl GroupAnswer {
+impl GroupResponse {
     /// `response` has a place for each group that is asked for.
-    pub(super) fn new(version: i16, response: Response) -> GroupAnswer {
-        GroupAnswer { version, response, filter: ListGroupsRequest::default() }
+    pub(super) fn new(version: i16, response: Response) -> GroupResponse {
+        GroupResponse { version, response, filter: ListGroupsRequest::default() }
     }
 
-    pub(super) fn listing(version: i16, filter: ListGroupsRequest) -> GroupAnswer {
-        GroupAnswer {
+    pub(super) fn listing(version: i16, filter: ListGroupsRequest) -> GroupResponse {
+        GroupResponse {
             filter,
-            ..GroupAnswer::new(version, Response::ListGroups(Default::default()))
+            ..GroupResponse::new(version, Response::ListGroups(Default::default()))
         }
     }
 
@@ -79,7 +79,12 @@ impl GroupAnswer {
     }
 
     /// `metadata` knows the ids of topics.
-    pub(in crate::host) fn fill(&mut self, metadata: &ClusterMetadata, spot: Spot, answer: Answer) {
+    pub(in crate::host) fn fill(
+        &mut self,
+        metadata: &ClusterMetadata,
+        position: ResponseIndex,
+        answer: Answer,
+    ) {
         let version = self.version;
         match (&mut self.response, answer) {
             (Response::JoinGroup(response), Answer::Join(result)) => {
@@ -102,16 +107,16 @@ impl GroupAnswer {
                 commit(response, errors);
             }
             (Response::OffsetFetch(response), Answer::Fetch(result)) => {
-                fetch(version, response, spot.topic, result);
+                fetch(version, response, position.topic, result);
             }
             (Response::OffsetDelete(response), Answer::DeleteOffsets(result)) => {
                 *response = delete_offsets(result);
             }
             (Response::DescribeGroups(response), Answer::Describe(result)) => {
-                describe(version, &mut response.groups[spot.topic], result);
+                describe(version, &mut response.groups[position.topic], result);
             }
             (Response::DeleteGroups(response), Answer::Delete(error)) => {
-                response.results[spot.topic].error_code = error.code();
+                response.results[position.topic].error_code = error.code();
             }
             (Response::ListGroups(response), Answer::List(result)) => {
                 list(version, response, &self.filter, result);

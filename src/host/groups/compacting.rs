@@ -39,7 +39,7 @@ impl Groups {
     /// One that failed counts for nothing, as for the coordinator, though the log may have it.
     pub(super) fn compact<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         id: TopicPartition,
         asked: Asked,
         base_offset: Option<Offset>,
@@ -52,13 +52,13 @@ impl Groups {
             return None;
         }
         let keys = appending.iter().flat_map(|(_, batch)| entries(batch)).map(|(key, _)| key);
-        let bytes_max = at.shard.config.log.message_bytes_max.saturating_sub(record::HEADER_BYTES);
+        let bytes_max = cx.shard.config.log.message_bytes_max.saturating_sub(record::HEADER_BYTES);
         match rule.step(keys, bytes_max) {
             Step::DeleteBefore(start) => return Some(start),
             Step::Copy(records) => {
-                self.batch.start(at.env.wall_ms());
+                self.batch.start(cx.env.wall_ms());
                 records.into_iter().for_each(|(key, value)| self.batch.push(0, Some(key), value));
-                self.append_batch(at, id, Asked::Copy);
+                self.append_batch(cx, id, Asked::Copy);
             }
             Step::Wait => {}
         }

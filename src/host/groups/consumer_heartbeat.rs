@@ -7,7 +7,7 @@ use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeart
 use kafka_protocol::protocol::StrBytes;
 
 use super::requests::{MemberIds, millis, named, respond, split_detailed};
-use crate::host::scatter::Scatter;
+use crate::host::scatter::SplitRequest;
 use crate::host::shard::Shard;
 use crate::protocol::group::MemberId;
 use crate::protocol::group::coordinator::{Details, Reconcile, Request};
@@ -25,7 +25,7 @@ pub(in crate::host) fn reconcile(
     ids: &mut MemberIds,
     head: &RequestHead,
     ask: ConsumerGroupHeartbeatRequest,
-) -> Scatter {
+) -> SplitRequest {
     let mut response = ConsumerGroupHeartbeatResponse::default();
     let subscription = match subscription(&ask) {
         Ok(subscription) => subscription,

@@ -3,13 +3,12 @@
 //! It is read as a consumer reads, so nothing is read that is not committed: the end is reached once the
 //! high watermark has reached the log end offset as of the beginning (spec/rebalancing.md 4.3 item 2).
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 
 use super::super::env::ShardEnv;
-use super::super::message::{Allowance, FetchPart, Fetched, Question};
+use super::super::message::{FetchPart, Fetched, PartitionRequest};
 use super::super::shard::Context;
 use super::{Asked, Groups};
 use crate::protocol::group::coordinator::Input;
@@ -39,47 +38,37 @@ impl Load {
 
 impl Groups {
     /// Reads what comes next, or lets the coordinator serve.
-    pub(super) fn read_on<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, id: TopicPartition) {
+    pub(super) fn read_on<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, id: TopicPartition) {
         let Some(seat) = self.seats.get_mut(&id) else { return };
         let (Some(epoch), Some(load)) = (seat.epoch, &seat.load) else { return };
-        let now = at.io.now();
+        let now = cx.io.now();
         if load.next >= load.end {
             let (records, took) = (load.end.0 - load.start.0, now.since(load.began));
             if records > 0 {
-                at.env.tell(format_args!(
+                cx.env.tell(format_args!(
                     "groups of offsets partition {}: {records} records read in {} ms",
                     id.partition,
                     took.as_millis()
                 ));
             }
             seat.load = None;
-            return self.step(at, id, Input::EndLoad);
+            return self.step(cx, id, Input::EndLoad);
         }
-        let fetch = FetchPart {
-            partition: id,
-            fetch: Fetch {
-                fetcher: Fetcher::Consumer,
-                offset: load.next,
-                current_leader_epoch: Some(epoch),
-                last_fetched_epoch: None,
-                durable_offset: None,
-                wants_records: true,
-            },
-            deadline: now.plus(WAIT),
-            bytes_max: BYTES_MAX,
-            allowance: Arc::new(Allowance::new(BYTES_MAX)),
-            received: now,
-            standing: None,
-            follower_stamps: None,
-            wants_steps: false,
-            takes_objects: false,
+        let fetch = Fetch {
+            fetcher: Fetcher::Consumer,
+            offset: load.next,
+            current_leader_epoch: Some(epoch),
+            last_fetched_epoch: None,
+            durable_offset: None,
+            wants_records: true,
         };
-        self.ask_replica(at, id, Asked::Records, Question::Fetch(fetch));
+        let fetch = FetchPart::internal(id, fetch, BYTES_MAX, now, now.plus(WAIT));
+        self.ask_replica(cx, id, Asked::Records, PartitionRequest::Fetch(fetch));
     }
 
     pub(super) fn take_records<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         id: TopicPartition,
         fetched: Fetched,
     ) {
@@ -97,21 +86,21 @@ impl Groups {
                     if let Some(seat) = self.seats.get_mut(&id) {
                         seat.compacting.committed(header.base_offset, &chunk[range.clone()]);
                     }
-                    self.replay(at, id, &chunk.slice(range));
+                    self.replay(cx, id, &chunk.slice(range));
                 }
             }
         }
-        self.read_on(at, id);
+        self.read_on(cx, id);
     }
 
-    fn replay<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, id: TopicPartition, batch: &Bytes) {
+    fn replay<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, id: TopicPartition, batch: &Bytes) {
         let Some(seat) = self.seats.get_mut(&id) else { return };
         for entry in record::records(batch).into_iter().flatten().flatten() {
             let key = batch.slice_ref(entry.key.unwrap_or_default());
             let value = entry.value.map(|value| batch.slice_ref(value));
             match wire::decode_annotated_record(&key, value.as_ref()) {
                 Ok((record, annotation)) => seat.machine.replay(record, annotation),
-                Err(error) => at.env.tell(format_args!(
+                Err(error) => cx.env.tell(format_args!(
                     "offsets partition {}: a record is passed over: {error}",
                     id.partition
                 )),

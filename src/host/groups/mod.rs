@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) use self::answers::GroupAnswer;
+pub(super) use self::answers::GroupResponse;
 use self::compacting::Compacting;
 pub(super) use self::consumer_heartbeat::reconcile;
 use self::loading::Load;
@@ -26,7 +26,7 @@ pub(super) use self::requests::{
 pub(super) use self::topic::OffsetsTopic;
 use self::topic::offsets_topic;
 use super::env::ShardEnv;
-use super::message::{Answered, Message, Part, ProducePart, Question};
+use super::message::{Message, Part, PartitionRequest, PartitionResponse, ProducePart};
 use super::replicas::Replicas;
 use super::shard::{Context, Shard};
 use crate::protocol::group::coordinator::{
@@ -78,12 +78,12 @@ impl Groups {
         self.seats.values().filter_map(|seat| seat.machine.deadline()).min()
     }
 
-    pub(super) fn tick<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
-        let now = at.io.now();
+    pub(super) fn tick<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
+        let now = cx.io.now();
         let is_due = |seat: &Seat| seat.machine.deadline().is_some_and(|due| due <= now);
         let due = self.seats.iter().filter(|(_, seat)| is_due(seat)).map(|(id, _)| *id);
         for id in due.collect::<Vec<_>>() {
-            self.step(at, id, Input::Tick);
+            self.step(cx, id, Input::Tick);
         }
     }
 
@@ -91,40 +91,40 @@ impl Groups {
     /// others.
     pub(super) fn follow_roles<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &Replicas<P::Log>,
     ) {
-        let partitions = offsets_topic(&at.shard.metadata).into_iter().flat_map(|topic| {
+        let partitions = offsets_topic(&cx.shard.metadata).into_iter().flat_map(|topic| {
             topic.partitions.keys().map(|&partition| TopicPartition { topic: topic.id, partition })
         });
-        let owned = partitions.filter(|id| at.shard.owner_of(*id) == at.shard.id);
+        let owned = partitions.filter(|id| cx.shard.owner_of(*id) == cx.shard.id);
         let all: BTreeSet<TopicPartition> = self.seats.keys().copied().chain(owned).collect();
-        if !all.is_empty() && !self.topics.is_current(&at.shard.metadata) {
-            self.topics = Arc::new(Topics::of(&at.shard.metadata));
-            all.iter().for_each(|&id| self.pass_topics(at, id));
+        if !all.is_empty() && !self.topics.is_current(&cx.shard.metadata) {
+            self.topics = Arc::new(Topics::of(&cx.shard.metadata));
+            all.iter().for_each(|&id| self.pass_topics(cx, id));
         }
         for id in all {
             let replica = replicas.slot(id).and_then(|slot| replicas.get(slot));
             let machine = replica.map(|replica| &replica.machine).filter(|it| it.is_leader());
             let led = machine.and_then(|machine| {
-                Some((machine.leader_epoch()?, Load::of(machine, at.io.now())))
+                Some((machine.leader_epoch()?, Load::of(machine, cx.io.now())))
             });
-            self.take_seat(at, id, led);
+            self.take_seat(cx, id, led);
         }
     }
 
-    fn pass_topics<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, id: TopicPartition) {
+    fn pass_topics<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, id: TopicPartition) {
         let topics = Arc::clone(&self.topics);
-        self.drive(at, id, |machine, now, out| machine.set_topics(now, &topics, out));
+        self.drive(cx, id, |machine, now, out| machine.set_topics(now, &topics, out));
     }
 
     fn take_seat<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         id: TopicPartition,
         led: Option<(LeaderEpoch, Load)>,
     ) {
-        let settings = settings(at.shard);
+        let settings = settings(cx.shard);
         let seat = self.seats.entry(id).or_insert_with(|| Seat {
             machine: Coordinator::new(settings),
             epoch: None,
@@ -139,12 +139,12 @@ impl Groups {
         seat.load = load;
         seat.compacting = Compacting::default();
         if was_leading {
-            self.step(at, id, Input::Unload);
+            self.step(cx, id, Input::Unload);
         }
         if epoch.is_some() {
-            self.pass_topics(at, id);
-            self.step(at, id, Input::BeginLoad);
-            self.read_on(at, id);
+            self.pass_topics(cx, id);
+            self.step(cx, id, Input::BeginLoad);
+            self.read_on(cx, id);
         }
     }
 
@@ -153,15 +153,15 @@ impl Groups {
     /// A part of a request, for a group of this partition.
     pub(super) fn ask<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         part: Part,
         id: TopicPartition,
         (group, request, details): (String, Request, Details),
     ) {
         if !self.seats.contains_key(&id) {
-            return answer(at.shard, part, request.refused(ErrorCode::NotCoordinator));
+            return answer(cx.shard, part, request.refused(ErrorCode::NotCoordinator));
         }
-        self.drive(at, id, |machine, now, out| {
+        self.drive(cx, id, |machine, now, out| {
             machine.ask(now, part.into(), group, request, details, out);
         });
     }
@@ -169,41 +169,41 @@ impl Groups {
     /// A part of a request for all groups.
     pub(super) fn list<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         part: Part,
         id: TopicPartition,
     ) {
         if !self.seats.contains_key(&id) {
-            return answer(at.shard, part, Answer::List(Err(ErrorCode::NotCoordinator)));
+            return answer(cx.shard, part, Answer::List(Err(ErrorCode::NotCoordinator)));
         }
-        self.step(at, id, Input::List(part.into()));
+        self.step(cx, id, Input::List(part.into()));
     }
 
     /// The client is gone whose JoinGroup this was.
-    pub(super) fn abandoned<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, part: Part) {
+    pub(super) fn abandoned<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, part: Part) {
         for id in self.seats.keys().copied().collect::<Vec<_>>() {
-            self.step(at, id, Input::Abandoned(part.into()));
+            self.step(cx, id, Input::Abandoned(part.into()));
         }
     }
 
-    fn step<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, id: TopicPartition, input: Input) {
-        self.drive(at, id, |machine, now, out| machine.step(now, input, out));
+    fn step<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, id: TopicPartition, input: Input) {
+        self.drive(cx, id, |machine, now, out| machine.step(now, input, out));
     }
 
     /// Calls a coordinator and carries out what it outputs.
     fn drive<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         id: TopicPartition,
         call: impl FnOnce(&mut Coordinator, MonotonicTime, &mut Vec<Output>),
     ) {
         let Some(seat) = self.seats.get_mut(&id) else { return };
         let mut outputs = Vec::new();
-        call(&mut seat.machine, at.io.now(), &mut outputs);
+        call(&mut seat.machine, cx.io.now(), &mut outputs);
         for output in outputs {
             match output {
-                Output::Answer(request, told) => answer(at.shard, request.into(), told),
-                Output::Append(append, records) => self.append(at, id, append, &records),
+                Output::Answer(request, told) => answer(cx.shard, request.into(), told),
+                Output::Append(append, records) => self.append(cx, id, append, &records),
             }
         }
     }
@@ -212,12 +212,12 @@ impl Groups {
 
     fn append<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         id: TopicPartition,
         append: AppendId,
         records: &[Record],
     ) {
-        let wall_ms = at.env.wall_ms();
+        let wall_ms = cx.env.wall_ms();
         let Some(seat) = self.seats.get(&id) else { return };
         self.batch.start(wall_ms);
         for record in records {
@@ -225,17 +225,17 @@ impl Groups {
             let (key, value) = wire::encode_annotated_record(record, &annotation, wall_ms);
             self.batch.push_nullable(0, Some(&key), value.as_deref());
         }
-        self.append_batch(at, id, Asked::Append(append));
+        self.append_batch(cx, id, Asked::Append(append));
     }
 
     /// Appends the batch that is being built.
     fn append_batch<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         id: TopicPartition,
         asked: Asked,
     ) {
-        let (now, records) = (at.io.now(), self.batch.finish());
+        let (now, records) = (cx.io.now(), self.batch.finish());
         if let Some(seat) = self.seats.get_mut(&id) {
             seat.compacting.appending(asked, records.clone());
         }
@@ -247,41 +247,43 @@ impl Groups {
             received: now,
             wants_stamps: false,
         };
-        self.ask_replica(at, id, asked, Question::Produce(produce));
+        self.ask_replica(cx, id, asked, PartitionRequest::Produce(produce));
     }
 
     fn ask_replica<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         id: TopicPartition,
         asked: Asked,
-        question: Question,
+        question: PartitionRequest,
     ) {
         let Some(epoch) = self.seats.get(&id).and_then(|seat| seat.epoch) else { return };
         self.tickets += 1;
-        let part = Part::of_coordinators(at.shard.id, self.tickets);
+        let part = Part::of_coordinator(cx.shard.id, self.tickets);
         self.asked.insert(part.into(), (id, epoch, asked));
-        at.shard.post(at.shard.id, Message::Ask(part, question));
+        cx.shard.post(cx.shard.id, Message::Ask(part, question));
     }
 
     /// A replica has answered. What was asked under another leader epoch concerns nobody any more.
     /// Returns the new log start of a partition that compaction has moved.
     pub(super) fn answered<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         part: Part,
-        answered: Answered,
+        answered: PartitionResponse,
     ) -> Option<(TopicPartition, Offset)> {
         let (id, epoch, asked) = self.asked.remove(&part.into())?;
         self.seats.get(&id).filter(|seat| seat.epoch == Some(epoch))?;
         match (asked, answered) {
-            (Asked::Append(_) | Asked::Copy, Answered::Produced(result, _)) => {
+            (Asked::Append(_) | Asked::Copy, PartitionResponse::Produced(result, _)) => {
                 if let Asked::Append(append) = asked {
-                    self.step(at, id, Input::Appended(append, result.map(|_| ())));
+                    self.step(cx, id, Input::Appended(append, result.map(|_| ())));
                 }
-                return Some((id, self.compact(at, id, asked, result.ok())?));
+                return Some((id, self.compact(cx, id, asked, result.ok())?));
             }
-            (Asked::Records, Answered::Fetched(fetched)) => self.take_records(at, id, fetched),
+            (Asked::Records, PartitionResponse::Fetched(fetched)) => {
+                self.take_records(cx, id, fetched)
+            }
             // A question is answered by what it asks for.
             (_, answered) => debug_assert!(false, "{answered:?}"),
         }
@@ -290,7 +292,7 @@ impl Groups {
 }
 
 fn answer(shard: &mut Shard, part: Part, answer: Answer) {
-    shard.post(part.origin, Message::Answer(part, Answered::Group(answer)));
+    shard.post(part.origin, Message::Answer(part, PartitionResponse::Group(answer)));
 }
 
 fn settings(shard: &Shard) -> Settings {

@@ -19,10 +19,10 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::super::describe::{GROUP_OPERATIONS, OPERATIONS_UNKNOWN};
-use super::super::message::Question;
-use super::super::scatter::{Gathering, Scatter, Spot};
+use super::super::message::PartitionRequest;
+use super::super::scatter::{PartialResponse, ResponseIndex, SplitRequest};
 use super::super::shard::Shard;
-use super::answers::{GroupAnswer, unfetched};
+use super::answers::{GroupResponse, unfetched};
 use super::topic::{offsets_topic, partition};
 use crate::protocol::group::coordinator::{
     ClientIdentity, CommitOffsets, CommittedOffset, Details, Join, MemberIdentity, Request, Sync,
@@ -63,13 +63,13 @@ fn split(
     version: i16,
     response: Response,
     asked: impl IntoIterator<Item = (GroupId, Request)>,
-) -> Scatter {
+) -> SplitRequest {
     let asked = asked.into_iter().map(|(group, request)| (group, request, Details::default()));
     split_detailed(shard, version, response, asked)
 }
 
 /// A response that needs no coordinator.
-pub(super) fn respond(shard: &Shard, version: i16, response: Response) -> Scatter {
+pub(super) fn respond(shard: &Shard, version: i16, response: Response) -> SplitRequest {
     split(shard, version, response, [])
 }
 
@@ -78,23 +78,23 @@ pub(super) fn split_detailed(
     version: i16,
     response: Response,
     asked: impl IntoIterator<Item = (GroupId, Request, Details)>,
-) -> Scatter {
-    let mut answer = GroupAnswer::new(version, response);
-    let mut questions = Vec::new();
+) -> SplitRequest {
+    let mut answer = GroupResponse::new(version, response);
+    let mut parts = Vec::new();
     for (index, (group, request, details)) in asked.into_iter().enumerate() {
-        let spot = Spot { topic: index, partition: 0 };
+        let position = ResponseIndex { topic: index, partition: 0 };
         match partition(&shard.metadata, &group) {
             Some(id) => {
                 let asked = Box::new((group.to_string(), request, details));
-                questions.push((spot, Question::Group(id, asked)));
+                parts.push((position, PartitionRequest::Group(id, asked)));
             }
             None => {
                 let refused = request.refused(ErrorCode::NotCoordinator);
-                answer.fill(&shard.metadata, spot, refused);
+                answer.fill(&shard.metadata, position, refused);
             }
         }
     }
-    Scatter { gathering: Gathering::Group(Box::new(answer)), questions, is_finishing: false }
+    SplitRequest { partial: PartialResponse::Group(Box::new(answer)), parts, is_finishing: false }
 }
 
 fn identity(member: &StrBytes, instance: Option<&StrBytes>) -> MemberIdentity {
@@ -121,7 +121,7 @@ pub(in crate::host) fn join(
     ids: &mut MemberIds,
     head: &RequestHead,
     ask: JoinGroupRequest,
-) -> Scatter {
+) -> SplitRequest {
     let (version, client) = (head.version, head.client_id.as_deref().unwrap_or_default());
     let rebalance_timeout_ms = match version {
         0 => ask.session_timeout_ms,
@@ -142,7 +142,7 @@ pub(in crate::host) fn join(
     split(shard, version, Response::JoinGroup(Default::default()), [(ask.group_id, join)])
 }
 
-pub(in crate::host) fn sync(shard: &Shard, version: i16, ask: SyncGroupRequest) -> Scatter {
+pub(in crate::host) fn sync(shard: &Shard, version: i16, ask: SyncGroupRequest) -> SplitRequest {
     let assignments = ask.assignments.into_iter();
     let text = |text: StrBytes| text.to_string();
     let sync = Request::Sync(Sync {
@@ -157,13 +157,17 @@ pub(in crate::host) fn sync(shard: &Shard, version: i16, ask: SyncGroupRequest) 
     split(shard, version, Response::SyncGroup(Default::default()), [(ask.group_id, sync)])
 }
 
-pub(in crate::host) fn heartbeat(shard: &Shard, version: i16, ask: HeartbeatRequest) -> Scatter {
+pub(in crate::host) fn heartbeat(
+    shard: &Shard,
+    version: i16,
+    ask: HeartbeatRequest,
+) -> SplitRequest {
     let identity = identity(&ask.member_id, ask.group_instance_id.as_ref());
     let heartbeat = Request::Heartbeat { identity, generation: Generation(ask.generation_id) };
     split(shard, version, Response::Heartbeat(Default::default()), [(ask.group_id, heartbeat)])
 }
 
-pub(in crate::host) fn leave(shard: &Shard, version: i16, ask: LeaveGroupRequest) -> Scatter {
+pub(in crate::host) fn leave(shard: &Shard, version: i16, ask: LeaveGroupRequest) -> SplitRequest {
     let several = ask.members.iter();
     let leaving = match version < SEVERAL_LEAVE_FROM {
         true => vec![identity(&ask.member_id, None)],
@@ -174,7 +178,11 @@ pub(in crate::host) fn leave(shard: &Shard, version: i16, ask: LeaveGroupRequest
 }
 
 /// Offsets of partitions that do not exist are refused here.
-pub(in crate::host) fn commit(shard: &Shard, version: i16, ask: OffsetCommitRequest) -> Scatter {
+pub(in crate::host) fn commit(
+    shard: &Shard,
+    version: i16,
+    ask: OffsetCommitRequest,
+) -> SplitRequest {
     let metadata = &shard.metadata;
     let mut offsets = Vec::new();
     let topics = ask.topics.iter().map(|topic| {
@@ -206,7 +214,7 @@ pub(in crate::host) fn commit(shard: &Shard, version: i16, ask: OffsetCommitRequ
     split(shard, version, Response::OffsetCommit(response), [(ask.group_id, commit)])
 }
 
-pub(in crate::host) fn fetch(shard: &Shard, version: i16, ask: OffsetFetchRequest) -> Scatter {
+pub(in crate::host) fn fetch(shard: &Shard, version: i16, ask: OffsetFetchRequest) -> SplitRequest {
     if version < SEVERAL_FETCH_FROM {
         let topics: Option<Vec<GroupPartition>> = ask.topics.map(|topics| {
             let named = topics.iter().flat_map(|it| named(&it.name, &it.partition_indexes));
@@ -237,7 +245,7 @@ pub(in crate::host) fn delete_offsets(
     shard: &Shard,
     version: i16,
     ask: OffsetDeleteRequest,
-) -> Scatter {
+) -> SplitRequest {
     let partitions = ask.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|it| partition_named(&topic.name, it.partition_index))
     });
@@ -252,7 +260,7 @@ pub(in crate::host) fn describe(
     shard: &Shard,
     version: i16,
     ask: DescribeGroupsRequest,
-) -> Scatter {
+) -> SplitRequest {
     let operations =
         if ask.include_authorized_operations { GROUP_OPERATIONS } else { OPERATIONS_UNKNOWN };
     let described = |group: &GroupId| {
@@ -269,7 +277,7 @@ pub(in crate::host) fn delete(
     shard: &Shard,
     version: i16,
     mut ask: DeleteGroupsRequest,
-) -> Scatter {
+) -> SplitRequest {
     let mut seen = BTreeSet::new();
     ask.groups_names.retain(|group| seen.insert(group.clone()));
     let result = |group: &GroupId| DeletableGroupResult::default().with_group_id(group.clone());
@@ -280,14 +288,14 @@ pub(in crate::host) fn delete(
 }
 
 /// Every partition of the offsets topic that this broker leads is asked for its groups.
-pub(in crate::host) fn list(shard: &Shard, version: i16, ask: ListGroupsRequest) -> Scatter {
+pub(in crate::host) fn list(shard: &Shard, version: i16, ask: ListGroupsRequest) -> SplitRequest {
     let partitions = offsets_topic(&shard.metadata).into_iter().flat_map(|topic| {
         let led = topic.partitions.iter();
         let led = led.filter(|(_, known)| known.leader == Some(shard.config.node_id));
         led.map(|(&partition, _)| TopicPartition { topic: topic.id, partition })
     });
-    let spot = Spot { topic: 0, partition: 0 };
-    let questions = partitions.map(|id| (spot, Question::Groups(id))).collect();
-    let answer = GroupAnswer::listing(version, ask);
-    Scatter { gathering: Gathering::Group(Box::new(answer)), questions, is_finishing: false }
+    let position = ResponseIndex { topic: 0, partition: 0 };
+    let parts = partitions.map(|id| (position, PartitionRequest::Groups(id))).collect();
+    let answer = GroupResponse::listing(version, ask);
+    SplitRequest { partial: PartialResponse::Group(Box::new(answer)), parts, is_finishing: false }
 }

@@ -45,14 +45,14 @@ impl OffsetsTopic {
     /// Who coordinates the groups asked for. Without an offsets topic nobody does yet.
     pub(in crate::host) fn find_coordinator<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         version: i16,
         request: &FindCoordinatorRequest,
     ) -> FindCoordinatorResponse {
-        if offsets_topic(&at.shard.metadata).is_none() && request.key_type == GROUP {
-            self.create(at);
+        if offsets_topic(&cx.shard.metadata).is_none() && request.key_type == GROUP {
+            self.create(cx);
         }
-        let found = |key: &StrBytes| find(at.shard, request.key_type, key);
+        let found = |key: &StrBytes| find(cx.shard, request.key_type, key);
         if version >= SEVERAL_FROM {
             let coordinators = request.coordinator_keys.iter().map(found).collect();
             return FindCoordinatorResponse::default().with_coordinators(coordinators);
@@ -66,11 +66,11 @@ impl OffsetsTopic {
         if version >= 1 { response.with_error_message(found.error_message) } else { response }
     }
 
-    fn create<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
+    fn create<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         if std::mem::replace(&mut self.is_being_created, true) {
             return;
         }
-        let topic = &at.shard.config.offsets_topic;
+        let topic = &cx.shard.config.offsets_topic;
         let min_isr = CreatableTopicConfig::default()
             .with_name(StrBytes::from_static_str("min.insync.replicas"))
             .with_value(Some(StrBytes::from_string(topic.min_isr.to_string())));
@@ -82,16 +82,16 @@ impl OffsetsTopic {
         let request = CreateTopicsRequest::default()
             .with_topics(vec![topic])
             .with_timeout_ms(CREATION_WAIT_MAX_MS);
-        let part = Part::of_coordinators(at.shard.id, 0);
+        let part = Part::of_coordinator(cx.shard.id, 0);
         let request = Box::new(Request::CreateTopics(request));
         let forward = ToController::Forward(part, CREATE_TOPICS_VERSION, request);
-        at.shard.post(ShardId::FIRST, Message::ToController(forward));
+        cx.shard.post(ShardId::FIRST, Message::ToController(forward));
     }
 
     /// The controller has answered, or could not be asked: the next who needs the topic asks again.
     pub(in crate::host) fn created<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         response: Option<&Response>,
     ) {
         self.is_being_created = false;
@@ -100,7 +100,7 @@ impl OffsetsTopic {
             let error = ErrorCode::from_code(topic.error_code);
             if ![ErrorCode::None, ErrorCode::TopicAlreadyExists].contains(&error) {
                 let why = topic.error_message.as_deref().unwrap_or_default();
-                at.env.tell(format_args!("{OFFSETS_TOPIC} cannot be created: {error}: {why}"));
+                cx.env.tell(format_args!("{OFFSETS_TOPIC} cannot be created: {error}: {why}"));
             }
         }
     }

@@ -10,7 +10,7 @@ use super::replies::TIER_PUT;
 use super::republishing::batches;
 use super::storing::heard;
 use crate::engine::OperationId;
-use crate::host::env::{Log, Reading, ShardEnv, Wanted};
+use crate::host::env::{Log, LogRead, ReadRange, ShardEnv};
 use crate::host::replicas::{Replica, Replicas};
 use crate::host::shard::Context;
 use crate::object_storage::object::Extent;
@@ -45,10 +45,10 @@ impl<L: Log> RemoteWal<L> {
     /// Begins the next copy, if it is time.
     pub(super) fn copy_next<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<L>,
     ) {
-        self.find_copies(at, replicas);
+        self.find_copies(cx, replicas);
         if !(self.uploads.is_well() && self.uploads.has_room()) {
             return;
         }
@@ -60,12 +60,12 @@ impl<L: Log> RemoteWal<L> {
             // Retention has overtaken it.
             return copies.ended(&copy, start);
         }
-        self.read_copy(at, replicas, Copying { copy, read, reached, from_disk: None });
+        self.read_copy(cx, replicas, Copying { copy, read, reached, from_disk: None });
     }
 
     /// Looks what there is to copy of all that is led here.
-    fn find_copies<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, replicas: &Replicas<L>) {
-        let (now, config) = (at.io.now(), &at.shard.config);
+    fn find_copies<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, replicas: &Replicas<L>) {
+        let (now, config) = (cx.io.now(), &cx.shard.config);
         let hears = config.replication == Replication::RemoteWalTopic;
         if !hears || !self.uploads.catalogue.copies.is_due(now) {
             return;
@@ -78,7 +78,7 @@ impl<L: Log> RemoteWal<L> {
             let (_, republish) = match of_topic {
                 Some(known) if known.0 == id.topic => known,
                 _ => {
-                    let metadata = &at.shard.metadata;
+                    let metadata = &cx.shard.metadata;
                     let Some(topic) = metadata.topic(id.topic) else { continue };
                     *of_topic.insert((id.topic, metadata.topic_config(&topic.name).republish))
                 }
@@ -88,7 +88,7 @@ impl<L: Log> RemoteWal<L> {
                 continue;
             }
             let start = match republish {
-                Republish::Comprehensive => replica.local_start_offset(at.env.wall_ms()),
+                Republish::Comprehensive => replica.local_start_offset(cx.env.wall_ms()),
                 _ => replica.log.log_start_offset(),
             };
             let contents = replica.log.contents();
@@ -102,16 +102,16 @@ impl<L: Log> RemoteWal<L> {
             };
             let untried = self.uploads.catalogue.find_copies(now, id, &led, zone.as_deref());
             if let Some((zone, location)) = untried {
-                self.probe(at, zone, location);
+                self.probe(cx, zone, location);
             }
         }
-        self.probe_predecessors(at);
+        self.probe_predecessors(cx);
     }
 
     /// Reads on until there is enough for an object.
     fn read_copy<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<L>,
         mut copying: Copying<L>,
     ) {
@@ -123,24 +123,24 @@ impl<L: Log> RemoteWal<L> {
         while let Some(replica) = replica
             && *reached < copy.offsets.end
         {
-            let full = at.shard.config.upload_bytes_max;
+            let full = cx.shard.config.upload_bytes_max;
             let bytes_max = full.saturating_sub(read.iter().map(Bytes::len).sum());
             // One batch comes in any case: what is half full is enough.
             if bytes_max <= full / 2 {
                 break;
             }
-            let wanted = Wanted { from: *reached, until: copy.offsets.end, bytes_max };
-            match replica.log.read(at.io, operation, wanted, read) {
-                Ok(Reading::Done(end)) if end > *reached => *reached = end,
-                Ok(Reading::Started(disk_read)) => {
+            let wanted = ReadRange { from: *reached, until: copy.offsets.end, bytes_max };
+            match replica.log.read(cx.io, operation, wanted, read) {
+                Ok(LogRead::Done(end)) if end > *reached => *reached = end,
+                Ok(LogRead::Started(disk_read)) => {
                     copying.from_disk = Some((operation, disk_read));
                     self.copying = Some(copying);
                     return;
                 }
-                Ok(Reading::Done(_)) | Err(_) => break,
+                Ok(LogRead::Done(_)) | Err(_) => break,
             }
         }
-        self.store_copy(at, copying.copy, copying.read, replica.is_some());
+        self.store_copy(cx, copying.copy, copying.read, replica.is_some());
     }
 
     /// Whether a disk read is for a copy.
@@ -152,7 +152,7 @@ impl<L: Log> RemoteWal<L> {
     /// The disk read for a copy is done.
     pub(in crate::host) fn read_done<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<L>,
         result: io::Result<BytesMut>,
     ) {
@@ -160,20 +160,20 @@ impl<L: Log> RemoteWal<L> {
         let Some((_, disk_read)) = copying.from_disk.take() else { return };
         let (before, replica) = (copying.reached, led(replicas, copying.copy.partition));
         if let Some(replica) = replica {
-            let end = replica.finish_read(at, &disk_read, result, &mut copying.read);
+            let end = replica.finish_read(cx, &disk_read, result, &mut copying.read);
             copying.reached = end.unwrap_or(before);
         }
         if copying.reached == before {
             // What cannot be read is not copied.
             copying.copy.offsets.end = before;
         }
-        self.read_copy(at, replicas, copying);
+        self.read_copy(cx, replicas, copying);
     }
 
     /// Stores what was read for a copy, unless another broker leads meanwhile.
     fn store_copy<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         copy: Copy,
         read: Vec<Bytes>,
         is_led: bool,
@@ -185,18 +185,18 @@ impl<L: Log> RemoteWal<L> {
         };
         match copy.purpose {
             Purpose::Again => {
-                let is_taken = self.upload_again(at.io.now(), copy.partition, batches);
+                let is_taken = self.upload_again(cx.io.now(), copy.partition, batches);
                 let reached = if is_taken { slice.offsets.end } else { copy.offsets.start };
                 self.uploads.catalogue.copies.ended(&copy, reached);
-                self.ask(at);
+                self.ask(cx);
             }
-            Purpose::Tier => self.store_in_tier(at, copy, read, slice),
+            Purpose::Tier => self.store_in_tier(cx, copy, read, slice),
         }
     }
 
     fn store_in_tier<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         copy: Copy,
         read: Vec<Bytes>,
         slice: Slice,
@@ -204,7 +204,7 @@ impl<L: Log> RemoteWal<L> {
         let Extent { position, length, crc32c } = Extent::of_all(&read);
         let Slice { partition, publisher_epoch, offsets, epochs } = slice;
         let last = epochs.last().map_or(publisher_epoch, |(epoch, _)| *epoch);
-        let key = tier_key(&at.shard.config.cluster_id, partition, &offsets, last);
+        let key = tier_key(&cx.shard.config.cluster_id, partition, &offsets, last);
         let slice = AddedSlice {
             partition,
             publisher_epoch,
@@ -217,22 +217,22 @@ impl<L: Log> RemoteWal<L> {
         };
         self.tiering.under_way = Some((copy, Tiered { key: key.clone(), slice }));
         let (number, zone) = (TIER_PUT, Some(TIER.to_owned()));
-        at.env.ask_store(Request::Put { number, zone, key, object: read });
+        cx.env.ask_store(Request::Put { number, zone, key, object: read });
     }
 
     /// A PUT to the slow tier has ended.
     pub(super) fn tiered<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         result: &Result<(), StoreError>,
     ) {
         let Some((copy, tiered)) = self.tiering.under_way.take() else { return };
         let had_failed = std::mem::replace(&mut self.tiering.has_failed, result.is_err());
         match result {
             Err(error) if !had_failed => {
-                at.env.tell(format_args!("slow tier: {error}: it is tried again each second"));
+                cx.env.tell(format_args!("slow tier: {error}: it is tried again each second"));
             }
-            Ok(()) if had_failed => at.env.tell(format_args!("slow tier: well again")),
+            Ok(()) if had_failed => cx.env.tell(format_args!("slow tier: well again")),
             _ => {}
         }
         let catalogue = &mut self.uploads.catalogue;
@@ -242,7 +242,7 @@ impl<L: Log> RemoteWal<L> {
         if is_stored {
             let zone = Some(TIER.to_owned());
             let (slice, location) = heard(&tiered.slice, zone.clone(), &tiered.key);
-            catalogue.add(at.io.now(), slice, (Owner::Tier, zone, location));
+            catalogue.add(cx.io.now(), slice, (Owner::Tier, zone, location));
             self.object_events.add(vec![Notice::Tiered(tiered)]);
         }
     }

@@ -130,38 +130,38 @@ impl<L: Log> RemoteWal<L> {
     /// Handles an event, and starts the requests that it makes possible.
     pub(super) fn on_event<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<L>,
         event: StoreEvent,
     ) {
-        let now = at.io.now();
+        let now = cx.io.now();
         let is_news = matches!(&event, StoreEvent::Replied(reply) if reply.concerns_fetches());
         let is_idle = matches!(event, StoreEvent::Idle);
         let was_well = self.uploads.is_well();
         let mut trouble = None;
         match event {
-            StoreEvent::Appended(id, batch) => return self.appended(at, id, batch),
-            StoreEvent::RoleChanged(id) => return self.role_changed(at, id),
+            StoreEvent::Appended(id, batch) => return self.appended(cx, id, batch),
+            StoreEvent::RoleChanged(id) => return self.role_changed(cx, id),
             StoreEvent::Locate(id, request, answer) => {
-                return self.serve(at, replicas, id, request, answer);
+                return self.serve(cx, replicas, id, request, answer);
             }
             // One shard sweeps for all.
-            StoreEvent::Registered if at.shard.is_first() => {
+            StoreEvent::Registered if cx.shard.is_first() => {
                 self.uploads.catalogue.collector.discard(now, Waste::EarlierLives);
             }
             StoreEvent::Registered => {}
-            StoreEvent::Replied(reply) => trouble = self.replied(at, reply),
-            StoreEvent::Tick => self.tick(now, at.shard, replicas),
+            StoreEvent::Replied(reply) => trouble = self.replied(cx, reply),
+            StoreEvent::Tick => self.tick(now, cx.shard, replicas),
             StoreEvent::Health(shard, health) => {
                 if let Some(news) = self.outage.hear(shard, health) {
-                    at.env.tell(format_args!("{news}"));
+                    cx.env.tell(format_args!("{news}"));
                 }
             }
             StoreEvent::Heard(events) => {
                 // A broker that has restarted is about to delete its earlier objects.
                 let is_outdated = |event: &Event| {
                     let Event::Add(added) = event else { return false };
-                    let broker = at.shard.metadata.broker(added.broker);
+                    let broker = cx.shard.metadata.broker(added.broker);
                     broker.is_some_and(|broker| broker.epoch > added.broker_epoch)
                 };
                 for event in events.iter().filter(|event| !is_outdated(event)) {
@@ -176,52 +176,52 @@ impl<L: Log> RemoteWal<L> {
             _ => None,
         };
         if let Some(health) = health {
-            let health = StoreEvent::Health(at.shard.id, health);
-            at.shard.post(ShardId::FIRST, Message::Objects(health));
+            let health = StoreEvent::Health(cx.shard.id, health);
+            cx.shard.post(ShardId::FIRST, Message::Objects(health));
         }
-        self.ask(at);
+        self.ask(cx);
         // The leader may know more by now, or be another.
         self.waiting.retain(|&request, &mut (slot, until)| {
             let is_concerned = is_news || until <= now;
-            !is_concerned || replicas.repeat_fetch(at, slot, request)
+            !is_concerned || replicas.repeat_fetch(cx, slot, request)
         });
         if !is_idle {
-            self.copy_next(at, replicas);
+            self.copy_next(cx, replicas);
             self.count_republishing(now);
         }
     }
 
     fn serve<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         replicas: &mut Replicas<L>,
         id: TopicPartition,
         request: RequestId,
         answer: FetchAnswer,
     ) {
         let Some(slot) = replicas.slot(id) else {
-            return replicas.finish_fetch(at, request.into());
+            return replicas.finish_fetch(cx, request.into());
         };
         let operation = replicas.next_read();
         let located = replicas.get(slot).map_or(Located::Records, |replica| {
-            self.locate(at, (slot, replica), (request, operation), &answer)
+            self.locate(cx, (slot, replica), (request, operation), &answer)
         });
-        replicas.serve(at, slot, request, answer, located);
+        replicas.serve(cx, slot, request, answer, located);
     }
 
     /// Returns the failure, if it is one that can take the store out of service.
-    fn replied<P: ShardEnv>(&mut self, at: &mut Context<'_, P>, reply: Reply) -> Option<String> {
-        let now = at.io.now();
+    fn replied<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, reply: Reply) -> Option<String> {
+        let now = cx.io.now();
         match reply {
             Reply::Uploaded { sequence, result } => {
                 self.ended(now, sequence, &result);
                 return result.err().map(|error| error.to_string());
             }
             Reply::Announced { is_committed } => {
-                self.object_events.told(at, is_committed, &mut self.uploads);
+                self.object_events.told(cx, is_committed, &mut self.uploads);
                 return Some(format!("{METADATA_TOPIC} takes no record"));
             }
-            Reply::Tiered(result) => self.tiered(at, &result),
+            Reply::Tiered(result) => self.tiered(cx, &result),
             Reply::Probed { number, is_readable } => self.probed(now, number, is_readable),
             Reply::Deleted(waste, Err(_)) => self.uploads.catalogue.collector.discard(now, waste),
             Reply::Deleted(_, Ok(())) => {}

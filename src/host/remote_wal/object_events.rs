@@ -17,7 +17,7 @@ use uuid::Uuid;
 
 use super::StoreEvent;
 use crate::host::env::ShardEnv;
-use crate::host::message::{Message, Part, ProducePart, Question, ShardId, ToController};
+use crate::host::message::{Message, Part, PartitionRequest, ProducePart, ShardId, ToController};
 use crate::host::replicas::FetchedBatch;
 use crate::host::shard::{Context, Shard};
 use crate::protocol::remote_wal::event::{Added, AddedSlice, Event, METADATA_TOPIC, Ranges};
@@ -75,34 +75,34 @@ impl ObjectEvents {
 
     /// Creates the topic if it is missing. Called when this broker leads a partition, so that the topic
     /// is ready for the first object.
-    pub(super) fn create_topic<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
-        let now = at.io.now();
+    pub(super) fn create_topic<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
+        let now = cx.io.now();
         let is_pending = self.creation_sent.is_some_and(|sent| now < sent.plus(RETRY_PAUSE));
-        if !is_pending && at.shard.metadata.topic_id(METADATA_TOPIC).is_none() {
+        if !is_pending && cx.shard.metadata.topic_id(METADATA_TOPIC).is_none() {
             self.creation_sent = Some(now);
-            ask_for_partition(at);
+            ask_for_partition(cx);
         }
     }
 
     /// Tells what there is to tell, unless that is under way. `epoch` is this broker's.
     pub(super) fn tell<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         epoch: BrokerEpoch,
         uploads: &mut Uploads<Bytes, Location>,
     ) {
-        let now = at.io.now();
+        let now = cx.io.now();
         let is_over = |retry_at: &mut MonotonicTime| *retry_at <= now;
         let waits = self.retry_at.take_if(is_over).is_none() && self.retry_at.is_some();
         if self.under_way.is_some() || waits {
             return;
         }
-        let (broker, event_ms) = (at.shard.config.node_id, at.env.wall_ms());
+        let (broker, event_ms) = (cx.shard.config.node_id, cx.env.wall_ms());
         let mut events: Vec<Event> = Vec::new();
         for stored in uploads.tell() {
             let age_ms = i64::try_from(now.since(stored.since).as_millis()).unwrap_or(i64::MAX);
             let first_append_ms = event_ms.saturating_sub(age_ms);
-            let added = added(at.shard, (broker, epoch), stored);
+            let added = added(cx.shard, (broker, epoch), stored);
             events.extend(added.map(|it| Event::Add(Added { event_ms, first_append_ms, ..it })));
         }
         events.extend(notices(&self.notices, broker, event_ms));
@@ -110,29 +110,29 @@ impl ObjectEvents {
             return;
         }
         let mut left = VecDeque::new();
-        let bytes_max = at.shard.config.log.message_bytes_max;
+        let bytes_max = cx.shard.config.log.message_bytes_max;
         for event in &events {
             encode(event, bytes_max, &mut left);
         }
         let is_nothing = left.is_empty();
         self.under_way = Some(UnderWay { left, notices: self.notices.len() });
-        if is_nothing { self.told(at, true, uploads) } else { self.append(at, uploads) }
+        if is_nothing { self.told(cx, true, uploads) } else { self.append(cx, uploads) }
     }
 
     /// Appends what one batch may hold.
     fn append<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         uploads: &mut Uploads<Bytes, Location>,
     ) {
         let Some(under_way) = &mut self.under_way else { return };
-        let Some(partition) = led(at.shard) else {
-            ask_for_partition(at);
-            return self.told(at, false, uploads);
+        let Some(partition) = led(cx.shard) else {
+            ask_for_partition(cx);
+            return self.told(cx, false, uploads);
         };
-        let now = at.io.now();
-        self.batch.start(at.env.wall_ms());
-        fill(&mut self.batch, &mut under_way.left, at.shard.config.log.message_bytes_max);
+        let now = cx.io.now();
+        self.batch.start(cx.env.wall_ms());
+        fill(&mut self.batch, &mut under_way.left, cx.shard.config.log.message_bytes_max);
         let produce = ProducePart {
             partition,
             acks: Acks::All,
@@ -142,22 +142,22 @@ impl ObjectEvents {
             wants_stamps: false,
         };
         self.tickets += 1;
-        let part = Part::of_store(at.shard.id, self.tickets);
-        let owner = at.shard.owner_of(partition);
-        at.shard.post(owner, Message::Ask(part, Question::Produce(produce)));
+        let part = Part::of_store(cx.shard.id, self.tickets);
+        let owner = cx.shard.owner_of(partition);
+        cx.shard.post(owner, Message::Ask(part, PartitionRequest::Produce(produce)));
     }
 
     /// An append has ended.
     pub(super) fn told<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         is_told: bool,
         uploads: &mut Uploads<Bytes, Location>,
     ) {
         if is_told && self.under_way.as_ref().is_some_and(|it| !it.left.is_empty()) {
-            return self.append(at, uploads);
+            return self.append(cx, uploads);
         }
-        let (under_way, now) = (self.under_way.take(), at.io.now());
+        let (under_way, now) = (self.under_way.take(), cx.io.now());
         match is_told {
             true => drop(self.notices.drain(..under_way.map_or(0, |it| it.notices))),
             false => self.retry_at = Some(now.plus(RETRY_PAUSE)),
@@ -252,11 +252,11 @@ fn led(shard: &Shard) -> Option<TopicPartition> {
 /// Gets this broker a partition to lead: creates the topic, or requests a preferred election for its own
 /// partition. A broker that joined later has none, and deletes the topic, whose events have all been read,
 /// so that it is created again for all brokers.
-fn ask_for_partition<P: ShardEnv>(at: &mut Context<'_, P>) {
-    let (metadata, own) = (&at.shard.metadata, at.shard.config.node_id);
+fn ask_for_partition<P: ShardEnv>(cx: &mut Context<'_, P>) {
+    let (metadata, own) = (&cx.shard.metadata, cx.shard.config.node_id);
     let topic = metadata.topic_id(METADATA_TOPIC).and_then(|id| metadata.topic(id));
     let (version, request) = match topic {
-        None => (CREATE_TOPICS_VERSION, Request::CreateTopics(creation(at.shard))),
+        None => (CREATE_TOPICS_VERSION, Request::CreateTopics(creation(cx.shard))),
         Some(topic) => {
             let mut partitions = topic.partitions.iter();
             match partitions.find(|(_, it)| it.replicas.first() == Some(&own)) {
@@ -281,9 +281,9 @@ fn ask_for_partition<P: ShardEnv>(at: &mut Context<'_, P>) {
         }
     };
     // Whatever the answer: the next attempt looks at the metadata.
-    let part = Part::of_store(at.shard.id, 0);
+    let part = Part::of_store(cx.shard.id, 0);
     let forward = ToController::Forward(part, version, Box::new(request));
-    at.shard.post(ShardId::FIRST, Message::ToController(forward));
+    cx.shard.post(ShardId::FIRST, Message::ToController(forward));
 }
 
 /// A partition for each broker that is known, away or not, which leads it first; a replica of each on
@@ -317,7 +317,7 @@ pub(in crate::host) fn is_of_topic(shard: &Shard, id: TopicPartition) -> bool {
 
 /// Another broker's records were taken in: all shards hear what they say.
 pub(in crate::host) fn hear<P: ShardEnv>(
-    at: &mut Context<'_, P>,
+    cx: &mut Context<'_, P>,
     partition: PartitionId,
     batches: &[FetchedBatch],
 ) {
@@ -327,14 +327,14 @@ pub(in crate::host) fn hear<P: ShardEnv>(
             let value = bytes.slice_ref(entry.value.unwrap_or_default());
             match wire::decode_object_event(&value) {
                 Ok(event) => events.push(event),
-                Err(error) => at.env.tell(format_args!(
+                Err(error) => cx.env.tell(format_args!(
                     "{METADATA_TOPIC}-{partition}: a record is passed over: {error}"
                 )),
             }
         }
     }
     let events = Arc::new(events);
-    at.shard.post_all(|| Message::Objects(StoreEvent::Heard(events.clone())));
+    cx.shard.post_all(|| Message::Objects(StoreEvent::Heard(events.clone())));
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use super::RemoteWal;
 use super::object_events::is_of_topic;
 use super::replies::FIRST_PROBE;
 use crate::engine::OperationId;
-use crate::host::env::{Log, Reading, ShardEnv, Wanted};
+use crate::host::env::{Log, LogRead, ReadRange, ShardEnv};
 use crate::host::replicas::Replica;
 use crate::host::shard::Context;
 use crate::measure::storage::{Counter, StorageCounters};
@@ -48,15 +48,15 @@ impl<L: Log> RemoteWal<L> {
     /// The leader or the settings of a hosted partition may have changed.
     pub(super) fn role_changed<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         id: TopicPartition,
     ) {
-        let metadata = &at.shard.metadata;
+        let metadata = &cx.shard.metadata;
         let leader = metadata.partition(id).and_then(|partition| partition.leader);
         let (Some(leader), Some(topic)) = (leader, metadata.topic(id.topic)) else { return };
-        if leader == at.shard.config.node_id {
-            self.object_events.create_topic(at);
-        } else if !is_of_topic(at.shard, id)
+        if leader == cx.shard.config.node_id {
+            self.object_events.create_topic(cx);
+        } else if !is_of_topic(cx.shard, id)
             && metadata.topic_config(&topic.name).republish.needs_topic()
             && let Some(zone) = metadata.broker(leader).and_then(|broker| broker.rack.as_deref())
         {
@@ -67,23 +67,23 @@ impl<L: Log> RemoteWal<L> {
     /// Reads a byte of an object in another zone.
     pub(super) fn probe<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         zone: String,
         location: Location,
     ) {
-        self.uploads.catalogue.reach.learn(at.io.now(), &zone, Known::Asked);
+        self.uploads.catalogue.reach.learn(cx.io.now(), &zone, Known::Asked);
         let number = self.probes.start(&zone, Probed::Object);
         let from = u64::from(location.position);
         let (zone, key) = (location.zone, location.key);
-        at.env.ask_store(Request::Get { number, zone, key, range: from..from + 1 });
+        cx.env.ask_store(Request::Get { number, zone, key, range: from..from + 1 });
     }
 
     /// Checks the buckets of the leaders that this broker has replaced.
-    pub(super) fn probe_predecessors<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
+    pub(super) fn probe_predecessors<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         for zone in self.uploads.catalogue.predecessors.take_checks() {
             let (number, key) =
                 (self.probes.start(&zone, Probed::Bucket), BUCKET_ITSELF.to_owned());
-            at.env.ask_store(Request::Get { number, zone: Some(zone), key, range: 0..0 });
+            cx.env.ask_store(Request::Get { number, zone: Some(zone), key, range: 0..0 });
         }
     }
 
@@ -110,19 +110,19 @@ impl<L: Log> RemoteWal<L> {
     /// appended are stored again, as far as memory has them.
     pub(super) fn republish<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         operation: OperationId,
         replica: &Replica<P::Log>,
         from: Offset,
     ) {
-        let (contents, now) = (replica.log.contents(), at.io.now());
+        let (contents, now) = (replica.log.contents(), cx.io.now());
         let Some(epoch) = replica.machine.leader_epoch() else { return };
         let end = end_at_election(&contents.epochs, epoch, contents.log_end_offset);
-        let may = self.uploads.is_well() && !is_of_topic(at.shard, replica.id);
+        let may = self.uploads.is_well() && !is_of_topic(cx.shard, replica.id);
         if from >= end || !may || !replica.log.is_in_memory(from) {
             return;
         }
-        let Some(topic) = at.shard.metadata.topic(replica.id.topic) else { return };
+        let Some(topic) = cx.shard.metadata.topic(replica.id.topic) else { return };
         let outlook = Outlook {
             log: replica.log.log_start_offset()..end,
             epochs: &contents.epochs,
@@ -130,17 +130,17 @@ impl<L: Log> RemoteWal<L> {
             // Its log was found to be the beginning of this one. Others are seen to as they ask.
             lowest_follower: from,
         };
-        let republish = at.shard.metadata.topic_config(&topic.name).republish.for_a_follower();
+        let republish = cx.shard.metadata.topic_config(&topic.name).republish.for_a_follower();
         let ranges = self.uploads.catalogue.plan(now, replica.id, republish, &outlook);
         let Some(range) = ranges.first().filter(|range| range.start == from) else { return };
-        let bytes_max = at.shard.config.upload_bytes_max;
+        let bytes_max = cx.shard.config.upload_bytes_max;
         let mut runs = Vec::new();
-        let wanted = Wanted { from, until: range.end, bytes_max };
-        if !matches!(replica.log.read(at.io, operation, wanted, &mut runs), Ok(Reading::Done(_))) {
+        let wanted = ReadRange { from, until: range.end, bytes_max };
+        if !matches!(replica.log.read(cx.io, operation, wanted, &mut runs), Ok(LogRead::Done(_))) {
             return;
         }
         self.upload_again(now, replica.id, batches(&runs, epoch));
-        self.ask(at);
+        self.ask(cx);
     }
 
     /// Queues and counts batches to republish; returns whether there was space for them.

@@ -22,30 +22,30 @@ use crate::types::{BrokerEpoch, MonotonicTime, TopicPartition};
 
 impl<L: Log> RemoteWal<L> {
     /// Starts the PUTs and deletions that may start, and tells other brokers what there is to tell.
-    pub(super) fn ask<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
+    pub(super) fn ask<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         // Without an epoch nobody leads.
-        let Some(epoch) = at.shard.epoch else { return };
+        let Some(epoch) = cx.shard.epoch else { return };
         while let Some(object) = self.uploads.next_put() {
             let sequence = object.sequence;
-            let (key, pieces, locations) = laid_out(at.shard, epoch, at.env.wall_ms(), object);
+            let (key, pieces, locations) = laid_out(cx.shard, epoch, cx.env.wall_ms(), object);
             self.laid_out.insert(sequence, locations);
-            let (number, zone) = (sequence, at.shard.config.rack.clone());
-            at.env.ask_store(Request::Put { number, zone, key, object: pieces });
+            let (number, zone) = (sequence, cx.shard.config.rack.clone());
+            cx.env.ask_store(Request::Put { number, zone, key, object: pieces });
         }
-        self.object_events.tell(at, epoch, &mut self.uploads);
-        while let Some(waste) = self.uploads.catalogue.collector.next_due(at.io.now()) {
+        self.object_events.tell(cx, epoch, &mut self.uploads);
+        while let Some(waste) = self.uploads.catalogue.collector.next_due(cx.io.now()) {
             if self.is_over {
                 continue;
             }
-            let cluster = &at.shard.config.cluster_id;
-            at.env.ask_store(match waste {
+            let cluster = &cx.shard.config.cluster_id;
+            cx.env.ask_store(match waste {
                 Waste::Object(number) => {
-                    let key = origin(at.shard, epoch, number, 0).key(cluster);
+                    let key = origin(cx.shard, epoch, number, 0).key(cluster);
                     Request::Delete { number, key }
                 }
                 Waste::EarlierLives => Request::Sweep(Life {
                     cluster: cluster.clone(),
-                    broker: at.shard.config.node_id,
+                    broker: cx.shard.config.node_id,
                     broker_epoch: epoch,
                 }),
             });
@@ -55,30 +55,30 @@ impl<L: Log> RemoteWal<L> {
     /// The leader appended a batch.
     pub(super) fn appended<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         id: TopicPartition,
         batch: Batch<Bytes>,
     ) {
-        if self.is_over || is_of_topic(at.shard, id) {
+        if self.is_over || is_of_topic(cx.shard, id) {
             return;
         }
-        self.uploads.appended(at.io.now(), id, batch);
-        self.ask(at);
+        self.uploads.appended(cx.io.now(), id, batch);
+        self.ask(cx);
     }
 
     /// What a follower gets that fetches what `answer` lets it from the replica at `slot`.
     pub(super) fn locate<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         (slot, replica): (Slot, &Replica<P::Log>),
         (request, operation): (RequestId, OperationId),
         answer: &FetchAnswer,
     ) -> Located {
-        let now = at.io.now();
+        let now = cx.io.now();
         let (wanted, epochs) = (answer.offset..answer.until, &replica.log.contents().epochs);
         let mut found = self.uploads.find(now, replica.id, wanted.clone(), epochs);
         if matches!(found, Found::Never) {
-            self.republish(at, operation, replica, answer.offset);
+            self.republish(cx, operation, replica, answer.offset);
             found = self.uploads.find(now, replica.id, wanted, epochs);
         }
         let located = match found {
@@ -90,7 +90,7 @@ impl<L: Log> RemoteWal<L> {
             Found::Soon => Located::Wait,
             Found::Unsure(zone, location) => {
                 let (zone, location) = (zone.to_owned(), location.clone());
-                self.probe(at, zone, location);
+                self.probe(cx, zone, location);
                 Located::Wait
             }
         };

@@ -11,8 +11,8 @@ use bytes::{Bytes, BytesMut};
 
 use super::{Replicas, check};
 use crate::engine::OperationId;
-use crate::host::env::{Log, Reading, ShardEnv, Wanted};
-use crate::host::message::{Answered, Message, Moment, OffsetFound, Part};
+use crate::host::env::{Log, LogRead, ReadRange, ShardEnv};
+use crate::host::message::{Message, Moment, OffsetFound, Part, PartitionResponse};
 use crate::host::shard::Context;
 use crate::host::slots::Slot;
 use crate::record::{self, BatchHeader};
@@ -89,7 +89,7 @@ impl<L: Log> Replicas<L> {
     /// Looks for a record of a partition that is led here; the answer follows.
     pub(super) fn find_moment<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         part: Part,
         id: TopicPartition,
         moment: Moment,
@@ -104,11 +104,11 @@ impl<L: Log> Replicas<L> {
         match bounds {
             Ok((slot, high)) => {
                 let low = self.get(slot).map_or(high, |replica| replica.machine.log_start_offset());
-                go_on(self, at, Search { part, slot, moment, low, high, found: None });
+                go_on(self, cx, Search { part, slot, moment, low, high, found: None });
             }
             Err(error) => {
-                let answer = Message::Answer(part, Answered::Offset(Err(error)));
-                at.shard.post(part.origin, answer);
+                let answer = Message::Answer(part, PartitionResponse::Offset(Err(error)));
+                cx.shard.post(part.origin, answer);
             }
         }
     }
@@ -116,7 +116,7 @@ impl<L: Log> Replicas<L> {
     /// A disk read is done, of a search if it was one.
     pub(super) fn continue_search<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         operation: OperationId,
         result: io::Result<BytesMut>,
     ) {
@@ -124,12 +124,12 @@ impl<L: Log> Replicas<L> {
         let mut batches = Vec::new();
         let is_read = self
             .get(search.slot)
-            .is_some_and(|replica| replica.finish_read(at, &read, result, &mut batches).is_some());
+            .is_some_and(|replica| replica.finish_read(cx, &read, result, &mut batches).is_some());
         match is_read && takes(&mut search, &batches) {
-            true => go_on(self, at, search),
+            true => go_on(self, cx, search),
             false => {
-                let failed = Answered::Offset(Err(ErrorCode::NotLeaderOrFollower));
-                at.shard.post(search.part.origin, Message::Answer(search.part, failed));
+                let failed = PartitionResponse::Offset(Err(ErrorCode::NotLeaderOrFollower));
+                cx.shard.post(search.part.origin, Message::Answer(search.part, failed));
             }
         }
     }
@@ -138,7 +138,7 @@ impl<L: Log> Replicas<L> {
 /// Reads batch after batch until all is known, or the disk has to be waited for.
 fn go_on<L: Log, P: ShardEnv<Log = L>>(
     replicas: &mut Replicas<L>,
-    at: &mut Context<'_, P>,
+    cx: &mut Context<'_, P>,
     mut search: Search,
 ) {
     // Retention goes on while the disk is read.
@@ -149,16 +149,16 @@ fn go_on<L: Log, P: ShardEnv<Log = L>>(
         let operation = replicas.serving.next_read();
         let Some(replica) = replicas.get(search.slot) else { break };
         let mut batches = Vec::new();
-        let wanted = Wanted { from, until: search.high, bytes_max: 1 };
-        let read = replica.log.read(at.io, operation, wanted, &mut batches);
-        match check(at.shard, read) {
+        let wanted = ReadRange { from, until: search.high, bytes_max: 1 };
+        let read = replica.log.read(cx.io, operation, wanted, &mut batches);
+        match check(cx.shard, read) {
             None => return,
-            Some(Reading::Started(read)) => {
+            Some(LogRead::Started(read)) => {
                 replicas.serving.searches.0.insert(operation, (search, read));
                 return;
             }
-            Some(Reading::Done(_)) if takes(&mut search, &batches) => {}
-            Some(Reading::Done(_)) => break,
+            Some(LogRead::Done(_)) if takes(&mut search, &batches) => {}
+            Some(LogRead::Done(_)) => break,
         }
     }
     let epochs = replicas.get(search.slot).map(|it| it.machine.leader_epochs());
@@ -169,8 +169,8 @@ fn go_on<L: Log, P: ShardEnv<Log = L>>(
         }
         None => OffsetFound { offset: Offset(-1), leader_epoch: None, timestamp_ms: None },
     };
-    let answer = Message::Answer(search.part, Answered::Offset(Ok(found)));
-    at.shard.post(search.part.origin, answer);
+    let answer = Message::Answer(search.part, PartitionResponse::Offset(Ok(found)));
+    cx.shard.post(search.part.origin, answer);
 }
 
 fn takes(search: &mut Search, batches: &[Bytes]) -> bool {

@@ -5,9 +5,9 @@ use std::collections::VecDeque;
 
 use super::Replica;
 use super::tally::Tally;
-use crate::host::dues::Dues;
 use crate::host::env::Log;
 use crate::host::slots::{Slot, Slots};
+use crate::host::timers::Timers;
 use crate::types::MonotonicTime;
 
 /// Replicas that are asked in vain to forget something before the next batch of events: some wait for the
@@ -18,7 +18,7 @@ const REFUSALS_MAX: usize = 4;
 #[derive(Default)]
 pub(in crate::host) struct Overview {
     /// When each machine or log wants to be looked at again, or earlier.
-    dues: Dues<Slot>,
+    dues: Timers<Slot>,
     /// Bytes appended that are not durable yet.
     pub(in crate::host) undurable_bytes: usize,
     /// Of recent batches.

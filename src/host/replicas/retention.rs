@@ -4,7 +4,7 @@
 use super::{Replica, Replicas, check};
 use crate::host::describe::is_internal;
 use crate::host::env::{Log, ShardEnv};
-use crate::host::message::{Answered, Message, OffsetFound, Part};
+use crate::host::message::{Message, OffsetFound, Part, PartitionResponse};
 use crate::host::shard::{Context, Shard};
 use crate::host::slots::Slot;
 use crate::protocol::group::coordinator::OFFSETS_TOPIC;
@@ -125,7 +125,7 @@ impl<L: Log> Replica<L> {
                 Ok(_) => Err(ErrorCode::RequestTimedOut),
                 Err(error) => Err(error),
             };
-            shard.post(part.origin, Message::Answer(part, Answered::Offset(result)));
+            shard.post(part.origin, Message::Answer(part, PartitionResponse::Offset(result)));
             false
         });
     }
@@ -133,9 +133,9 @@ impl<L: Log> Replica<L> {
 
 impl<L: Log> Replicas<L> {
     /// Applies the topic's current settings. The next step acts on them.
-    pub(super) fn configure<P: ShardEnv<Log = L>>(&mut self, at: &mut Context<'_, P>, slot: Slot) {
+    pub(super) fn configure<P: ShardEnv<Log = L>>(&mut self, cx: &mut Context<'_, P>, slot: Slot) {
         let Some(replica) = self.get_mut(slot) else { return };
-        let Shard { metadata, config, .. } = &*at.shard;
+        let Shard { metadata, config, .. } = &*cx.shard;
         let Some(topic) = metadata.topic(replica.id.topic) else { return };
         let log = if topic.name == OFFSETS_TOPIC { config.offsets_log() } else { config.log };
         let mut policy = metadata.log_policy(&topic.name);
@@ -147,7 +147,7 @@ impl<L: Log> Replicas<L> {
         if policy == *replica.retention.schedule.policy() {
             return;
         }
-        replica.retention.schedule.set_policy(at.io.now(), policy);
+        replica.retention.schedule.set_policy(cx.io.now(), policy);
         replica.log.set_segment_bytes(policy.segment_bytes);
         let flush = match log.durability {
             mode if mode.is_synced() => None,
@@ -156,7 +156,7 @@ impl<L: Log> Replicas<L> {
         };
         replica.retention.lacks_flush = !replica.log.set_flush(flush);
         if replica.retention.lacks_flush {
-            at.env.tell(format_args!(
+            cx.env.tell(format_args!(
                 "{}: durability {} cannot follow the topic's flush.messages or flush.ms: produce \
                  requests are refused until these are removed",
                 replica.log.name(),
@@ -168,22 +168,22 @@ impl<L: Log> Replicas<L> {
     /// After every input and deadline: applies retention, and moves the log's start to the machine's.
     pub(super) fn retain<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         slot: Slot,
         now: MonotonicTime,
     ) {
         let Some(replica) = self.get_mut(slot) else { return };
         if replica.log.contents().producers.lacks_bound() {
-            replica.log.bound_forgotten_producers(ProducerId(at.shard.metadata.next_producer_id()));
+            replica.log.bound_forgotten_producers(ProducerId(cx.shard.metadata.next_producer_id()));
         }
-        let has_rolled = replica.retention.schedule.has_limits() && replica.expire(now, at.env);
+        let has_rolled = replica.retention.schedule.has_limits() && replica.expire(now, cx.env);
         let start = replica.machine.log_start_offset().min(replica.machine.durable_offset());
         let has_moved = start > replica.log.log_start_offset();
         if has_moved {
-            check(at.shard, replica.log.advance_log_start(at.io, start));
+            check(cx.shard, replica.log.advance_log_start(cx.io, start));
             replica.tell_marks_soon(now);
         }
-        replica.answer_deletions(now, at.shard);
+        replica.answer_deletions(now, cx.shard);
         if has_rolled || has_moved {
             self.mark_dirty(slot);
         }
@@ -192,35 +192,35 @@ impl<L: Log> Replicas<L> {
     /// Deletes the committed records before `start`.
     pub(in crate::host) fn raise_log_start<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         id: TopicPartition,
         start: Offset,
     ) {
-        let (Some(slot), now) = (self.slot(id), at.io.now()) else { return };
+        let (Some(slot), now) = (self.slot(id), cx.io.now()) else { return };
         let Some(replica) = self.get_mut(slot) else { return };
         replica.machine.raise_log_start(start);
-        self.retain(at, slot, now);
+        self.retain(cx, slot, now);
         self.overview.update(slot, self.slots.get_mut(slot));
     }
 
     /// One partition of a DeleteRecords request; unless it is refused, the answer follows.
     pub(super) fn delete_records<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         part: Part,
         id: TopicPartition,
         before: Offset,
         deadline: MonotonicTime,
     ) -> Result<(), ErrorCode> {
         let Some(replica) = self.slot(id).and_then(|slot| self.get_mut(slot)) else {
-            return Err(match at.shard.metadata.partition(id) {
+            return Err(match cx.shard.metadata.partition(id) {
                 Some(_) => ErrorCode::NotLeaderOrFollower,
                 None => ErrorCode::UnknownTopicOrPartition,
             });
         };
         let before = replica.machine.delete_records(before)?;
         replica.retention.deletions.push(Deletion { part, before, deadline });
-        self.raise_log_start(at, id, before);
+        self.raise_log_start(cx, id, before);
         Ok(())
     }
 }

@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 use super::by_time::Searches;
 use super::{Replicas, check};
 use crate::engine::OperationId;
-use crate::host::env::{Log, Reading, ShardEnv, Wanted};
+use crate::host::env::{Log, LogRead, ReadRange, ShardEnv};
 use crate::host::message::{FetchPart, Fetched, Message, Part};
 use crate::host::remote_wal::StoreEvent;
 use crate::host::shard::{Context, Shard};
@@ -100,13 +100,13 @@ impl<L: Log> Serving<L> {
 impl<L: Log> Replicas<L> {
     pub(in crate::host) fn fetch<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         part: Part,
         mut fetch: FetchPart,
     ) {
         let Some(slot) = self.slot(fetch.partition) else {
             let failed = fetch.answer(part, Fetched::failed(ErrorCode::UnknownTopicId));
-            return at.shard.post(part.origin, failed);
+            return cx.shard.post(part.origin, failed);
         };
         if let (Fetcher::Follower { id, .. }, Some(stamps), Some(replica)) =
             (fetch.fetch.fetcher, fetch.follower_stamps, self.get_mut(slot))
@@ -115,7 +115,7 @@ impl<L: Log> Replicas<L> {
             replica.trace.acknowledged(id, acknowledged, stamps, fetch.received);
         }
         if let Some(replica) = self.get_mut(slot) {
-            stand(&replica.machine, &mut fetch, at.shard.config.replica_lag_time_max / 4);
+            stand(&replica.machine, &mut fetch, cx.shard.config.replica_lag_time_max / 4);
             if fetch.standing.is_some_and(|it| it.told != Some(marks(&replica.machine))) {
                 replica.tell_marks_soon(fetch.received);
             }
@@ -123,7 +123,7 @@ impl<L: Log> Replicas<L> {
         let (request, deadline) = (RequestId::from(part), fetch.deadline);
         let input = Input::Fetch { request, fetch: fetch.fetch, deadline };
         self.serving.fetching.insert(request, fetch);
-        self.step(at, slot, input);
+        self.step(cx, slot, input);
     }
 
     /// Names a disk read, should there be one.
@@ -135,25 +135,25 @@ impl<L: Log> Replicas<L> {
     /// meanwhile, or its topic is deleted.
     pub(in crate::host) fn repeat_fetch<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         slot: Slot,
         request: RequestId,
     ) -> bool {
         let waiting = self.serving.fetching.get(&request).filter(|_| self.get(slot).is_some());
         let Some(&FetchPart { fetch, deadline, .. }) = waiting else {
-            self.finish_fetch(at, request.into());
+            self.finish_fetch(cx, request.into());
             return false;
         };
         // Should the machine have parked it meanwhile, it is there once.
-        self.step(at, slot, Input::ForgetFetch(request));
-        self.step(at, slot, Input::Fetch { request, fetch, deadline });
+        self.step(cx, slot, Input::ForgetFetch(request));
+        self.step(cx, slot, Input::Fetch { request, fetch, deadline });
         true
     }
 
     /// Answers a parked fetch now, with what there is: another part of its request has news.
     pub(in crate::host) fn finish_fetch<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         part: Part,
     ) {
         let request = RequestId::from(part);
@@ -168,9 +168,9 @@ impl<L: Log> Replicas<L> {
             // Deleted, while the fetch waited for an object and not in the machine.
             let Some(fetch) = self.serving.fetching.remove(&request) else { return };
             let failed = fetch.answer(part, Fetched::failed(ErrorCode::UnknownTopicId));
-            return at.shard.post(part.origin, failed);
+            return cx.shard.post(part.origin, failed);
         };
-        self.step(at, slot, Input::ForgetFetch(request));
+        self.step(cx, slot, Input::ForgetFetch(request));
         let Some(replica) = self.get(slot) else { return };
         let answer = FetchAnswer {
             error: ErrorCode::None,
@@ -180,14 +180,14 @@ impl<L: Log> Replicas<L> {
             log_start_offset: replica.machine.log_start_offset(),
             diverging: None,
         };
-        self.answer_fetch(at, slot, request, answer);
+        self.answer_fetch(cx, slot, request, answer);
     }
 
     /// A machine answers a fetch: a consumer's after this event batch's writes and produce answers; a
     /// follower's too, unless the leader's write blocks or a producer waits for followers.
     pub(in crate::host) fn answer_or_later<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         slot: Slot,
         request: RequestId,
         answer: FetchAnswer,
@@ -195,9 +195,9 @@ impl<L: Log> Replicas<L> {
         let Some(fetch) = self.serving.fetching.get(&request) else { return };
         let is_awaited = || self.get(slot).is_some_and(|it| it.machine.awaits_followers());
         let is_urgent = matches!(fetch.fetch.fetcher, Fetcher::Follower { .. })
-            && (writes_block(at.shard) || is_awaited());
+            && (writes_block(cx.shard) || is_awaited());
         if is_urgent {
-            self.answer_fetch(at, slot, request, answer);
+            self.answer_fetch(cx, slot, request, answer);
         } else {
             self.serving.later.insert(request, (slot, answer));
         }
@@ -207,33 +207,33 @@ impl<L: Log> Replicas<L> {
         !self.serving.later.is_empty()
     }
 
-    pub(in crate::host) fn serve_later<P: ShardEnv<Log = L>>(&mut self, at: &mut Context<'_, P>) {
+    pub(in crate::host) fn serve_later<P: ShardEnv<Log = L>>(&mut self, cx: &mut Context<'_, P>) {
         while let Some((request, (slot, answer))) = self.serving.later.pop_first() {
-            self.answer_fetch(at, slot, request, answer);
+            self.answer_fetch(cx, slot, request, answer);
         }
     }
 
     fn answer_fetch<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         slot: Slot,
         request: RequestId,
         answer: FetchAnswer,
     ) {
-        if at.shard.config.replication.has_store()
+        if cx.shard.config.replication.has_store()
             && answer.offset < answer.until
             && let Some(fetch) = self.serving.fetching.get(&request).filter(|it| it.takes_objects)
         {
             let locate = StoreEvent::Locate(fetch.partition, request, answer);
-            return at.shard.post(at.shard.id, Message::Objects(locate));
+            return cx.shard.post(cx.shard.id, Message::Objects(locate));
         }
-        self.serve(at, slot, request, answer, Located::Records);
+        self.serve(cx, slot, request, answer, Located::Records);
     }
 
     /// Sends a fetch what `answer` lets it read.
     pub(in crate::host) fn serve<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         slot: Slot,
         request: RequestId,
         answer: FetchAnswer,
@@ -248,34 +248,34 @@ impl<L: Log> Replicas<L> {
         let mut end = answer.offset;
         if let Located::Objects(objects, end) = located {
             let found = Payload { records, objects, end };
-            return self.send_fetched(at, slot, part, &fetch, answer, found);
+            return self.send_fetched(cx, slot, part, &fetch, answer, found);
         }
         if answer.offset < answer.until {
             let operation = self.serving.next_read();
             let Some(replica) = self.get(slot) else {
                 let nothing = Payload::records(records, end);
-                return self.send_fetched(at, slot, part, &fetch, gone(answer), nothing);
+                return self.send_fetched(cx, slot, part, &fetch, gone(answer), nothing);
             };
             if answer.offset < replica.machine.log_start_offset() {
                 let (answer, nothing) =
                     (expired(answer, &replica.machine), Payload::records(records, end));
-                return self.send_fetched(at, slot, part, &fetch, answer, nothing);
+                return self.send_fetched(cx, slot, part, &fetch, answer, nothing);
             }
             // Without any left, its turn comes with the next answer.
             let bytes_max = fetch.allowance.take(fetch.bytes_max.max(1));
             if bytes_max == 0 {
                 let nothing = Payload::records(records, end);
-                return self.send_fetched(at, slot, part, &fetch, answer, nothing);
+                return self.send_fetched(cx, slot, part, &fetch, answer, nothing);
             }
-            let wanted = Wanted { from: answer.offset, until: answer.until, bytes_max };
-            let read = replica.log.read(at.io, operation, wanted, &mut records);
-            match check(at.shard, read) {
+            let wanted = ReadRange { from: answer.offset, until: answer.until, bytes_max };
+            let read = replica.log.read(cx.io, operation, wanted, &mut records);
+            match check(cx.shard, read) {
                 None => return,
-                Some(Reading::Done(reached)) => {
+                Some(LogRead::Done(reached)) => {
                     end = reached;
                     fetch.allowance.give_back(bytes_max.saturating_sub(length(&records)));
                 }
-                Some(Reading::Started(read)) => {
+                Some(LogRead::Started(read)) => {
                     let waiting = DiskFetch { part, answer, slot, read, bytes_max };
                     self.serving.reads.insert(operation, waiting);
                     self.serving.fetching.insert(request, fetch);
@@ -283,12 +283,12 @@ impl<L: Log> Replicas<L> {
                 }
             }
         }
-        self.send_fetched(at, slot, part, &fetch, answer, Payload::records(records, end));
+        self.send_fetched(cx, slot, part, &fetch, answer, Payload::records(records, end));
     }
 
     fn send_fetched<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         slot: Slot,
         part: Part,
         fetch: &FetchPart,
@@ -299,8 +299,8 @@ impl<L: Log> Replicas<L> {
         if let Some(replica) = self.get_mut(slot) {
             match fetch.fetch.fetcher {
                 Fetcher::Follower { id, .. } if end > answer.offset => {
-                    replica.trace.served(id, end, at.io.now());
-                    at.count_fallback(fetch.partition.topic, &records);
+                    replica.trace.served(id, end, cx.io.now());
+                    cx.count_fallback(fetch.partition.topic, &records);
                 }
                 Fetcher::Consumer if fetch.wants_steps => {
                     steps = replica.trace.steps(answer.offset, answer.until);
@@ -309,18 +309,18 @@ impl<L: Log> Replicas<L> {
             }
         }
         let fetched = Fetched { answer, records, objects, steps };
-        at.shard.post(part.origin, fetch.answer(part, fetched));
+        cx.shard.post(part.origin, fetch.answer(part, fetched));
     }
 
     /// A disk read is done.
     pub(in crate::host) fn read_done<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         operation: OperationId,
         result: io::Result<BytesMut>,
     ) {
         let Some(waiting) = self.serving.reads.remove(&operation) else {
-            return self.continue_search(at, operation, result);
+            return self.continue_search(cx, operation, result);
         };
         let DiskFetch { part, mut answer, slot, read, bytes_max } = waiting;
         let Some(fetch) = self.serving.fetching.remove(&part.into()) else { return };
@@ -332,13 +332,13 @@ impl<L: Log> Replicas<L> {
             (_, Some(replica)) if answer.offset < replica.machine.log_start_offset() => {
                 answer = expired(answer, &replica.machine);
             }
-            (result, Some(replica)) => match replica.finish_read(at, &read, result, &mut records) {
+            (result, Some(replica)) => match replica.finish_read(cx, &read, result, &mut records) {
                 Some(reached) => end = reached,
                 None => answer.error = ErrorCode::KafkaStorageError,
             },
         }
         fetch.allowance.give_back(bytes_max.saturating_sub(length(&records)));
-        self.send_fetched(at, slot, part, &fetch, answer, Payload::records(records, end));
+        self.send_fetched(cx, slot, part, &fetch, answer, Payload::records(records, end));
     }
 }
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{Replicas, check};
-use crate::host::env::{Log, Reading, ShardEnv, Wanted};
+use crate::host::env::{Log, LogRead, ReadRange, ShardEnv};
 use crate::host::error::HostError;
 use crate::host::isr_watch::IsrEvents;
-use crate::host::message::{Answered, Message, Part, ProducePart, ShardId, ToController};
+use crate::host::message::{Message, Part, PartitionResponse, ProducePart, ShardId, ToController};
 use crate::host::remote_wal::StoreEvent;
 use crate::host::shard::Context;
 use crate::host::slots::Slot;
@@ -35,26 +35,26 @@ impl<L: Log> Replicas<L> {
     /// Gives a machine one input and carries out its outputs.
     pub(in crate::host) fn step<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         slot: Slot,
         input: Input,
     ) {
-        self.step_with(at, slot, input, &InputData::Nothing);
+        self.step_with(cx, slot, input, &InputData::Nothing);
     }
 
     pub(in crate::host) fn step_with<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         slot: Slot,
         input: Input,
         input_data: &InputData<'_>,
     ) {
         if matches!(input, Input::Metadata(_) | Input::Settings(_) | Input::MetadataAndSettings(..))
         {
-            self.configure(at, slot);
+            self.configure(cx, slot);
         }
         let mut outputs = std::mem::take(&mut self.outputs);
-        let now = at.io.now();
+        let now = cx.io.now();
         let mut may_change_isr = may_change_isr(&input);
         let mut has_moved = false;
         if let Some(replica) = self.get_mut(slot) {
@@ -66,7 +66,7 @@ impl<L: Log> Replicas<L> {
         for output in outputs.drain(..) {
             may_change_isr |= matches!(output, Output::ProposeIsr(_));
             has_moved |= matches!(output, Output::HighWatermark(_));
-            self.carry_out(at, slot, output, input_data);
+            self.carry_out(cx, slot, output, input_data);
         }
         self.outputs = outputs;
         if has_moved
@@ -75,28 +75,28 @@ impl<L: Log> Replicas<L> {
         {
             replica.tell_marks_soon(now);
         }
-        self.retain(at, slot, now);
+        self.retain(cx, slot, now);
         self.overview.update(slot, self.slots.get_mut(slot));
-        if at.env.events().is_open()
+        if cx.env.events().is_open()
             && let Some(replica) = self.get_mut(slot)
         {
             match may_change_isr {
-                true => replica.isr_watch.changed(now, &replica.machine, at.env.events()),
-                false => replica.isr_watch.moved(now, &replica.machine, at.env.events()),
+                true => replica.isr_watch.changed(now, &replica.machine, cx.env.events()),
+                false => replica.isr_watch.moved(now, &replica.machine, cx.env.events()),
             }
         }
     }
 
     fn carry_out<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         slot: Slot,
         output: Output,
         input_data: &InputData<'_>,
     ) {
         match output {
             Output::AnswerFetch { request, answer } => {
-                return self.answer_or_later(at, slot, request, answer);
+                return self.answer_or_later(cx, slot, request, answer);
             }
             Output::FetchFromLeader(fetch) => return self.want_fetch(slot, fetch),
             Output::Acknowledge(fetch) => return self.want_acknowledgement(slot, fetch),
@@ -114,55 +114,55 @@ impl<L: Log> Replicas<L> {
                     replica.log.append(&part.records, base_offset, end, leader_epoch, true);
                 if part.wants_stamps {
                     let received = part.received;
-                    replica.trace.appended(request, end, received, *append_started, at.io.now());
+                    replica.trace.appended(request, end, received, *append_started, cx.io.now());
                 }
-                check(at.shard, appended);
+                check(cx.shard, appended);
                 self.mark_dirty(slot);
-                if at.shard.config.replication.has_store() {
-                    self.upload(at, slot, BatchSpan { base_offset, end_offset: end, leader_epoch });
+                if cx.shard.config.replication.has_store() {
+                    self.upload(cx, slot, BatchSpan { base_offset, end_offset: end, leader_epoch });
                 }
             }
-            Output::AppendFetched { count } => self.append_fetched(at, slot, count, input_data),
+            Output::AppendFetched { count } => self.append_fetched(cx, slot, count, input_data),
             Output::AnswerProduce { request, result } => {
                 let stamps = replica.trace.take(request);
                 let part = Part::from(request);
-                let answer = Message::Answer(part, Answered::Produced(result, stamps));
-                at.shard.post(part.origin, answer);
+                let answer = Message::Answer(part, PartitionResponse::Produced(result, stamps));
+                cx.shard.post(part.origin, answer);
             }
             Output::HighWatermark(high_watermark) => {
                 if replica.machine.is_leader() {
-                    replica.trace.committed(high_watermark, at.io.now());
+                    replica.trace.committed(high_watermark, cx.io.now());
                 }
             }
             Output::ProposeIsr(proposal) => {
                 let propose = ToController::Propose(replica.id, proposal);
-                at.shard.post(ShardId::FIRST, Message::ToController(propose));
+                cx.shard.post(ShardId::FIRST, Message::ToController(propose));
             }
             Output::Truncate { to } => {
                 replica.follower_trace.clear();
-                at.env.tell(format_args!(
+                cx.env.tell(format_args!(
                     "{}: cut from log end offset {} to {to}, where the leader's log differs",
                     replica.log.name(),
                     replica.log.contents().log_end_offset,
                 ));
-                let truncated = replica.log.truncate(at.io, to);
-                if let Some(end) = check(at.shard, truncated)
+                let truncated = replica.log.truncate(cx.io, to);
+                if let Some(end) = check(cx.shard, truncated)
                     && end != to
                 {
-                    at.shard.fail(HostError::TruncatedInsideBatch { to, end });
+                    cx.shard.fail(HostError::TruncatedInsideBatch { to, end });
                 }
                 self.mark_dirty(slot);
             }
             Output::Restart { at: offset } => {
                 replica.follower_trace.clear();
-                at.env.tell(format_args!(
+                cx.env.tell(format_args!(
                     "{}: the leader's log does not continue this one, which ends at offset {}: \
                      restarting at {offset}",
                     replica.log.name(),
                     replica.log.contents().log_end_offset,
                 ));
-                let restarted = replica.log.restart(at.io, offset);
-                check(at.shard, restarted);
+                let restarted = replica.log.restart(cx.io, offset);
+                check(cx.shard, restarted);
                 self.mark_dirty(slot);
             }
             Output::AskLeaderOffsets => {
@@ -181,20 +181,20 @@ impl<L: Log> Replicas<L> {
     /// Hands the batch that a leader just appended to the remote WAL, as the log has stamped it.
     fn upload<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         slot: Slot,
         span: BatchSpan,
     ) {
         let BatchSpan { base_offset, end_offset, leader_epoch } = span;
         let (operation, mut batches) = (self.next_read(), Vec::new());
         let Some(replica) = self.get(slot) else { return };
-        let wanted = Wanted { from: base_offset, until: end_offset, bytes_max: 0 };
-        let read = replica.log.read(at.io, operation, wanted, &mut batches);
+        let wanted = ReadRange { from: base_offset, until: end_offset, bytes_max: 0 };
+        let read = replica.log.read(cx.io, operation, wanted, &mut batches);
         // What memory does not hold any more followers get from the disk.
-        let (Ok(Reading::Done(_)), [data]) = (read, &batches[..]) else { return };
+        let (Ok(LogRead::Done(_)), [data]) = (read, &batches[..]) else { return };
         let (publisher_epoch, bytes, data) = (leader_epoch, data.len(), data.clone());
         let batch = Batch { base_offset, end_offset, leader_epoch, publisher_epoch, bytes, data };
-        at.shard.post(at.shard.id, Message::Objects(StoreEvent::Appended(replica.id, batch)));
+        cx.shard.post(cx.shard.id, Message::Objects(StoreEvent::Appended(replica.id, batch)));
     }
 
     fn want_fetch(&mut self, slot: Slot, fetch: FollowerFetch) {
@@ -218,8 +218,8 @@ impl<L: Log> Replicas<L> {
     }
 
     /// Machines and logs whose time has come.
-    pub(in crate::host) fn tick<P: ShardEnv<Log = L>>(&mut self, at: &mut Context<'_, P>) {
-        let now = at.io.now();
+    pub(in crate::host) fn tick<P: ShardEnv<Log = L>>(&mut self, cx: &mut Context<'_, P>) {
+        let now = cx.io.now();
         let hour_ends = self.hour_ends <= now;
         if hour_ends {
             self.hour_ends = now.plus(HOUR);
@@ -230,14 +230,14 @@ impl<L: Log> Replicas<L> {
             let Some(replica) = self.get_mut(slot) else { continue };
             replica.share.was_due();
             let tells_marks = replica.tells_marks_at.take_if(|at| *at <= now).is_some();
-            let flushed = replica.log.on_deadline(at.io, &mut replica.next_operation);
-            check(at.shard, flushed);
+            let flushed = replica.log.on_deadline(cx.io, &mut replica.next_operation);
+            check(cx.shard, flushed);
             if replica.machine.deadline().is_some_and(|due| due <= now) {
-                self.step(at, slot, Input::Tick);
+                self.step(cx, slot, Input::Tick);
             }
-            self.retain(at, slot, now);
+            self.retain(cx, slot, now);
             if tells_marks && let Some(replica) = self.slots.get(slot) {
-                self.serving.tell_marks(at.shard, &replica.machine);
+                self.serving.tell_marks(cx.shard, &replica.machine);
             }
             self.overview.update(slot, self.slots.get_mut(slot));
         }
@@ -246,7 +246,7 @@ impl<L: Log> Replicas<L> {
     /// The controller's word on a proposal that left at `sent`, as an input.
     pub(in crate::host) fn decided<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         id: TopicPartition,
         sent: MonotonicTime,
         input: Input,
@@ -255,7 +255,7 @@ impl<L: Log> Replicas<L> {
         if let Some(replica) = self.get_mut(slot) {
             replica.isr_watch.decided(sent);
         }
-        self.step(at, slot, input);
+        self.step(cx, slot, input);
     }
 
     /// What an earlier role left behind must not outlive it, nor what was to be asked under an earlier

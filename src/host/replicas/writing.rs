@@ -27,21 +27,21 @@ impl<L: Log> Replicas<L> {
     /// everything else goes on.
     pub(in crate::host) fn require_files<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         slot: Slot,
     ) -> Result<(), ErrorCode> {
         let Some(replica) = self.get_mut(slot) else { return Ok(()) };
-        match check(at.shard, replica.log.make_files()) {
+        match check(cx.shard, replica.log.make_files()) {
             Some(true) => Ok(()),
             Some(false) | None => Err(ErrorCode::KafkaStorageError),
         }
     }
 
     /// Starts what the last batch of events made possible.
-    pub(in crate::host) fn start_writes<P: ShardEnv<Log = L>>(&mut self, at: &mut Context<'_, P>) {
+    pub(in crate::host) fn start_writes<P: ShardEnv<Log = L>>(&mut self, cx: &mut Context<'_, P>) {
         loop {
-            self.queue_writes(at);
-            check(at.shard, at.env.commit(at.io, &mut self.ready));
+            self.queue_writes(cx);
+            check(cx.shard, cx.env.commit(cx.io, &mut self.ready));
             while let Some(id) = self.ready.pop() {
                 self.slot(id).into_iter().for_each(|slot| self.mark_dirty(slot));
             }
@@ -49,23 +49,23 @@ impl<L: Log> Replicas<L> {
                 break;
             }
         }
-        self.overview.limit_memory(&mut self.slots, at.shard.config.memory_bytes_max);
+        self.overview.limit_memory(&mut self.slots, cx.shard.config.memory_bytes_max);
     }
 
-    fn queue_writes<P: ShardEnv<Log = L>>(&mut self, at: &mut Context<'_, P>) {
+    fn queue_writes<P: ShardEnv<Log = L>>(&mut self, cx: &mut Context<'_, P>) {
         while let Some(slot) = self.dirty.pop() {
             let Some(replica) = self.slots.get_mut(slot) else { continue };
             replica.is_dirty = false;
-            let started = at.env.start_writes(
+            let started = cx.env.start_writes(
                 replica.id,
                 &mut replica.log,
-                at.io,
+                cx.io,
                 &mut replica.next_operation,
             );
             self.overview.update(slot, self.slots.get_mut(slot));
-            if let Some(Some(offset)) = check(at.shard, started) {
-                let now = at.io.now();
-                self.durable(at, slot, offset, now);
+            if let Some(Some(offset)) = check(cx.shard, started) {
+                let now = cx.io.now();
+                self.durable(cx, slot, offset, now);
             }
         }
     }
@@ -73,7 +73,7 @@ impl<L: Log> Replicas<L> {
     /// A write or sync is done.
     pub(in crate::host) fn written<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         operation: OperationId,
         result: std::io::Result<()>,
         completed: MonotonicTime,
@@ -85,10 +85,10 @@ impl<L: Log> Replicas<L> {
         let is_doomed = replica.is_doomed;
         self.overview.update(slot, self.slots.get_mut(slot));
         if is_doomed {
-            return self.bury(at, slot);
+            return self.bury(cx, slot);
         }
-        if let Some(Some(offset)) = check(at.shard, written) {
-            self.durable(at, slot, offset, completed);
+        if let Some(Some(offset)) = check(cx.shard, written) {
+            self.durable(cx, slot, offset, completed);
         }
         // More may have been appended while this group was in flight.
         self.mark_dirty(slot);
@@ -96,7 +96,7 @@ impl<L: Log> Replicas<L> {
 
     fn durable<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         slot: Slot,
         offset: Offset,
         when: MonotonicTime,
@@ -107,12 +107,12 @@ impl<L: Log> Replicas<L> {
         } else {
             replica.follower_trace.durable(offset, when);
         }
-        self.step(at, slot, Input::Durable(offset));
+        self.step(cx, slot, Input::Durable(offset));
     }
 
     pub(super) fn append_fetched<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         slot: Slot,
         count: usize,
         input_data: &InputData<'_>,
@@ -128,15 +128,15 @@ impl<L: Log> Replicas<L> {
         });
         let (id, end) = (replica.id, replica.log.contents().log_end_offset);
         let stamps = FollowerStamps {
-            clock: at.shard.clock,
+            clock: cx.shard.clock,
             received: *received,
-            appended: at.io.now(),
+            appended: cx.io.now(),
             durable: MonotonicTime::ZERO,
         };
         replica.follower_trace.appended(end, stamps);
-        check(at.shard, appended);
-        if object_events::is_of_topic(at.shard, id) {
-            object_events::hear(at, id.partition, &batches[..count]);
+        check(cx.shard, appended);
+        if object_events::is_of_topic(cx.shard, id) {
+            object_events::hear(cx, id.partition, &batches[..count]);
         }
         self.mark_dirty(slot);
     }
@@ -144,24 +144,24 @@ impl<L: Log> Replicas<L> {
     /// Deletes a replica with its log, once nothing is in flight for it.
     pub(in crate::host) fn delete<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         id: TopicPartition,
     ) {
         let Some(slot) = self.by_partition.remove(&id) else { return };
         self.follow(slot, None);
         if let Some(replica) = self.slots.get_mut(slot) {
             replica.is_doomed = true;
-            check(at.shard, at.env.begin_delete(id, &mut replica.log, at.io));
-            replica.isr_watch.end(at.env.events());
+            check(cx.shard, cx.env.begin_delete(id, &mut replica.log, cx.io));
+            replica.isr_watch.end(cx.env.events());
         }
-        self.bury(at, slot);
+        self.bury(cx, slot);
     }
 
-    fn bury<P: ShardEnv<Log = L>>(&mut self, at: &mut Context<'_, P>, slot: Slot) {
+    fn bury<P: ShardEnv<Log = L>>(&mut self, cx: &mut Context<'_, P>, slot: Slot) {
         let is_idle = self.slots.get(slot).is_some_and(|replica| replica.log.in_flight() == 0);
         if is_idle && let Some(replica) = self.slots.remove(slot) {
             self.overview.forget(slot, &replica);
-            check(at.shard, replica.log.delete(at.io));
+            check(cx.shard, replica.log.delete(cx.io));
         }
     }
 
@@ -169,17 +169,17 @@ impl<L: Log> Replicas<L> {
     /// vouched for.
     pub(in crate::host) fn close<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
     ) -> Vec<VouchedLog> {
         let mut logs = Vec::new();
         for mut replica in std::mem::take(&mut self.slots).into_values() {
-            replica.isr_watch.end(at.env.events());
+            replica.isr_watch.end(cx.env.events());
             logs.push((replica.id, replica.log));
         }
         self.by_partition.clear();
         self.overview = Overview::default();
         self.followed = Followed::default();
-        let closed = at.env.close_logs(logs, at.io);
-        closed.into_iter().filter_map(|closed| check(at.shard, closed)).collect()
+        let closed = cx.env.close_logs(logs, cx.io);
+        closed.into_iter().filter_map(|closed| check(cx.shard, closed)).collect()
     }
 }

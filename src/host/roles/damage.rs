@@ -21,7 +21,7 @@ impl<L: Log> Replica<L> {
     /// the read failed, which is then reported.
     pub(in crate::host) fn finish_read<P: ShardEnv>(
         &self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         read: &L::DiskRead,
         result: io::Result<BytesMut>,
         out: &mut Vec<Bytes>,
@@ -30,12 +30,12 @@ impl<L: Log> Replica<L> {
         match result.map(|bytes| self.log.finish_read(read, bytes.freeze(), out)) {
             Ok(Ok(end)) => return Some(end),
             Ok(Err(error)) => {
-                self.read_failed(at, &error, matches!(error, StorageError::CorruptRead { .. }));
+                self.read_failed(cx, &error, matches!(error, StorageError::CorruptRead { .. }));
             }
             Err(error) => {
                 let is_damage =
                     error.raw_os_error().is_some_and(|code| MEDIA_ERRORS.contains(&code));
-                self.read_failed(at, &error, is_damage);
+                self.read_failed(cx, &error, is_damage);
             }
         }
         out.truncate(pushed_before);
@@ -44,22 +44,22 @@ impl<L: Log> Replica<L> {
 
     fn read_failed<P: ShardEnv>(
         &self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         error: &dyn fmt::Display,
         is_damage: bool,
     ) {
         if !is_damage {
-            return at.env.tell(format_args!("{}: read: {error}", self.log.name()));
+            return cx.env.tell(format_args!("{}: read: {error}", self.log.name()));
         }
-        if !at.shard.damaged.contains(self.id) {
-            at.env.tell(format_args!(
+        if !cx.shard.damaged.contains(self.id) {
+            cx.env.tell(format_args!(
                 "{}: damaged: {error}; another in-sync replica leads if there is one, and this log \
                  is rebuilt once min.insync.replicas others, at least 2, are in sync",
                 self.log.name()
             ));
         }
-        if let Some(notice) = at.shard.damaged.found(at.io.now(), &at.shard.metadata, self.id) {
-            send(at.shard, self.id, notice);
+        if let Some(notice) = cx.shard.damaged.found(cx.io.now(), &cx.shard.metadata, self.id) {
+            send(cx.shard, self.id, notice);
         }
     }
 }
@@ -77,14 +77,14 @@ fn send(shard: &mut Shard, id: TopicPartition, notice: IsrProposal) {
 
 /// The partition and its state, if its log is damaged and is to be deleted now.
 pub(super) fn to_rebuild<P: ShardEnv>(
-    at: &mut Context<'_, P>,
+    cx: &mut Context<'_, P>,
     replicas: &Replicas<P::Log>,
     id: TopicPartition,
 ) -> Option<(TopicPartition, PartitionMetadata)> {
     let replica = replicas.get(replicas.slot(id)?)?;
-    if !at.shard.damaged.may_rebuild(&at.shard.metadata, id, replica.machine.leader_epoch()) {
+    if !cx.shard.damaged.may_rebuild(&cx.shard.metadata, id, replica.machine.leader_epoch()) {
         return None;
     }
-    at.env.tell(format_args!("{}: rebuilding the damaged log from the leader", replica.log.name()));
-    Some((id, at.shard.metadata.partition(id)?.to_partition_metadata()))
+    cx.env.tell(format_args!("{}: rebuilding the damaged log from the leader", replica.log.name()));
+    Some((id, cx.shard.metadata.partition(id)?.to_partition_metadata()))
 }

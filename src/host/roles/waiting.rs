@@ -50,13 +50,13 @@ impl<P: ShardEnv> Host<P> {
     pub(in crate::host) fn resume_waiting(&mut self, io: &mut dyn Io) {
         if !self.roles.postponed.is_empty() {
             let partitions = std::mem::take(&mut self.roles.postponed);
-            let at = &mut Context { io: &mut *io, shard: &mut self.shard, env: &mut self.env };
+            let cx = &mut Context { io: &mut *io, shard: &mut self.shard, env: &mut self.env };
             self.roles.take_roles(
-                at,
+                cx,
                 &mut self.replicas,
                 Touched { partitions, ..Touched::default() },
             );
-            self.groups.follow_roles(at, &self.replicas);
+            self.groups.follow_roles(cx, &self.replicas);
         }
         if !self.roles.has_roles || self.roles.held.is_empty() {
             return;

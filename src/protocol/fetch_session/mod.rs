@@ -1,20 +1,22 @@
 //! Incremental fetch sessions (KIP-227): requests and responses omit unchanged partitions.
 //!
-//! `cache` holds a broker's sessions and checks session ids and epochs. `reading` is the leader's
-//! state of one session, and `asking` the fetcher's (a follower or the driver).
+//! `cache` holds a broker's sessions and checks session ids and epochs. `session` is the leader's
+//! state of one session, and `handler` the fetcher's (a follower or the driver).
 //!
 //! Unlike in Kafka, a session ends with its connection, and a follower lists a partition again
 //! after each response with records or an error for it (docs/design.md, "Fetch sessions").
 
-mod asking;
 mod cache;
-mod reading;
+mod handler;
+mod session;
 #[cfg(test)]
 mod tests;
 
-pub use asking::{Ask, Asking};
+#[doc(hidden)]
+pub use self::{handler::FetchSessionHandler as Asking, session::FetchSession as Reading};
 pub use cache::{Cache, Claim};
-pub use reading::{Found, Question, Reading, Told};
+pub use handler::{Ask, FetchSessionHandler};
+pub use session::{FetchSession, Found, Question, Told};
 
 use crate::types::Offset;
 

@@ -3,7 +3,7 @@ use std::time::Duration;
 use super::*;
 use crate::types::{ErrorCode, MonotonicTime, PartitionId, TopicId, TopicPartition};
 
-type Session = Reading<char, &'static str>;
+type Session = FetchSession<char, &'static str>;
 
 fn id(partition: i32) -> TopicPartition {
     TopicPartition { topic: TopicId([1; 16]), partition: PartitionId(partition) }
@@ -180,7 +180,7 @@ fn next_ask(epoch: i32, fetches: &[(TopicPartition, char)]) -> Option<Ask<'_, ch
 
 #[test]
 fn follower_lists_only_changed_partitions() {
-    let mut asking = Asking::default();
+    let mut asking = FetchSessionHandler::default();
     let both = fetches(&[(0, 'a'), (1, 'a')]);
     let first = Ask { session: (0, 0), is_first: true, fetches: &both };
     assert_eq!(asking.ask(fetches(&[(0, 'a'), (1, 'a')])), Some(first));
@@ -204,7 +204,7 @@ fn follower_lists_only_changed_partitions() {
 
 #[test]
 fn follower_without_a_session_sends_full_fetches() {
-    let mut asking = Asking::default();
+    let mut asking = FetchSessionHandler::default();
     asking.ask(fetches(&[(0, 'a'), (1, 'a')]));
     asking.answered(NO_SESSION);
     assert_eq!(asking.take(id(1), true), Some('a'));
@@ -216,7 +216,7 @@ fn follower_without_a_session_sends_full_fetches() {
 
 #[test]
 fn reset_sends_a_full_fetch_that_closes_the_old_session() {
-    let mut asking = Asking::default();
+    let mut asking = FetchSessionHandler::default();
     asking.ask(vec![(id(0), 'a'), (id(1), 'a')]);
     asking.answered(9);
     asking.begin_anew();

@@ -8,7 +8,7 @@ use crate::types::TopicPartition;
 
 /// A fetcher's session with one leader on one connection. `F` is one partition's fetch.
 #[derive(Debug)]
-pub struct Asking<F> {
+pub struct FetchSessionHandler<F> {
     id: i32,
     /// The epoch of the next request.
     epoch: i32,
@@ -31,9 +31,9 @@ pub struct Ask<'a, F> {
     pub fetches: &'a [(TopicPartition, F)],
 }
 
-impl<F> Default for Asking<F> {
-    fn default() -> Asking<F> {
-        Asking {
+impl<F> Default for FetchSessionHandler<F> {
+    fn default() -> FetchSessionHandler<F> {
+        FetchSessionHandler {
             id: NO_SESSION,
             epoch: INITIAL_EPOCH,
             has_sent: false,
@@ -43,15 +43,15 @@ impl<F> Default for Asking<F> {
     }
 }
 
-impl<F> Asking<F> {
+impl<F> FetchSessionHandler<F> {
     /// Makes the next request a full fetch that closes the current session. Kafka's sessions
     /// outlive their connections.
     pub fn begin_anew(&mut self) {
-        *self = Asking { id: self.id, ..Asking::default() };
+        *self = FetchSessionHandler { id: self.id, ..FetchSessionHandler::default() };
     }
 }
 
-impl<F: Copy> Asking<F> {
+impl<F: Copy> FetchSessionHandler<F> {
     /// The number of in-flight requests.
     pub fn in_flight(&self) -> usize {
         self.in_flight.len()
@@ -104,7 +104,7 @@ impl<F: Copy> Asking<F> {
 
     /// Ends the session when its connection closes. Returns the fetches that will get no response.
     pub fn end(&mut self) -> BTreeMap<TopicPartition, F> {
-        let Asking { mut at_leader, in_flight, .. } = std::mem::take(self);
+        let FetchSessionHandler { mut at_leader, in_flight, .. } = std::mem::take(self);
         at_leader.extend(in_flight.into_iter().flatten());
         at_leader
     }

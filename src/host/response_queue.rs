@@ -22,19 +22,19 @@ pub(super) enum Answer {
 
 /// The answers one connection owes.
 #[derive(Debug, Default)]
-pub(super) struct Answers {
+pub(super) struct ResponseQueue {
     first: u64,
     owed: VecDeque<Option<Answer>>,
 }
 
-impl Answers {
+impl ResponseQueue {
     /// Takes the next turn for a request that just arrived.
     pub(super) fn take_turn(&mut self) -> Turn {
         self.owed.push_back(None);
         Turn(self.first + self.owed.len() as u64 - 1)
     }
 
-    /// Notes an answer; [`Answers::next`] gives it when its turn has come.
+    /// Notes an answer; [`ResponseQueue::next`] gives it when its turn has come.
     pub(super) fn ready(&mut self, turn: Turn, answer: Answer) {
         let index = turn.0.checked_sub(self.first).and_then(|index| usize::try_from(index).ok());
         if let Some(slot) = index.and_then(|index| self.owed.get_mut(index)) {
@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn answers_leave_in_the_order_of_their_requests() {
-        let mut answers = Answers::default();
+        let mut answers = ResponseQueue::default();
         let (first, second, third) =
             (answers.take_turn(), answers.take_turn(), answers.take_turn());
         answers.ready(third, frame("third"));

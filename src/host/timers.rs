@@ -7,15 +7,15 @@ use crate::types::MonotonicTime;
 /// A due time for each key, which its owner keeps too: as `known`. One that has moved back stays until it
 /// has come, since most do so again and again before that.
 #[derive(Debug)]
-pub(super) struct Dues<K>(BTreeSet<(MonotonicTime, K)>);
+pub(super) struct Timers<K>(BTreeSet<(MonotonicTime, K)>);
 
-impl<K> Default for Dues<K> {
-    fn default() -> Dues<K> {
-        Dues(BTreeSet::new())
+impl<K> Default for Timers<K> {
+    fn default() -> Timers<K> {
+        Timers(BTreeSet::new())
     }
 }
 
-impl<K: Copy + Ord> Dues<K> {
+impl<K: Copy + Ord> Timers<K> {
     /// `key` is to be looked at by `due`.
     pub(super) fn set(&mut self, key: K, known: &mut Option<MonotonicTime>, due: MonotonicTime) {
         if known.is_none_or(|known| due < known) {
@@ -31,7 +31,7 @@ impl<K: Copy + Ord> Dues<K> {
         }
     }
 
-    /// When [`Dues::take`] has something.
+    /// When [`Timers::take`] has something.
     pub(super) fn next(&self) -> Option<MonotonicTime> {
         self.0.first().map(|(due, _)| *due)
     }

@@ -10,7 +10,7 @@ use crate::types::TopicPartition;
 
 /// The partitions of a session. `A` is one partition's fetch parameters and `N` its result.
 #[derive(Debug)]
-pub struct Reading<A, N> {
+pub struct FetchSession<A, N> {
     /// A follower lists a partition again after each result for it. A consumer need not: its last
     /// fetch is repeated.
     is_follower: bool,
@@ -77,10 +77,10 @@ pub struct Told<N> {
     pub news: Option<N>,
 }
 
-impl<A, N> Reading<A, N> {
+impl<A, N> FetchSession<A, N> {
     /// An empty session.
-    pub fn new(is_follower: bool) -> Reading<A, N> {
-        Reading {
+    pub fn new(is_follower: bool) -> FetchSession<A, N> {
+        FetchSession {
             is_follower,
             partitions: BTreeMap::new(),
             due: VecDeque::new(),

@@ -5,7 +5,7 @@ use super::stepping::InputData;
 use crate::host::env::{Log, ShardEnv};
 use crate::host::log_info;
 use crate::host::message::{
-    Answered, Message, OffsetFound, OffsetQuery, Part, ProducePart, Question,
+    Message, OffsetFound, OffsetQuery, Part, PartitionRequest, PartitionResponse, ProducePart,
 };
 use crate::host::shard::{Context, Shard};
 use crate::protocol::group::coordinator as group;
@@ -19,63 +19,65 @@ impl<L: Log> Replicas<L> {
     /// A part of a request, for a partition this shard owns.
     pub(in crate::host) fn ask<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         part: Part,
-        question: Question,
+        question: PartitionRequest,
     ) {
         let answer = match question {
-            Question::Produce(produce) => match self.produce(at, part, &produce) {
+            PartitionRequest::Produce(produce) => match self.produce(cx, part, &produce) {
                 Ok(()) => return,
-                Err(error) => Answered::Produced(Err(error), None),
+                Err(error) => PartitionResponse::Produced(Err(error), None),
             },
-            Question::Fetch(fetch) => return self.fetch(at, part, fetch),
-            Question::Moment(id, moment) => return self.find_moment(at, part, id, moment),
-            Question::DeleteRecords { partition, before, deadline } => {
-                match self.delete_records(at, part, partition, before, deadline) {
+            PartitionRequest::Fetch(fetch) => return self.fetch(cx, part, fetch),
+            PartitionRequest::Moment(id, moment) => return self.find_moment(cx, part, id, moment),
+            PartitionRequest::DeleteRecords { partition, before, deadline } => {
+                match self.delete_records(cx, part, partition, before, deadline) {
                     Ok(()) => return,
-                    Err(error) => Answered::Offset(Err(error)),
+                    Err(error) => PartitionResponse::Offset(Err(error)),
                 }
             }
-            Question::Offset(id, query) => Answered::Offset(self.offset(id, query)),
-            Question::LogInfo(id) => {
-                let replica = self.slot(id).and_then(|slot| self.get(slot));
-                let absent = || log_info::absent(&at.shard.metadata, id);
-                Answered::LogInfo(replica.map_or_else(absent, log_info::present))
+            PartitionRequest::Offset(id, query) => {
+                PartitionResponse::Offset(self.offset(id, query))
             }
-            Question::StoredBytes(id) => {
+            PartitionRequest::LogInfo(id) => {
                 let replica = self.slot(id).and_then(|slot| self.get(slot));
-                Answered::StoredBytes(replica.map(|replica| replica.log.stored_bytes()))
+                let absent = || log_info::absent(&cx.shard.metadata, id);
+                PartitionResponse::LogInfo(replica.map_or_else(absent, log_info::present))
+            }
+            PartitionRequest::StoredBytes(id) => {
+                let replica = self.slot(id).and_then(|slot| self.get(slot));
+                PartitionResponse::StoredBytes(replica.map(|replica| replica.log.stored_bytes()))
             }
             // Coordinators have their own questions; a replica coordinates nothing.
-            Question::Group(_, asked) => {
-                Answered::Group(asked.1.refused(ErrorCode::NotCoordinator))
+            PartitionRequest::Group(_, asked) => {
+                PartitionResponse::Group(asked.1.refused(ErrorCode::NotCoordinator))
             }
-            Question::Groups(_) => {
-                Answered::Group(group::Answer::List(Err(ErrorCode::NotCoordinator)))
+            PartitionRequest::Groups(_) => {
+                PartitionResponse::Group(group::Answer::List(Err(ErrorCode::NotCoordinator)))
             }
         };
-        at.shard.post(part.origin, Message::Answer(part, answer));
+        cx.shard.post(part.origin, Message::Answer(part, answer));
     }
 
     fn produce<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         part: Part,
         produce: &ProducePart,
     ) -> Result<(), ErrorCode> {
         let slot = self.slot(produce.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let replica = self.get_mut(slot).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let bytes_max = replica.retention.admit(at.shard.config.log.message_bytes_max)?;
+        let bytes_max = replica.retention.admit(cx.shard.config.log.message_bytes_max)?;
         let header = record::validate_produced(&produce.records, bytes_max)
             .map_err(|error| error.error_code())?;
-        let append_started = at.io.now();
+        let append_started = cx.io.now();
         if replica.machine.is_leader() {
-            replica.retention.check_timestamps(&header, at.env)?;
+            replica.retention.check_timestamps(&header, cx.env)?;
             replica.roll_if_old(append_started);
-            self.require_files(at, slot)?;
+            self.require_files(cx, slot)?;
         }
         let sequence =
-            self.get(slot).and_then(|it| sequence(at.shard, it.id.topic, &it.log, &header));
+            self.get(slot).and_then(|it| sequence(cx.shard, it.id.topic, &it.log, &header));
         let input = Input::Produce {
             request: part.into(),
             acks: produce.acks,
@@ -88,7 +90,7 @@ impl<L: Log> Replicas<L> {
             record_count: i64::from(header.record_count),
             append_started,
         };
-        self.step_with(at, slot, input, &input_data);
+        self.step_with(cx, slot, input, &input_data);
         Ok(())
     }
 
