@@ -51,6 +51,15 @@ pub(super) struct SplitRequest {
     pub(super) is_finishing: bool,
 }
 
+impl SplitRequest {
+    pub(super) fn new(
+        partial: PartialResponse,
+        parts: Vec<(ResponseIndex, PartitionRequest)>,
+    ) -> SplitRequest {
+        SplitRequest { partial, parts, is_finishing: false }
+    }
+}
+
 /// A request whose answer is not complete.
 struct Pending {
     asker: RequestContext,
