@@ -10,6 +10,7 @@ use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
 use super::aligned::Chunk;
+use super::trailer::{Key, TRAILER_BYTES};
 use super::{StorageError, device, space};
 use crate::measure::storage::{Counter, StorageCounters};
 use crate::types::Preparation;
@@ -31,13 +32,23 @@ pub(super) struct SegmentSpec {
     /// The `direct` mode leaves its appends in the device's cache. Any sync flushes all of that and
     /// holds up the appends meanwhile, so its rolls do not sync.
     pub(super) defers_syncs: bool,
-    /// Whether expired segments are reused; only a shard's logs do that.
-    pub(super) recycles: bool,
+    /// Set if expired segments are reused, which only a shard's logs do.
+    pub(super) trailer_key: Option<Key>,
     pub(super) direct: bool,
     pub(super) block_bytes: usize,
 }
 
 impl SegmentSpec {
+    pub(super) fn recycles(&self) -> bool {
+        self.trailer_key.is_some()
+    }
+
+    /// Byte after a commit group whose batches end at `batches_end`: its trailer and padding.
+    pub(super) fn group_end(&self, batches_end: u64) -> u64 {
+        let trailer_bytes = if self.recycles() && batches_end > 0 { TRAILER_BYTES } else { 0 };
+        device::align_up(batches_end + trailer_bytes as u64, self.block_bytes)
+    }
+
     /// Space to allocate for a segment that is expected to take `wanted_bytes`.
     pub(super) fn allocation(&self, wanted_bytes: u64) -> u64 {
         match self.preparation {
@@ -132,7 +143,7 @@ impl SegmentSpec {
     /// Frees what a rolled segment has beyond its last batch. Readers such as `kafka-dump-log` take
     /// trailing zeros for damage; direct files keep their last block whole.
     pub(super) fn trim(&self, file: &File, end_position: u64) -> io::Result<()> {
-        file.set_len(device::align_up(end_position, self.block_bytes))
+        file.set_len(self.group_end(end_position))
     }
 }
 

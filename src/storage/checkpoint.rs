@@ -1,6 +1,7 @@
 //! The small text files beside the segments, in Kafka's style, replaced whole and durably.
 //!
-//! - `partition.metadata`: whose log this is (`version: 0`, `topic_id: <base64>`).
+//! - `partition.metadata`: whose log this is (`version: 0`, `topic_id: <base64>`). Version 1, of a
+//!   log that has had trailers, adds `trailer_key: <number>` and `trailers_from: <offset or none>`.
 //! - `leader-epoch-checkpoint`: version, count, then one `epoch start-offset` per line. Complete
 //!   below the recovery point only: newer epochs are read from the batches by the recovery scan.
 //! - `recovery-point`: version, then the offset below which everything is on the device.
@@ -19,8 +20,10 @@ use crate::types::{LeaderEpoch, Offset, TopicId};
 use super::StorageError;
 use super::device::{sync_all, sync_directory};
 use super::segment::remove_if_there;
+use super::trailer::{Key, Trailers};
 
 pub(super) const METADATA_FILE: &str = "partition.metadata";
+pub(super) const METADATA_VERSION: u32 = 1;
 pub(super) const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
 pub(super) const RECOVERY_POINT_FILE: &str = "recovery-point";
 /// Suffix of a file that is not yet whole; removed when a log is opened.
@@ -49,37 +52,73 @@ fn replace_with(
         .map_err(StorageError::io("replace the checkpoint", temporary))
 }
 
-/// Checks that the log in `directory` is `topic_id`'s; a new directory becomes it.
-pub(super) fn claim(directory: &Path, topic_id: TopicId) -> Result<(), StorageError> {
+/// Checks that the log in `directory` is `topic_id`'s; a new directory becomes it. Gives what is
+/// stored of its trailers.
+pub(super) fn claim(directory: &Path, topic_id: TopicId) -> Result<Option<Trailers>, StorageError> {
     let path = directory.join(METADATA_FILE);
-    let Some(found) = load_topic(directory)? else {
-        store_topic(directory, topic_id)?;
-        return sync_directory(directory);
+    let Some((found, trailers)) = load_metadata(directory)? else {
+        store_metadata(directory, topic_id, None)?;
+        return sync_directory(directory).map(|()| None);
     };
     if found == topic_id {
-        Ok(())
+        Ok(trailers)
     } else {
         Err(StorageError::TopicId { path, found, expected: topic_id })
     }
 }
 
-/// Says whose log is in `directory`.
-pub(super) fn store_topic(directory: &Path, topic_id: TopicId) -> Result<(), StorageError> {
+/// Writes `partition.metadata`.
+pub(super) fn store_metadata(
+    directory: &Path,
+    topic_id: TopicId,
+    trailers: Option<Trailers>,
+) -> Result<(), StorageError> {
     let id = URL_SAFE_NO_PAD.encode(topic_id.0);
-    replace(&directory.join(METADATA_FILE), format!("version: 0\ntopic_id: {id}\n").as_bytes())
+    let text = match trailers {
+        None => format!("version: 0\ntopic_id: {id}\n"),
+        Some(Trailers { key, from }) => format!(
+            "version: 1\ntopic_id: {id}\ntrailer_key: {:019}\ntrailers_from: {}\n",
+            key.number(),
+            from.map_or("none".to_owned(), |from| from.0.to_string()),
+        ),
+    };
+    replace(&directory.join(METADATA_FILE), text.as_bytes())
+}
+
+/// Reads `partition.metadata`; `None` if there is none.
+pub(super) fn load_metadata(
+    directory: &Path,
+) -> Result<Option<(TopicId, Option<Trailers>)>, StorageError> {
+    let path = directory.join(METADATA_FILE);
+    let Some(text) = read(&path)? else { return Ok(None) };
+    let mut lines = Lines::new(&path, &text);
+    let has_trailers = lines.next_with("`version: 0` or `version: 1`", |line| match line {
+        "version: 0" => Some(false),
+        "version: 1" => Some(true),
+        _ => None,
+    })?;
+    let topic_id = lines.next_with("`topic_id: ` and 16 bytes in base64", |line| {
+        let bytes = URL_SAFE_NO_PAD.decode(line.strip_prefix("topic_id: ")?).ok()?;
+        bytes.try_into().ok().map(TopicId)
+    })?;
+    if !has_trailers {
+        return Ok(Some((topic_id, None)));
+    }
+    let key = lines.next_with("`trailer_key: ` and a number", |line| {
+        number::<u64>(line.strip_prefix("trailer_key: ")?).map(Key::from)
+    })?;
+    let from = lines.next_with("`trailers_from: ` and an offset or `none`", |line| {
+        match line.strip_prefix("trailers_from: ")? {
+            "none" => Some(None),
+            offset => number(offset).map(Offset).map(Some),
+        }
+    })?;
+    Ok(Some((topic_id, Some(Trailers { key, from }))))
 }
 
 /// Whose log is in `directory`; `None` if it does not say.
 pub(super) fn load_topic(directory: &Path) -> Result<Option<TopicId>, StorageError> {
-    let path = directory.join(METADATA_FILE);
-    let Some(text) = read(&path)? else { return Ok(None) };
-    let mut lines = Lines::new(&path, &text);
-    lines.literal("version: 0")?;
-    let found = lines.next_with("`topic_id: ` and 16 bytes in base64", |line| {
-        let bytes = URL_SAFE_NO_PAD.decode(line.strip_prefix("topic_id: ")?).ok()?;
-        bytes.try_into().ok().map(TopicId)
-    })?;
-    Ok(Some(found))
+    Ok(load_metadata(directory)?.map(|(topic_id, _)| topic_id))
 }
 
 /// Writes `leader-epoch-checkpoint`.

@@ -73,7 +73,9 @@ impl PartitionLog {
         if found.is_none() {
             segments.begin(to);
         }
-        let cut = Truncation { kept, is_position_known: found.is_some(), written_end, removed };
+        let (is_position_known, issued_offset) =
+            (found.is_some(), self.writes.tail.issued_offset());
+        let cut = Truncation { kept, is_position_known, written_end, issued_offset, removed };
         self.change_files(Change::Truncate(place.offset), Task::Truncate(Box::new(cut)))
     }
 

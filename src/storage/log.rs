@@ -6,15 +6,14 @@ use crate::measure::clock;
 use crate::record;
 use crate::types::{LeaderEpoch, Offset, ProducerId, TopicId};
 
-use super::allocation::SegmentSpec;
+use super::StorageError;
 use super::contents::Contents;
 use super::health::Health;
 use super::journaled::Journaled;
-use super::lookalike::Lookalikes;
+use super::lookalike::Placement;
 use super::segments::Segments;
 use super::tail_chunk::LogPosition;
 use super::write::Writes;
-use super::{StorageError, device};
 
 /// What a log has done since it was opened. Counts only grow.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,7 +22,7 @@ pub struct LogStats {
     pub groups: u64,
     /// Bytes of batches in them.
     pub payload_bytes: u64,
-    /// Zero bytes that filled groups up to the block.
+    /// Bytes that filled groups up to the block.
     pub padding_bytes: u64,
     /// Syncs and synced writes issued for commit groups and `flush.ms`.
     pub syncs: u64,
@@ -85,7 +84,7 @@ impl PartitionLog {
         self.health.check()?;
         let header = self.contents.check(batch, base_offset, end_offset, leader_epoch, stamp)?;
         self.make_files()?;
-        let position = self.place(batch)?;
+        let position = self.place(batch, leader_epoch)?;
         self.writes.tail.append(batch, base_offset, end_offset, |copy| {
             if stamp {
                 record::stamp(copy, base_offset, leader_epoch);
@@ -189,16 +188,16 @@ impl PartitionLog {
 
     /// Makes room for the next batch where its payload cannot be taken for a batch. Gives its
     /// position in the active segment.
-    fn place(&mut self, batch: &[u8]) -> Result<u64, StorageError> {
+    fn place(&mut self, batch: &[u8], leader_epoch: LeaderEpoch) -> Result<u64, StorageError> {
         let base_offset = self.log_end_offset();
         // Twice at most: a new segment has no earlier offset.
         loop {
             self.make_room(batch.len())?;
-            let (position, active) =
-                (self.writes.tail.append_position(), self.segments.active_mut());
-            let lookalikes = Lookalikes::find(batch, base_offset, active.base_offset, position);
-            if !lookalikes.of_earlier {
-                active.is_reusable &= !lookalikes.of_later;
+            let (tail, segment) = (&self.writes.tail, self.segments.active().base_offset);
+            let position = tail.append_position();
+            let placement = Placement { segment, position, base_offset, leader_epoch };
+            let previous = || tail.batches_from(base_offset.plus(-1)).next().map(|(it, _)| it);
+            if self.segments.spec.recycles() || !placement.has_lookalike(batch, previous) {
                 return Ok(position);
             }
             self.roll();
@@ -207,10 +206,8 @@ impl PartitionLog {
 
     /// Rolls the segment or begins a chunk so that `batch_bytes` fit.
     fn make_room(&mut self, batch_bytes: usize) -> Result<(), StorageError> {
-        let SegmentSpec { capacity_bytes: segment_bytes, block_bytes, .. } = self.segments.spec;
-        let fits = |position| {
-            device::align_up(position + batch_bytes as u64, block_bytes) <= segment_bytes
-        };
+        let (spec, segment_bytes) = (self.segments.spec, self.segments.spec.capacity_bytes);
+        let fits = |position: u64| spec.group_end(position + batch_bytes as u64) <= segment_bytes;
         let tail = &self.writes.tail;
         let position = match tail.has_room(batch_bytes) {
             true => tail.append_position(),

@@ -1,20 +1,16 @@
-//! Keeps record values that are themselves batches from being taken for a part of the log.
+//! Keeps record values that are themselves batches from being taken for a part of a log that has
+//! no trailers.
 //!
-//! A scan goes from each batch to the next, so it enters a payload only where a sector does not hold
-//! what was written last. That sector begins with zeros, which are skipped as padding, or with the
-//! stale bytes of a recycled file. Either way the scan goes on at a sector boundary. An append
-//! therefore looks for a batch header at each sector boundary within its payload:
-//!
-//! - With an offset of the segment so far, it could stand in for a batch lost with the power. The
-//!   append then begins a new segment, at whose start no padding is accepted.
-//! - With a later offset, it could continue the segment that reuses the file. The file is then not
-//!   recycled.
+//! A scan goes from each batch to the next, so it enters a payload only where a power loss has left
+//! zeros. It skips those as padding and goes on at a sector boundary. An append therefore looks at
+//! each boundary for a header that could stand in for a lost batch of the segment. If there is one,
+//! it begins a new segment, at whose start no padding is accepted.
 //!
 //! Hot path: reads one byte for each sector.
 
 use super::scan::PADDING_UNIT_BYTES;
-use crate::record::{HEADER_BYTES, parse_batch};
-use crate::types::Offset;
+use crate::record::{self, HEADER_BYTES};
+use crate::types::{LeaderEpoch, Offset};
 
 /// Positions in a batch header, and the only magic.
 pub(super) const MAGIC_AT: usize = 16;
@@ -22,48 +18,131 @@ const LAST_OFFSET_DELTA_AT: usize = 23;
 const RECORD_COUNT_AT: usize = 57;
 pub(super) const MAGIC: u8 = 2;
 
-/// A file is reused long before its log is this far on. Without a bound, random payloads would
-/// keep most large segments from being recycled.
-const OFFSETS_AHEAD_MAX: i64 = 1 << 48;
-
-/// What the payload of one batch has at sector boundaries.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Lookalikes {
-    /// A header with the offset of this batch or an earlier one, but not the segment's first.
-    pub(super) of_earlier: bool,
-    /// A header with a later offset.
-    pub(super) of_later: bool,
+/// Where and how a batch is about to be stored.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Placement {
+    /// Base offset of the segment.
+    pub(super) segment: Offset,
+    pub(super) position: u64,
+    pub(super) base_offset: Offset,
+    pub(super) leader_epoch: LeaderEpoch,
 }
 
-impl Lookalikes {
-    /// Of `batch` with `base_offset`, were it stored at byte `position` of `segment`.
-    pub(super) fn find(
+impl Placement {
+    /// Whether `batch` would put the magic of such a header into the segment. `previous` gives the
+    /// batch before it, if that is in memory.
+    pub(super) fn has_lookalike<'a>(
+        self,
         batch: &[u8],
-        base_offset: Offset,
-        segment: Offset,
-        position: u64,
-    ) -> Lookalikes {
-        let mut found = Lookalikes::default();
-        let mut at = PADDING_UNIT_BYTES - (position % PADDING_UNIT_BYTES as u64) as usize;
-        while at + HEADER_BYTES <= batch.len() {
-            if batch[at + MAGIC_AT] == MAGIC
-                && let Some(offset) = claimed_offset(&batch[at..])
-            {
-                found.of_earlier |= segment < offset && offset <= base_offset;
-                let ahead = offset.0.saturating_sub(base_offset.0);
-                found.of_later |= (1..OFFSETS_AHEAD_MAX).contains(&ahead);
+        previous: impl FnOnce() -> Option<&'a [u8]>,
+    ) -> bool {
+        let behind = (self.position % PADDING_UNIT_BYTES as u64) as usize;
+        let mut at = PADDING_UNIT_BYTES - behind;
+        // These two headers overlap the fields that are not stamped yet.
+        if (1..=MAGIC_AT).contains(&behind) && self.completes_header(batch, behind, previous) {
+            return true;
+        }
+        if at < MAGIC_AT {
+            let mut head = [0; MAGIC_AT + HEADER_BYTES];
+            let length = head.len().min(batch.len());
+            head[..length].copy_from_slice(&batch[..length]);
+            record::stamp(&mut head, self.base_offset, self.leader_epoch);
+            if self.is_header(&head[at..length]) {
+                return true;
             }
             at += PADDING_UNIT_BYTES;
         }
-        found
+        while at + MAGIC_AT < batch.len() {
+            if self.is_header(&batch[at..]) {
+                return true;
+            }
+            at += PADDING_UNIT_BYTES;
+        }
+        false
+    }
+
+    /// For the header that begins `behind` bytes before `batch`.
+    fn completes_header<'a>(
+        self,
+        batch: &[u8],
+        behind: usize,
+        previous: impl FnOnce() -> Option<&'a [u8]>,
+    ) -> bool {
+        let mut joined = [0; MAGIC_AT + HEADER_BYTES];
+        joined[behind..][..HEADER_BYTES].copy_from_slice(&batch[..HEADER_BYTES]);
+        record::stamp(&mut joined[behind..], self.base_offset, self.leader_epoch);
+        if joined[MAGIC_AT] != MAGIC || !has_counts(&joined) {
+            return false;
+        }
+        previous().is_none_or(|previous| {
+            joined[..behind].copy_from_slice(&previous[previous.len() - behind..]);
+            self.is_header(&joined)
+        })
+    }
+
+    /// Whether `bytes` begin with such a header, or with a part that later bytes could complete.
+    fn is_header(self, bytes: &[u8]) -> bool {
+        let offsets = self.segment.0 + 1..=self.base_offset.0;
+        bytes[MAGIC_AT] == MAGIC
+            && bytes.first_chunk().is_some_and(|it| offsets.contains(&i64::from_be_bytes(*it)))
+            && record::declared_bytes(bytes) >= HEADER_BYTES as i64
+            && (bytes.len() < HEADER_BYTES || has_counts(bytes))
     }
 }
 
-/// The base offset in `bytes`, if they begin with a batch or with a part of one that later appends
-/// could complete.
-fn claimed_offset(bytes: &[u8]) -> Option<Offset> {
-    let number = |at: usize| bytes.get(at..)?.first_chunk().copied().map(i32::from_be_bytes);
-    let has_counts = number(LAST_OFFSET_DELTA_AT)?.checked_add(1) == number(RECORD_COUNT_AT);
-    let offset = Offset(i64::from_be_bytes(*bytes.first_chunk()?));
-    (has_counts || parse_batch(bytes).is_ok()).then_some(offset)
+/// Whether the record count in a header fits its offsets, as in every batch that a broker stores.
+/// A broker's recovery accepts no other after padding.
+pub(super) fn has_counts(header: &[u8]) -> bool {
+    let number = |at: usize| header.get(at..)?.first_chunk().copied().map(i32::from_be_bytes);
+    let count = number(LAST_OFFSET_DELTA_AT).and_then(|delta| delta.checked_add(1));
+    count.is_some() && count == number(RECORD_COUNT_AT)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::BatchBuilder;
+
+    fn batch(value_bytes: usize) -> Vec<u8> {
+        let mut builder = BatchBuilder::default();
+        builder.start(0);
+        builder.push(0, None, &vec![7; value_bytes]);
+        builder.finish().to_vec()
+    }
+
+    /// The log's bytes are given, so each batch is stamped as its header in them says.
+    #[test]
+    fn a_header_at_a_sector_boundary_is_found_wherever_two_batches_meet() {
+        let mut forged = batch(1);
+        record::stamp(&mut forged, Offset(5), LeaderEpoch(0));
+        let mut bytes = vec![7; 2 * PADDING_UNIT_BYTES];
+        bytes[PADDING_UNIT_BYTES..][..HEADER_BYTES].copy_from_slice(&forged[..HEADER_BYTES]);
+        let is_found = |bytes: &[u8], meet: usize| {
+            let (first, second) = bytes.split_at(meet);
+            let placement = Placement {
+                segment: Offset(0),
+                position: 0,
+                base_offset: Offset(9),
+                leader_epoch: LeaderEpoch(0),
+            };
+            let next = Placement {
+                position: meet as u64,
+                base_offset: Offset(i64::from_be_bytes(*second.first_chunk().unwrap())),
+                leader_epoch: LeaderEpoch(i32::from_be_bytes(*second[12..].first_chunk().unwrap())),
+                ..placement
+            };
+            let mut unstamped = second.to_vec();
+            record::stamp(&mut unstamped, Offset(0), LeaderEpoch(-1));
+            placement.has_lookalike(first, || None)
+                || next.has_lookalike(&unstamped, || Some(first))
+        };
+        let mut plain = bytes.clone();
+        plain[PADDING_UNIT_BYTES + 7] = 0;
+        for meet in PADDING_UNIT_BYTES - 70..PADDING_UNIT_BYTES + 70 {
+            if meet != PADDING_UNIT_BYTES {
+                assert!(is_found(&bytes, meet), "{meet}");
+                assert!(!is_found(&plain, meet), "{meet}");
+            }
+        }
+    }
 }

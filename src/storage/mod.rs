@@ -11,12 +11,12 @@
 //!
 //! | part | modules |
 //! |---|---|
-//! | append and read | `log`, `contents`, `tail`, `aligned`, `lookalike`, `read` |
+//! | append and read | `log`, `contents`, `tail`, `aligned`, `lookalike`, `trailer`, `read` |
 //! | `segments` layout | `write`, `commit`, `flushing`, `submit`, `mode` |
 //! | `journal` layout | `journaled`, `journal`, `shard` |
 //! | rolling and shortening | `segments`, `segment`, `cut`, `retention`, `delete`, `unwritten` |
 //! | background threads | `background`, `queue`, `tasks`, `preparer`, `allocation`, `space`, `reclaim`, `recycle` |
-//! | start and stop | `open`, `recovery`, `scan`, `rest`, `close`, `stored_files`, `versions` |
+//! | start and stop | `open`, `recovery`, `scan`, `group_scan`, `rest`, `leftovers`, `close`, `stored_files`, `versions` |
 //! | small files | `index`, `checkpoint`, `log_start`, `producer_state` |
 //! | simulated disk | `simulated`, `substitute` |
 
@@ -34,10 +34,12 @@ mod device;
 mod disk_faults;
 mod error;
 mod flushing;
+mod group_scan;
 mod health;
 mod index;
 mod journal;
 mod journaled;
+mod leftovers;
 mod log;
 mod log_start;
 mod lookalike;
@@ -65,6 +67,7 @@ mod substitute;
 mod tail;
 mod tail_chunk;
 mod tasks;
+mod trailer;
 mod unwritten;
 mod versions;
 mod write;

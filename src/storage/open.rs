@@ -20,6 +20,7 @@ use super::segments::Segments;
 use super::tail::Tail;
 use super::tail_chunk::LogPosition;
 use super::tasks::{LogFiles, name_segment};
+use super::trailer::Trailers;
 use super::write::Writes;
 use super::{PartitionLog, StorageError, checkpoint, device};
 use crate::config::node::LogConfig;
@@ -86,7 +87,7 @@ impl PartitionLog {
     }
 
     /// Syncs what recovery found, and removes the clean shutdown mark before anything is written.
-    fn ready_active_segment(&mut self, is_clean: bool) -> Result<(), StorageError> {
+    fn ready_active_segment(&mut self, is_clean: bool, rolls: bool) -> Result<(), StorageError> {
         let end = self.log_end_offset();
         if !is_clean {
             device::sync_parent(self.directory())?;
@@ -99,7 +100,7 @@ impl PartitionLog {
             segments.spec.preparation != Preparation::ZeroFill
                 || last.allocated_bytes >= segments.spec.capacity_bytes
         });
-        if !is_ready {
+        if rolls || !is_ready {
             let prepared = segments.prepare_now()?;
             segments.list.pop_if(|last| last.base_offset == end);
             if let Some(last) = segments.list.last() {
@@ -114,7 +115,7 @@ impl PartitionLog {
         }
         segments.active_mut().sealing = Sealing::No;
         let active = segments.active();
-        let position = device::align_up(active.end_position, segments.spec.block_bytes);
+        let position = segments.spec.group_end(active.end_position);
         self.writes.begin_at(LogPosition { segment: active.base_offset, position, offset: end });
         Ok(())
     }
@@ -134,7 +135,7 @@ impl<'a> LogOptions<'a> {
     }
 
     /// Opens the log without registering a file. Blocks unless the log is new and not zero-filled.
-    pub(super) fn open(self) -> Result<(PartitionLog, Recovery), StorageError> {
+    pub(super) fn open(mut self) -> Result<(PartitionLog, Recovery), StorageError> {
         let directory = self.directory;
         let is_there = directory.try_exists();
         if !is_there.map_err(StorageError::io("look for the directory", directory))?
@@ -143,12 +144,37 @@ impl<'a> LogOptions<'a> {
             return Ok((self.without_files(), Recovery::of_nothing()));
         }
         make_directory(directory)?;
-        checkpoint::claim(directory, self.topic_id)?;
-        let recovered = recover(directory, self.spec)?;
+        let stored = checkpoint::claim(directory, self.topic_id)?;
+        let is_of_broker = self.notifier.is_some() || self.is_journaled;
+        let recovered = recover(directory, self.spec, is_of_broker)?;
         let (report, is_clean) = (recovered.report, recovered.is_clean);
+        self.resume_trailers(stored, &recovered)?;
+        // Buffered appends would overwrite a part of the last trailer.
+        let rolls = !self.spec.recycles() && stored.is_some_and(|it| it.from.is_some());
         let mut log = self.assemble(recovered, true);
-        log.ready_active_segment(is_clean)?;
+        log.ready_active_segment(is_clean, rolls)?;
         Ok((log, report))
+    }
+
+    /// Stores from where on batches need trailers, now that those recovered are on the device.
+    fn resume_trailers(
+        &mut self,
+        stored: Option<Trailers>,
+        recovered: &Recovered,
+    ) -> Result<(), StorageError> {
+        let end = recovered.report.log_end_offset;
+        self.spec.trailer_key = self.spec.trailer_key.map(|new| stored.map_or(new, |it| it.key));
+        let is_current = |it: Trailers| recovered.is_clean && it.from.is_some_and(|at| at <= end);
+        let wanted = match self.spec.trailer_key {
+            Some(_) if stored.is_some_and(is_current) => stored,
+            Some(key) => Some(Trailers { key, from: Some(end) }),
+            None => stored.map(|it| Trailers { from: None, ..it }),
+        };
+        if wanted == stored {
+            return Ok(());
+        }
+        checkpoint::store_metadata(self.directory, self.topic_id, wanted)?;
+        device::sync_directory(self.directory)
     }
 
     /// An empty log; the disk is not looked at.
@@ -212,7 +238,7 @@ pub(super) fn segment_spec(
         preparation,
         keeps_size: preparation == Preparation::Growing || !(mode.is_synced() || mode.is_direct()),
         defers_syncs: false,
-        recycles: false,
+        trailer_key: None,
         direct: mode.is_direct(),
         block_bytes,
     }

@@ -1,31 +1,35 @@
 //! What a directory holds: trusts what a checkpoint vouches for, scans the rest, cuts a torn tail.
 //!
 //! A batch is taken iff its length is sane, its offset is the next one, its leader epoch is not
-//! below the one before, and its CRC-32C is right. The scan stops at the first that is not; what
-//! follows is made unreadable before anything is appended, so that it cannot come back.
+//! below the one before, its CRC-32C is right, and it has a trailer where it needs one. The scan
+//! stops at the first that is not; what follows is made unreadable before anything is appended, so
+//! that it cannot come back.
 
-use std::fs::{self, File};
-use std::io::ErrorKind;
+use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use crate::measure::clock;
-use crate::record::{Producers, TIMESTAMP_AHEAD_MS_MAX, check_crc};
+use crate::record::{BatchHeader, Producers, TIMESTAMP_AHEAD_MS_MAX, check_crc};
 use crate::types::{LeaderEpoch, Offset};
 
-use super::allocation::{PIECE_BYTES, SegmentSpec};
+use super::allocation::SegmentSpec;
 use super::checkpoint::{self, TEMPORARY_SUFFIX};
 use super::close::CLEAN_SHUTDOWN_FILE;
+use super::group_scan::GroupScan;
 use super::index::{Index, StoredIndex};
+use super::leftovers::{first_batch, is_unused};
 use super::log_start::{self, LogStart};
+use super::lookalike::has_counts;
 use super::preparer::PREPARED_SUFFIX;
 use super::rest::examine_rest;
-use super::scan::{Step, Window, step};
+use super::scan::Window;
 use super::segment::{
     Handle, Sealing, Segment, base_offset_of, index_path, list_names, remove_if_there,
     remove_segment, segment_path,
 };
-use super::{StorageError, device, producer_state, versions};
+use super::trailer::Trailers;
+use super::{StorageError, device, producer_state, substitute, versions};
 
 /// What opening a log found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,8 +90,12 @@ impl Recovered {
     }
 }
 
-/// Reads the log in `directory`.
-pub(super) fn recover(directory: &Path, spec: SegmentSpec) -> Result<Recovered, StorageError> {
+/// Reads the log in `directory`. For `is_of_broker` see [`has_counts`].
+pub(super) fn recover(
+    directory: &Path,
+    spec: SegmentSpec,
+    is_of_broker: bool,
+) -> Result<Recovered, StorageError> {
     versions::check_log(directory)?;
     let (start, is_unsynced) = log_start::load(directory)?.unzip();
     let first_segment = match start {
@@ -103,7 +111,7 @@ pub(super) fn recover(directory: &Path, spec: SegmentSpec) -> Result<Recovered, 
         }
     };
     let is_unsynced = is_unsynced == Some(true);
-    let mut recovered = recover_from(directory, spec, first_segment, is_unsynced)?;
+    let mut recovered = recover_from(directory, spec, is_of_broker, first_segment, is_unsynced)?;
     if let Some(start) = start.filter(|_| is_unsynced) {
         log_start::store(directory, start)?;
     }
@@ -112,7 +120,8 @@ pub(super) fn recover(directory: &Path, spec: SegmentSpec) -> Result<Recovered, 
         // Only expired records have survived.
         log_start::restart(directory, offset)?;
         let report = Recovery { log_end_offset: offset, ..recovered.report };
-        recovered = Recovered { report, ..recover_from(directory, spec, offset, false)? };
+        let empty = recover_from(directory, spec, is_of_broker, offset, false)?;
+        recovered = Recovered { report, ..empty };
     }
     Ok(Recovered { start_offset: recovered.start_offset.max(offset), ..recovered })
 }
@@ -122,6 +131,7 @@ pub(super) fn recover(directory: &Path, spec: SegmentSpec) -> Result<Recovered, 
 fn recover_from(
     directory: &Path,
     spec: SegmentSpec,
+    is_of_broker: bool,
     first_segment: Offset,
     needs_first: bool,
 ) -> Result<Recovered, StorageError> {
@@ -131,6 +141,8 @@ fn recover_from(
     let mut recoverer = Recoverer {
         directory,
         spec,
+        is_of_broker,
+        trailers: Trailers::load(directory)?,
         recovery_point: checkpoint::load_recovery_point(directory)?,
         was_closed: files.was_closed,
         prepared: files.prepared,
@@ -182,6 +194,8 @@ impl Files {
 struct Recoverer<'d> {
     directory: &'d Path,
     spec: SegmentSpec,
+    is_of_broker: bool,
+    trailers: Option<Trailers>,
     recovery_point: Offset,
     was_closed: bool,
     /// Files made ready for a roll, in no order.
@@ -214,14 +228,13 @@ impl Recoverer<'_> {
         let modified_ms = metadata.mtime() * 1000 + metadata.mtime_nsec() / 1_000_000;
         let mut segment = Segment::new(self.directory, base_offset, Handle::Closed);
         (segment.sealing, segment.allocated_bytes) = (Sealing::Done, metadata.len());
-        segment.is_reusable = false;
         let stored = Index::load(&index_path(&path), base_offset);
         match stored.filter(|stored| self.is_trusted(stored, next)) {
             Some(stored) => {
                 segment.largest_timestamp_ms = stored.largest_timestamp_ms.unwrap_or(modified_ms);
                 self.trust(&mut segment, stored)?;
             }
-            None => self.scan(&mut segment, modified_ms)?,
+            None => self.scan(&mut segment, next, modified_ms)?,
         }
         // Earlier releases accepted any timestamp, and such a segment would never expire.
         let now_ms = clock::wall_ms().max(modified_ms);
@@ -266,7 +279,12 @@ impl Recoverer<'_> {
         Ok(())
     }
 
-    fn scan(&mut self, segment: &mut Segment, modified_ms: i64) -> Result<(), StorageError> {
+    fn scan(
+        &mut self,
+        segment: &mut Segment,
+        next: Option<Offset>,
+        modified_ms: i64,
+    ) -> Result<(), StorageError> {
         if !self.has_scanned {
             let start = self.end_offset;
             self.epochs.retain(|(_, epoch_start)| *epoch_start < start);
@@ -280,49 +298,56 @@ impl Recoverer<'_> {
         // must come from the device. A hint: dirty pages stay, and are synced before they count.
         device::drop_clean_pages(&file);
         let mut window = Window::new(&file, &path)?;
-        let end_position = self.scan_batches(&mut window, segment, modified_ms)?;
-        let rest = examine_rest(&mut window, end_position, self.end_offset)?;
+        let mut scan = GroupScan::new(self.trailers, segment.base_offset, next);
+        self.scan_batches(&mut window, &mut scan, segment, modified_ms)?;
+        let end_position = scan.end_position;
+        let rest = examine_rest(&mut window, end_position, scan.expected)?;
         self.report.scanned_bytes += window.length();
-        segment.end_position = end_position;
         segment.issued_end = end_position;
         if rest.nonzero_end > end_position {
             // A recycled file ends in stale bytes, and the next segment may still continue it.
+            self.is_torn |= rest.has_batch && substitute::trusts_stale_batches();
             self.report.truncated_bytes += rest.nonzero_end - end_position;
             self.report.hole |= rest.has_batch;
             let erased = self.spec.erase(&file, end_position, rest.nonzero_end);
             erased.map_err(StorageError::io("cut the segment", &path))?;
             segment.allocated_bytes =
                 segment.allocated_bytes.min(self.spec.allocation(end_position));
+        } else if self.trailers.is_some() {
+            // Its batches need no trailer from now on.
+            device::sync_data(&file).map_err(StorageError::io("sync the segment", &path))?;
         }
         remove_if_there(&index_path(&path))
     }
 
-    /// Takes batches as long as they are good; gives the byte after the last.
+    /// Takes batches as long as they are good.
     fn scan_batches(
         &mut self,
         window: &mut Window<'_>,
+        scan: &mut GroupScan,
         segment: &mut Segment,
         modified_ms: i64,
-    ) -> Result<u64, StorageError> {
-        let (mut position, mut end_position) = (0, 0);
-        while let Some(header) = window.next_batch(&mut position, self.end_offset)? {
-            let latest = self.epochs.last().map(|(epoch, _)| *epoch);
-            let is_older = latest.is_some_and(|latest| header.leader_epoch < latest);
-            let bytes = window.bytes(position, header.size_bytes)?;
-            if is_older || check_crc(bytes, &header).is_err() {
-                break;
+    ) -> Result<(), StorageError> {
+        let mut latest = self.epochs.last().map(|(epoch, _)| *epoch);
+        let is_of_broker = self.is_of_broker;
+        let mut is_valid = |header: &BatchHeader, bytes: &[u8], follows_padding: bool| {
+            latest.replace(header.leader_epoch).is_none_or(|epoch| epoch <= header.leader_epoch)
+                && (has_counts(bytes) || !(follows_padding && is_of_broker))
+                && check_crc(bytes, header).is_ok()
+        };
+        let mut group = Vec::new();
+        while scan.next_group(window, &mut is_valid, &mut group)? {
+            for (position, header) in &group {
+                if self.epochs.last().is_none_or(|(epoch, _)| *epoch != header.leader_epoch) {
+                    self.epochs.push((header.leader_epoch, header.base_offset));
+                }
+                segment.note(header.base_offset, *position, header, || modified_ms);
+                self.producers.append(header, header.base_offset);
+                self.report.batches += 1;
+                self.end_offset = header.end_offset();
             }
-            if latest != Some(header.leader_epoch) {
-                self.epochs.push((header.leader_epoch, header.base_offset));
-            }
-            segment.note(header.base_offset, position, &header, || modified_ms);
-            self.producers.append(&header, header.base_offset);
-            self.report.batches += 1;
-            self.end_offset = header.end_offset();
-            position += header.size_bytes as u64;
-            end_position = position;
         }
-        Ok(end_position)
+        Ok(())
     }
 
     /// Segments whose new name was lost with the power are found by their first batch.
@@ -391,38 +416,5 @@ impl Recoverer<'_> {
             start_offset,
             report,
         })
-    }
-}
-
-/// Whether nothing was ever written to a prepared file (the usual case, seen without reading it
-/// all), or it is only a second name of a segment.
-fn is_unused(path: &Path) -> Result<bool, StorageError> {
-    let Some(file) = open_if_there(path)? else { return Ok(true) };
-    let links = file.metadata().map_err(StorageError::io("read the file's links", path))?.nlink();
-    let mut window = Window::new(&file, path)?;
-    Ok(links > 1 || window.piece(0, PIECE_BYTES)?.iter().all(|byte| *byte == 0))
-}
-
-/// A prepared file goes when the thread that fills it learns that nobody wants it any more.
-fn open_if_there(path: &Path) -> Result<Option<File>, StorageError> {
-    match File::open(path) {
-        Ok(file) => Ok(Some(file)),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(StorageError::io("open the segment", path)(error)),
-    }
-}
-
-/// Whether the file begins with a valid batch at `expected`.
-fn first_batch(path: &Path, expected: Offset) -> Result<bool, StorageError> {
-    let Some(file) = open_if_there(path)? else { return Ok(false) };
-    let mut window = Window::new(&file, path)?;
-    let mut wanted = 0;
-    loop {
-        let bytes = window.bytes(0, wanted)?;
-        match step(bytes, 0, expected) {
-            Step::Batch(header) => return Ok(check_crc(bytes, &header).is_ok()),
-            Step::Short(needed) if needed as u64 <= window.length() => wanted = needed,
-            Step::Padding(_) | Step::Short(_) | Step::Bad => return Ok(false),
-        }
     }
 }

@@ -2,14 +2,12 @@
 //!
 //! On a file system mounted with `discard`, freeing blocks whose data is still in the device's
 //! cache stalls writes however it is paced. A recycled file is overwritten as it is, and its stale
-//! batches never become part of the log:
+//! bytes never become part of the log:
 //!
-//! - Their offsets are below the log start, and a scan accepts only the next offset. Only a restart
-//!   moves the log back to such offsets, and it removes the spare file first.
-//! - The CRC of a batch does not cover its offset, so a torn write could give a stale batch a new
-//!   offset. The log therefore keeps offset and CRC in one sector: see [`header_gap`].
-//! - A file is not reused if a record's value in it could pass for a later batch: see `lookalike`.
-//! - Recovery truncates what follows a segment's last batch, and draws no conclusion from it.
+//! - Its old batches have offsets below the log start, and a scan accepts only the next offset. Only
+//!   a restart moves the log back to such offsets, and it removes the spare file first.
+//! - Anything else, a record's value or a torn mixture, lacks its commit group's `trailer`.
+//! - Recovery truncates what follows a segment's last group, and draws no conclusion from it.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -17,12 +15,8 @@ use std::path::{Path, PathBuf};
 
 use super::allocation::SegmentSpec;
 use super::preparer::{Prepared, prepared_path};
-use super::scan::PADDING_UNIT_BYTES;
 use super::segment::{index_path, remove_if_there};
 use super::{StorageError, device};
-
-/// Base offset, length, leader epoch, magic and CRC.
-const UNCHECKED_HEADER_BYTES: usize = 21;
 
 /// An expired segment under a prepared file's name. A log has at most one.
 #[derive(Clone, Debug)]
@@ -51,10 +45,4 @@ impl Spare {
         let file = device::open_segment(&self.path, false, spec.direct)?;
         Ok(Prepared { path: self.path, file, allocated_bytes: self.bytes })
     }
-}
-
-/// Zeros to put at byte `position`, so that the next batch has its offset and CRC in one sector.
-pub(super) fn header_gap(position: usize) -> usize {
-    let left = PADDING_UNIT_BYTES - position % PADDING_UNIT_BYTES;
-    if left < UNCHECKED_HEADER_BYTES { left } else { 0 }
 }

@@ -68,9 +68,7 @@ impl PartitionLog {
         self.start_offset = to;
         let segments = &mut self.segments;
         let count = segments.holding(to);
-        let expired = segments.list[..count].iter().map(|it| (it.base_offset, it.is_reusable));
-        let expired = expired.collect();
-        segments.remove(..count);
+        let expired = segments.remove(..count);
         let first_segment = segments.list[0].base_offset;
         // The epoch that covers the first batch stays.
         let epochs = &mut self.contents.epochs;

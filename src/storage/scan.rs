@@ -7,7 +7,7 @@
 //!
 //! Zeros and batches cannot be confused: a batch is accepted only with the offset that must come
 //! next, and a header that starts inside padding would need an offset of zero past the log's start.
-//! A segment never begins with padding, which `lookalike` relies on.
+//! A segment never begins with padding, which `lookalike` relies on. Padding may end in a `trailer`.
 
 use std::borrow::Borrow;
 use std::fs::File;
@@ -17,8 +17,8 @@ use std::path::Path;
 use crate::record::{BatchError, BatchHeader, HEADER_BYTES, parse_batch};
 use crate::types::Offset;
 
-use super::StorageError;
 use super::allocation::PIECE_BYTES;
+use super::{StorageError, trailer};
 
 /// Smallest block any device writes, and the grid padding is skipped on.
 pub(super) const PADDING_UNIT_BYTES: usize = 512;
@@ -28,7 +28,7 @@ pub(super) const PADDING_UNIT_BYTES: usize = 512;
 pub(super) enum Step {
     /// The batch that must come next; its CRC has not been checked.
     Batch(BatchHeader),
-    /// So many zero bytes up to the next boundary.
+    /// So many bytes up to the next boundary: zeros, and maybe a trailer.
     Padding(usize),
     /// The bytes given end too early to say; at least so many are needed.
     Short(usize),
@@ -39,6 +39,10 @@ pub(super) enum Step {
 /// Looks at `bytes`, which start at byte `position` of a segment, for the batch with base offset
 /// `expected`.
 pub(super) fn step(bytes: &[u8], position: u64, expected: Offset) -> Step {
+    let length = PADDING_UNIT_BYTES - (position % PADDING_UNIT_BYTES as u64) as usize;
+    if position > 0 && bytes.get(..length).and_then(trailer::find).is_some() {
+        return Step::Padding(length);
+    }
     match parse_batch(bytes) {
         Ok(header) if header.base_offset == expected && header.last_offset_delta >= 0 => {
             Step::Batch(header)
@@ -48,7 +52,7 @@ pub(super) fn step(bytes: &[u8], position: u64, expected: Offset) -> Step {
         {
             Step::Short(usize::try_from(batch_bytes).unwrap_or(usize::MAX))
         }
-        _ => padding(bytes, position),
+        _ => padding(bytes, position, length),
     }
 }
 
@@ -56,9 +60,8 @@ fn starts_with(bytes: &[u8], expected: Offset) -> bool {
     bytes.get(..8) == Some(&expected.0.to_be_bytes()[..])
 }
 
-fn padding(bytes: &[u8], position: u64) -> Step {
-    let unit = PADDING_UNIT_BYTES as u64;
-    let length = (unit - position % unit) as usize;
+/// `length` is the distance to the next boundary.
+fn padding(bytes: &[u8], position: u64, length: usize) -> Step {
     match bytes.get(..length) {
         Some(_) if position == 0 => Step::Bad,
         Some(gap) if gap.iter().all(|byte| *byte == 0) => Step::Padding(length),

@@ -51,8 +51,6 @@ pub(super) struct Segment {
     pub(super) allocated_bytes: u64,
     /// Not lowered by truncation.
     pub(super) largest_timestamp_ms: i64,
-    /// All its bytes were appended by this process, and none could continue a later segment.
-    pub(super) is_reusable: bool,
 }
 
 impl Segment {
@@ -68,7 +66,6 @@ impl Segment {
             issued_end: 0,
             allocated_bytes: 0,
             largest_timestamp_ms: -1,
-            is_reusable: true,
         }
     }
 

@@ -11,8 +11,10 @@ use crate::record::BatchHeader;
 use crate::types::Offset;
 
 use super::StorageError;
+use super::group_scan::{Found, GroupScan};
 use super::scan::FileWindow;
 use super::segment::{list_segments, segment_path};
+use super::trailer::Trailers;
 
 /// The batches of a directory, in order, from its first segment to the first bytes that are not the
 /// batch that must come next. CRCs are not checked: that is for the reader to judge.
@@ -21,8 +23,10 @@ use super::segment::{list_segments, segment_path};
 pub struct StoredBatches {
     /// Not yet begun.
     segments: VecDeque<(Offset, PathBuf)>,
-    window: Option<FileWindow<File, PathBuf>>,
-    position: u64,
+    trailers: Option<Trailers>,
+    window: Option<(FileWindow<File, PathBuf>, GroupScan)>,
+    /// The rest of the current commit group, last batch first.
+    group: Vec<Found>,
     next: Offset,
 }
 
@@ -39,12 +43,13 @@ impl StoredBatches {
     /// Lists the segments in `directory`. A log that never held a record has none.
     ///
     /// # Errors
-    /// [`StorageError::Io`].
+    /// [`StorageError::Io`], [`StorageError::Checkpoint`].
     pub fn open(directory: &Path) -> Result<StoredBatches, StorageError> {
         let with_path = |base_offset| (base_offset, segment_path(directory, base_offset));
         let segments: Vec<_> = list_segments(directory)?.into_iter().map(with_path).collect();
         let next = segments.first().map_or(Offset::ZERO, |(base_offset, _)| *base_offset);
-        Ok(StoredBatches { segments: segments.into(), window: None, position: 0, next })
+        let (segments, trailers) = (segments.into(), Trailers::load(directory)?);
+        Ok(StoredBatches { segments, trailers, window: None, group: Vec::new(), next })
     }
 
     /// Goes on in the segment that continues the log; `false` if there is none.
@@ -55,26 +60,29 @@ impl StoredBatches {
             return Ok(false);
         }
         let file = File::open(&path).map_err(StorageError::io("open the segment", &path))?;
-        self.window = Some(FileWindow::new(file, path)?);
-        self.position = 0;
+        let next = self.segments.front().map(|(next, _)| *next);
+        let scan = GroupScan::new(self.trailers, base_offset, next);
+        self.window = Some((FileWindow::new(file, path)?, scan));
         Ok(true)
     }
 
     fn read_next(&mut self) -> Result<Option<StoredBatch>, StorageError> {
         loop {
-            let Some(window) = &mut self.window else {
+            let Some((window, scan)) = &mut self.window else {
                 if self.open_next()? {
                     continue;
                 }
                 return Ok(None);
             };
-            let Some(header) = window.next_batch(&mut self.position, self.next)? else {
+            if self.group.is_empty() && scan.next_group(window, |_, _, _| true, &mut self.group)? {
+                self.group.reverse();
+            }
+            let Some((position, header)) = self.group.pop() else {
                 self.window = None;
                 continue;
             };
-            let bytes = window.bytes(self.position, header.size_bytes)?;
+            let bytes = window.bytes(position, header.size_bytes)?;
             let bytes = Bytes::copy_from_slice(&bytes[..header.size_bytes]);
-            self.position += header.size_bytes as u64;
             self.next = header.end_offset();
             return Ok(Some(StoredBatch { header, bytes }));
         }

@@ -13,6 +13,8 @@ pub(super) trait Substitute {
     fn check_space(&self) -> io::Result<()>;
     /// The alignment of direct writes.
     fn block_bytes(&self) -> usize;
+    /// See [`trusts_stale_batches`].
+    fn trusts_stale_batches(&self) -> bool;
 }
 
 thread_local! {
@@ -21,6 +23,12 @@ thread_local! {
 
 pub(super) fn current() -> Option<Rc<dyn Substitute>> {
     CURRENT.with_borrow(Clone::clone)
+}
+
+/// A negative control: whether recovery is to take a batch behind a segment's end for a sign of lost
+/// writes, and drop the later segments. Never without a simulated disk.
+pub(super) fn trusts_stale_batches() -> bool {
+    current().is_some_and(|disk| disk.trusts_stale_batches())
 }
 
 /// Returns the previous one.

@@ -19,8 +19,8 @@ use crate::types::Offset;
 use super::aligned::{Chunk, Pool};
 use super::allocation::SegmentSpec;
 use super::device::{align_up, memory_alignment};
-use super::recycle::header_gap;
 use super::tail_chunk::{Batch, GroupBytes, LogPosition, TailChunk};
+use super::trailer::{Key, TRAILER_BYTES};
 
 /// Large enough that cutting a commit group at a chunk's end costs nothing (a 1 MiB write takes
 /// over twice as long as a 64 KiB one, spec/io.md section 2).
@@ -51,8 +51,7 @@ pub(super) struct Tail {
     chunk_bytes: usize,
     memory_bytes_max: usize,
     block_bytes: usize,
-    /// See [`header_gap`].
-    aligns_headers: bool,
+    trailer_key: Option<Key>,
     pool: Option<Arc<Pool>>,
 }
 
@@ -75,7 +74,7 @@ impl Tail {
             chunk_bytes: chunk_bytes.next_multiple_of(memory_alignment(block_bytes)),
             memory_bytes_max: config.memory_bytes,
             block_bytes,
-            aligns_headers: spec.recycles,
+            trailer_key: spec.trailer_key,
             pool,
         };
         tail.start_chunk(start, 0);
@@ -100,13 +99,18 @@ impl Tail {
 
     /// Where the next batch goes if it starts a chunk.
     pub(super) fn next_chunk_position(&self) -> u64 {
-        align_up(self.append_position(), self.block_bytes)
+        let trailer_bytes = if self.active().ends_with_batch() { self.trailer_bytes() } else { 0 };
+        align_up(self.append_position() + trailer_bytes as u64, self.block_bytes)
+    }
+
+    fn trailer_bytes(&self) -> usize {
+        self.trailer_key.map_or(0, |_| TRAILER_BYTES)
     }
 
     /// Whether the present chunk takes `length` more bytes.
     pub(super) fn has_room(&self, length: usize) -> bool {
         let memory = &self.active().memory;
-        length <= memory.capacity() - memory.filled()
+        length + self.trailer_bytes() <= memory.capacity() - memory.filled()
     }
 
     /// Bytes of memory it takes.
@@ -117,7 +121,7 @@ impl Tail {
     /// Ends the present chunk; batches go to `place` from now on. The chunk holds at least
     /// `length` bytes.
     pub(super) fn start_chunk(&mut self, place: LogPosition, length: usize) {
-        let mut chunk = self.take_chunk(length);
+        let mut chunk = self.take_chunk(length + self.trailer_bytes());
         chunk.segment = place.segment;
         chunk.file_position = place.position;
         chunk.base_offset = place.offset;
@@ -135,14 +139,9 @@ impl Tail {
         end_offset: Offset,
         edit: impl FnOnce(&mut [u8]),
     ) {
-        let aligns_headers = self.aligns_headers;
         let chunk = self.active_mut();
         let held_before = chunk.held_bytes();
         let range = chunk.memory.append(batch, edit);
-        if aligns_headers {
-            // Chunks of the direct modes begin and end at block boundaries, so the gap fits.
-            chunk.memory.pad_to(range.end + header_gap(range.end));
-        }
         chunk.batches.push(Batch {
             base_offset,
             end_offset,
@@ -159,11 +158,9 @@ impl Tail {
         if number != self.unissued.chunk {
             self.unissued = Cursor { chunk: number, byte: 0 };
         }
-        let block_bytes = self.block_bytes;
         let start = self.unissued.byte;
         let chunk = &mut self.chunks[(number - self.first_chunk) as usize];
-        let end = chunk.memory.filled().next_multiple_of(block_bytes);
-        chunk.memory.pad_to(end);
+        let end = chunk.end_group(start, self.trailer_key, self.block_bytes);
         let batches = chunk.batches_after(start);
         let group = GroupBytes {
             records: batches.map(|batch| batch.end_offset.0.abs_diff(batch.base_offset.0)).sum(),

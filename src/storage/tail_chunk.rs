@@ -5,6 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::aligned::Chunk;
+use super::trailer::{self, Digest, Key, TRAILER_BYTES};
 use crate::types::Offset;
 
 /// One batch in a chunk.
@@ -43,6 +44,32 @@ impl TailChunk {
 
     pub(super) fn batches_end(&self) -> usize {
         self.batches.last().map_or(0, Batch::end)
+    }
+
+    pub(super) fn ends_with_batch(&self) -> bool {
+        self.batches.last().is_some_and(|batch| batch.end() == self.memory.filled())
+    }
+
+    /// Ends the commit group that begins at `start` with its trailer and padding; gives its end.
+    pub(super) fn end_group(
+        &mut self,
+        start: usize,
+        key: Option<Key>,
+        block_bytes: usize,
+    ) -> usize {
+        if let Some(key) = key {
+            let mut digest = Digest::new(key);
+            for batch in &self.batches[self.batches.len() - self.batches_after(start).count()..] {
+                digest.add(self.memory.bytes(batch.start as usize..batch.end()));
+            }
+            // Chunks of the direct modes begin at block boundaries.
+            let trailer_end = trailer::end_after(self.memory.filled() as u64) as usize;
+            self.memory.pad_to(trailer_end - TRAILER_BYTES);
+            self.memory.append(&digest.trailer(), |_| ());
+        }
+        let end = self.memory.filled().next_multiple_of(block_bytes);
+        self.memory.pad_to(end);
+        end
     }
 
     /// The batches that end after `byte`, newest first.

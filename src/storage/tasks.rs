@@ -15,6 +15,7 @@ use super::queue::Executor;
 use super::reclaim::Reclaimer;
 use super::recycle::Spare;
 use super::segment::{find_batch, index_path, remove_if_there, remove_segment, segment_path};
+use super::trailer::Trailers;
 use super::{StorageError, checkpoint, device, producer_state};
 use crate::measure::storage::{Counter, StorageCounters};
 use crate::record::Producers;
@@ -64,8 +65,7 @@ pub(super) enum Task {
     AdvanceStart {
         start: LogStart,
         unsealed: Vec<Offset>,
-        /// With whether the file may be recycled.
-        expired: Vec<(Offset, bool)>,
+        expired: Vec<Offset>,
         /// The topic's segment size, which may have changed.
         capacity_bytes: u64,
     },
@@ -93,6 +93,8 @@ pub(super) struct Truncation {
     pub(super) is_position_known: bool,
     /// No write went past this byte.
     pub(super) written_end: u64,
+    /// Kept batches from here on are written after the truncation.
+    pub(super) issued_offset: Offset,
     pub(super) removed: Vec<Offset>,
 }
 
@@ -183,11 +185,14 @@ impl Executor for LogFiles {
                 self.writing = None;
                 self.unsynced_start = None;
                 self.recovery_point = Offset::ZERO;
-                if self.spec.recycles {
+                if self.spec.recycles() {
                     self.remove_spare()?;
                     self.sync_names()?;
                 }
                 log_start::restart(&self.directory, at)?;
+                if self.spec.recycles() {
+                    Trailers::store_from(&self.directory, at)?;
+                }
                 self.deferred.clear();
                 self.sync_names()?;
                 self.lacks_first_segment = true;
@@ -237,7 +242,8 @@ impl LogFiles {
     ) -> Result<(), StorageError> {
         let directory = &self.directory;
         fs::create_dir_all(directory).map_err(StorageError::io("make the directory", directory))?;
-        checkpoint::store_topic(directory, topic_id)?;
+        let trailers = spec.trailer_key.map(|key| Trailers { key, from: Some(segment) });
+        checkpoint::store_metadata(directory, topic_id, trailers)?;
         spec.create(&self.path(segment), spec.allocation(0), || Ok(()))?;
         // A journaled log leaves its names, like its records, to the checkpoints' syncs.
         if spec.defers_syncs && syncs_names {
@@ -328,7 +334,8 @@ impl LogFiles {
     /// The recovery point is lowered first, so a crash leaves a log that is longer than asked for,
     /// never one with a hole.
     fn truncate(&mut self, truncation: Truncation) -> Result<Done, StorageError> {
-        let Truncation { mut kept, is_position_known, written_end, removed } = truncation;
+        let Truncation { mut kept, is_position_known, written_end, issued_offset, removed } =
+            truncation;
         let (segment, end_offset, path) = (kept.segment, kept.end_offset, self.path(kept.segment));
         producer_state::store(&self.directory, &kept.producers)?;
         self.store_recovery_point(self.recovery_point.min(segment))?;
@@ -337,6 +344,9 @@ impl LogFiles {
         }
         remove_if_there(&index_path(&path))?;
         self.sync_names()?;
+        if self.spec.recycles() {
+            Trailers::waive_below(&self.directory, issued_offset, self.recovery_point)?;
+        }
         if !is_position_known {
             let (found, position) = find_batch(&path, &kept.index, end_offset)?;
             if found != end_offset {
@@ -383,7 +393,7 @@ impl LogFiles {
         &mut self,
         start: LogStart,
         unsealed: &[Offset],
-        expired: &[(Offset, bool)],
+        expired: &[Offset],
     ) -> Result<Done, StorageError> {
         match self.unsynced_start {
             Some(_) => self.store_unsynced_start(start)?,
@@ -391,8 +401,8 @@ impl LogFiles {
         }
         self.lacks_first_segment |= start.first_segment.is_some_and(|it| !self.path(it).exists());
         let mut done = Done::Nothing;
-        for &(segment, is_reusable) in expired {
-            match if is_reusable { self.recycle(segment)? } else { None } {
+        for &segment in expired {
+            match self.recycle(segment)? {
                 Some(spare) => done = Done::Recycled(spare),
                 None => self.reclaimer.remove(&self.path(segment))?,
             }
@@ -402,7 +412,7 @@ impl LogFiles {
     }
 
     fn recycle(&mut self, segment: Offset) -> Result<Option<Spare>, StorageError> {
-        if !self.spec.recycles || self.spare.is_some() {
+        if !self.spec.recycles() || self.spare.is_some() {
             return Ok(None);
         }
         self.spare = Spare::take(&self.path(segment), self.spec)?;

@@ -4,14 +4,14 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use super::checkpoint::{EPOCHS_FILE, METADATA_FILE, RECOVERY_POINT_FILE};
+use super::checkpoint::{EPOCHS_FILE, METADATA_FILE, METADATA_VERSION, RECOVERY_POINT_FILE};
 use super::close::CLEAN_SHUTDOWN_FILE;
 use super::journal::location::Location;
 use super::segment::list_names;
 use super::{StorageError, index, is_log, log_start, producer_state};
 use crate::types::Format;
 
-/// Each begins with a line that holds its version, 0.
+/// Each begins with a line that holds its version.
 const TEXT_FILES: [&str; 6] = [
     METADATA_FILE,
     EPOCHS_FILE,
@@ -49,7 +49,8 @@ pub(super) fn check_text(path: &Path) -> Result<(), StorageError> {
     let head = head(path);
     let head = String::from_utf8_lossy(&head);
     let line = head.split_once('\n').map(|(line, _)| line.trim_start_matches("version: "));
-    check(path, "checkpoint", line.and_then(|line| line.parse().ok()), 0)
+    let newest = if path.ends_with(METADATA_FILE) { METADATA_VERSION } else { 0 };
+    check(path, "checkpoint", line.and_then(|line| line.parse().ok()), newest)
 }
 
 /// A file without a readable version is damaged, which is for its reader to handle.

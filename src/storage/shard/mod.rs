@@ -25,6 +25,7 @@ use super::allocation::SegmentSpec;
 use super::journal::{Change, Entry, Journal};
 use super::open::{LogOptions, segment_spec};
 use super::queue::{Notifier, lock};
+use super::trailer::Key;
 use super::{PartitionLog, Preparer, Recovery, StorageError, device, validate};
 use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
@@ -210,7 +211,7 @@ impl ShardStorage {
         Ok(SegmentSpec {
             allocation_bytes_min: FIRST_ALLOCATION_BYTES,
             defers_syncs: mode == DurabilityMode::Direct,
-            recycles: spec.preparation == Preparation::Recycle,
+            trailer_key: (spec.preparation == Preparation::Recycle).then(Key::random),
             ..spec
         })
     }

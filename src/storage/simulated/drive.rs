@@ -42,6 +42,7 @@ struct State {
     /// While the drive is full: the inodes that existed before.
     full: RefCell<Option<BTreeSet<u64>>>,
     refusals: Cell<u64>,
+    trusts_stale_batches: Cell<bool>,
     /// Syncs that succeed before the power fails.
     syncs_left: Cell<Option<usize>>,
     /// What that failure left.
@@ -73,6 +74,7 @@ impl Drive {
             random: RefCell::new(ChaCha8Rng::seed_from_u64(seed)),
             full: RefCell::default(),
             refusals: Cell::default(),
+            trusts_stale_batches: Cell::default(),
             syncs_left: Cell::default(),
             interrupted: RefCell::default(),
         }))
@@ -80,7 +82,15 @@ impl Drive {
 
     /// Another drive with the same files, and with free space.
     pub(crate) fn copy(&self) -> Drive {
-        Drive::holding(&must(self.0.inodes.borrow_mut().current()), 0, self.0.block_bytes)
+        let copy =
+            Drive::holding(&must(self.0.inodes.borrow_mut().current()), 0, self.0.block_bytes);
+        copy.trust_stale_batches(self.0.trusts_stale_batches.get());
+        copy
+    }
+
+    /// Sets [`substitute::trusts_stale_batches`] for the recoveries on this drive and its copies.
+    pub(crate) fn trust_stale_batches(&self, trusts: bool) {
+        self.0.trusts_stale_batches.set(trusts);
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -223,6 +233,10 @@ impl Substitute for State {
 
     fn block_bytes(&self) -> usize {
         self.block_bytes
+    }
+
+    fn trusts_stale_batches(&self) -> bool {
+        self.trusts_stale_batches.get()
     }
 }
 

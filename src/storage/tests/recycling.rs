@@ -10,9 +10,9 @@ use tempfile::TempDir;
 use super::bench::directory;
 use super::rig::{Rig, Settings};
 use crate::record::{self, BatchBuilder};
-use crate::storage::StoredBatches;
 use crate::storage::preparer::PREPARED_SUFFIX;
 use crate::storage::segment::{list_names, segment_path};
+use crate::storage::{StoredBatches, distrust};
 use crate::types::{DurabilityMode, LeaderEpoch, LogLayout, Offset, Preparation};
 
 const MODES: [DurabilityMode; 2] = [DurabilityMode::Direct, DurabilityMode::DirectDsync];
@@ -113,9 +113,7 @@ fn no_torn_write_gives_a_stale_batch_a_new_offset() {
         fs::write(&path, torn).unwrap();
 
         let recovered = Rig::start(root.path(), &settings).read(0).unwrap();
-        // The last bytes of the first batch are the same in both generations.
-        let may_be_torn = written[0].len() > 512;
-        assert!(recovered == written[0] || (may_be_torn && recovered.is_empty()), "{first_size}");
+        assert!(recovered.is_empty(), "{first_size}: a part of the torn group is left");
     }
 }
 
@@ -147,15 +145,106 @@ fn a_segment_that_a_backup_links_to_is_not_overwritten() {
     assert!(fs::read(&backup).unwrap() == before);
 }
 
-/// The value that puts a batch with `base_offset` at byte `at` of the batch that holds it.
-fn value_with_batch(base_offset: i64, at: usize) -> Vec<u8> {
+/// As long as the rig's batch with a value of 14 bytes, and with as many records.
+fn forged(base_offset: i64) -> Vec<u8> {
     let mut builder = BatchBuilder::default();
     builder.start(0);
     builder.push(0, None, b"never appended");
-    let mut inner = builder.finish().to_vec();
-    record::stamp(&mut inner, Offset(base_offset), LeaderEpoch(0));
+    builder.push(0, None, b"");
+    let mut batch = builder.finish().to_vec();
+    record::stamp(&mut batch, Offset(base_offset), LeaderEpoch(0));
+    batch
+}
+
+/// The value that puts a batch with `base_offset` at byte `at` of the batch that holds it.
+fn value_with_batch(base_offset: i64, at: usize) -> Vec<u8> {
     // The batch header, and the first record's fields up to its value.
-    [vec![7; at - 69], inner].concat()
+    [vec![7; at - 69], forged(base_offset)].concat()
+}
+
+/// What a reader of the files finds, which must be what recovery finds.
+fn recovered(root: &Path, settings: &Settings) -> Vec<u8> {
+    let stored = StoredBatches::open(&root.join("topic-0")).unwrap();
+    let stored: Vec<u8> = stored.flat_map(|it| it.unwrap().bytes).collect();
+    assert!(Rig::start(root, settings).read(0).unwrap() == stored);
+    stored
+}
+
+/// The stale sector begins with the very bytes that end the new batch, whose CRC therefore holds.
+#[test]
+fn a_stale_value_that_lies_exactly_where_a_torn_batch_ends_is_not_the_next_batch() {
+    // The forged header is inside a sector, across a boundary, and at one.
+    for size in [600, 930, 940, 947] {
+        let Some((root, settings, mut rig)) = start(DurabilityMode::DirectDsync) else { return };
+        let Some((_other_root, _, mut other)) = start(DurabilityMode::DirectDsync) else { return };
+        let ending = commit(&mut other, &[size]).concat().split_off(69);
+        commit_value(&mut rig, &[ending, forged(4)].concat());
+        let stale = fs::read(active_segment(&rig)).unwrap();
+        expire_all(&mut rig);
+        let written = commit(&mut rig, &[size]).concat();
+        let path = active_segment(&rig);
+        drop(rig);
+        let mut torn = fs::read(&path).unwrap();
+        torn[512..4096].copy_from_slice(&stale[512..4096]);
+        assert!(torn.starts_with(&[written, forged(4)].concat()), "{size}");
+        fs::write(&path, torn).unwrap();
+        assert!(recovered(root.path(), &settings).is_empty(), "{size}");
+    }
+}
+
+#[test]
+fn a_trailer_does_not_confirm_another_batch_of_the_same_size() {
+    let Some((root, settings, mut rig)) = start(DurabilityMode::DirectDsync) else { return };
+    let kept = commit(&mut rig, &[100]).concat();
+    let group = commit(&mut rig, &[600, 14, 600]);
+    let active = rig.replicas[0].log.segments.active();
+    let (path, end) = (active.path.clone(), active.end_position as usize - group[2].len());
+    drop(rig);
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[end - group[1].len()..end].copy_from_slice(&forged(4));
+    fs::write(&path, bytes).unwrap();
+    assert_eq!(recovered(root.path(), &settings), kept);
+}
+
+/// The sizes put the end of a group's last batch before, into and at the end of the trailer's place.
+#[test]
+fn groups_survive_truncations_restarts_and_changes_of_mode() {
+    for size in [3826, 3827, 3835, 3842] {
+        let Some((root, direct, mut rig)) = start(DurabilityMode::Direct) else { return };
+        let buffered = Settings::small(DurabilityMode::Fsync, LogLayout::Segments);
+        let buffered = Settings { logs: 1, ..buffered };
+        let mut written = commit(&mut rig, &[100, size]);
+        assert_eq!(written.concat().len(), 4080 + size - 3826);
+        for (settings, closes) in
+            [(&direct, true), (&direct, false), (&buffered, true), (&direct, false)]
+        {
+            written.push(commit(&mut rig, &[100, 200]).remove(0));
+            let log = &mut rig.replicas[0].log;
+            log.truncate(&mut rig.disk, log.log_end_offset().plus(-2)).unwrap();
+            written.extend(commit(&mut rig, &[100, size]));
+            match closes {
+                true => rig.close(),
+                false => drop(rig),
+            }
+            // As after damage: nothing is trusted.
+            distrust(&root.path().join("topic-0"), &[]).unwrap();
+            rig = Rig::start(root.path(), settings);
+            assert!(rig.read(0).unwrap() == written.concat(), "{size}");
+        }
+    }
+}
+
+#[test]
+fn a_log_goes_on_behind_its_last_trailer_after_a_clean_stop() {
+    let Some((root, settings, mut rig)) = start(DurabilityMode::Direct) else { return };
+    // The trailer is alone in the second block.
+    let mut written = commit(&mut rig, &[100, 3842]);
+    rig.close();
+    let mut rig = Rig::start(root.path(), &settings);
+    written.extend(commit(&mut rig, &[100]));
+    drop(rig);
+    distrust(&root.path().join("topic-0"), &[]).unwrap();
+    assert!(recovered(root.path(), &settings) == written.concat());
 }
 
 fn commit_value(rig: &mut Rig, value: &[u8]) -> Vec<u8> {
