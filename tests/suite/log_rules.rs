@@ -126,6 +126,8 @@ fn a_new_producer_begins_with_sequence_0_on_a_log_that_restarted_behind_deleted_
     cluster.stop_broker(2);
     await_isr(&cluster, 1);
     let old = new_producer(cluster.address(1));
+    // The rest of this broker's block of ids is older than the restart too.
+    new_producer(cluster.address(3));
     assert_eq!(send(cluster.address(1), old, 0), ErrorCode::None);
     let topic = DeleteRecordsTopic::default()
         .with_name(TopicName("t".into()))
@@ -140,7 +142,10 @@ fn a_new_producer_begins_with_sequence_0_on_a_log_that_restarted_behind_deleted_
 
     let leader = cluster.address(2);
     assert_eq!(send(leader, old, 1), ErrorCode::None);
-    let new = new_producer(leader);
-    let errors = [1, 0].map(|sequence| send(leader, new, sequence));
-    assert_eq!(errors, [ErrorCode::OutOfOrderSequenceNumber, ErrorCode::None]);
+    wait("broker 3's metadata", || cluster.partitions(3, "t")[0]["leader"] == 2);
+    for broker in [2, 3] {
+        let new = new_producer(cluster.address(broker));
+        let errors = [1, 0].map(|sequence| send(leader, new, sequence));
+        assert_eq!(errors, [ErrorCode::OutOfOrderSequenceNumber, ErrorCode::None], "{broker}");
+    }
 }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::protocol::metadata::{ClusterMetadata, Record};
+use crate::protocol::metadata::{ClusterMetadata, PartitionChange, Record};
 use crate::types::{
     ErrorCode, KnownProducer, LastBatches, ProducerEpoch, ProducerId, SequencedBatch, TopicId,
 };
@@ -92,9 +92,16 @@ pub(crate) struct DeletedTopics {
 impl DeletedTopics {
     /// Call before `record` is applied to `metadata`.
     pub(crate) fn observe(&mut self, metadata: &ClusterMetadata, record: &Record) {
-        let Record::RemoveTopic { id } = record else { return };
-        if let Some(topic) = metadata.topic(*id) {
-            self.insert(&topic.name, metadata.next_producer_id());
+        match record {
+            Record::RemoveTopic { id } => {
+                if let Some(topic) = metadata.topic(*id) {
+                    self.insert(&topic.name, metadata.next_producer_id());
+                }
+            }
+            Record::PartitionChange(change) if expands_isr(metadata, change) => {
+                self.latest = metadata.next_producer_id();
+            }
+            _ => {}
         }
     }
 
@@ -108,6 +115,8 @@ impl DeletedTopics {
         for topic in metadata.topics().filter(|topic| snapshot.topic(topic.id).is_none()) {
             self.insert(&topic.name, snapshot.next_producer_id());
         }
+        // It may hide an ISR expansion.
+        self.latest = snapshot.next_producer_id();
     }
 
     fn insert(&mut self, name: &str, first_new_id: i64) {
@@ -120,7 +129,8 @@ impl DeletedTopics {
         self.first_new_ids.insert(name.to_owned(), first_new_id);
     }
 
-    /// A new producer with a smaller id would be taken for an old one.
+    /// A new producer with a smaller id would be taken for an old one: of a deleted topic, or one that
+    /// a replica forgot when it restarted its log. Such a replica joins the ISR before it can lead.
     pub(crate) fn first_new_id(&self) -> i64 {
         self.latest
     }
@@ -135,4 +145,9 @@ impl DeletedTopics {
         let first_new = metadata.topic(topic).and_then(|it| self.first_new_ids.get(&it.name));
         first_new.is_some_and(|first_new| producer.0 < *first_new)
     }
+}
+
+fn expands_isr(metadata: &ClusterMetadata, change: &PartitionChange) -> bool {
+    let before = metadata.partition(change.id).map_or(&[][..], |partition| &partition.isr);
+    change.isr.iter().flatten().any(|member| !before.contains(member))
 }
