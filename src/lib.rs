@@ -49,6 +49,7 @@
 
 mod api;
 mod deprecated;
+mod log_manager;
 mod survey;
 
 pub use self::api::{

@@ -35,6 +35,10 @@ pub(super) struct Roles {
     deleting: Vec<(PartitionId, Slot)>,
     /// Partitions that may need one of these directories, and are opened once it is gone.
     postponed: BTreeSet<TopicPartition>,
+    /// Partitions that a limit, such as a full disk, has kept from being opened.
+    unserved: BTreeSet<TopicPartition>,
+    /// The last of those that was tried again.
+    retried: Option<TopicPartition>,
 }
 
 impl Roles {
@@ -101,10 +105,11 @@ impl Roles {
         mut touched: Touched,
     ) {
         let mut removed = std::mem::take(&mut touched.removed);
-        removed.extend(
-            touched.partitions.iter().filter_map(|&id| damage::to_rebuild(cx, replicas, id)),
-        );
+        removed.extend(touched.partitions.iter().filter_map(|&id| {
+            unassigned(cx.shard, id).or_else(|| damage::to_rebuild(cx, replicas, id))
+        }));
         for (id, last) in removed {
+            self.unserved.remove(&id);
             if let Some(slot) = replicas.slot(id) {
                 drop_replica(cx, replicas, id, last);
                 self.deleting.push((id.partition, slot));
@@ -120,13 +125,32 @@ impl Roles {
             if occupied.contains(&id.partition) && replicas.slot(id).is_none() {
                 self.postponed.insert(id);
             } else {
-                hosted.extend(open_if_hosted(cx, replicas, id));
+                hosted.extend(self.open_if_hosted(cx, replicas, id));
             }
         }
         let told = if touched.all_replicas() { replicas.slots() } else { hosted };
         for slot in told {
             tell(cx, replicas, slot, &touched);
         }
+    }
+
+    /// The slot of a partition's replica, if this shard has or is to have one.
+    fn open_if_hosted<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        replicas: &mut Replicas<P::Log>,
+        id: TopicPartition,
+    ) -> Option<Slot> {
+        let assigned = &cx.shard.metadata.partition(id)?.replicas;
+        if cx.shard.owner_of(id) != cx.shard.id || !assigned.contains(&cx.shard.config.node_id) {
+            return None;
+        }
+        let slot = replicas.slot(id).or_else(|| open(cx, replicas, id));
+        match slot {
+            Some(_) => self.unserved.remove(&id),
+            None => self.unserved.insert(id),
+        };
+        slot
     }
 
     fn forget_deleted<L: Log>(&mut self, replicas: &Replicas<L>) {
@@ -158,19 +182,13 @@ fn set_unknown_logs_aside<P: ShardEnv>(
     Ok(())
 }
 
-/// Where the replica of a partition lives, if this shard has or is to have one.
-fn open_if_hosted<P: ShardEnv>(
-    cx: &mut Context<'_, P>,
-    replicas: &mut Replicas<P::Log>,
-    id: TopicPartition,
-) -> Option<Slot> {
-    if cx.shard.owner_of(id) != cx.shard.id {
-        return None;
-    }
-    let known = replicas.slot(id);
-    let wanted = &cx.shard.metadata.partition(id)?.replicas;
-    let is_replica = wanted.contains(&cx.shard.config.node_id);
-    if known.is_none() && is_replica { open(cx, replicas, id) } else { known }
+/// The partition and its state, if it is this shard's and not assigned to this broker. As in Kafka,
+/// a log of it is deleted, also one that was found at the start.
+fn unassigned(shard: &Shard, id: TopicPartition) -> Option<(TopicPartition, PartitionMetadata)> {
+    let partition = shard.metadata.partition(id)?;
+    let is_assigned = partition.replicas.contains(&shard.config.node_id);
+    (!is_assigned && shard.owner_of(id) == shard.id)
+        .then(|| (id, partition.to_partition_metadata()))
 }
 
 /// Tells a replica's machine of what was touched.

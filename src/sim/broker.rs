@@ -108,18 +108,19 @@ impl ShardEnv for SimPlace {
         &mut self,
         is_own: &dyn Fn(&str, TopicPartition) -> bool,
     ) -> Result<Vec<TopicPartition>, HostError> {
-        Ok(match &mut self.stored {
-            Some(stored) => stored.scan(is_own),
-            None => self.disks.keys().copied().collect(),
-        })
+        match &mut self.stored {
+            Some(stored) => stored.logs.stored_logs(is_own),
+            None => Ok(self.disks.keys().copied().collect()),
+        }
     }
 
     fn delete_stored_log(&mut self, id: TopicPartition) -> Result<(), HostError> {
-        match &mut self.stored {
-            Some(stored) => stored.remove(id, &mut self.disks)?,
-            None => drop(self.disks.remove(&id)),
-        }
-        Ok(())
+        let Some(stored) = &mut self.stored else {
+            self.disks.remove(&id);
+            return Ok(());
+        };
+        stored.give_up(id, &mut self.disks);
+        stored.logs.delete_stored_log(id)
     }
 
     /// Runs with model logs have no snapshots, and lose no metadata that is committed.
@@ -127,7 +128,9 @@ impl ShardEnv for SimPlace {
         let Some(stored) = &mut self.stored else {
             unreachable!("{id:?} is taken for a log of an unknown topic")
         };
-        Ok(stored.set_aside(id, &mut self.disks)?)
+        // The simulated metadata log loses nothing, so the topic was deleted.
+        stored.give_up(id, &mut self.disks);
+        stored.logs.set_stored_log_aside(id)
     }
 
     fn start_writes(
@@ -148,7 +151,7 @@ impl ShardEnv for SimPlace {
         io: &mut dyn Io,
         ready: &mut Vec<TopicPartition>,
     ) -> Result<(), StorageError> {
-        self.stored.as_mut().map_or(Ok(()), |stored| stored.storage.commit(io, ready))
+        self.stored.as_mut().map_or(Ok(()), |stored| stored.logs.commit(io, ready))
     }
 
     fn begin_delete(
@@ -173,12 +176,11 @@ impl ShardEnv for SimPlace {
             let mut disk = log.disk().clone();
             match log {
                 SimLog::Model(_) => disk.flush(disk.end()),
-                SimLog::Stored(log) => real.push(*log),
+                SimLog::Stored(log) => real.push((id, log.log)),
             }
             self.disks.insert(id, disk);
         }
-        // Nobody reads the mark's list.
-        self.stored.as_mut().map_or_else(Vec::new, |stored| stored.close_logs(&mut real, io))
+        self.stored.as_mut().map_or_else(Vec::new, |stored| stored.logs.close_logs(real, io))
     }
 
     fn wall_ms(&self) -> i64 {
@@ -191,7 +193,8 @@ impl ShardEnv for SimPlace {
 
     fn mark_clean(&mut self, epoch: BrokerEpoch, _: &[VouchedLog]) -> Result<(), HostError> {
         // Nothing vouches for a log that was not opened.
-        self.mark = Some(epoch).filter(|_| !self.stored.iter().any(StoredPlace::needs_restart));
+        let is_complete = self.stored.iter().all(|it| it.logs.open_replicas().are_complete());
+        self.mark = is_complete.then_some(epoch);
         Ok(())
     }
 
@@ -248,7 +251,7 @@ impl Broker {
         let rack = options.broker.replication.has_store().then(|| format!("az{id}"));
         let config = Arc::new(BrokerConfig { node_id: id, listen, rack, ..options.broker.clone() });
         Broker {
-            machine: storage.map(|run| Machine::new(config.clone(), run, archive.clone())),
+            machine: storage.map(|run| Machine::new(&config, run, archive.clone())),
             space_freed_at: None,
             config,
             controller_silence_max: options.controller_silence_max,

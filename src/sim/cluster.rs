@@ -55,14 +55,14 @@ impl Cluster {
     }
 
     /// Whether every partition is led, complete, and equal everywhere, every replica could lead, and
-    /// no log of a deleted topic is left.
+    /// no log of a deleted topic or a removed replica is left.
     pub fn is_healed(&self) -> bool {
         self.metadata().partitions().all(|(id, partition)| self.is_partition_healed(id, partition))
-            && self
-                .brokers
-                .iter()
-                .flat_map(Broker::stored)
-                .all(|id| self.metadata().partition(id).is_some())
+            && self.brokers.iter().all(|it| it.stored().all(|id| self.is_assigned(id, it.id())))
+    }
+
+    fn is_assigned(&self, id: TopicPartition, broker: BrokerId) -> bool {
+        self.metadata().partition(id).is_some_and(|partition| partition.replicas.contains(&broker))
     }
 
     fn is_partition_healed(&self, id: TopicPartition, partition: &PartitionRegistration) -> bool {

@@ -33,11 +33,12 @@ pub(super) const EMPTY_REPLICA_STOPPED: &str = "clean stops of logs restarted an
 pub(super) const DELETED_IN_FLIGHT: &str = "logs deleted with I/O in flight";
 pub(super) const REFUSED_BY_FULL_DISK: &str = "calls refused by a full disk";
 pub(super) const START_ON_FULL_DISK: &str = "starts on a full disk";
+pub(super) const OPENED_AFTER_FULL_DISK: &str = "logs opened once a full disk had space";
 pub(super) const FORGED_PAYLOAD: &str = "payloads that look like batches";
 pub(super) const SNAPSHOT_SERVED: &str = "metadata snapshots served";
 pub(super) const FETCH_BEHIND_SNAPSHOT: &str = "metadata fetches behind a snapshot";
 
-pub(super) const OF_STORAGE: [&str; 14] = [
+pub(super) const OF_STORAGE: [&str; 15] = [
     CRASH_WITH_JOURNAL,
     CRASH_WITH_SEGMENTS,
     CRASH_AFTER_RECYCLING,
@@ -46,6 +47,7 @@ pub(super) const OF_STORAGE: [&str; 14] = [
     DELETED_IN_FLIGHT,
     REFUSED_BY_FULL_DISK,
     START_ON_FULL_DISK,
+    OPENED_AFTER_FULL_DISK,
     FORGED_PAYLOAD,
     SNAPSHOT_SERVED,
     FETCH_BEHIND_SNAPSHOT,

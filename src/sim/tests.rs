@@ -56,3 +56,9 @@ fn defect_of_a_flush_that_outlives_its_log_is_found() {
     let failure = first_failure(stored::Defect::UncountedFlush);
     assert!(failure.what.contains("UnknownOperation"), "{}", failure.what);
 }
+
+#[test]
+fn defect_of_a_stale_value_that_drops_later_segments_is_found() {
+    let failure = first_failure(stored::Defect::StaleBatchEndsLog);
+    assert_eq!(failure.invariant, "durable_survives", "{}", failure.what);
+}

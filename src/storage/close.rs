@@ -9,6 +9,7 @@ use crate::types::{Preparation, StoredFile};
 
 use super::{
     DiskFaults, PartitionLog, StorageError, checkpoint, device, producer_state, stored_files,
+    substitute,
 };
 
 /// Holds the offset a log was closed at. Present only while nothing was written since: removed
@@ -111,7 +112,9 @@ pub fn close_all<'a>(
         (log, outcome)
     };
     let mut closing: Vec<_> = logs.map(check).collect();
-    let thread_count = closing.len().min(CLOSING_THREADS_MAX);
+    // A simulated disk serves one thread only.
+    let threads_max = if substitute::current().is_some() { 1 } else { CLOSING_THREADS_MAX };
+    let thread_count = closing.len().min(threads_max);
     let left = Mutex::new(closing.iter_mut());
     let settle_some = || {
         loop {

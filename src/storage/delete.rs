@@ -1,7 +1,7 @@
 //! Deleting a log. Its directory is renamed first, so a crash never leaves part of a log.
 
-use std::fs;
-use std::io::ErrorKind;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use uuid::Uuid;
@@ -34,6 +34,13 @@ pub(crate) fn remove_log(directory: &Path) -> Result<(), StorageError> {
     let renamed = rename_deleted(directory)?;
     device::sync_parent(directory)?;
     remove_directory(&renamed)
+}
+
+/// Renames the directory of a log that is not open, durably.
+pub(crate) fn move_log(from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to)?;
+    let mut parents = [to, from].into_iter().filter_map(Path::parent);
+    parents.try_for_each(|parent| device::sync_all(&File::open(parent)?))
 }
 
 /// Frees the name `directory`, and gives the path to remove once its parent has been synced.

@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use rustix::fs::{StatVfs, fstatvfs, statvfs};
 
+use super::substitute;
+
 /// Directory, two small files and a segment, and two blocks for the file system's own records.
 const BLOCKS_PER_LOG: u64 = 6;
 const INODES_PER_LOG: u64 = 4;
@@ -54,6 +56,9 @@ fn fits(space: &StatVfs, bytes: u64) -> bool {
 
 /// Whether `parent` takes another log, and `bytes` more.
 pub(super) fn admits_log(parent: &Path, bytes: u64) -> bool {
+    if let Some(disk) = substitute::current() {
+        return disk.check_space().is_ok();
+    }
     statvfs(parent).ok().is_none_or(|space| fits(&space, bytes))
 }
 

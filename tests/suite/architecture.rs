@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 /// A room and the rooms it may import. Think hard before adding a word here.
-const IMPORTS: [(&str, &str); 29] = [
+const IMPORTS: [(&str, &str); 30] = [
     ("types", ""),
     ("record", "types"),
     ("protocol", "types"),
@@ -18,9 +18,16 @@ const IMPORTS: [(&str, &str); 29] = [
     ("environment", "types measure storage engine config"),
     // Of `engine` and `storage` it knows what an event loop is asked for, and how logs fail.
     ("host", "types record protocol wire measure engine storage object_storage config"),
+    ("log_manager", "types protocol engine storage config host"),
     // What the host is given on virtual time; the machines of `protocol` are what it watches.
-    ("sim", "types record protocol wire measure engine storage object_storage config host"),
-    ("node", "types protocol record wire storage object_storage engine measure config host"),
+    (
+        "sim",
+        "types record protocol wire measure engine storage object_storage config host log_manager",
+    ),
+    (
+        "node",
+        "types protocol record wire storage object_storage engine measure config host log_manager",
+    ),
     // `engine` is what its links dial with.
     ("client", "types protocol record wire engine measure"),
     ("checker", "types"),

@@ -8,8 +8,8 @@ use ackmark::faults::loop_disk::{LoopDisk, enter_mount_namespace};
 use ackmark::record::BatchBuilder;
 use ackmark::types::{Acks, DurabilityMode, ErrorCode};
 
-use crate::client::{command, produce, wait_for};
-use crate::cluster::{Cluster, Shape};
+use crate::client::{command, committed_values, produce, wait_for};
+use crate::cluster::{Cluster, Shape, wait};
 use crate::log_rules::{list_offset, produce_batch};
 
 /// Runs `test` with broker 1 on an empty ext4 of 32 MiB, where it has the `partitions` of topic `t`.
@@ -78,5 +78,23 @@ fn a_direct_mode_starts_on_a_full_disk_and_removes_a_deleted_topic() {
         let names: Vec<_> = names.map(|name| name.into_string().unwrap()).collect();
         assert!(!names.iter().any(|it| it.ends_with(".tmp") || it == "large-0"), "{names:?}");
         assert!(cluster.said_by_broker(1).contains("No space left"));
+    });
+}
+
+#[test]
+fn a_partition_that_a_full_disk_kept_closed_is_served_once_there_is_space() {
+    on_small_disk(DurabilityMode::DirectDsync, 1, |cluster| {
+        wait_for("a record", || produce(cluster.address(1), "t", Acks::All, "before").ok());
+        cluster.stop_broker(1);
+        let filler = cluster.data_dir(1).join("filler");
+        fill(&filler);
+        cluster.restart_broker(1);
+        wait("the log line", || cluster.said_by_broker(1).contains("t-0: not served"));
+        fs::remove_file(filler).unwrap();
+        wait_for("a record", || produce(cluster.address(1), "t", Acks::All, "after").ok());
+        assert_eq!(committed_values(cluster.address(1), "t").unwrap(), ["before", "after"]);
+        cluster.stop_broker(1);
+        assert!(cluster.data_dir(1).join(".kafka_cleanshutdown").exists());
+        cluster.restart_broker(1);
     });
 }

@@ -16,7 +16,7 @@ use serde_json::json;
 use crate::client::{
     ackmark, ask, command, command_json, committed_values, produce, try_command_json, wait_for,
 };
-use crate::cluster::{Cluster, Shape};
+use crate::cluster::{Cluster, Shape, wait};
 
 const TOPIC: &str = "moved";
 
@@ -88,6 +88,31 @@ fn a_replica_moves_with_what_it_holds() {
     wait_for("the old replica's end", || {
         stored_bytes(cluster.address(left)).is_none().then_some(())
     });
+    wait("the removal of its files", || !has_files(&cluster, left));
+}
+
+fn has_files(cluster: &Cluster, id: i32) -> bool {
+    cluster.data_dir(id).join(format!("{TOPIC}-0")).exists()
+}
+
+#[test]
+fn a_broker_that_was_down_deletes_a_removed_replica_and_can_get_it_back() {
+    let mut cluster = Cluster::start(Shape::steady(DurabilityMode::Fsync));
+    let at = cluster.address(1);
+    command(at, &words("topics --create --topic moved --replica-assignment 1:2"));
+    wait_for("a record", || produce(at, TOPIC, Acks::All, "kept").ok());
+    wait("the follower's files", || has_files(&cluster, 2));
+    cluster.stop_broker(2);
+    assert_eq!(reassign(at, Some(&[1, 3])), 0);
+    wait("the move", || cluster.partitions(1, TOPIC)[0]["replicas"] == json!([1, 3]));
+    assert!(has_files(&cluster, 2));
+    cluster.restart_broker(2);
+    wait("the removal of its files", || !has_files(&cluster, 2));
+
+    assert_eq!(reassign(at, Some(&[2])), 0);
+    let values = || committed_values(cluster.address(2), TOPIC).filter(|it| !it.is_empty());
+    assert_eq!(wait_for("a new leader", values), ["kept"]);
+    wait("the removal of the leader's files", || !has_files(&cluster, 1));
 }
 
 fn words(line: &str) -> Vec<&str> {

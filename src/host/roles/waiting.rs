@@ -1,19 +1,21 @@
 //! What waits for a shard's roles: requests that arrive before it has caught up with the metadata
-//! log, and replicas whose directory is still being deleted.
+//! log, replicas whose directory is still being deleted, and those that could not be opened.
 //!
 //! Like Kafka, a starting broker accepts connections but does not respond. From incomplete metadata
 //! it would deny that topics exist, which clients treat as final.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
 
 use bytes::Bytes;
 
+use super::Roles;
 use crate::engine::{ConnectionId, Io};
 use crate::host::Host;
 use crate::host::env::ShardEnv;
 use crate::host::shard::Context;
 use crate::protocol::metadata::Touched;
-use crate::types::MonotonicTime;
+use crate::types::{MonotonicTime, TopicPartition};
 
 /// Each connection's frames, and when they arrived.
 pub(super) type HeldRequests = BTreeMap<ConnectionId, Vec<(Bytes, MonotonicTime)>>;
@@ -46,17 +48,35 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
+    fn take_roles_of(&mut self, io: &mut dyn Io, partitions: BTreeSet<TopicPartition>) {
+        let cx = &mut Context { io, shard: &mut self.shard, env: &mut self.env };
+        self.roles.take_roles(cx, &mut self.replicas, Touched { partitions, ..Touched::default() });
+        self.groups.follow_roles(cx, &self.replicas);
+    }
+
+    /// Tries them in turn, up to the first that stays unserved. The environment paces the attempts.
+    fn retry_unserved(&mut self, io: &mut dyn Io) {
+        loop {
+            let Roles { unserved, retried, .. } = &mut self.roles;
+            let mut later = unserved.range((retried.map_or(Unbounded, Excluded), Unbounded));
+            let Some(&id) = later.next().or(unserved.first()) else { return };
+            unserved.remove(&id);
+            *retried = Some(id);
+            self.take_roles_of(io, BTreeSet::from([id]));
+            if self.roles.unserved.contains(&id) {
+                return;
+            }
+        }
+    }
+
     /// Continues with whatever need not wait any longer.
     pub(in crate::host) fn resume_waiting(&mut self, io: &mut dyn Io) {
         if !self.roles.postponed.is_empty() {
             let partitions = std::mem::take(&mut self.roles.postponed);
-            let cx = &mut Context { io: &mut *io, shard: &mut self.shard, env: &mut self.env };
-            self.roles.take_roles(
-                cx,
-                &mut self.replicas,
-                Touched { partitions, ..Touched::default() },
-            );
-            self.groups.follow_roles(cx, &self.replicas);
+            self.take_roles_of(io, partitions);
+        }
+        if !self.roles.unserved.is_empty() {
+            self.retry_unserved(io);
         }
         if !self.roles.has_roles || self.roles.held.is_empty() {
             return;

@@ -8,10 +8,8 @@
 mod events;
 mod fault_control;
 mod gauges;
-mod log;
 mod mailbox;
 mod process;
-mod room;
 mod shard;
 mod slow_disk;
 #[cfg(test)]
@@ -33,13 +31,13 @@ use self::fault_control::Switches;
 use self::gauges::{Exchanged, Gauges, Publisher};
 use self::mailbox::Mailbox;
 use self::process::Process;
-use self::room::OpenReplicas;
 use self::shard::Shard;
 use self::slow_disk::SlowDisk;
 use super::tell;
 use crate::config::node::BrokerConfig;
 use crate::engine::{self, EngineError, Limits, Manner};
 use crate::host::{ControllerLink, Host, HostError, Message, ShardId, registration};
+use crate::log_manager::OpenReplicas;
 use crate::measure::traffic::Traffic;
 use crate::measure::{clock, threads};
 use crate::node::clean_shutdown::{self, LastStop, LastStopError};

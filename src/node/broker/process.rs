@@ -1,23 +1,17 @@
 //! What a shard is given by the process it lives in: logs on disk, other shards' mailboxes, the
 //! broker's directory and its limits.
 
-mod stored_logs;
-
-use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 
-use self::stored_logs::StoredLogs;
 use super::events::EventSink;
-use super::log::Log;
 use super::mailbox::Mailbox;
-use super::room::{self, OpenReplicas};
 use crate::config::node::BrokerConfig;
 use crate::engine::Io;
 use crate::host::{HostError, Message, Opened, ShardEnv, ShardId};
+use crate::log_manager::{self, Log, LogManager, OpenReplicas};
 use crate::measure::clock;
 use crate::measure::traffic::Traffic;
 use crate::node::{announce, clean_shutdown, tell};
@@ -25,8 +19,7 @@ use crate::object_storage;
 use crate::object_storage::service::{Reply, Service};
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::controller::Resources;
-use crate::protocol::group::coordinator::OFFSETS_TOPIC;
-use crate::storage::{self, Recovery, ShardStorage, StorageError};
+use crate::storage::{ShardStorage, StorageError};
 use crate::types::{BrokerEpoch, MonotonicTime, Offset, TopicPartition};
 
 /// Connections closed for what they sent of which a shard tells.
@@ -36,7 +29,7 @@ const MISUNDERSTOOD_TOLD_MAX: u32 = 10;
 pub(super) struct Process {
     config: Arc<BrokerConfig>,
     mailboxes: Vec<Mailbox>,
-    pub(super) storage: ShardStorage,
+    pub(super) storage: LogManager,
     /// Where metrics are served; told together with the broker's own address.
     metrics: Option<SocketAddr>,
     events: EventSink,
@@ -44,11 +37,6 @@ pub(super) struct Process {
     traffic: Arc<Traffic>,
     /// The object store, and the way back from it.
     store: Option<(Service, Reply)>,
-    /// Of all shards.
-    open: OpenReplicas,
-    /// Replicas that should be hosted but could not be opened: a limit is reached.
-    unopened: BTreeSet<TopicPartition>,
-    stored: StoredLogs,
     has_refused: bool,
     /// Connections that were closed for what came over them, as far as they were told.
     misunderstood: u32,
@@ -62,16 +50,13 @@ impl Process {
         open: OpenReplicas,
     ) -> Process {
         Process {
-            stored: StoredLogs::new(&config.data_dir),
+            storage: LogManager::new(config.clone(), storage, open, |line| tell(line)),
             config,
             mailboxes,
-            storage,
             metrics: None,
             events: EventSink::nowhere(),
             traffic: Arc::default(),
             store: None,
-            open,
-            unopened: BTreeSet::new(),
             has_refused: false,
             misunderstood: 0,
         }
@@ -98,64 +83,8 @@ impl Process {
         Process { events, ..self }
     }
 
-    /// Completes a start that a full disk held up, and clears the way for the log.
-    fn before_open(
-        &mut self,
-        id: TopicPartition,
-        directory: &Path,
-        now: MonotonicTime,
-    ) -> Result<(), StorageError> {
-        let mut warnings = Vec::new();
-        let started = self.storage.finish_start(now, &mut warnings);
-        warnings.iter().for_each(|warning| tell(format_args!("{warning}")));
-        started?;
-        self.stored.claim(id, directory)?;
-        self.open.check_descriptors().map_err(|source| StorageError::Io {
-            action: "open the log",
-            path: directory.to_owned(),
-            source,
-        })
-    }
-
-    /// Where a limit is reached, one partition is not served, and the others are; any other error
-    /// means that what is stored cannot be trusted.
-    fn not_served(
-        &mut self,
-        id: TopicPartition,
-        directory: &Path,
-        error: StorageError,
-    ) -> Result<Opened<Log>, StorageError> {
-        self.open.miss();
-        self.stored.release(id, directory);
-        let remedy = match &error {
-            StorageError::Io { source, .. } => room::remedy(source),
-            _ => None,
-        };
-        let Some(remedy) = remedy else { return Err(error) };
-        // Said once.
-        if self.unopened.insert(id) {
-            tell(format_args!("{}: not served: {error}: {remedy}", directory.display()));
-        }
-        Ok(Opened::NotServed)
-    }
-
     fn directory_error(&self, source: io::Error) -> HostError {
         HostError::Place { what: self.config.data_dir.display().to_string(), source }
-    }
-}
-
-/// What recovery cut off is worth a line at once.
-fn tell_of_cut(directory: &Path, recovery: &Recovery) {
-    if recovery.truncated_bytes > 0 {
-        tell(format_args!(
-            "{}: scanned {} bytes, {} batches, cut off {} bytes{}; log end offset {}",
-            directory.display(),
-            recovery.scanned_bytes,
-            recovery.batches,
-            recovery.truncated_bytes,
-            if recovery.hole { " (valid batches lay behind the first bad one)" } else { "" },
-            recovery.log_end_offset,
-        ));
     }
 }
 
@@ -175,21 +104,7 @@ impl ShardEnv for Process {
         name: &str,
         io: &mut dyn Io,
     ) -> Result<Opened<Log>, StorageError> {
-        let directory = self.config.data_dir.join(format!("{name}-{}", id.partition));
-        let config = match name {
-            OFFSETS_TOPIC => self.config.offsets_log(),
-            _ => self.config.log,
-        };
-        let opened = self
-            .before_open(id, &directory, io.now())
-            .and_then(|()| self.storage.open_log(id, &directory, &config, io));
-        let (log, recovery) = match opened {
-            Ok(opened) => opened,
-            Err(error) => return self.not_served(id, &directory, error),
-        };
-        self.unopened.remove(&id);
-        tell_of_cut(&directory, &recovery);
-        Ok(Opened::Log(Log::new(log, config, self.open.clone())))
+        self.storage.open_log(id, name, io)
     }
 
     fn start_writes(
@@ -199,7 +114,7 @@ impl ShardEnv for Process {
         io: &mut dyn Io,
         next_operation: &mut u64,
     ) -> Result<Option<Offset>, StorageError> {
-        self.storage.start_writes(id, &mut log.log, io, next_operation)
+        self.storage.start_writes(id, log, io, next_operation)
     }
 
     fn commit(
@@ -216,51 +131,30 @@ impl ShardEnv for Process {
         log: &mut Log,
         io: &mut dyn Io,
     ) -> Result<(), StorageError> {
-        self.storage.delete_log(id, &mut log.log, io)
+        self.storage.begin_delete(id, log, io)
     }
 
     fn stored_logs(
         &mut self,
         is_own: &dyn Fn(&str, TopicPartition) -> bool,
     ) -> Result<Vec<TopicPartition>, HostError> {
-        self.stored.scan(is_own)
+        self.storage.stored_logs(is_own)
     }
 
     fn delete_stored_log(&mut self, id: TopicPartition) -> Result<(), HostError> {
-        self.storage.forget_log(id);
-        self.stored.delete(id)
+        self.storage.delete_stored_log(id)
     }
 
     fn set_stored_log_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {
-        if self.storage.awaits_space() {
-            // The journal may still hold records of it.
-            self.stored.postpone(id);
-            return Ok(());
-        }
-        self.stored.set_aside(id)
+        self.storage.set_stored_log_aside(id)
     }
 
     fn close_logs(
         &mut self,
-        mut logs: Vec<(TopicPartition, Log)>,
+        logs: Vec<(TopicPartition, Log)>,
         io: &mut dyn Io,
     ) -> Vec<Result<VouchedLog, StorageError>> {
-        let closed = storage::close_all(logs.iter_mut().map(|(_, log)| &mut log.log), io);
-        let vouched = logs.iter().zip(closed).map(|((id, Log { log, .. }), closed)| {
-            Ok(VouchedLog {
-                directory: log.directory().file_name().unwrap_or_default().to_string_lossy().into(),
-                id: *id,
-                log_end_offset: log.log_end_offset(),
-                last_epoch: log.contents().epochs.last().map(|(epoch, _)| *epoch),
-                files: closed?,
-            })
-        });
-        let mut vouched: Vec<_> = vouched.collect();
-        // After any failure the journal keeps its entries for the next start.
-        if vouched.iter().all(Result::is_ok) {
-            vouched.extend(self.storage.close(io).err().map(Err));
-        }
-        vouched
+        self.storage.close_logs(logs, io)
     }
 
     fn wall_ms(&self) -> i64 {
@@ -274,7 +168,7 @@ impl ShardEnv for Process {
 
     fn mark_clean(&mut self, epoch: BrokerEpoch, logs: &[VouchedLog]) -> Result<(), HostError> {
         // What was not even opened, nobody vouches for.
-        if !self.open.are_complete() {
+        if !self.storage.open_replicas().are_complete() {
             return Ok(());
         }
         clean_shutdown::write_marker(&self.config.data_dir, epoch, logs)
@@ -282,15 +176,18 @@ impl ShardEnv for Process {
     }
 
     fn resources(&self) -> Option<Resources> {
-        room::resources(&self.config, &self.open)
+        log_manager::resources(&self.config, self.storage.open_replicas())
     }
 
     fn connections_max(&self) -> u64 {
-        self.open.connections_most()
+        self.storage.open_replicas().connections_most()
     }
 
     fn let_clients_run(&mut self) {
-        std::thread::yield_now();
+        // A pinned shard has its CPU to itself.
+        if !self.config.pin {
+            std::thread::yield_now();
+        }
     }
 
     fn traffic(&self) -> &Traffic {

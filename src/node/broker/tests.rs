@@ -16,13 +16,13 @@ use kafka_protocol::messages::{
 
 use super::mailbox::Mailbox;
 use super::process::Process;
-use super::room::OpenReplicas;
 use super::shard::Shard;
 use super::{CONTROLLER_SILENCE_MAX, registration_of};
 use crate::config::node::BrokerConfig;
 use crate::engine::tls::Tls;
 use crate::engine::{App, ConnectionId, Event, FileId, Io, OperationId, Waker, Write};
 use crate::host::{ControllerLink, Host, Message, ShardId, ToController};
+use crate::log_manager::OpenReplicas;
 use crate::node::clean_shutdown;
 use crate::protocol::metadata::{
     DirectoryId, Endpoint, IncarnationId, PartitionRegistration, Record, RegisterBroker,

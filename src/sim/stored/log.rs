@@ -1,4 +1,4 @@
-//! A real partition log as the host sees it, with a record of the batches that it was given.
+//! The broker's own log, with a record of the batches that it was given.
 
 use std::io;
 use std::rc::Rc;
@@ -7,24 +7,20 @@ use bytes::Bytes;
 
 use super::Defect;
 use super::machine::Shared;
-use crate::config::node::LogConfig;
 use crate::engine::{Io, OperationId};
-use crate::host::{Log, Reading, Wanted};
+use crate::host::{Log, LogRead, ReadRange};
+use crate::log_manager;
 use crate::protocol::partition::BatchSpan;
 use crate::record;
 use crate::sim::disk::{Batch, Disk};
-use crate::storage::{self, Contents, DiskRead, PartitionLog, Read, SegmentSummary, StorageError};
-use crate::types::{
-    DurabilityMode, Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId, TopicPartition,
-};
+use crate::storage::{self, Contents, DiskRead, SegmentSummary, StorageError};
+use crate::types::{Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId, TopicPartition};
 
 pub(crate) struct StoredLog {
     pub(super) id: TopicPartition,
-    pub(super) log: PartitionLog,
+    pub(crate) log: log_manager::Log,
     /// What the log was given. Its flushed end is the log's durable offset.
     pub(crate) disk: Disk,
-    /// Without the topic's overrides.
-    pub(super) config: LogConfig,
     pub(super) shared: Rc<Shared>,
 }
 
@@ -39,13 +35,10 @@ impl Log for StoredLog {
     type DiskRead = DiskRead;
 
     fn make_files(&mut self) -> Result<bool, StorageError> {
-        if !self.log.has_files() && self.shared.drive.is_full() {
-            return Ok(false);
-        }
         if self.shared.defect == Some(Defect::FilesAtFirstAppend) {
-            return Ok(true);
+            return Ok(self.log.partition_log().has_files() || !self.shared.drive.is_full());
         }
-        self.log.make_files().map(|()| true)
+        self.log.make_files()
     }
 
     fn append(
@@ -70,16 +63,10 @@ impl Log for StoredLog {
         &self,
         io: &mut dyn Io,
         operation: OperationId,
-        wanted: Wanted,
+        wanted: ReadRange,
         out: &mut Vec<Bytes>,
-    ) -> Result<Reading<DiskRead>, StorageError> {
-        Ok(match self.log.read(wanted.from, wanted.until, wanted.bytes_max, out)? {
-            Read::Memory { end_offset, .. } => Reading::Done(end_offset),
-            Read::Disk(read) if self.log.submit_read(io, operation, &read) => {
-                Reading::Started(read)
-            }
-            Read::Disk(_) => Reading::Done(wanted.from),
-        })
+    ) -> Result<LogRead<DiskRead>, StorageError> {
+        self.log.read(io, operation, wanted, out)
     }
 
     fn is_in_memory(&self, from: Offset) -> bool {
@@ -93,7 +80,7 @@ impl Log for StoredLog {
         bytes: Bytes,
         out: &mut Vec<Bytes>,
     ) -> Result<Offset, StorageError> {
-        self.log.complete_disk_read(read, bytes, out).inspect_err(|error| {
+        self.log.finish_read(read, bytes, out).inspect_err(|error| {
             if matches!(error, StorageError::CorruptRead { .. }) {
                 self.shared.report("reads_find_batches", error.to_string());
             }
@@ -153,7 +140,7 @@ impl Log for StoredLog {
     }
 
     fn segments(&self) -> Vec<SegmentSummary> {
-        self.log.segment_summaries()
+        self.log.segments()
     }
 
     fn advance_log_start(&mut self, io: &mut dyn Io, to: Offset) -> Result<(), StorageError> {
@@ -169,12 +156,11 @@ impl Log for StoredLog {
     }
 
     fn set_segment_bytes(&mut self, bytes: Option<u64>) {
-        self.log.set_segment_bytes(bytes.unwrap_or(self.config.segment_bytes));
+        self.log.set_segment_bytes(bytes);
     }
 
     fn set_flush(&mut self, flush: Option<Flush>) -> bool {
-        let durability = flush.map_or(self.config.durability, DurabilityMode::PageCacheFlush);
-        self.log.set_buffered_mode(&LogConfig { durability, ..self.config }) || flush.is_none()
+        self.log.set_flush(flush)
     }
 
     fn delete(self, io: &mut dyn Io) -> Result<(), StorageError> {
@@ -190,7 +176,7 @@ impl Log for StoredLog {
     }
 
     fn active_segment_start(&self) -> Offset {
-        storage::active_segment_start(&self.log)
+        self.log.active_segment_start()
     }
 
     fn durable_offset(&self) -> Offset {
@@ -210,11 +196,11 @@ impl Log for StoredLog {
     }
 
     fn memory_bytes(&self) -> usize {
-        storage::memory_bytes(&self.log)
+        self.log.memory_bytes()
     }
 
     fn forget_oldest(&mut self) -> bool {
-        storage::forget_oldest(&mut self.log)
+        self.log.forget_oldest()
     }
 
     fn stored_bytes(&self) -> u64 {
@@ -223,12 +209,12 @@ impl Log for StoredLog {
 
     fn in_flight(&self) -> usize {
         if self.shared.defect == Some(Defect::UncountedFlush) {
-            return storage::simulated::groups_in_flight(&self.log);
+            return storage::simulated::groups_in_flight(self.log.partition_log());
         }
         self.log.in_flight()
     }
 
     fn name(&self) -> String {
-        self.log.directory().display().to_string()
+        self.log.name()
     }
 }

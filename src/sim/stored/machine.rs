@@ -1,7 +1,7 @@
 //! A broker's drive and background jobs, across its processes.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use std::sync::Arc;
 use super::place::{self, LoopFiles, StoredPlace};
 use super::{Defect, StorageRun, survivors};
 use crate::config::node::BrokerConfig;
+use crate::log_manager::{LogManager, OpenReplicas};
 use crate::sim::disk::Disk;
 use crate::sim::invariants::Violation;
 use crate::sim::retention::Archive;
@@ -34,8 +35,6 @@ pub(crate) struct Shared {
     /// Logs as they were before a truncation, restart, deletion or crash. The files follow such a
     /// change in the background, so a crash can bring any of them back.
     pub(super) superseded: RefCell<BTreeMap<TopicPartition, Vec<Disk>>>,
-    /// Of the running process: see [`StoredPlace::needs_restart`].
-    pub(super) needs_restart: Cell<bool>,
     violation: RefCell<Option<Violation>>,
     stats: RefCell<Stats>,
 }
@@ -65,14 +64,16 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    pub(crate) fn new(config: Arc<BrokerConfig>, run: &StorageRun, archive: Archive) -> Machine {
+    pub(crate) fn new(config: &BrokerConfig, run: &StorageRun, archive: Archive) -> Machine {
         let seed = run.seed ^ u64::from(config.node_id.0.unsigned_abs());
+        let drive = Drive::new(seed, run.block_bytes);
+        drive.trust_stale_batches(run.defect == Some(Defect::StaleBatchEndsLog));
+        let config = Arc::new(BrokerConfig { data_dir: drive.path().to_owned(), ..config.clone() });
         let shared = Rc::new(Shared {
-            drive: Drive::new(seed, run.block_bytes),
+            drive,
             archive,
             defect: run.defect,
             superseded: RefCell::default(),
-            needs_restart: Cell::default(),
             violation: RefCell::default(),
             stats: RefCell::default(),
         });
@@ -103,13 +104,12 @@ impl Machine {
         let (jobs, storages) = open(self.drive(), &self.config, was_clean)?;
         self.jobs = Some(jobs);
         self.loops = storages.iter().map(|_| LoopFiles::new(&self.shared.drive)).collect();
+        let open = OpenReplicas::new(&self.config);
         let place = |(storage, files): (ShardStorage, &LoopFiles)| StoredPlace {
-            storage,
+            logs: LogManager::new(Arc::clone(&self.config), storage, open.clone(), |_| {}),
             files: files.clone(),
-            config: self.config.log,
             shared: Rc::clone(&self.shared),
-            unopened: BTreeMap::new(),
-            postponed: Vec::new(),
+            unserved: BTreeSet::new(),
         };
         Ok(storages.into_iter().zip(&self.loops).map(place).collect())
     }
@@ -127,7 +127,6 @@ impl Machine {
     /// the number of batches lost.
     pub(crate) fn end(&mut self, end: End, disks: &mut BTreeMap<TopicPartition, Disk>) -> usize {
         self.jobs = None;
-        self.shared.needs_restart.set(false);
         let mut has_recycled = false;
         for LoopFiles { files, .. } in self.loops.drain(..) {
             has_recycled |= files.borrow().recycled_count > 0;

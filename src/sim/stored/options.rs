@@ -17,13 +17,15 @@ const MS: fn(u64) -> Duration = Duration::from_millis;
 /// Holds three records of [`Payloads::bytes_max`].
 const MESSAGE_BYTES_MAX: usize = 4096;
 
-/// A mistake between host and storage, put in on purpose to show that runs find it.
+/// A mistake in or around storage, put in on purpose to show that runs find it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Defect {
     /// A log gets its files with its first batch, and not before it restarts at another offset.
     FilesAtFirstAppend,
     /// The sync of `flush.ms` does not count as in flight.
     UncountedFlush,
+    /// Recovery takes a batch in a stale value behind a recycled segment for a sign of lost writes.
+    StaleBatchEndsLog,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -53,7 +55,10 @@ impl StorageRun {
         let flush = PageCacheFlush(Flush { messages: random.pick(&[20, u64::MAX]), interval });
         // The modes with the most states come up most often.
         let modes = [PageCache, flush, flush, Fsync, Direct, Direct, DirectFsync, DirectDsync];
-        let durability = random.pick(&modes);
+        // A tenth of the runs each is steered towards a scenario that few plain draws reach.
+        let focus = random.below(10);
+        let (has_stale_values, has_empty_replica) = (focus == 0, focus == 1);
+        let durability = if has_stale_values { Direct } else { random.pick(&modes) };
         let block_bytes = random.pick(&[512, 512, 512, 4096]);
         let broker = &mut options.broker;
         broker.log = LogConfig {
@@ -71,9 +76,13 @@ impl StorageRun {
         let any = random.pick(&Preparation::ALL).1;
         broker.storage.preparation = random.pick(&[None, Some(any)]);
         broker.storage.journal_bytes = random.pick(&[48 << 10, 128 << 10]);
+        if has_stale_values || has_empty_replica {
+            (broker.storage.layout, broker.storage.preparation) = (LogLayout::Segments, None);
+        }
 
         let recycles = broker.storage.segment_preparation(durability) == Preparation::Recycle;
-        let by_size = Limits { bytes: Some(2 * broker.log.segment_bytes), ms: None };
+        let segment_bytes = broker.log.segment_bytes;
+        let by_size = Limits { bytes: Some(2 * segment_bytes), ms: None };
         let by_age = Limits { bytes: None, ms: Some(random.pick(&[0, 700])) };
         let none = if recycles { by_size } else { Limits::default() };
         options.clients.retention = random.pick(&[none, by_size, by_age]);
@@ -87,12 +96,25 @@ impl StorageRun {
         let faults = &mut options.faults;
         faults.weigh(&[Fault::MetadataSnapshot], random.pick(&[0, 0, 3]));
         faults.weigh(&[Fault::TopicRecreation], random.pick(&[0, 0, 1, 3]));
+        if has_stale_values || has_empty_replica {
+            faults.level_min = faults.level_min.max(1);
+        }
         // Level 0 does not promise to survive an unclean end, which a full disk causes too.
         if faults.level_min > 0 {
             faults.weigh(&[Fault::DiskFull], random.pick(&[0, 0, 1, 2]));
             faults.weigh(&[Fault::Kill, Fault::PowerFailure], random.pick(&[1, 2, 4]));
             faults.weigh(&[Fault::PowerFailureInTask], random.pick(&[0, 2]));
             faults.weigh(&[Fault::DiskReplacement], random.pick(&[0, 1, 3]));
+        }
+        if has_stale_values {
+            faults.weigh(&[Fault::Kill], 8);
+            options.clients.retention = Limits { bytes: Some(3 * segment_bytes), ms: None };
+            options.clients.payloads = Some(Payloads { bytes_max: 1200, forged_per_mille: 1000 });
+        }
+        if has_empty_replica {
+            faults.weigh(&[Fault::DiskReplacement], 8);
+            faults.weigh(&[Fault::TopicRecreation], 0);
+            options.clients.retention = Limits { bytes: None, ms: Some(0) };
         }
         faults.pause_max = faults.pause_max.min(MS(500));
         faults.outage_max = faults.outage_max.min(MS(1_000));
@@ -105,7 +127,7 @@ impl StorageRun {
             block_bytes,
             write_delay_max: MS(random.pick(&[6, slow, slow])),
             job_delay_max: MS(random.pick(&[1, 5, 40])),
-            idle: MS(random.pick(&[0, 2_500])),
+            idle: MS(if has_empty_replica { 2_500 } else { random.pick(&[0, 2_500]) }),
         }
     }
 }

@@ -1,23 +1,22 @@
-//! The real storage of one shard: what the broker's process does between the host and
-//! [`ShardStorage`].
+//! The real logs of one shard: the broker's [`LogManager`], and the record of what each log must
+//! hold.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use super::StoredLog;
 use super::machine::Shared;
-use crate::config::node::LogConfig;
 use crate::engine::{Io, Waker};
-use crate::protocol::broker::VouchedLog;
+use crate::host::{Log, Opened};
+use crate::log_manager::LogManager;
 use crate::sim::clients::TOPIC_NAME;
 use crate::sim::disk::Disk;
 use crate::sim::scenarios;
 use crate::storage::simulated::{Drive, OpenFiles, must};
-use crate::storage::{self, ShardStorage, StorageError};
+use crate::storage::{self, StorageError};
 use crate::types::{Offset, PartitionId, TopicId, TopicPartition};
 
 /// What an event loop needs for real logs. Clones share it.
@@ -40,14 +39,11 @@ impl LoopFiles {
 }
 
 pub(crate) struct StoredPlace {
-    pub(crate) storage: ShardStorage,
+    pub(crate) logs: LogManager,
     pub(crate) files: LoopFiles,
-    pub(super) config: LogConfig,
     pub(super) shared: Rc<Shared>,
-    /// Logs that were found at the start and have not been opened.
-    pub(super) unopened: BTreeMap<TopicPartition, PathBuf>,
-    /// Logs of unknown topics that cannot be set aside before the journal is replayed.
-    pub(super) postponed: Vec<TopicPartition>,
+    /// Logs that a full disk has kept from being opened.
+    pub(super) unserved: BTreeSet<TopicPartition>,
 }
 
 impl StoredPlace {
@@ -58,31 +54,19 @@ impl StoredPlace {
         disks: &mut BTreeMap<TopicPartition, Disk>,
         io: &mut dyn Io,
     ) -> Result<Option<StoredLog>, StorageError> {
-        let directory = directory(self.shared.drive.path(), id.partition);
-        let opened = self.storage.finish_start(io.now(), &mut Vec::new()).and_then(|()| {
-            for unknown in std::mem::take(&mut self.postponed) {
-                self.remove(unknown, disks)?;
-            }
-            self.storage.open_log(id, &directory, &self.config, io)
-        });
-        let log = match opened {
-            Ok((log, _)) => log,
-            Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::StorageFull => {
-                self.shared.needs_restart.set(true);
-                self.unopened.extend(directory.is_dir().then_some((id, directory)));
-                return Ok(None);
-            }
-            Err(error) => return Err(error),
+        let Opened::Log(log) = self.logs.open_log(id, TOPIC_NAME, io)? else {
+            self.unserved.insert(id);
+            return Ok(None);
         };
-        self.unopened.remove(&id);
+        self.shared.count(scenarios::OPENED_AFTER_FULL_DISK, self.unserved.remove(&id));
         let mut disk = disks.remove(&id).unwrap_or_default();
-        let (found, expected) = (log.log_end_offset(), disk.end());
+        let (found, expected) = (log.contents().log_end_offset, disk.end());
         if found != expected {
             let what = format!("{id:?} is opened with end {found}; expected {expected}");
             self.shared.report("recovery_is_repeatable", what);
         }
         disk.flush(found);
-        Ok(Some(StoredLog { id, log, disk, config: self.config, shared: Rc::clone(&self.shared) }))
+        Ok(Some(StoredLog { id, log, disk, shared: Rc::clone(&self.shared) }))
     }
 
     pub(crate) fn start_writes(
@@ -91,7 +75,7 @@ impl StoredPlace {
         io: &mut dyn Io,
         next_operation: &mut u64,
     ) -> Result<Option<Offset>, StorageError> {
-        let started = self.storage.start_writes(log.id, &mut log.log, io, next_operation);
+        let started = self.logs.start_writes(log.id, &mut log.log, io, next_operation);
         log.note_durable(started)
     }
 
@@ -102,60 +86,12 @@ impl StoredPlace {
     ) -> Result<(), StorageError> {
         self.shared.count(scenarios::DELETED_IN_FLIGHT, log.log.in_flight() > 0);
         self.shared.supersede(log.id, log.disk.clone());
-        self.storage.delete_log(log.id, &mut log.log, io)
+        self.logs.begin_delete(log.id, &mut log.log, io)
     }
 
-    pub(crate) fn scan(
-        &mut self,
-        is_own: &dyn Fn(&str, TopicPartition) -> bool,
-    ) -> Vec<TopicPartition> {
-        let root = self.shared.drive.path();
-        let own = identified_logs(root).filter(|id| is_own(TOPIC_NAME, *id));
-        self.unopened = own.map(|id| (id, directory(root, id.partition))).collect();
-        self.unopened.keys().copied().collect()
-    }
-
-    /// The simulated metadata log loses nothing, so the topic was deleted and its log can go.
-    pub(crate) fn set_aside(
-        &mut self,
-        id: TopicPartition,
-        disks: &mut BTreeMap<TopicPartition, Disk>,
-    ) -> Result<(), StorageError> {
-        if !self.storage.awaits_space() {
-            return self.remove(id, disks);
-        }
-        self.shared.needs_restart.set(true);
-        self.postponed.push(id);
-        Ok(())
-    }
-
-    /// Whether a full disk has kept the process from opening or removing a log.
-    pub(crate) fn needs_restart(&self) -> bool {
-        self.shared.needs_restart.get()
-    }
-
-    /// Removes a log that was not opened.
-    pub(crate) fn remove(
-        &mut self,
-        id: TopicPartition,
-        disks: &mut BTreeMap<TopicPartition, Disk>,
-    ) -> Result<(), StorageError> {
-        self.storage.forget_log(id);
+    /// A log that was not opened need not hold anything from now on.
+    pub(crate) fn give_up(&self, id: TopicPartition, disks: &mut BTreeMap<TopicPartition, Disk>) {
         disks.remove(&id).into_iter().for_each(|disk| self.shared.supersede(id, disk));
-        self.unopened.remove(&id).map_or(Ok(()), |directory| storage::remove_log(&directory))
-    }
-
-    /// One after another, since the drive is mounted on this thread only. Returns the failures.
-    pub(crate) fn close_logs(
-        &mut self,
-        logs: &mut [StoredLog],
-        io: &mut dyn Io,
-    ) -> Vec<Result<VouchedLog, StorageError>> {
-        let mut errors: Vec<_> = logs.iter_mut().filter_map(|it| it.log.close(io).err()).collect();
-        if errors.is_empty() {
-            errors.extend(self.storage.close(io).err());
-        }
-        errors.into_iter().map(Err).collect()
     }
 }
 

@@ -43,7 +43,7 @@ impl World<'_> {
         let actions = io.actions;
         let mail = std::mem::take(&mut host.place_mut().mail);
         let asked = std::mem::take(&mut host.place_mut().asked);
-        let storage = host.place().stored.as_ref().and_then(|stored| stored.storage.deadline());
+        let storage = host.place().stored.as_ref().and_then(|stored| stored.logs.deadline());
         let deadline = host.deadline().into_iter().chain(storage).min();
         let deadline = deadline.filter(|_| !host.is_finished());
         self.check_storage()?;
@@ -80,7 +80,7 @@ impl World<'_> {
     fn end_if_wanted(&mut self, index: usize) -> Outcome {
         let id = self.cluster.brokers[index].id();
         match self.cluster.brokers[index].end() {
-            None => self.restart_if_needed(index),
+            None => Ok(()),
             // The controller gave it another one under its feet.
             Some(Err(HostError::EpochChanged { .. })) => self.end_uncleanly(index, false),
             Some(Err(error)) => broken("log_follows_machine", format!("broker {id}: {error}")),

@@ -8,7 +8,7 @@ use crate::engine::Event as NodeEvent;
 use crate::host::Message;
 use crate::sim::faults::Fault;
 use crate::sim::scenarios;
-use crate::sim::stored::{Machine, StoredPlace};
+use crate::sim::stored::Machine;
 use crate::storage::ShardStorage;
 use crate::storage::simulated::{Completion, Transfer};
 use crate::types::BrokerId;
@@ -81,7 +81,7 @@ impl World<'_> {
                 }
                 self.with_shard(node, |host, _| {
                     if let Some(stored) = &mut host.place_mut().stored {
-                        stored.storage.written(operation, result);
+                        stored.logs.written(operation, result);
                     }
                 })
             }
@@ -135,17 +135,6 @@ impl World<'_> {
         if let Some(machine) = &self.cluster.brokers[index].machine {
             self.stats.add(scenarios::START_ON_FULL_DISK, machine.drive().is_full().into());
         }
-    }
-
-    /// Plays the operator, whom a broker tells to free space and then to restart it.
-    pub(super) fn restart_if_needed(&mut self, index: usize) -> Outcome {
-        let broker = &self.cluster.brokers[index];
-        let has_space = broker.machine.as_ref().is_some_and(|it| !it.drive().is_full());
-        let first = broker.shards().next().and_then(|host| host.place().stored.as_ref());
-        if has_space && first.is_some_and(StoredPlace::needs_restart) {
-            return self.end_uncleanly(index, false);
-        }
-        Ok(())
     }
 
     /// What the checks of real logs have found since the last event.

@@ -4,7 +4,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use rustix::fs::{stat, statvfs};
 use rustix::process::{Resource, getrlimit};
@@ -13,6 +13,7 @@ use crate::config::node::BrokerConfig;
 use crate::protocol::controller::{
     FILES_PER_REPLICA, Resources, connections_max, limit_beside, replicas_max,
 };
+use crate::storage::StorageError;
 use crate::types::{EngineKind, Preparation};
 
 /// What connections take of the files that this process may have open.
@@ -43,12 +44,11 @@ impl Connections {
     }
 }
 
-/// Replicas that the broker's shards have open files for, and whether there were some that they could not
-/// open.
+/// Replicas that the broker's shards have open files for, and those that they could not open.
 #[derive(Clone, Debug)]
-pub(super) struct OpenReplicas {
+pub(crate) struct OpenReplicas {
     open: Arc<AtomicU64>,
-    have_missed: Arc<AtomicBool>,
+    unserved: Arc<AtomicU64>,
     connections: Connections,
 }
 
@@ -58,10 +58,10 @@ pub(super) struct OpenReplica(Arc<AtomicU64>);
 
 impl OpenReplicas {
     /// None yet.
-    pub(super) fn new(config: &BrokerConfig) -> OpenReplicas {
+    pub(crate) fn new(config: &BrokerConfig) -> OpenReplicas {
         OpenReplicas {
             open: Arc::default(),
-            have_missed: Arc::default(),
+            unserved: Arc::default(),
             connections: Connections::of(config),
         }
     }
@@ -86,19 +86,22 @@ impl OpenReplicas {
         }
     }
 
-    /// One could not be opened.
-    pub(super) fn miss(&self) {
-        self.have_missed.store(true, Ordering::Relaxed);
+    pub(super) fn add_unserved(&self) {
+        self.unserved.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Whether every replica there should be was opened, by every shard.
-    pub(super) fn are_complete(&self) -> bool {
-        !self.have_missed.load(Ordering::Relaxed)
+    pub(super) fn remove_unserved(&self) {
+        self.unserved.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    /// Whether every shard has opened every replica that it is to host.
+    pub(crate) fn are_complete(&self) -> bool {
+        self.unserved.load(Ordering::Relaxed) == 0
     }
 
     /// Connections that the broker takes: not more than the usual share if that would take files which
     /// replicas have open.
-    pub(super) fn connections_most(&self) -> u64 {
+    pub(crate) fn connections_most(&self) -> u64 {
         let Connections { files_each, .. } = self.connections;
         let usual = connections_max(open_files_max(), files_each, None);
         let left = open_files_max().saturating_sub(self.count() * FILES_PER_REPLICA);
@@ -122,7 +125,7 @@ fn open_files_max() -> u64 {
 }
 
 /// What the broker has now; `None` if its data directory does not tell.
-pub(super) fn resources(config: &BrokerConfig, open: &OpenReplicas) -> Option<Resources> {
+pub(crate) fn resources(config: &BrokerConfig, open: &OpenReplicas) -> Option<Resources> {
     let replicas = open.count();
     let space = statvfs(&config.data_dir).ok()?;
     // Device numbers are a host's own, and a host's boots are told apart by this.
@@ -152,14 +155,12 @@ pub(super) fn too_few_files() -> String {
 }
 
 /// What to do about an error that means that a limit is reached; `None` if it means something else.
-pub(super) fn remedy(error: &io::Error) -> Option<String> {
-    match error.raw_os_error()? {
+pub(super) fn remedy(error: &StorageError) -> Option<String> {
+    let StorageError::Io { source, .. } = error else { return None };
+    match source.raw_os_error()? {
         libc::EMFILE => Some(too_few_files()),
-        libc::ENFILE => Some(
-            "the host has no file to open left: raise fs.file-max and restart the broker"
-                .to_owned(),
-        ),
-        libc::ENOSPC | libc::EDQUOT => Some(format!("{}, and restart the broker", full_disk())),
+        libc::ENFILE => Some("the host has no file to open left: raise fs.file-max".to_owned()),
+        libc::ENOSPC | libc::EDQUOT => Some(full_disk().to_owned()),
         _ => None,
     }
 }

@@ -1,14 +1,14 @@
 //! Logs in the data directory that are not open: found at start, and deleted or set aside when
-//! their topic is gone.
+//! their topic or replica is gone.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::io::ErrorKind::{QuotaExceeded, StorageFull};
 use std::path::{Path, PathBuf};
 
+use super::Warn;
 use crate::host::HostError;
-use crate::node::tell;
 use crate::storage::{self, StorageError};
 use crate::types::{PartitionId, TopicPartition};
 
@@ -22,13 +22,14 @@ pub(super) struct StoredLogs {
     /// Directories of unknown topics that a full disk kept from being set aside.
     postponed: BTreeMap<PathBuf, TopicPartition>,
     has_strays: bool,
+    warn: Warn,
 }
 
 impl StoredLogs {
-    pub(super) fn new(data_dir: &Path) -> StoredLogs {
+    pub(super) fn new(data_dir: &Path, warn: Warn) -> StoredLogs {
         let has_strays = data_dir.join(STRAY_DIRECTORY).is_dir();
         let (directories, postponed) = (BTreeMap::new(), BTreeMap::new());
-        StoredLogs { data_dir: data_dir.to_owned(), directories, postponed, has_strays }
+        StoredLogs { data_dir: data_dir.to_owned(), directories, postponed, has_strays, warn }
     }
 
     /// Lists the data directory.
@@ -56,17 +57,13 @@ impl StoredLogs {
     ) -> Result<(), StorageError> {
         self.directories.remove(&id);
         if let Some(&other) = self.postponed.get(directory).filter(|other| **other != id) {
-            self.move_aside(other, directory).map_err(|source| StorageError::Io {
-                action: "set the log aside",
-                path: directory.to_owned(),
-                source,
-            })?;
+            self.move_aside(other, directory).map_err(not_set_aside(directory))?;
         }
         self.postponed.remove(directory);
         let path = self.stray_path(id);
         if self.has_strays && path.is_dir() && !directory.exists() {
-            tell(format_args!("{}: restoring from {}", directory.display(), path.display()));
-            let moved = rename(&path, directory);
+            (self.warn)(format_args!("{}: restoring from {}", directory.display(), path.display()));
+            let moved = storage::move_log(&path, directory);
             moved.map_err(|source| StorageError::Io { action: "restore the log", path, source })?;
         }
         Ok(())
@@ -83,7 +80,11 @@ impl StoredLogs {
         let Some(directory) = self.directories.remove(&id) else { return Ok(()) };
         self.postponed.remove(&directory);
         storage::remove_log(&directory)?;
-        tell(format_args!("{}: removed, as topic {} was deleted", directory.display(), id.topic));
+        (self.warn)(format_args!(
+            "{}: removed, as topic {} was deleted or the replica was reassigned",
+            directory.display(),
+            id.topic
+        ));
         Ok(())
     }
 
@@ -96,16 +97,28 @@ impl StoredLogs {
         Ok(())
     }
 
-    /// Sets the log aside only once another needs its directory.
+    /// Sets the log aside later, at the latest when another needs its directory.
     pub(super) fn postpone(&mut self, id: TopicPartition) {
         let Some(directory) = self.directories.get(&id) else { return };
-        tell(format_args!(
+        (self.warn)(format_args!(
             "{}: the controllers do not know topic {}, and the disk is full; the directory can be \
              removed if the topic was deleted",
             directory.display(),
             id.topic
         ));
         self.postponed.insert(directory.clone(), id);
+    }
+
+    pub(super) fn has_postponed(&self) -> bool {
+        !self.postponed.is_empty()
+    }
+
+    pub(super) fn set_postponed_aside(&mut self) -> Result<(), StorageError> {
+        for (directory, id) in self.postponed.clone() {
+            self.move_aside(id, &directory).map_err(not_set_aside(&directory))?;
+            self.postponed.remove(&directory);
+        }
+        Ok(())
     }
 
     fn move_aside(&mut self, id: TopicPartition, directory: &Path) -> io::Result<()> {
@@ -115,9 +128,9 @@ impl StoredLogs {
             return Ok(());
         }
         fs::create_dir_all(self.data_dir.join(STRAY_DIRECTORY))?;
-        rename(directory, &stray)?;
+        storage::move_log(directory, &stray)?;
         self.directories.remove(&id);
-        tell(format_args!(
+        (self.warn)(format_args!(
             "{}: the controllers do not know topic {}; moved to {}, which can be removed if the \
              topic was deleted",
             directory.display(),
@@ -146,11 +159,12 @@ fn identify(directory: &Path) -> Option<(&str, TopicPartition)> {
     Some((name, TopicPartition { topic: storage::topic_of(directory)?, partition }))
 }
 
-/// Renames durably.
-fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    fs::rename(from, to)?;
-    let mut parents = [to, from].into_iter().filter_map(Path::parent);
-    parents.try_for_each(|parent| File::open(parent)?.sync_all())
+fn not_set_aside(directory: &Path) -> impl FnOnce(io::Error) -> StorageError {
+    move |source| StorageError::Io {
+        action: "set the log aside",
+        path: directory.to_owned(),
+        source,
+    }
 }
 
 fn failed(action: &str, path: &Path) -> impl FnOnce(io::Error) -> HostError {

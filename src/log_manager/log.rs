@@ -4,35 +4,41 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 
-use super::room::{self, OpenReplica, OpenReplicas};
+use super::Warn;
+use super::capacity::{self, OpenReplica, OpenReplicas};
 use crate::config::node::LogConfig;
 use crate::engine::{Io, OperationId};
-use crate::host::{self, Reading, Wanted};
-use crate::node::tell;
+use crate::host::{self, LogRead, ReadRange};
 use crate::storage::{self, Contents, DiskRead, PartitionLog, Read, SegmentSummary, StorageError};
 use crate::types::{DurabilityMode, Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId};
 
 /// A log, counted while it has files open.
-pub(super) struct Log {
+pub(crate) struct Log {
     pub(super) log: PartitionLog,
     /// Without the topic's overrides.
     config: LogConfig,
     open: OpenReplicas,
     counted: Option<OpenReplica>,
     has_refused: bool,
+    warn: Warn,
 }
 
 impl Log {
-    pub(super) fn new(log: PartitionLog, config: LogConfig, open: OpenReplicas) -> Log {
+    pub(super) fn new(log: PartitionLog, config: LogConfig, open: OpenReplicas, warn: Warn) -> Log {
         let counted = log.has_files().then(|| open.one());
-        Log { log, config, open, counted, has_refused: false }
+        Log { log, config, open, counted, has_refused: false, warn }
     }
 
-    /// Says once why there are no files for it.
+    /// For the simulator's negative controls.
+    pub(crate) fn partition_log(&self) -> &PartitionLog {
+        &self.log
+    }
+
+    /// Logs once why it gets no files.
     fn refuse(&mut self, why: &dyn fmt::Display) {
         if !std::mem::replace(&mut self.has_refused, true) {
             let directory = self.log.directory().display();
-            tell(format_args!("{directory}: takes no records: {why}"));
+            (self.warn)(format_args!("{directory}: takes no records: {why}"));
         }
     }
 }
@@ -45,12 +51,12 @@ impl host::Log for Log {
             return Ok(true);
         }
         if !self.open.have_room() {
-            self.refuse(&room::too_few_files());
+            self.refuse(&capacity::too_few_files());
             return Ok(false);
         }
         // The files are created in the background, where a failure ends the broker.
         if !self.log.has_files() && !self.log.has_space_for_files() {
-            self.refuse(&room::full_disk());
+            self.refuse(&capacity::full_disk());
             return Ok(false);
         }
         self.log.make_files()?;
@@ -73,16 +79,16 @@ impl host::Log for Log {
         &self,
         io: &mut dyn Io,
         operation: OperationId,
-        wanted: Wanted,
+        wanted: ReadRange,
         out: &mut Vec<Bytes>,
-    ) -> Result<Reading<DiskRead>, StorageError> {
+    ) -> Result<LogRead<DiskRead>, StorageError> {
         Ok(match self.log.read(wanted.from, wanted.until, wanted.bytes_max, out)? {
-            Read::Memory { end_offset, .. } => Reading::Done(end_offset),
+            Read::Memory { end_offset, .. } => LogRead::Done(end_offset),
             Read::Disk(read) if self.log.submit_read(io, operation, &read) => {
-                Reading::Started(read)
+                LogRead::Started(read)
             }
             // No descriptor is left: the fetcher asks again.
-            Read::Disk(_) => Reading::Done(wanted.from),
+            Read::Disk(_) => LogRead::Done(wanted.from),
         })
     }
 
