@@ -124,6 +124,7 @@ pub(super) const ISR_EXPAND: &str = "ackmark.isr.expand";
 
 /// Key of what a new leader stores again, where followers read objects.
 const REPUBLISH: &str = "ackmark.remote.wal.republish";
+const LOCAL_RETENTION: &str = "local.retention.ms";
 
 /// The settings of the cell's topic.
 pub(super) fn topic_configs(workload: &Workload, cell: &Cell) -> Vec<(String, String)> {
@@ -131,7 +132,10 @@ pub(super) fn topic_configs(workload: &Workload, cell: &Cell) -> Vec<(String, St
     let strategy = workload.cluster.unclean_recovery;
     let elects_uncleanly = strategy == UncleanRecovery::Proactive;
     let republish = (REPUBLISH, cell.republish.name().to_owned());
-    let of_store = cell.cluster.replication.has_store().then_some(republish);
+    let local_retention = workload.cluster.zones.distances().local_retention;
+    let local_retention = local_retention.map(|it| (LOCAL_RETENTION, it.as_millis().to_string()));
+    let has_store = cell.cluster.replication.has_store();
+    let of_store = [Some(republish), local_retention].into_iter().flatten().filter(|_| has_store);
     [
         ("min.insync.replicas", workload.cluster.min_isr.to_string()),
         ("unclean.leader.election.enable", elects_uncleanly.to_string()),
@@ -305,5 +309,37 @@ fn interval(interval: &Interval) -> schema::Interval {
         p50_ns: interval.p50_ns,
         p99_ns: interval.p99_ns,
         max_ns: interval.max_ns,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn local_retention_reaches_the_topics_of_the_remote_wal() {
+        let setting = |replication: &str, value: &str| {
+            let text = format!(
+                "name = 'n'\n[cluster]\nzones = 'a,b,c'\nreplication = '{replication}'\n\
+                 local_retention = {value}"
+            );
+            let workload = Workload::from_text(Path::new("n.toml"), &text);
+            let workload = workload.map_err(|error| error.to_string())?;
+            let mut configs = topic_configs(&workload, &workload.cells()[0]).into_iter();
+            Ok::<_, String>(configs.find(|(key, _)| key == "local.retention.ms").map(|it| it.1))
+        };
+        assert_eq!(setting("remote-wal-topic", "'1.5s'"), Ok(Some("1500".to_owned())));
+        assert_eq!(setting("remote-wal-topic", "0"), Ok(Some("0".to_owned())));
+        assert_eq!(setting("remote-wal-topic", "-1"), Ok(None));
+        assert_eq!(setting("direct", "'1s'"), Ok(None));
+        for wrong in ["-2", "500", "'1us'"] {
+            let error = setting("remote-wal-topic", wrong).unwrap_err();
+            assert!(
+                error.contains("cluster.local_retention") && error.contains("or -1"),
+                "{error}"
+            );
+        }
     }
 }

@@ -276,7 +276,7 @@ mod tests {
     fn whatever_became_of_a_file_is_an_error_that_names_it() {
         type Load = fn(&Path) -> Result<(), StorageError>;
         let files: [(&str, Load); 3] = [
-            (METADATA_FILE, |directory| claim(directory, TopicId([1; 16]))),
+            (METADATA_FILE, |directory| claim(directory, TopicId([1; 16])).map(drop)),
             (EPOCHS_FILE, |directory| load_epochs(directory).map(drop)),
             (RECOVERY_POINT_FILE, |directory| load_recovery_point(directory).map(drop)),
         ];

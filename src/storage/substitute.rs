@@ -14,7 +14,9 @@ pub(super) trait Substitute {
     /// The alignment of direct writes.
     fn block_bytes(&self) -> usize;
     /// See [`trusts_stale_batches`].
-    fn trusts_stale_batches(&self) -> bool;
+    fn trusts_stale_batches(&self) -> bool {
+        false
+    }
 }
 
 thread_local! {

@@ -27,6 +27,9 @@ keys! {
         driver_zone: String = key(String::new(), words("one of zones (without them `broker-1`, …), or `own`"));
         /// Round trip between every broker and every controller; with 0, that of their zones.
         controller_rtt: Duration = key(Duration::ZERO, RoundTrip);
+        /// remote-wal: local.retention.ms of the cells' topics. Comprehensive republishing into
+        /// another zone's bucket skips older segments; nothing is deleted.
+        local_retention: Option<Duration> = key(None, super::storage::TimeLimit);
     }
     besides {}
 }
@@ -37,6 +40,7 @@ impl Distances {
         zone_jitter: Duration::ZERO,
         driver_zone: String::new(),
         controller_rtt: Duration::ZERO,
+        local_retention: None,
     };
 }
 

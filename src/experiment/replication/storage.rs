@@ -1,11 +1,12 @@
 //! Values of the storage keys in `[cluster]`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::experiment::units::{self, Scalar};
-use crate::experiment::values::{Bytes, Values, bytes};
+use crate::experiment::values::{Bytes, Values, bytes, time};
 use crate::types::Preparation;
 
 /// `None` is the default of each durability mode.
@@ -69,5 +70,36 @@ impl Values for SizeLimit {
 
     fn described(&self, value: &Option<u64>) -> Value {
         value.map_or(json!(-1), Value::from)
+    }
+}
+
+/// Whole milliseconds, or -1 for no limit, as in Kafka.
+pub(super) struct TimeLimit;
+
+impl Values for TimeLimit {
+    type Value = Option<Duration>;
+
+    fn read(&self, written: &Scalar) -> Result<Option<Duration>, String> {
+        if matches!(written, Scalar::Integer(-1)) {
+            return Ok(None);
+        }
+        let problem = match time().read(written) {
+            Ok(limit) if limit.subsec_nanos().is_multiple_of(1_000_000) => return Ok(Some(limit)),
+            Ok(_) => "must be whole milliseconds".to_owned(),
+            Err(problem) => problem,
+        };
+        Err(format!("{problem}, or -1 for no limit"))
+    }
+
+    fn write(&self, value: &Option<Duration>) -> Scalar {
+        value.map_or(Scalar::Integer(-1), |limit| time().write(&limit))
+    }
+
+    fn schema(&self) -> Value {
+        json!({ "anyOf": [{ "enum": [-1] }, time().schema()] })
+    }
+
+    fn allowed(&self) -> String {
+        "whole milliseconds, or -1".to_owned()
     }
 }
