@@ -1,180 +1,181 @@
-//! Client connections: answers leave in the order of the requests, and whoever is too far behind is
-//! not read from until it has caught up.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! Accepted connections: response order, backpressure and the idle timeout.
 
 use bytes::Bytes;
 
 use super::env::ShardEnv;
-use super::response_queue::{Answer, ResponseQueue, Turn};
-use super::shard::{Context, Shard};
+use super::response_queue::{ResponseQueue, Turn};
+use super::shard::Context;
+use super::slots::{Slot, Slots};
 use super::traffic::Peer;
 use crate::engine::{ConnectionId, Io};
-use crate::types::MonotonicTime;
-use crate::wire::{self, Request, RequestHead, Response};
+use crate::types::{BrokerId, IdMap, MonotonicTime};
+use crate::wire::{self, FrameEncoder, RequestHead, Response};
 
-/// Answers queued towards a client that does not read, before its requests wait too.
+/// A client with more unread response bytes than this is not read from.
 const UNSENT_BYTES_MAX: usize = 8 << 20;
 
-/// Whose request, and where its answer goes.
+/// What is needed to respond to a request. Responding consumes it.
 #[derive(Debug)]
 pub(super) struct RequestContext {
+    client: Slot,
+    turn: Turn,
     pub(super) connection: ConnectionId,
-    pub(super) turn: Turn,
     pub(super) head: RequestHead,
+    pub(super) received: MonotonicTime,
 }
 
 struct Client {
-    answers: ResponseQueue,
+    connection: ConnectionId,
+    responses: ResponseQueue,
+    encoder: FrameEncoder,
     peer: Peer,
-    /// When its last request arrived, or it did.
-    heard: MonotonicTime,
+    /// When it connected or sent its last request.
+    last_active: MonotonicTime,
+    is_paused: bool,
 }
 
-/// See the module.
+impl Client {
+    /// Whether it has too many requests in flight or responses unread, or the disk is behind.
+    fn must_pause<P: ShardEnv>(&self, cx: &Context<'_, P>, undurable_bytes: usize) -> bool {
+        self.responses.in_flight() >= cx.shard.config.in_flight_requests_max
+            || undurable_bytes > cx.shard.config.undurable_bytes_max
+            || cx.io.unsent_bytes(self.connection) > UNSENT_BYTES_MAX
+    }
+}
+
+/// The connections that a shard has accepted.
 #[derive(Default)]
 pub(super) struct Clients {
-    connected: BTreeMap<ConnectionId, Client>,
-    paused: BTreeSet<ConnectionId>,
-    /// A produce answer left since the last look.
-    has_answered_producer: bool,
-    /// Nobody has been silent for too long before.
-    look_at: Option<MonotonicTime>,
+    slots: Slots<Client>,
+    by_connection: IdMap<ConnectionId, Slot>,
+    paused: Vec<Slot>,
+    /// Earliest time at which a connection can be idle.
+    idle_check: Option<MonotonicTime>,
 }
 
 impl Clients {
-    /// A client, unless it would take a file that replicas may need: one shard's share of the
-    /// connections is open already.
+    /// Adds a connection, or closes it if the shard has its share of the broker's limit: it would
+    /// take a file descriptor that replicas may need.
     pub(super) fn accept<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         connection: ConnectionId,
     ) {
         let config = &cx.shard.config;
-        let most = (cx.env.connections_max() / config.shards as u64).max(1);
-        if self.connected.len() as u64 >= most {
-            cx.env.refused(most);
+        let limit = (cx.env.connections_max() / config.shards as u64).max(1);
+        if self.by_connection.len() as u64 >= limit {
+            cx.env.refused(limit);
             return cx.io.close(connection);
         }
-        let heard = cx.io.now();
-        let peer = Peer::new(cx.env.traffic());
-        self.connected
-            .insert(connection, Client { answers: ResponseQueue::default(), peer, heard });
-        self.look_at.get_or_insert(heard.plus(config.connections_idle_max));
+        let client = Client {
+            connection,
+            responses: ResponseQueue::default(),
+            encoder: FrameEncoder::default(),
+            peer: Peer::new(cx.env.traffic()),
+            last_active: cx.shard.now,
+            is_paused: false,
+        };
+        self.by_connection.insert(connection, self.slots.insert(|_| client));
+        self.idle_check.get_or_insert(cx.shard.now.plus(config.connections_idle_max));
     }
 
-    /// When silent clients are looked for.
-    pub(super) fn deadline(&self) -> Option<MonotonicTime> {
-        self.look_at
-    }
-
-    /// Ends the connections of those who have asked nothing for too long, and wait for nothing.
-    pub(super) fn tick<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
-        let now = cx.io.now();
-        if self.look_at.is_none_or(|look_at| now < look_at) {
-            return;
-        }
-        let idle_max = cx.shard.config.connections_idle_max;
-        let since = |client: &Client| if client.answers.owed() > 0 { now } else { client.heard };
-        let due = |client: &Client| since(client).plus(idle_max);
-        let silent = self.connected.iter().filter(|(_, client)| due(client) <= now);
-        let silent: Vec<ConnectionId> = silent.map(|(&connection, _)| connection).collect();
-        silent.into_iter().for_each(|connection| self.end(cx.io, connection));
-        self.look_at = self.connected.values().map(due).min();
+    pub(super) fn slot(&self, connection: ConnectionId) -> Option<Slot> {
+        self.by_connection.get(&connection).copied()
     }
 
     pub(super) fn owns(&self, connection: ConnectionId) -> bool {
-        self.connected.contains_key(&connection)
+        self.by_connection.contains_key(&connection)
     }
 
-    /// Forgets a client; what is in flight for it runs to its end and is dropped. Whether it was one.
-    pub(super) fn forget(&mut self, connection: ConnectionId) -> bool {
-        self.paused.remove(&connection);
-        self.connected.remove(&connection).is_some()
+    /// Returns whether it was a client. Its requests run on, and their responses are dropped.
+    pub(super) fn remove(&mut self, connection: ConnectionId) -> bool {
+        self.by_connection.remove(&connection).and_then(|slot| self.slots.remove(slot)).is_some()
     }
 
-    /// What it sent cannot be served, or it cannot be told: the connection ends.
-    pub(super) fn end(&mut self, io: &mut dyn Io, connection: ConnectionId) {
-        self.forget(connection);
+    pub(super) fn close(&mut self, io: &mut dyn Io, connection: ConnectionId) {
+        self.remove(connection);
         io.close(connection);
     }
 
-    pub(super) fn take_turn(&mut self, connection: ConnectionId) -> Option<Turn> {
-        self.connected.get_mut(&connection).map(|client| client.answers.take_turn())
-    }
-
-    /// Counts the frame of a request.
-    pub(super) fn note_request<P: ShardEnv>(
+    /// Counts a request of `frame_bytes` and reserves its turn. `replica` is the broker that sent it,
+    /// if any.
+    pub(super) fn begin_request<P: ShardEnv>(
         &mut self,
         cx: &Context<'_, P>,
-        connection: ConnectionId,
-        request: &Request,
-        (bytes, received): (usize, MonotonicTime),
+        slot: Slot,
+        head: RequestHead,
+        replica: Option<BrokerId>,
+        frame_bytes: usize,
+        received: MonotonicTime,
+    ) -> Option<RequestContext> {
+        let client = self.slots.get_mut(slot)?;
+        client.last_active = received;
+        client.peer.identify(cx.shard, cx.env.traffic(), replica);
+        client.peer.count_request(head.api, frame_bytes);
+        let (connection, turn) = (client.connection, client.responses.push_request());
+        Some(RequestContext { client: slot, turn, connection, head, received })
+    }
+
+    /// Responds with the frame that `encode` writes into the connection's buffer.
+    pub(super) fn respond_with(
+        &mut self,
+        io: &mut dyn Io,
+        request: RequestContext,
+        encode: impl FnOnce(&mut FrameEncoder, &RequestHead),
     ) {
-        if let Some(client) = self.connected.get_mut(&connection) {
-            client.heard = received;
-            client.peer.asked(cx.shard, cx.env.traffic(), request, bytes);
+        let Some(client) = self.slots.get_mut(request.client) else { return };
+        let RequestContext { turn, connection, head, .. } = request;
+        encode(&mut client.encoder, &head);
+        client.encoder.finish(|pieces| {
+            client.peer.count_response(head.api, pieces);
+            let send = |head, payload: &[Bytes]| io.send(connection, head, payload);
+            client.responses.complete(turn, pieces, send);
+        });
+    }
+
+    /// Responds with any message. Allocates.
+    pub(super) fn respond(
+        &mut self,
+        io: &mut dyn Io,
+        request: RequestContext,
+        response: &Response,
+    ) {
+        match wire::encode_response(&request.head, response) {
+            Ok(frame) => self.complete(io, request, &mut [frame]),
+            Err(_) => self.close(io, request.connection),
         }
     }
 
-    /// Answers; the frame leaves when its turn has come.
-    pub(super) fn answer(&mut self, io: &mut dyn Io, asker: &RequestContext, response: &Response) {
-        match wire::encode_response(&asker.head, response) {
-            Ok(frame) => self.send(io, asker, Answer::Frame(vec![frame])),
-            Err(_) => self.end(io, asker.connection),
+    /// Completes a request that has no response.
+    pub(super) fn skip_response(&mut self, io: &mut dyn Io, request: RequestContext) {
+        self.complete(io, request, &mut []);
+    }
+
+    fn complete(&mut self, io: &mut dyn Io, request: RequestContext, pieces: &mut [Bytes]) {
+        let Some(client) = self.slots.get_mut(request.client) else { return };
+        if !pieces.is_empty() {
+            client.peer.count_response(request.head.api, pieces);
         }
+        let connection = request.connection;
+        let send = |head, payload: &[Bytes]| io.send(connection, head, payload);
+        client.responses.complete(request.turn, pieces, send);
     }
 
-    /// As [`Clients::answer`], with what is encoded already.
-    pub(super) fn send(&mut self, io: &mut dyn Io, asker: &RequestContext, answer: Answer) {
-        let Some(client) = self.connected.get_mut(&asker.connection) else { return };
-        if let Answer::Frame(pieces) = &answer {
-            client.peer.answered(asker.head.api, pieces);
-        }
-        let answers = &mut client.answers;
-        answers.ready(asker.turn, answer);
-        while let Some(answer) = answers.next() {
-            if let Answer::Frame(mut pieces) = answer {
-                let head = if pieces.is_empty() { Bytes::new() } else { pieces.remove(0) };
-                io.send(asker.connection, head, &pieces);
-            }
-        }
-    }
-
-    /// A produce answer leaves.
-    pub(super) fn note_answered_producer(&mut self) {
-        self.has_answered_producer = true;
-    }
-
-    /// Whether a produce answer left since this was asked last.
-    pub(super) fn take_answered_producer(&mut self) -> bool {
-        std::mem::take(&mut self.has_answered_producer)
-    }
-
-    /// A client with too much unanswered, or unread, is not read from until it has caught up.
-    pub(super) fn pause_if_behind<P: ShardEnv>(
+    /// Stops reading from a client that is too far ahead.
+    pub(super) fn pause_if_needed<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
-        connection: ConnectionId,
+        slot: Slot,
         undurable_bytes: usize,
     ) {
-        let is_behind = self.is_behind(cx.io, cx.shard, connection, undurable_bytes);
-        if is_behind && self.paused.insert(connection) {
-            cx.io.pause_reading(connection, true);
+        if let Some(client) = self.slots.get_mut(slot)
+            && !client.is_paused
+            && client.must_pause(cx, undurable_bytes)
+        {
+            client.is_paused = true;
+            self.paused.push(slot);
+            cx.io.pause_reading(client.connection, true);
         }
-    }
-
-    fn is_behind(
-        &self,
-        io: &dyn Io,
-        shard: &Shard,
-        connection: ConnectionId,
-        undurable_bytes: usize,
-    ) -> bool {
-        let Some(client) = self.connected.get(&connection) else { return false };
-        client.answers.owed() >= shard.config.in_flight_requests_max
-            || io.unsent_bytes(connection) > UNSENT_BYTES_MAX
-            || undurable_bytes > shard.config.undurable_bytes_max
     }
 
     pub(super) fn resume_paused<P: ShardEnv>(
@@ -182,15 +183,34 @@ impl Clients {
         cx: &mut Context<'_, P>,
         undurable_bytes: usize,
     ) {
-        if self.paused.is_empty() {
+        self.paused.retain(|&slot| {
+            let Some(client) = self.slots.get_mut(slot) else { return false };
+            client.is_paused = client.must_pause(cx, undurable_bytes);
+            if !client.is_paused {
+                cx.io.pause_reading(client.connection, false);
+            }
+            client.is_paused
+        });
+    }
+
+    pub(super) fn deadline(&self) -> Option<MonotonicTime> {
+        self.idle_check
+    }
+
+    /// Closes connections that have had no request in flight for `connections_idle_max`.
+    pub(super) fn tick<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
+        let now = cx.shard.now;
+        if self.idle_check.is_none_or(|check| now < check) {
             return;
         }
-        let is_behind = |&id: &ConnectionId| self.is_behind(cx.io, cx.shard, id, undurable_bytes);
-        let caught_up = self.paused.iter().copied().filter(|id| !is_behind(id));
-        let caught_up: Vec<ConnectionId> = caught_up.collect();
-        for connection in caught_up {
-            self.paused.remove(&connection);
-            cx.io.pause_reading(connection, false);
-        }
+        let idle_max = cx.shard.config.connections_idle_max;
+        let expiry = |client: &Client| match client.responses.in_flight() {
+            0 => client.last_active.plus(idle_max),
+            _ => now.plus(idle_max),
+        };
+        let idle = self.slots.values().filter(|client| expiry(client) <= now);
+        let idle: Vec<ConnectionId> = idle.map(|client| client.connection).collect();
+        idle.into_iter().for_each(|connection| self.close(cx.io, connection));
+        self.idle_check = self.slots.values().map(expiry).min();
     }
 }

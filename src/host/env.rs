@@ -19,14 +19,14 @@ use crate::types::{
     BrokerEpoch, Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId, TopicPartition,
 };
 
-/// See the module. One for each shard.
+/// What a broker process or the simulator supplies to one shard.
 pub trait ShardEnv {
     /// A replica's log.
     type Log: Log;
-    /// Who is told of what happens to ISRs.
+    /// The sink for ISR events.
     type Events: IsrEvents;
 
-    /// Hands a message to another shard of this broker. One that has ended takes none.
+    /// Hands a message to another shard of this broker. Dropped if that shard has ended.
     fn post(&mut self, to: ShardId, message: Message);
 
     /// Opens (and recovers) the log of the replica of `name`'s partition `id`.
@@ -109,8 +109,8 @@ pub trait ShardEnv {
         Ok(())
     }
 
-    /// Closes logs for good, so that the next start scans nothing. Gives what may be vouched for of
-    /// each, in their order.
+    /// Closes logs for good, so that the next start scans nothing. Returns the clean-shutdown
+    /// entry of each, in order.
     fn close_logs(
         &mut self,
         logs: Vec<(TopicPartition, Self::Log)>,
@@ -120,10 +120,10 @@ pub trait ShardEnv {
     /// Milliseconds since the Unix epoch, for records that tools read.
     fn wall_ms(&self) -> i64;
 
-    /// Shard 0 listens here.
+    /// Reports the address that shard 0 has bound.
     ///
     /// # Errors
-    /// Nobody can be told.
+    /// The address cannot be published.
     fn listening(&mut self, bound: SocketAddr) -> Result<(), HostError>;
 
     /// Leaves the mark of a clean stop: every log of every shard is closed, and `logs` is vouched
@@ -133,7 +133,7 @@ pub trait ShardEnv {
     /// The directory then counts as not cleanly shut down.
     fn mark_clean(&mut self, epoch: BrokerEpoch, logs: &[VouchedLog]) -> Result<(), HostError>;
 
-    /// What there is for replicas and connections; `None` if it cannot be told.
+    /// The broker's capacity for replicas and connections; `None` if unknown.
     fn resources(&self) -> Option<Resources> {
         None
     }
@@ -143,7 +143,7 @@ pub trait ShardEnv {
         u64::MAX
     }
 
-    /// Gives the CPU to clients that were just answered, if they share it.
+    /// Gives the CPU to clients that just got a response, if they share it.
     fn let_clients_run(&mut self) {}
 
     /// Where the broker's shards count the bytes they exchange.
@@ -154,33 +154,33 @@ pub trait ShardEnv {
         None
     }
 
-    /// Asks the object store; [`Message::Store`] brings the answer.
+    /// Sends a request to the object store; [`Message::Store`] brings the response.
     fn ask_store(&mut self, request: object_storage::Request);
 
     /// Sink for ISR events.
     fn events(&mut self) -> &mut Self::Events;
 
-    /// A line for whoever looks after this broker.
+    /// Writes a line to the broker's log.
     fn tell(&mut self, line: fmt::Arguments<'_>);
 
-    /// A connection is closed because of what came over it.
+    /// Reports a protocol error, for which a connection is closed.
     fn misunderstood(&mut self, _what: fmt::Arguments<'_>) {}
 
     /// A connection beyond the `most` that this shard may have was closed at once.
     fn refused(&mut self, _most: u64) {}
 }
 
-/// What became of opening a log.
+/// The outcome of opening a log.
 pub enum Opened<L> {
     /// It is open.
     Log(L),
-    /// A limit is reached, as was told: this replica is not served, the others are.
+    /// A limit is reached, which has been logged: this replica is not served, the others are.
     NotServed,
 }
 
-/// What became of a read.
+/// The outcome of starting a read.
 pub enum LogRead<R> {
-    /// What was wanted was in memory; the offset after the last batch.
+    /// The batches were in memory; the offset after the last batch.
     Done(Offset),
     /// A disk read is under way: [`Log::finish_read`] takes its result.
     Started(R),
@@ -191,8 +191,8 @@ pub trait Log {
     /// A disk read under way.
     type DiskRead;
 
-    /// Before records are appended: a log may have no files until then. Gives whether it has them now; if
-    /// not, a limit is reached, as was told, and the log stays as it is.
+    /// Before records are appended: a log may have no files until then. Returns whether it has them now; if
+    /// not, a limit is reached, which has been logged, and the log stays as it is.
     ///
     /// # Errors
     /// See the trait.
@@ -222,14 +222,14 @@ pub trait Log {
         &self,
         io: &mut dyn Io,
         operation: OperationId,
-        wanted: ReadRange,
+        range: ReadRange,
         out: &mut Vec<Bytes>,
     ) -> Result<LogRead<Self::DiskRead>, StorageError>;
 
     /// Whether a read from here on needs no disk.
     fn is_in_memory(&self, from: Offset) -> bool;
 
-    /// Pushes the batches of a finished disk read; gives the offset after the last.
+    /// Pushes the batches of a finished disk read; returns the offset after the last.
     ///
     /// # Errors
     /// Why the bytes are not what the log holds; it stays online.
@@ -240,7 +240,7 @@ pub trait Log {
         out: &mut Vec<Bytes>,
     ) -> Result<Offset, StorageError>;
 
-    /// Starts the writes that may start now; gives the new durable offset if it moved.
+    /// Starts the writes that may start now; returns the new durable offset if it moved.
     ///
     /// # Errors
     /// See the trait.
@@ -250,7 +250,7 @@ pub trait Log {
         next_operation: &mut u64,
     ) -> Result<Option<Offset>, StorageError>;
 
-    /// An operation is done; gives the new durable offset if it moved.
+    /// An operation is done; returns the new durable offset if it moved.
     ///
     /// # Errors
     /// See the trait.
@@ -277,7 +277,7 @@ pub trait Log {
         Ok(())
     }
 
-    /// Ends the log at `to`, or before it if a batch spans `to`; gives where.
+    /// Ends the log at `to`, or before it if a batch spans `to`; returns where.
     ///
     /// # Errors
     /// See the trait.
@@ -321,7 +321,7 @@ pub trait Log {
     /// See the trait.
     fn delete(self, io: &mut dyn Io) -> Result<(), StorageError>;
 
-    /// What its batches add up to.
+    /// Its end offset, leader epochs and producer state.
     fn contents(&self) -> &Contents;
     /// First offset kept.
     fn log_start_offset(&self) -> Offset;
@@ -343,7 +343,7 @@ pub trait Log {
         0
     }
     /// Gives memory back: the oldest batches there, if they are durable, are read from disk from now on.
-    /// Gives whether there were any.
+    /// Returns whether there were any.
     fn forget_oldest(&mut self) -> bool {
         false
     }
@@ -351,17 +351,17 @@ pub trait Log {
     fn stored_bytes(&self) -> u64;
     /// Operations in flight.
     fn in_flight(&self) -> usize;
-    /// How people know it.
+    /// Its name in log lines.
     fn name(&self) -> String;
 }
 
-/// Which records a read is for.
+/// The range of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadRange {
-    /// The first.
+    /// The first offset.
     pub from: Offset,
     /// Exclusive end.
     pub until: Offset,
-    /// How many bytes, but for the first batch.
+    /// The size limit, which the first batch may exceed.
     pub bytes_max: usize,
 }

@@ -1,232 +1,171 @@
-//! Fetch: what is wanted of each partition, and what there was.
+//! Fetch, from consumers and followers. `full` handles requests that list all their partitions,
+//! `sessions` incremental ones (KIP-227), and `min_bytes` holds records back for either. Here are
+//! the choice between them, and the conversions between wire messages and partition reads.
 
+mod full;
 mod min_bytes;
+mod sessions;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-
-pub(super) use self::min_bytes::Accumulator;
-use super::message::{Allowance, FetchPart, Fetched, PartitionRequest};
-use super::scatter::{PartialResponse, ResponseIndex, SplitRequest};
-use crate::protocol::metadata::ClusterMetadata;
+use self::full::FullFetches;
+use self::sessions::FetchSessions;
+use super::clients::{Clients, RequestContext};
+use super::env::ShardEnv;
+use super::message::{FetchPart, Fetched, Part, ResponseBudget};
+use super::replicas::Replicas;
+use super::shard::Context;
+use crate::protocol::fetch_session::{FetchKind, NO_SESSION};
 use crate::protocol::partition::{Fetch, Fetcher};
-use crate::types::{
-    ClockId, ErrorCode, MonotonicTime, Offset, PartitionId, TopicId, TopicPartition,
-};
+use crate::types::{ClockId, MonotonicTime, Offset, PartitionId, TopicPartition};
 use crate::wire::{
-    FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,
-    FetchTopicResponse, HighWatermarkTrace,
+    FetchParams, FetchPartition, FetchPartitionResponse, FetchResponse, FetchResponseTopics,
+    FlatFetch, HighWatermarkTrace, Response,
 };
 
-/// First version of Fetch that names topics by id.
-pub(super) const TOPIC_IDS_FROM: i16 = 13;
+/// First version of Fetch that names topics by id. Earlier ones get no session.
+const TOPIC_IDS_FROM: i16 = 13;
 
-/// An answer being put together.
-pub(super) struct FetchedAnswer {
-    response: FetchResponse,
-    request: FetchRequest,
-    /// A session is to go on from this response.
-    opens: bool,
-    accumulator: Option<Accumulator<ResponseIndex>>,
-    allowance: Arc<Allowance>,
-    received: MonotonicTime,
+/// The fetch requests in flight on a shard's connections.
+pub(super) struct Fetches {
+    full: FullFetches,
+    pub(super) sessions: FetchSessions,
 }
 
-/// The parts of a fetch.
-pub(super) fn split(
-    metadata: &ClusterMetadata,
-    version: i16,
-    request: FetchRequest,
-    opens: bool,
-    received: MonotonicTime,
-) -> SplitRequest {
-    let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
-    let allowance = Arc::new(Allowance::new(bytes(request.max_bytes).max(1)));
-    let mut parts = Vec::with_capacity(count);
-    let mut topics = Vec::with_capacity(request.topics.len());
-    for topic in &request.topics {
-        let (id, unknown) = resolve(metadata, version, topic);
-        let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for asked in &topic.partitions {
-            let mut answer = FetchPartitionResponse::empty(asked.partition);
-            match id {
-                None => answer.error = unknown,
-                Some(topic) => {
-                    let position =
-                        ResponseIndex { topic: topics.len(), partition: partitions.len() };
-                    let id = TopicPartition { topic, partition: asked.partition };
-                    let part = part(&request, id, asked, &allowance, received);
-                    parts.push((position, PartitionRequest::Fetch(part)));
+impl Fetches {
+    /// For one of `shards` shards.
+    pub(super) fn new(shards: usize) -> Fetches {
+        Fetches { full: FullFetches::default(), sessions: FetchSessions::new(shards) }
+    }
+
+    /// Starts the reads of a request.
+    pub(super) fn start<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        clients: &mut Clients,
+        replicas: &mut Replicas<P::Log>,
+        request: RequestContext,
+        fetch: &mut FlatFetch,
+    ) {
+        match self.sessions.classify(&request, &fetch.params) {
+            Ok(FetchKind::Next) => self.sessions.start(cx, clients, replicas, request, fetch),
+            Ok(FetchKind::Whole { opens }) => {
+                if opens || fetch.params.session_id != NO_SESSION {
+                    self.sessions.close(cx, clients, request.connection);
+                }
+                let opens_session = opens && request.head.version >= TOPIC_IDS_FROM;
+                if let Some(done) = self.full.start(cx, replicas, request, fetch, opens_session) {
+                    self.full.respond(cx, clients, &mut self.sessions, done);
                 }
             }
-            partitions.push(answer);
-        }
-        topics.push(FetchTopicResponse { topic: topic.topic.clone(), partitions });
-    }
-    // A partition that is refused is news.
-    let is_finishing = parts.len() < count;
-    if is_finishing {
-        for (_, question) in &mut parts {
-            if let PartitionRequest::Fetch(part) = question {
-                part.deadline = MonotonicTime::ZERO;
+            Err(error) => {
+                let response = FetchResponse { error, session_id: NO_SESSION, topics: Vec::new() };
+                clients.respond(cx.io, request, &Response::Fetch(response));
             }
         }
     }
-    let accumulator = Accumulator::of(&request).filter(|_| !is_finishing);
-    let response = FetchResponse { error: ErrorCode::None, session_id: 0, topics };
-    let answer = FetchedAnswer { response, request, opens, accumulator, allowance, received };
-    let partial = PartialResponse::Fetch(answer);
-    SplitRequest { partial, parts, is_finishing }
+
+    /// Handles the result of one partition of a full fetch.
+    pub(super) fn complete_part<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        clients: &mut Clients,
+        part: Part,
+        fetched: Fetched,
+    ) {
+        if let Some(done) = self.full.complete_part(cx.shard, part, fetched) {
+            self.full.respond(cx, clients, &mut self.sessions, done);
+        }
+    }
 }
 
-pub(super) fn bytes(told: i32) -> usize {
-    told.max(0).unsigned_abs() as usize
+/// A size from a request; a negative one counts as 0.
+fn bytes(size: i32) -> usize {
+    size.max(0).unsigned_abs() as usize
 }
 
-fn size(records: &[Bytes]) -> usize {
-    records.iter().map(Bytes::len).sum()
+/// Until when a request may wait for records.
+fn deadline(params: &FetchParams, received: MonotonicTime) -> MonotonicTime {
+    let wait = Duration::from_millis(params.max_wait_ms.max(0).unsigned_abs().into());
+    if params.min_bytes > 0 { received.plus(wait) } else { MonotonicTime::ZERO }
 }
 
-/// Until when a request may wait for news.
-pub(super) fn waits_until(request: &FetchRequest, received: MonotonicTime) -> MonotonicTime {
-    let wait = Duration::from_millis(request.max_wait_ms.max(0).unsigned_abs().into());
-    if request.min_bytes > 0 { received.plus(wait) } else { MonotonicTime::ZERO }
-}
-
-/// One part of a fetch.
-pub(super) fn part(
-    request: &FetchRequest,
+/// The read for one partition of a request.
+fn partition_read(
+    params: &FetchParams,
     partition: TopicPartition,
-    asked: &FetchPartition,
-    allowance: &Arc<Allowance>,
+    requested: &FetchPartition,
+    budget: &Arc<ResponseBudget>,
     received: MonotonicTime,
 ) -> FetchPart {
-    let asked_bytes = bytes(asked.partition_max_bytes);
-    let durable_offset = asked.durable_offset.filter(|_| request.replica.is_some());
-    let fetcher = match request.replica {
+    let bytes_max = bytes(requested.partition_max_bytes);
+    let durable_offset = requested.durable_offset.filter(|_| params.replica.is_some());
+    let fetcher = match params.replica {
         None => Fetcher::Consumer,
         Some(replica) => Fetcher::Follower {
             id: replica.id,
             epoch: replica.epoch,
-            log_start_offset: asked.log_start_offset.unwrap_or(Offset(-1)),
+            log_start_offset: requested.log_start_offset.unwrap_or(Offset(-1)),
         },
     };
     FetchPart {
         partition,
         fetch: Fetch {
             fetcher,
-            offset: asked.fetch_offset,
-            current_leader_epoch: asked.current_leader_epoch,
-            last_fetched_epoch: asked.last_fetched_epoch,
+            offset: requested.fetch_offset,
+            current_leader_epoch: requested.current_leader_epoch,
+            last_fetched_epoch: requested.last_fetched_epoch,
             durable_offset,
-            wants_records: durable_offset.is_none() || asked_bytes > 0,
+            wants_records: durable_offset.is_none() || bytes_max > 0,
         },
-        deadline: waits_until(request, received),
-        bytes_max: asked_bytes,
-        allowance: Arc::clone(allowance),
+        deadline: deadline(params, received),
+        bytes_max,
+        budget: Arc::clone(budget),
         received,
-        standing: None,
-        follower_stamps: asked.stamps,
-        wants_steps: request.trace_high_watermark,
-        takes_objects: asked.takes_objects,
+        session: None,
+        follower_stamps: requested.stamps,
+        wants_steps: params.trace_high_watermark,
+        takes_objects: requested.takes_objects,
     }
 }
 
-/// The topic's id, or the error for a topic this broker does not know.
-fn resolve(
-    metadata: &ClusterMetadata,
-    version: i16,
-    topic: &FetchTopic,
-) -> (Option<TopicId>, ErrorCode) {
-    if version < TOPIC_IDS_FROM {
-        (metadata.topic_id(&topic.topic.name), ErrorCode::UnknownTopicOrPartition)
-    } else {
-        let known = metadata.topic(topic.topic.id).map(|topic| topic.id);
-        (known, ErrorCode::UnknownTopicId)
-    }
-}
-
-impl FetchedAnswer {
-    /// Whether the other parts need not wait any longer.
-    pub(super) fn fill(
-        &mut self,
-        position: ResponseIndex,
-        fetched: Fetched,
-        clock: ClockId,
-    ) -> bool {
-        if let Some(accumulator) = &mut self.accumulator {
-            accumulator.add(position, fetched);
-            return accumulator.is_complete();
-        }
-        let has_news = fetched.has_news();
-        let response = &mut self.response.topics[position.topic].partitions[position.partition];
-        *response = told(response.partition, fetched, clock);
-        has_news
-    }
-
-    /// The question for more records of a partition, while `min_bytes` are not reached.
-    pub(super) fn read_on(
-        &mut self,
-        position: ResponseIndex,
-        id: TopicPartition,
-    ) -> Option<FetchPart> {
-        let accumulator = self.accumulator.as_mut().filter(|it| !it.is_complete())?;
-        let asked = &self.request.topics[position.topic].partitions[position.partition];
-        let mut part = part(&self.request, id, asked, &self.allowance, self.received);
-        accumulator.resume(&position, &mut part);
-        Some(part)
-    }
-
-    /// The answer, and what a session may go on from.
-    pub(super) fn into_parts(mut self, clock: ClockId) -> (FetchResponse, Option<FetchRequest>) {
-        for (position, fetched) in
-            self.accumulator.take().into_iter().flat_map(Accumulator::into_fetched)
-        {
-            self.fill(position, fetched, clock);
-        }
-        if self.request.replica.is_none() {
-            self.enforce_limits();
-        }
-        (self.response, self.opens.then_some(self.request))
-    }
-
-    /// Every read returns at least one batch, but only the response's first may exceed the limits
-    /// (KIP-74).
-    fn enforce_limits(&mut self) {
-        let asked = self.request.topics.iter().flat_map(|topic| &topic.partitions);
-        let answers = self.response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
-        let mut total = 0;
-        for (asked, answer) in asked.zip(answers) {
-            let room = bytes(self.request.max_bytes).saturating_sub(total);
-            if total > 0 && size(&answer.records) > room.min(bytes(asked.partition_max_bytes)) {
-                answer.records.clear();
-            }
-            total += size(&answer.records);
-        }
-    }
-}
-
-/// What is told of a partition.
-pub(super) fn told(
+/// One partition of a response.
+fn partition_response(
     partition: PartitionId,
     fetched: Fetched,
     clock: ClockId,
 ) -> FetchPartitionResponse {
     let Fetched { answer, records, objects, steps } = fetched;
+    let known = |offset: Offset| (offset >= Offset::ZERO).then_some(offset);
     FetchPartitionResponse {
+        partition,
         error: answer.error,
         high_watermark: known(answer.high_watermark),
         log_start_offset: known(answer.log_start_offset),
         diverging: answer.diverging,
+        current_leader: None,
         records,
         objects,
         trace: (!steps.is_empty()).then_some(HighWatermarkTrace { clock, steps }),
-        ..FetchPartitionResponse::empty(partition)
     }
 }
 
-pub(super) fn known(offset: Offset) -> Option<Offset> {
-    (offset >= Offset::ZERO).then_some(offset)
+/// Sends `response`, clears it, and returns its lists to the shard.
+fn send_response<P: ShardEnv>(
+    cx: &mut Context<'_, P>,
+    clients: &mut Clients,
+    request: RequestContext,
+    session_id: i32,
+    response: &mut FetchResponseTopics,
+) {
+    clients
+        .respond_with(cx.io, request, |out, head| out.fetch_response(head, session_id, response));
+    for partition in response.partitions_mut() {
+        cx.shard.spare_records.put(std::mem::take(&mut partition.records));
+        if let Some(trace) = partition.trace.take() {
+            cx.shard.spare_steps.put(trace.steps);
+        }
+    }
+    response.clear();
 }

@@ -1,34 +1,28 @@
-//! Delivers messages to the parts of this shard, and to other shards.
+//! Delivers messages to the components of this shard, and to other shards.
 
-use super::message::{Message, PartitionRequest, PartitionResponse};
+use super::message::{Message, Part, PartitionRequest, PartitionResponse, Sender};
 use super::remote_wal::{Reply, Routed, StoreEvent, route};
 use super::{Context, Host, ShardEnv, cx};
 use crate::engine::Io;
 use crate::protocol::partition::Input;
+use crate::wire::Response;
 
 impl<P: ShardEnv> Host<P> {
-    /// Takes in what parts of this shard have for each other, until nobody has anything, and gives
-    /// the rest to the other shards.
+    /// Delivers local messages until none is left, then posts the others.
     pub(super) fn read_mail(&mut self, io: &mut dyn Io) {
-        loop {
-            while let Some(message) = self.shard.next_own_mail() {
-                self.take(io, message);
-            }
-            self.requests.answer_fetches(cx!(self, io), &mut self.clients);
-            if !self.shard.has_own_mail() {
-                break;
-            }
+        while let Some(message) = self.shard.local_mail.pop_front() {
+            self.deliver(io, message);
         }
         self.send_mail();
     }
 
     pub(super) fn send_mail(&mut self) {
-        for (to, message) in self.shard.take_mail() {
+        for (to, message) in self.shard.remote_mail.drain(..) {
             self.env.post(to, message);
         }
     }
 
-    pub(super) fn take(&mut self, io: &mut dyn Io, message: Message) {
+    pub(super) fn deliver(&mut self, io: &mut dyn Io, message: Message) {
         if self.stopping.has_closed() && !matches!(message, Message::Stopped(_)) {
             return;
         }
@@ -42,33 +36,21 @@ impl<P: ShardEnv> Host<P> {
                 self.roles.apply(cx!(self, io), &mut self.replicas, &records);
                 self.groups.follow_roles(cx!(self, io), &self.replicas);
             }
-            Message::Ask(part, PartitionRequest::Group(id, asked)) => {
-                self.groups.ask(cx!(self, io), part, id, *asked);
+            Message::Ask(part, PartitionRequest::Group(id, request)) => {
+                self.groups.ask(cx!(self, io), part, id, *request);
             }
             Message::Ask(part, PartitionRequest::Groups(id)) => {
-                self.groups.list(cx!(self, io), part, id)
+                self.groups.list(cx!(self, io), part, id);
             }
-            Message::Ask(part, question) => self.replicas.ask(cx!(self, io), part, question),
-            Message::Abandoned(part) => self.groups.abandoned(cx!(self, io), part),
-            Message::Answer(part, answer) if part.is_of_coordinators() => {
-                if let Some((id, start)) = self.groups.answered(cx!(self, io), part, answer) {
-                    self.replicas.raise_log_start(cx!(self, io), id, start);
-                }
-            }
-            Message::Found(part, fetched) => self.requests.fetch_sessions.found(part, fetched),
-            Message::Answer(part, answer) if part.is_of_store() => {
-                let is_committed = matches!(answer, PartitionResponse::Produced(Ok(_), _));
-                self.on_store_event(io, StoreEvent::Replied(Reply::Announced { is_committed }));
-            }
-            Message::Objects(event) => self.on_store_event(io, event),
-            Message::Moved(part, marks) => self.requests.fetch_sessions.moved(part, marks),
+            Message::Ask(part, request) => self.replicas.dispatch(cx!(self, io), part, request),
+            Message::Answer(part, response) => self.on_partition_response(io, part, response),
             Message::Finish(part) => self.replicas.finish_fetch(cx!(self, io), part),
-            Message::Answer(part, answer) => {
-                self.requests.gather(cx!(self, io), &mut self.clients, part, answer);
-            }
+            Message::Found(read, fetched) => self.fetches.sessions.complete_read(read, fetched),
+            Message::Moved(read, offsets) => self.fetches.sessions.update_offsets(read, offsets),
+            Message::Abandoned(part) => self.groups.abandoned(cx!(self, io), part),
+            Message::Objects(event) => self.on_store_event(io, event),
             Message::Forwarded(part, response) => {
-                let clients = &mut self.clients;
-                self.requests.forwarded(cx!(self, io), clients, part, response.map(|it| *it));
+                self.on_controller_response(io, part, response.map(|it| *it));
             }
             Message::Decided { id, proposal, decision, sent } => {
                 self.replicas.decided(
@@ -90,7 +72,12 @@ impl<P: ShardEnv> Host<P> {
             Message::Store(answer) => match route(answer) {
                 Routed::Leader(reply) => self.on_store_event(io, StoreEvent::Replied(reply)),
                 Routed::Follower { number, result } => {
-                    self.following.read(cx!(self, io), &mut self.replicas, number, result);
+                    self.following.on_object_read(
+                        cx!(self, io),
+                        &mut self.replicas,
+                        number,
+                        result,
+                    );
                 }
             },
             Message::Stop => self.stop(io),
@@ -99,8 +86,44 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
-    /// Asked to stop: shard 0 first hands its leaderships over (controlled shutdown) and then closes;
-    /// the others close at its word.
+    fn on_partition_response(&mut self, io: &mut dyn Io, part: Part, response: PartitionResponse) {
+        match (part.sender, response) {
+            (Sender::Produce, PartitionResponse::Produced(result, stamps)) => {
+                self.produces.complete_part(cx!(self, io), &mut self.clients, part, result, stamps);
+            }
+            (Sender::FullFetch, PartitionResponse::Fetched(fetched)) => {
+                self.fetches.complete_part(cx!(self, io), &mut self.clients, part, fetched);
+            }
+            (Sender::Client, response) => {
+                self.requests.gather(cx!(self, io), &mut self.clients, part, response);
+            }
+            (Sender::Coordinator, response) => {
+                if let Some((id, start)) = self.groups.answered(cx!(self, io), part, response) {
+                    self.replicas.raise_log_start(cx!(self, io), id, start);
+                }
+            }
+            (Sender::Store, PartitionResponse::Produced(result, _)) => {
+                let reply = Reply::Announced { is_committed: result.is_ok() };
+                self.on_store_event(io, StoreEvent::Replied(reply));
+            }
+            _ => self.shard.fail_invariant("a partition's response does not match its request"),
+        }
+    }
+
+    fn on_controller_response(&mut self, io: &mut dyn Io, part: Part, response: Option<Response>) {
+        let cx = cx!(self, io);
+        match part.sender {
+            Sender::Client => self.requests.forwarded(cx, &mut self.clients, part, response),
+            Sender::Coordinator => self.requests.offsets_topic.created(cx, response.as_ref()),
+            // Its next attempt checks the metadata.
+            Sender::Store => {}
+            Sender::Produce | Sender::FullFetch | Sender::FetchSession => {
+                cx.shard.fail_invariant("the controller responded to a produce or fetch");
+            }
+        }
+    }
+
+    /// Shard 0 first hands over the broker's leaderships (controlled shutdown), then stops the others.
     fn stop(&mut self, io: &mut dyn Io) {
         match &mut self.link {
             Some(link) => link.begin_shutdown(cx!(self, io)),

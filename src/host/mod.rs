@@ -1,19 +1,21 @@
-//! How a broker shard handles requests, I/O completions and timers. No socket,
-//! disk, clock or thread: connections and disk operations are asked for through [`Io`], all else through
-//! [`ShardEnv`]. The broker's process gives it the real ones, the simulation its own; both run this code.
+//! A broker shard: handles requests, I/O completions and timers. It has no socket, disk, clock or
+//! thread of its own, but uses [`Io`] and [`ShardEnv`]. A broker process and the simulator each
+//! supply these, and run the same code.
 //!
-//! In reading order: `env` (what it is given), `shard` (what all parts share), [`Host`] (events in,
-//! to the part that owns them), `requests` (frames to questions, by partition), `scatter` (questions
-//! to the shards that own them, answers together again), with `produce`, `fetch`, `offsets` and
-//! `log_dirs`, `log_info` (what each kind of request asks, and its response), `fetch_sessions` (fetches
-//! that go on from the last one), `clients` (answers in turn), `replicas` (machines and logs),
-//! `remote_wal` (uploads to an object store),
-//! `following` (fetches from leaders), `controller_link`, `roles` (what the metadata log means here),
-//! `stopping`, `describe` and `topic_pages` (what is told of the cluster); `trace`, `traffic` and
-//! `isr_watch` only look.
+//! To follow an `acks=all` record, read in this order:
 //!
-//! Parts do not call each other: what one has for another, on this shard or not, is a [`Message`] in
-//! the shard's `mail`, and is read when the part at hand is done.
+//! 1. [`Host::on_event`] and `requests`: a frame is decoded into reused lists.
+//! 2. `produce` submits each batch to its partition: by a call on this shard, or by a [`Message`].
+//! 3. `replicas` steps the partition's state machine, which appends and wakes parked fetches.
+//! 4. [`Host::on_batch_end`] responds to the followers (`fetch`), and starts the writes.
+//! 5. `following`, on each follower, appends and fetches again, which acknowledges.
+//! 6. The high watermark completes the produce, and `clients` sends the response in request order.
+//!
+//! Components are never re-entered: results are queued as messages, which `mail` delivers once the
+//! current call has returned. With one shard, this path does not allocate in steady state.
+//!
+//! Off that path: `scatter` (other requests), `groups`, `remote_wal`, `controller_link`, `roles`
+//! (applies the metadata log) and `stopping`. `trace`, `traffic` and `isr_watch` only observe.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -25,7 +27,6 @@ mod describe_configs;
 mod env;
 mod error;
 mod fetch;
-mod fetch_sessions;
 mod following;
 mod groups;
 mod isr_watch;
@@ -44,6 +45,7 @@ mod roles;
 mod scatter;
 mod shard;
 mod slots;
+mod spares;
 mod stopping;
 #[cfg(test)]
 mod tests;
@@ -54,6 +56,7 @@ mod traffic;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -61,13 +64,15 @@ use self::clients::Clients;
 pub use self::controller_link::{ControllerLink, registration};
 pub use self::env::{Log, LogRead, Opened, ReadRange, ShardEnv};
 pub use self::error::HostError;
+use self::fetch::Fetches;
 use self::following::Following;
 use self::groups::Groups;
 pub use self::isr_watch::IsrEvents;
 pub use self::message::{Message, ShardId, ToController};
+use self::produce::Produces;
 use self::remote_wal::{RemoteWal, StoreEvent};
 pub use self::replicas::Tally;
-use self::replicas::{Replicas, tally};
+use self::replicas::{Priority, Replicas};
 use self::roles::Roles;
 use self::scatter::Requests;
 pub use self::shard::Context;
@@ -85,8 +90,12 @@ use crate::engine::{CloseReason, ConnectionId, Event, Io, OperationId};
 use crate::protocol::metadata::ClusterMetadata;
 use crate::protocol::partition::Partition;
 use crate::types::{ClockId, MonotonicTime, TopicPartition};
+use crate::wire::RequestDecoder;
 
-/// What a part may touch beside itself.
+/// How soon another batch of events begins if the end of one has left work behind.
+const LEFTOVER_DELAY: Duration = Duration::from_micros(100);
+
+/// Borrows the [`Context`] from a host.
 macro_rules! cx {
     ($host:ident, $io:ident) => {
         &mut Context { io: $io, shard: &mut $host.shard, env: &mut $host.env }
@@ -99,16 +108,21 @@ pub struct Host<P: ShardEnv> {
     shard: Shard,
     env: P,
     clients: Clients,
+    decoder: RequestDecoder,
+    produces: Produces,
+    fetches: Fetches,
     requests: Requests,
     replicas: Replicas<P::Log>,
-    /// Where followers read objects.
+    /// Set if followers replicate through an object store.
     remote_wal: Option<RemoteWal<P::Log>>,
     roles: Roles,
     following: Following,
     groups: Groups,
-    /// Shard 0's alone.
+    /// Set on shard 0.
     link: Option<ControllerLink>,
     stopping: Stopping,
+    /// The clock has been read since the last [`Host::on_batch_end`].
+    is_in_batch: bool,
 }
 
 impl<P: ShardEnv> Host<P> {
@@ -123,7 +137,10 @@ impl<P: ShardEnv> Host<P> {
         Host {
             replicas: Replicas::default(),
             remote_wal: RemoteWal::new(&config),
-            requests: Requests::new(config.shards),
+            decoder: RequestDecoder::default(),
+            produces: Produces::default(),
+            fetches: Fetches::new(config.shards),
+            requests: Requests::default(),
             shard: Shard::new(id, config, clock),
             env,
             clients: Clients::default(),
@@ -132,15 +149,16 @@ impl<P: ShardEnv> Host<P> {
             groups: Groups::default(),
             link,
             stopping: Stopping::default(),
+            is_in_batch: false,
         }
     }
 
-    /// What it was given.
+    /// The shard's environment.
     pub fn place(&self) -> &P {
         &self.env
     }
 
-    /// See [`Host::place`].
+    /// The shard's environment.
     pub fn place_mut(&mut self) -> &mut P {
         &mut self.env
     }
@@ -155,25 +173,25 @@ impl<P: ShardEnv> Host<P> {
         self.replicas.live().map(|replica| (replica.id, &replica.machine, &replica.log))
     }
 
-    /// What metrics say of this shard's replicas.
+    /// The gauges and counters of this shard's replicas.
     pub fn tally(&mut self) -> Tally {
-        tally(&mut self.replicas)
+        self.replicas.tally()
     }
 
-    /// Ends the shard as a kill does: what it was given, and the logs as they are.
+    /// Ends the shard as a kill does. Returns its environment and its logs, unclosed.
     pub fn dismantle(self) -> (P, Vec<(TopicPartition, P::Log)>) {
         (self.env, self.replicas.into_logs().collect())
     }
 
-    /// Why the shard ended other than by being asked to.
+    /// The error that ended the shard, if any.
     pub fn failure(&self) -> Option<&HostError> {
         self.shard.failure.as_ref()
     }
 
-    /// See [`Host::failure`]; and everything it was given goes.
+    /// Drops the shard.
     ///
     /// # Errors
-    /// The failure.
+    /// [`Host::failure`].
     pub fn into_result(self) -> Result<(), HostError> {
         self.shard.failure.map_or(Ok(()), Err)
     }
@@ -183,8 +201,9 @@ impl<P: ShardEnv> Host<P> {
         self.stopping.is_finished() || self.shard.failure.is_some()
     }
 
-    /// The shard runs from now on. Shard 0 opens the port, and tells the others.
+    /// Starts the shard. Shard 0 binds the port, then the others listen on it too.
     pub fn start(&mut self, io: &mut dyn Io) {
+        self.shard.now = io.now();
         if self.shard.is_first() {
             let address = self.shard.config.listen;
             self.listen(io, address);
@@ -192,17 +211,25 @@ impl<P: ShardEnv> Host<P> {
         self.read_mail(io);
     }
 
-    /// A message of another shard, or of whoever watches for signals.
+    /// Handles a message from another shard or the signal handler.
     pub fn on_message(&mut self, io: &mut dyn Io, message: Message) {
-        self.take(io, message);
+        if !matches!(message, Message::Found(..) | Message::Moved(..)) {
+            self.shard.now = io.now();
+        }
+        self.deliver(io, message);
         self.read_mail(io);
     }
 
-    /// One event of a connection, a disk operation, or the clock.
+    /// Handles one event of a connection, a disk operation or the clock.
     pub fn on_event(&mut self, io: &mut dyn Io, event: Event) {
         if self.stopping.has_closed() {
             return;
         }
+        self.shard.now = match &event {
+            Event::Frame { received, .. } if self.is_in_batch => self.shard.now.max(*received),
+            _ => io.now(),
+        };
+        self.is_in_batch = true;
         match event {
             Event::Deadline => self.tick(io),
             Event::Woken => {}
@@ -218,7 +245,7 @@ impl<P: ShardEnv> Host<P> {
                 self.closed(io, connection);
             }
             Event::Written { operation, result, completed } => {
-                self.written(io, operation, result, completed);
+                self.replicas.written(cx!(self, io), operation, result, completed);
             }
             Event::Read { operation, result } => match &mut self.remote_wal {
                 Some(remote_wal) if remote_wal.is_reading(operation) => {
@@ -240,19 +267,57 @@ impl<P: ShardEnv> Host<P> {
         if self.stopping.has_closed() {
             return;
         }
+        self.shard.now = io.now();
+        self.is_in_batch = false;
         self.resume_waiting(io);
+        // Followers write while the leader does.
+        if self.serve_fetches(io, Priority::BeforeWrites) {
+            io.submit_now();
+        }
         self.replicas.start_writes(cx!(self, io));
         self.on_store_event(io, StoreEvent::Idle);
         self.read_mail(io);
-        self.serve_later(io);
+        self.serve_after_writes(io);
         self.following.send_fetches(cx!(self, io), &mut self.replicas);
         self.clients.resume_paused(cx!(self, io), self.replicas.overview.undurable_bytes);
         self.read_mail(io);
+        self.replicas.refresh_overview();
         if self.stopping.is_draining() {
             before_close(self);
         }
         self.stopping.close_when_quiet(cx!(self, io), &mut self.replicas);
         self.send_mail();
+    }
+
+    /// Sends the fetch responses that are ready, with the deferred reads of this priority. Returns
+    /// whether there were such reads.
+    fn serve_fetches(&mut self, io: &mut dyn Io, priority: Priority) -> bool {
+        let has_reads = self.replicas.has_deferred(priority);
+        if has_reads {
+            self.replicas.serve_deferred(cx!(self, io), priority);
+            self.read_mail(io);
+        }
+        if self.fetches.sessions.has_changes() {
+            let (clients, replicas) = (&mut self.clients, &mut self.replicas);
+            self.fetches.sessions.respond_to_complete(cx!(self, io), clients, replicas);
+            self.read_mail(io);
+        }
+        has_reads
+    }
+
+    /// Serves followers that waited for a write, then the fetches that no producer waits for. Before
+    /// these, producers that just got a response run: on a shared CPU, their wake-up alone does not
+    /// preempt this shard.
+    fn serve_after_writes(&mut self, io: &mut dyn Io) {
+        self.serve_fetches(io, Priority::BeforeWrites);
+        let has_responded_to_producer = self.produces.take_has_responded();
+        if self.replicas.has_deferred(Priority::AfterWrites) {
+            io.submit_now();
+            if has_responded_to_producer {
+                self.env.let_clients_run();
+            }
+            self.serve_fetches(io, Priority::AfterWrites);
+        }
     }
 
     /// When [`Event::Deadline`] is wanted.
@@ -262,12 +327,19 @@ impl<P: ShardEnv> Host<P> {
         }
         let link = self.link.as_ref().and_then(ControllerLink::deadline);
         let uploads = self.remote_wal.as_ref().and_then(RemoteWal::deadline);
-        let fetches = self.requests.fetch_sessions.deadline();
-        let own = [self.replicas.deadline(), self.following.deadline(), self.groups.deadline()];
-        own.into_iter().chain([link, uploads, fetches, self.clients.deadline()]).flatten().min()
+        let has_leftover = self.replicas.needs_batch_end() || self.fetches.sessions.has_changes();
+        let deadlines = [
+            has_leftover.then(|| self.shard.now.plus(LEFTOVER_DELAY)),
+            self.replicas.deadline(),
+            self.fetches.sessions.deadline(),
+            self.following.deadline(),
+            self.groups.deadline(),
+            self.clients.deadline(),
+            link,
+            uploads,
+        ];
+        deadlines.into_iter().flatten().min()
     }
-
-    // --- events to the part that owns them -------------------------------------------------------
 
     fn listen(&mut self, io: &mut dyn Io, address: SocketAddr) {
         match io.listen(address) {
@@ -302,23 +374,19 @@ impl<P: ShardEnv> Host<P> {
     ) {
         if self.must_hold(connection) {
             self.hold(io, connection, frame, received);
-        } else if self.clients.owns(connection) {
-            let (clients, requests) = (&mut self.clients, &mut self.requests);
-            requests.take(cx!(self, io), clients, connection, frame, received);
-            let undurable_bytes = self.replicas.overview.undurable_bytes;
-            self.clients.pause_if_behind(cx!(self, io), connection, undurable_bytes);
-        } else if self.following.owns(connection) {
-            let replicas = &mut self.replicas;
-            self.following.answered(cx!(self, io), replicas, connection, frame, received);
+        } else if let Some(client) = self.clients.slot(connection) {
+            self.on_request(io, connection, client, &frame, received);
+        } else if let Some(leader) = self.following.leader_of(connection) {
+            self.following.on_response(cx!(self, io), &mut self.replicas, leader, frame, received);
         } else if let Some(link) = &mut self.link {
             link.answered(cx!(self, io), connection, frame);
         }
     }
 
     fn closed(&mut self, io: &mut dyn Io, connection: ConnectionId) {
-        self.requests.fetch_sessions.end(&mut self.shard, connection);
-        if self.clients.forget(connection) {
-            return self.requests.abandon(cx!(self, io), connection);
+        self.fetches.sessions.end(&mut self.shard, connection);
+        if self.clients.remove(connection) {
+            return self.requests.abandon(&mut self.shard, connection);
         }
         if self.following.closed(cx!(self, io), &mut self.replicas, connection) {
             return;
@@ -338,14 +406,14 @@ impl<P: ShardEnv> Host<P> {
         self.replicas.tick(cx!(self, io));
         self.on_store_event(io, StoreEvent::Tick);
         self.groups.tick(cx!(self, io));
-        self.requests.fetch_sessions.tick(io.now());
+        self.fetches.sessions.tick(self.shard.now);
         self.clients.tick(cx!(self, io));
         if let Some(link) = &mut self.link {
             link.tick(cx!(self, io));
         }
     }
 
-    /// A write or sync is done.
+    /// Handles the completion of a write or sync.
     pub fn written(
         &mut self,
         io: &mut dyn Io,
@@ -353,24 +421,6 @@ impl<P: ShardEnv> Host<P> {
         result: std::io::Result<()>,
         completed: MonotonicTime,
     ) {
-        self.replicas.written(cx!(self, io), operation, result, completed);
-        self.read_mail(io);
-    }
-
-    /// Answers the fetches that come after producers: the writes of the event batch are handed over
-    /// first, and producers just answered get the CPU if they share it, as their wake-up alone does
-    /// not take it from this shard.
-    fn serve_later(&mut self, io: &mut dyn Io) {
-        // One that an earlier batch has answered has run since.
-        let has_answered_producer = self.clients.take_answered_producer();
-        if !self.replicas.has_served_later() {
-            return;
-        }
-        io.submit_now();
-        if has_answered_producer {
-            self.env.let_clients_run();
-        }
-        self.replicas.serve_later(cx!(self, io));
-        self.read_mail(io);
+        self.on_event(io, Event::Written { operation, result, completed });
     }
 }

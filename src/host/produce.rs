@@ -1,113 +1,197 @@
-//! Produce: a batch for each partition, and what became of it.
+//! Produce: hands each batch to its partition, and responds once all partitions have.
 
+use std::ops::Range;
 use std::time::Duration;
 
+use super::clients::{Clients, RequestContext};
 use super::describe::is_internal;
-use super::message::{PartitionRequest, ProducePart};
-use super::response_queue::Answer;
-use super::scatter::{PartialResponse, ResponseIndex, SplitRequest};
-use crate::protocol::metadata::ClusterMetadata;
-use crate::types::{Acks, BrokerStamps, ErrorCode, MonotonicTime, Offset, TopicPartition};
-use crate::wire::{
-    self, ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse,
-    RequestHead,
-};
+use super::env::ShardEnv;
+use super::message::{Part, ProducePart, Sender};
+use super::replicas::Replicas;
+use super::shard::Context;
+use crate::types::{Acks, BrokerStamps, ErrorCode, Offset, TopicId, TopicPartition};
+use crate::wire::{ByTopic, FlatProduce, ProducePartitionResponse};
 
 /// First version of Produce that may carry zstd.
 const ZSTD_FROM: i16 = 7;
 
-/// An answer being put together.
-pub(super) struct ProduceAnswer {
-    acks: Acks,
-    response: ProduceResponse,
+/// The produce requests in flight: a slab whose entries keep their lists. A request's ticket is its
+/// index, which is free again once each of its parts has had its one response.
+#[derive(Default)]
+pub(super) struct Produces {
+    entries: Vec<PendingProduce>,
+    free: Vec<usize>,
+    has_responded: bool,
 }
 
-/// The parts of a request; what cannot be appended anywhere is answered already.
-pub(super) fn split(
-    metadata: &ClusterMetadata,
-    version: i16,
-    request: ProduceRequest,
-    received: MonotonicTime,
-) -> SplitRequest {
-    let acks = Acks::from_wire(request.acks);
-    let deadline = received.plus(Duration::from_millis(request.timeout_ms.unsigned_abs().into()));
-    let mut parts = Vec::new();
-    let mut topics = Vec::with_capacity(request.topics.len());
-    for topic in request.topics {
-        let id = metadata.topic_id(&topic.name);
-        let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for produced in topic.partitions {
-            let partition = produced.partition;
-            let refusal = match (acks, id) {
-                (None, _) => Some(ErrorCode::InvalidRequiredAcks),
-                (_, None) => Some(ErrorCode::UnknownTopicOrPartition),
-                _ if is_internal(&topic.name) => Some(ErrorCode::InvalidTopic),
-                _ if version < ZSTD_FROM && is_zstd(&produced.records) => {
-                    Some(ErrorCode::UnsupportedCompressionType)
-                }
-                _ => None,
-            };
-            if let (None, Some(acks), Some(topic)) = (refusal, acks, id) {
-                let position = ResponseIndex { topic: topics.len(), partition: partitions.len() };
-                let part = ProducePart {
-                    partition: TopicPartition { topic, partition },
-                    acks,
-                    records: produced.records,
-                    deadline,
-                    received,
-                    wants_stamps: request.wants_stamps,
-                };
-                parts.push((position, PartitionRequest::Produce(part)));
-            }
-            partitions.push(ProducePartitionResponse {
-                partition,
-                error: refusal.unwrap_or(ErrorCode::None),
-                base_offset: None,
-                log_start_offset: None,
-                error_message: None,
-                current_leader: None,
-                stamps: None,
-            });
-        }
-        topics.push(ProduceTopicResponse { name: topic.name, partitions });
-    }
-    let answer =
-        ProduceAnswer { acks: acks.unwrap_or(Acks::Leader), response: ProduceResponse { topics } };
-    SplitRequest { partial: PartialResponse::Produce(answer), parts, is_finishing: false }
+#[derive(Default)]
+struct PendingProduce {
+    /// `None` in a free entry.
+    request: Option<RequestContext>,
+    acks: Option<Acks>,
+    /// Partitions that have not responded.
+    waiting: usize,
+    /// The topic names, copied so that the frame's read buffer can be reused.
+    names: String,
+    response: ByTopic<Topic, ProducePartitionResponse>,
 }
 
-impl ProduceAnswer {
-    pub(super) fn fill(
+struct Topic {
+    /// In [`PendingProduce::names`].
+    name: Range<usize>,
+    id: Option<TopicId>,
+}
+
+impl Produces {
+    /// Takes the batches out of `produce` and submits them.
+    pub(super) fn start<P: ShardEnv>(
         &mut self,
-        position: ResponseIndex,
+        cx: &mut Context<'_, P>,
+        clients: &mut Clients,
+        replicas: &mut Replicas<P::Log>,
+        request: RequestContext,
+        produce: &mut FlatProduce,
+    ) {
+        let ticket = self.free.pop().unwrap_or_else(|| {
+            self.entries.push(PendingProduce::default());
+            self.entries.len() - 1
+        });
+        let pending = &mut self.entries[ticket];
+        let first_part = Part::new(cx.shard.id, Sender::Produce, ticket as u64);
+        let (acks, received) = (Acks::from_wire(produce.acks), request.received);
+        let timeout = Duration::from_millis(produce.timeout_ms.unsigned_abs().into());
+        let (deadline, wants_stamps) = (received.plus(timeout), produce.wants_stamps);
+        for (name, batches) in produce.topics.iter_mut() {
+            let id = cx.shard.metadata.topic_id(name);
+            pending.push_topic(name, id);
+            for batch in batches {
+                let part = first_part.with_index(pending.response.partitions().len());
+                let checked = check(request.head.version, acks, name, id, &batch.records);
+                pending.response.push(ProducePartitionResponse {
+                    partition: batch.partition,
+                    error: checked.err().unwrap_or(ErrorCode::None),
+                    base_offset: None,
+                    log_start_offset: None,
+                    error_message: None,
+                    current_leader: None,
+                    stamps: None,
+                });
+                let Ok((acks, topic)) = checked else { continue };
+                let partition = TopicPartition { topic, partition: batch.partition };
+                let records = std::mem::take(&mut batch.records);
+                let batch =
+                    ProducePart { partition, acks, records, deadline, received, wants_stamps };
+                replicas.submit_produce(cx, part, batch);
+                pending.waiting += 1;
+            }
+        }
+        (pending.request, pending.acks) = (Some(request), acks);
+        if pending.waiting == 0 {
+            self.respond(cx, clients, ticket);
+        }
+    }
+
+    /// Handles the response of one partition.
+    pub(super) fn complete_part<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        clients: &mut Clients,
+        part: Part,
         result: Result<Offset, ErrorCode>,
         stamps: Option<BrokerStamps>,
     ) {
-        let answer = &mut self.response.topics[position.topic].partitions[position.partition];
+        let ticket = part.ticket as usize;
+        let Some(pending) = self.entries.get_mut(ticket).filter(|entry| entry.waiting > 0) else {
+            return cx.shard.fail_invariant("a partition responded to a finished produce");
+        };
+        let partition = &mut pending.response.partitions_mut()[part.place()];
         match result {
-            Ok(base_offset) => answer.base_offset = Some(base_offset),
-            Err(error) => answer.error = error,
+            Ok(base_offset) => partition.base_offset = Some(base_offset),
+            Err(error) => partition.error = error,
         }
-        answer.stamps = stamps;
+        partition.stamps = stamps;
+        pending.waiting -= 1;
+        if pending.waiting == 0 {
+            self.respond(cx, clients, ticket);
+        }
     }
 
-    /// The answer as it leaves at `now`. `acks=0` has none; an error can then only be told by closing
-    /// the connection: `None`.
-    pub(super) fn into_answer(mut self, head: &RequestHead, now: MonotonicTime) -> Option<Answer> {
-        let partitions = self.response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
-        if self.acks == Acks::None {
-            let mut partitions = partitions;
-            let has_failed = partitions.any(|partition| partition.error != ErrorCode::None);
-            return (!has_failed).then_some(Answer::Silence);
+    /// Whether a response was sent since the last call.
+    pub(super) fn take_has_responded(&mut self) -> bool {
+        std::mem::take(&mut self.has_responded)
+    }
+
+    fn respond<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        clients: &mut Clients,
+        ticket: usize,
+    ) {
+        let pending = &mut self.entries[ticket];
+        let Some(request) = pending.request.take() else {
+            return cx.shard.fail_invariant("a produce completed twice");
+        };
+        if pending.acks != Some(Acks::None) {
+            pending.finish_response(cx);
+            let (names, topics) = (&pending.names, pending.response.iter());
+            let topics = topics.map(|(topic, partitions)| (&names[topic.name.clone()], partitions));
+            clients.respond_with(cx.io, request, |out, head| out.produce_response(head, topics));
+            self.has_responded = true;
+        } else if pending.response.partitions().iter().all(|it| it.error == ErrorCode::None) {
+            clients.skip_response(cx.io, request);
+        } else {
+            // Without a response, only closing the connection reports the error.
+            clients.close(cx.io, request.connection);
         }
-        for stamps in partitions.filter_map(|partition| partition.stamps.as_mut()) {
-            stamps.answered = now;
-        }
-        Some(Answer::Frame(vec![wire::encode_produce_response(head, &self.response)]))
+        pending.names.clear();
+        pending.response.clear();
+        self.free.push(ticket);
     }
 }
 
-/// The compression type lies in the low bits of the attributes, at a fixed place in the header.
+impl PendingProduce {
+    fn push_topic(&mut self, name: &str, id: Option<TopicId>) {
+        let start = self.names.len();
+        self.names.push_str(name);
+        self.response.push_topic(Topic { name: start..self.names.len(), id });
+    }
+
+    /// Refines the errors and sets the last stage timestamp.
+    fn finish_response<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
+        let mut now = None;
+        for (topic, partitions) in self.response.iter_mut() {
+            let Some(topic) = topic.id else { continue };
+            for response in partitions {
+                let id = TopicPartition { topic, partition: response.partition };
+                cx.shard.refine_error(&mut response.error, id);
+                if let Some(stamps) = &mut response.stamps {
+                    stamps.answered = *now.get_or_insert_with(|| cx.read_clock());
+                }
+            }
+        }
+    }
+}
+
+/// The checks of a batch that do not need its partition.
+fn check(
+    version: i16,
+    acks: Option<Acks>,
+    topic_name: &str,
+    topic: Option<TopicId>,
+    records: &[u8],
+) -> Result<(Acks, TopicId), ErrorCode> {
+    let acks = acks.ok_or(ErrorCode::InvalidRequiredAcks)?;
+    let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    if is_internal(topic_name) {
+        return Err(ErrorCode::InvalidTopic);
+    }
+    if version < ZSTD_FROM && is_zstd(records) {
+        return Err(ErrorCode::UnsupportedCompressionType);
+    }
+    Ok((acks, topic))
+}
+
+/// The compression type is in the low bits of the attributes, at a fixed position in the header.
 fn is_zstd(records: &[u8]) -> bool {
     const ATTRIBUTES_AT: usize = 22;
     const ZSTD: u8 = 4;

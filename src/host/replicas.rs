@@ -1,31 +1,30 @@
-//! The partitions a shard owns. Here is what a replica is and how it is found.
+//! The replicas that a shard owns: each is a partition's state machine with its log.
 //!
-//! In reading order: `stepping` (inputs to the machines, and what they decide, carried out),
-//! `questions`, `by_time` and `serving` (requests of clients and followers), `writing` (logs and
-//! the disk), `retention` (topics' log settings, and deletion), `followed` (who follows whom),
-//! `overview` (what is known of all together) with `tally` (what metrics say).
+//! In reading order: `dispatch` (partition requests), `stepping` (steps a state machine and carries
+//! out its outputs), `serving` and `reading` (fetches), `writing` (appends and their completion),
+//! `overview` (totals and timers). Off the request path: `retention`, `by_time`, `followed`, `tally`.
 
 mod by_time;
 mod dispatch;
 mod followed;
 mod overview;
+mod reading;
 mod retention;
 mod serving;
 mod stepping;
 mod tally;
 mod writing;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use self::followed::Followed;
 use self::overview::{Overview, Share};
+pub(super) use self::reading::Located;
 use self::retention::Retention;
-pub(super) use self::serving::Located;
+pub(super) use self::serving::Priority;
 use self::serving::Serving;
-pub(super) use self::stepping::{FetchedBatch, InputData};
+pub(super) use self::stepping::FetchedBatch;
 pub use self::tally::Tally;
-pub(super) use self::tally::tally;
 use super::env::Log;
 use super::isr_watch::IsrWatch;
 use super::remote_wal::object_events;
@@ -34,15 +33,14 @@ use super::slots::{Slot, Slots};
 use super::trace::{FollowerTrace, Trace};
 use crate::protocol::partition::{FollowerFetch, Output, Partition};
 use crate::storage::StorageError;
-use crate::types::{BrokerId, MonotonicTime, TopicPartition};
+use crate::types::{BrokerId, IdMap, MonotonicTime, TopicPartition};
 
-/// An operation id carries its replica's place plus one above this many bits; zero there is a read.
+/// An operation id carries its replica's slot index plus one above this many bits; reads have zero.
 const OPERATION_BITS: u32 = 40;
 
-/// A high watermark moves with each record, and an answer with records says where it is. Who only waits
-/// need not know at once: an answer without news leaves seldom. All partitions are told of at the same
-/// instants, so that many of them cost one look.
-const MARKS_PAUSE: Duration = Duration::from_millis(100);
+/// Fetch sessions without records learn of a new high watermark or log start at multiples of this,
+/// so that many partitions share one timer event. Responses with records carry both anyway.
+const OFFSETS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// One partition this shard owns.
 pub(super) struct Replica<L> {
@@ -55,17 +53,17 @@ pub(super) struct Replica<L> {
     pub(super) next_fetch: Option<FollowerFetch>,
     /// What the machine wants acknowledged beside the fetch in flight; taken when it is sent.
     pub(super) next_acknowledgement: Option<FollowerFetch>,
-    /// Until then fetches ask for records, not for where they are stored.
+    /// Until then, fetches do not accept the locations of objects.
     pub(super) wants_records_until: MonotonicTime,
     /// The machine wants the leader's offsets.
     pub(super) wants_leader_offsets: bool,
-    /// Instants of the batches this follower holds but has not acknowledged yet.
+    /// Timestamps of the batches this follower holds but has not acknowledged yet.
     pub(super) follower_trace: FollowerTrace,
     /// The leader whose connection its fetches take.
     follows: Option<BrokerId>,
     next_operation: u64,
-    /// When fetch sessions that wait here are told where its high watermark is.
-    tells_marks_at: Option<MonotonicTime>,
+    /// When the sessions of parked reads are next sent its high watermark and log start.
+    sends_offsets_at: Option<MonotonicTime>,
     retention: Retention,
     share: Share,
     is_dirty: bool,
@@ -95,7 +93,7 @@ impl<L> Replica<L> {
             follower_trace: FollowerTrace::default(),
             follows: None,
             next_operation: 0,
-            tells_marks_at: None,
+            sends_offsets_at: None,
             retention: Retention::default(),
             share: Share::default(),
             is_dirty: false,
@@ -103,24 +101,24 @@ impl<L> Replica<L> {
         }
     }
 
-    /// High watermark or log start have moved for somebody who waits.
-    fn tell_marks_soon(&mut self, now: MonotonicTime) {
-        let pause_ns = MARKS_PAUSE.as_nanos() as u64;
-        self.tells_marks_at.get_or_insert(MonotonicTime((now.0 / pause_ns + 1) * pause_ns));
+    /// The session of a parked read lacks the current high watermark or log start.
+    fn send_offsets_soon(&mut self, now: MonotonicTime) {
+        let interval_ns = OFFSETS_INTERVAL.as_nanos() as u64;
+        self.sends_offsets_at.get_or_insert(MonotonicTime((now.0 / interval_ns + 1) * interval_ns));
     }
 }
 
 /// All replicas of a shard.
 pub(super) struct Replicas<L: Log> {
     slots: Slots<Replica<L>>,
-    by_partition: BTreeMap<TopicPartition, Slot>,
+    by_partition: IdMap<TopicPartition, Slot>,
     pub(super) followed: Followed,
     dirty: Vec<Slot>,
     /// Scratch space for [`super::ShardEnv::commit`].
     ready: Vec<TopicPartition>,
     outputs: Vec<Output>,
     pub(super) overview: Overview,
-    /// When logs are told that another hour has passed, with whatever is due then.
+    /// When the logs next age their producer state, on the first tick from then on.
     hour_ends: MonotonicTime,
     serving: Serving<L>,
 }
@@ -129,7 +127,7 @@ impl<L: Log> Default for Replicas<L> {
     fn default() -> Replicas<L> {
         Replicas {
             slots: Slots::default(),
-            by_partition: BTreeMap::new(),
+            by_partition: IdMap::default(),
             followed: Followed::default(),
             dirty: Vec::new(),
             ready: Vec::new(),
@@ -172,20 +170,43 @@ impl<L: Log> Replicas<L> {
         slot
     }
 
-    /// Those that are not deleted.
+    /// The replicas that are not deleted.
     pub(super) fn live(&self) -> impl Iterator<Item = &Replica<L>> {
         self.slots.values().filter(|replica| !replica.is_doomed)
     }
 
-    /// The logs, with everything else gone.
+    /// The logs of the replicas that are not deleted.
     pub(super) fn into_logs(self) -> impl Iterator<Item = (TopicPartition, L)> {
         let live = self.slots.into_values().filter(|replica| !replica.is_doomed);
         live.map(|replica| (replica.id, replica.log))
     }
 
-    /// When some machine or log wants to be looked at again, or earlier.
+    /// The earliest deadline of a state machine or log, or earlier.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         self.overview.deadline()
+    }
+
+    /// Whether anything has happened that the end of a batch of events acts on.
+    pub(super) fn needs_batch_end(&self) -> bool {
+        !self.dirty.is_empty()
+            || self.overview.is_stale()
+            || self.has_deferred(Priority::BeforeWrites)
+            || self.has_deferred(Priority::AfterWrites)
+    }
+
+    pub(super) fn refresh_overview(&mut self) {
+        self.overview.refresh(&mut self.slots);
+    }
+
+    pub(super) fn tally(&mut self) -> Tally {
+        self.overview.tally(&mut self.slots)
+    }
+
+    /// Notes that a replica may have changed.
+    fn touch(&mut self, slot: Slot) {
+        if let Some(replica) = self.slots.get_mut(slot) {
+            self.overview.touch(slot, replica);
+        }
     }
 
     /// Whether nothing waits for the disk.

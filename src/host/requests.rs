@@ -1,153 +1,140 @@
-//! Clients' requests: each frame to what answers it.
+//! Decodes a client's frame and passes the request to its handler.
 
 use bytes::Bytes;
 use kafka_protocol::messages::{
-    ConsumerGroupHeartbeatResponse, SaslAuthenticateResponse, SaslHandshakeResponse,
+    ConsumerGroupHeartbeatResponse, DescribeClusterRequest, SaslAuthenticateResponse,
+    SaslHandshakeResponse,
 };
 
 use super::clients::{Clients, RequestContext};
 use super::env::ShardEnv;
-use super::message::{Message, ShardId, ToController};
 use super::scatter::Requests;
-use super::shard::Context;
-use super::{controller_api, groups, log_dirs, log_info, offsets, produce, producer_ids};
-use crate::engine::ConnectionId;
-use crate::types::{ErrorCode, MonotonicTime};
-use crate::wire::{self, ApiKey, Listener, Request, Response};
+use super::shard::{Context, Shard};
+use super::slots::Slot;
+use super::{Host, controller_api, cx, groups, log_dirs, log_info, offsets, producer_ids};
+use crate::engine::{ConnectionId, Io};
+use crate::types::{BrokerId, ErrorCode, MonotonicTime};
+use crate::wire::{self, ApiKey, Decoded, Listener, Request, RequestHead, Response};
+
+impl<P: ShardEnv> Host<P> {
+    /// Handles a frame of the client in `slot`.
+    pub(super) fn on_request(
+        &mut self,
+        io: &mut dyn Io,
+        connection: ConnectionId,
+        slot: Slot,
+        frame: &Bytes,
+        received: MonotonicTime,
+    ) {
+        let cx = cx!(self, io);
+        let (clients, replicas) = (&mut self.clients, &mut self.replicas);
+        let (head, body) = match self.decoder.decode(frame) {
+            Ok(decoded) => decoded,
+            Err(error) => {
+                cx.env.misunderstood(format_args!("{error}"));
+                return clients.close(cx.io, connection);
+            }
+        };
+        let request = clients.begin_request(cx, slot, head, replica(&body), frame.len(), received);
+        let Some(request) = request else {
+            return cx.shard.fail_invariant("a client connection has no state");
+        };
+        match body {
+            Decoded::Produce(body) => self.produces.start(cx, clients, replicas, request, body),
+            Decoded::Fetch(body) => self.fetches.start(cx, clients, replicas, request, body),
+            Decoded::Other(body) => self.requests.start(cx, clients, request, *body),
+        }
+        self.decoder.clear();
+        clients.pause_if_needed(cx, slot, replicas.overview.undurable_bytes);
+    }
+}
+
+/// The broker that sent a request, if it names one.
+fn replica(request: &Decoded<'_>) -> Option<BrokerId> {
+    match request {
+        Decoded::Produce(_) => None,
+        Decoded::Fetch(fetch) => fetch.params.replica.map(|replica| replica.id),
+        Decoded::Other(other) => match &**other {
+            Request::OffsetForLeaderEpoch(body) => Some(BrokerId(body.replica_id.0)),
+            _ => None,
+        },
+    }
+}
 
 impl Requests {
-    /// One request frame of a client.
-    pub(super) fn take<P: ShardEnv>(
+    /// Handles a request other than Produce and Fetch.
+    fn start<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         clients: &mut Clients,
-        connection: ConnectionId,
-        frame: Bytes,
-        received: MonotonicTime,
+        request: RequestContext,
+        body: Request,
     ) {
-        let bytes = frame.len();
-        let (head, request) = match wire::parse_request(Listener::Broker, frame) {
-            Ok(understood) => understood,
-            Err(error) => {
-                cx.env.misunderstood(format_args!("{error}"));
-                return clients.end(cx.io, connection);
+        let (head, version) = (&request.head, request.head.version);
+        let split = match body {
+            Request::ListOffsets(body) => offsets::split_list(&cx.shard.metadata, version, &body),
+            Request::OffsetForLeaderEpoch(body) => {
+                offsets::split_epoch_ends(&cx.shard.metadata, &body)
             }
-        };
-        clients.note_request(cx, connection, &request, (bytes, received));
-        let Some(turn) = clients.take_turn(connection) else { return };
-        let asker = RequestContext { connection, turn, head };
-        let response = match request {
-            Request::Produce(ask) => {
-                let version = asker.head.version;
-                let scatter = produce::split(&cx.shard.metadata, version, ask, received);
-                return self.scatter(cx, clients, asker, scatter);
+            Request::DeleteRecords(body) => {
+                offsets::split_delete(&cx.shard.metadata, &body, request.received)
             }
-            Request::Fetch(ask) => return self.fetch(cx, clients, (asker, ask), received),
-            Request::ListOffsets(ask) => {
-                let scatter = offsets::split_list(&cx.shard.metadata, asker.head.version, &ask);
-                return self.scatter(cx, clients, asker, scatter);
-            }
-            Request::OffsetForLeaderEpoch(ask) => {
-                let scatter = offsets::split_epoch_ends(&cx.shard.metadata, &ask);
-                return self.scatter(cx, clients, asker, scatter);
-            }
-            Request::DeleteRecords(ask) => {
-                let scatter = offsets::split_delete(&cx.shard.metadata, &ask, received);
-                return self.scatter(cx, clients, asker, scatter);
-            }
-            Request::GetReplicaLogInfo(ask) => {
-                return self.scatter(cx, clients, asker, log_info::split(cx.shard, ask));
-            }
-            Request::DescribeLogDirs(ask) => {
+            Request::GetReplicaLogInfo(body) => log_info::split(cx.shard, body),
+            Request::DescribeLogDirs(body) => {
                 let free_bytes = cx.env.resources().map(|resources| resources.free_bytes);
-                let scatter = log_dirs::split(cx.shard, asker.head.version, &ask, free_bytes);
-                return self.scatter(cx, clients, asker, scatter);
+                log_dirs::split(cx.shard, version, &body, free_bytes)
             }
-            Request::FindCoordinator(ask) => {
-                let version = asker.head.version;
-                let found = self.offsets_topic.find_coordinator(cx, version, &ask);
-                Response::FindCoordinator(found)
+            Request::JoinGroup(body) => groups::join(cx.shard, &mut self.member_ids, head, body),
+            Request::SyncGroup(body) => groups::sync(cx.shard, version, body),
+            Request::Heartbeat(body) => groups::heartbeat(cx.shard, version, body),
+            Request::ConsumerGroupHeartbeat(body) if cx.shard.config.group.reconcile => {
+                groups::reconcile(cx.shard, &mut self.member_ids, head, body)
             }
-            Request::JoinGroup(ask) => {
-                let scatter = groups::join(cx.shard, &mut self.member_ids, &asker.head, ask);
-                return self.scatter(cx, clients, asker, scatter);
-            }
-            Request::SyncGroup(ask) => {
-                let scatter = groups::sync(cx.shard, asker.head.version, ask);
-                return self.scatter(cx, clients, asker, scatter);
-            }
-            Request::Heartbeat(ask) => {
-                let scatter = groups::heartbeat(cx.shard, asker.head.version, ask);
-                return self.scatter(cx, clients, asker, scatter);
-            }
-            Request::ConsumerGroupHeartbeat(_) if !cx.shard.config.group.reconcile => {
-                let refused = ConsumerGroupHeartbeatResponse::default()
-                    .with_error_code(ErrorCode::UnsupportedVersion.code());
-                Response::ConsumerGroupHeartbeat(refused)
-            }
-            Request::ConsumerGroupHeartbeat(ask) => {
-                let scatter = groups::reconcile(cx.shard, &mut self.member_ids, &asker.head, ask);
-                return self.scatter(cx, clients, asker, scatter);
-            }
-            Request::LeaveGroup(ask) => {
-                let scatter = groups::leave(cx.shard, asker.head.version, ask);
-                return self.scatter(cx, clients, asker, scatter);
-            }
-            Request::OffsetCommit(ask) => {
-                let scatter = groups::commit(cx.shard, asker.head.version, ask);
-                return self.scatter(cx, clients, asker, scatter);
-            }
-            Request::OffsetFetch(ask) => {
-                let scatter = groups::fetch(cx.shard, asker.head.version, ask);
-                return self.scatter(cx, clients, asker, scatter);
-            }
-            Request::OffsetDelete(ask) => {
-                let scatter = groups::delete_offsets(cx.shard, asker.head.version, ask);
-                return self.scatter(cx, clients, asker, scatter);
-            }
-            Request::DescribeGroups(ask) => {
-                let scatter = groups::describe(cx.shard, asker.head.version, ask);
-                return self.scatter(cx, clients, asker, scatter);
-            }
-            Request::DeleteGroups(ask) => {
-                let scatter = groups::delete(cx.shard, asker.head.version, ask);
-                return self.scatter(cx, clients, asker, scatter);
-            }
-            Request::ListGroups(ask) => {
-                let scatter = groups::list(cx.shard, asker.head.version, ask);
-                return self.scatter(cx, clients, asker, scatter);
-            }
+            Request::LeaveGroup(body) => groups::leave(cx.shard, version, body),
+            Request::OffsetCommit(body) => groups::commit(cx.shard, version, body),
+            Request::OffsetFetch(body) => groups::fetch(cx.shard, version, body),
+            Request::OffsetDelete(body) => groups::delete_offsets(cx.shard, version, body),
+            Request::DescribeGroups(body) => groups::describe(cx.shard, version, body),
+            Request::DeleteGroups(body) => groups::delete(cx.shard, version, body),
+            Request::ListGroups(body) => groups::list(cx.shard, version, body),
+            other => return self.start_unsplit(cx, clients, request, other),
+        };
+        self.scatter(cx, clients, request, split);
+    }
+
+    /// Handles a request that needs no partition: this shard or the controller responds.
+    fn start_unsplit<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        clients: &mut Clients,
+        request: RequestContext,
+        body: Request,
+    ) {
+        let (head, version) = (&request.head, request.head.version);
+        let response = match body {
             wire::forwarded!() => {
-                let version = asker.head.version;
-                let otherwise = controller_api::unanswered(version, &request);
-                let part = self.forward(cx, asker, otherwise);
-                let forward = ToController::Forward(part, version, Box::new(request));
-                return cx.shard.post(ShardId::FIRST, Message::ToController(forward));
+                let fallback = controller_api::unanswered(version, &body);
+                return self.forward(cx.shard, request, body, fallback);
             }
-            Request::Metadata(ask) => {
-                Response::Metadata(cx.shard.describe_metadata(&asker.head, &ask))
+            Request::FindCoordinator(body) => {
+                Response::FindCoordinator(self.offsets_topic.find_coordinator(cx, version, &body))
             }
-            Request::DescribeCluster(ask) => {
-                let described = cx.shard.describe_cluster(&ask);
-                let described = cx.with_status(&ask, described);
-                let described = wire::tell_clock(described, &ask, (cx.shard.clock, received));
-                let report = |since| cx.env.storage_report(since);
-                let described = wire::with_storage_report(described, &ask, report);
-                Response::DescribeCluster(match wire::asks_traffic(&ask) {
-                    true => wire::tell_traffic(described, &cx.told_traffic()),
-                    false => described,
-                })
+            Request::ConsumerGroupHeartbeat(_) => Response::ConsumerGroupHeartbeat(
+                ConsumerGroupHeartbeatResponse::default()
+                    .with_error_code(ErrorCode::UnsupportedVersion.code()),
+            ),
+            Request::Metadata(body) => Response::Metadata(cx.shard.describe_metadata(head, &body)),
+            Request::DescribeCluster(body) => describe_cluster(cx, &body, request.received),
+            Request::DescribeConfigs(body) => {
+                Response::DescribeConfigs(cx.shard.describe_configs(&body))
             }
-            Request::DescribeConfigs(ask) => {
-                Response::DescribeConfigs(cx.shard.describe_configs(&ask))
+            Request::ListPartitionReassignments(body) => {
+                Response::ListPartitionReassignments(cx.shard.list_reassignments(&body))
             }
-            Request::ListPartitionReassignments(ask) => {
-                Response::ListPartitionReassignments(cx.shard.list_reassignments(&ask))
+            Request::DescribeTopicPartitions(body) => {
+                Response::DescribeTopicPartitions(cx.shard.describe_topic_partitions(&body))
             }
-            Request::DescribeTopicPartitions(ask) => {
-                Response::DescribeTopicPartitions(cx.shard.describe_topic_partitions(&ask))
-            }
-            // Nobody has to log in, which is what Kafka says where nobody has.
+            // Kafka's response on a listener without SASL.
             Request::SaslHandshake(_) => Response::SaslHandshake(
                 SaslHandshakeResponse::default()
                     .with_error_code(ErrorCode::IllegalSaslState.code()),
@@ -156,26 +143,40 @@ impl Requests {
                 SaslAuthenticateResponse::default()
                     .with_error_code(ErrorCode::IllegalSaslState.code()),
             ),
-            // There are no transactions: what Kafka says of what it does not support.
-            Request::InitProducerId(ask) if ask.transactional_id.is_some() => {
+            // Transactions are not supported.
+            Request::InitProducerId(body) if body.transactional_id.is_some() => {
                 producer_ids::refuse(ErrorCode::UnsupportedVersion)
             }
-            Request::InitProducerId(_) => return self.identify(cx, clients, asker),
+            Request::InitProducerId(_) => return self.init_producer_id(cx, clients, request),
             Request::ApiVersions(_) | Request::UnsupportedApiVersions => {
-                let mut served =
-                    wire::api_versions_response(Listener::Broker, &asker.head, &request);
-                // Clients use what is listed.
-                let hidden = ApiKey::ConsumerGroupHeartbeat.code();
-                let reconciles = cx.shard.config.group.reconcile;
-                served.api_keys.retain(|listed| reconciles || listed.api_key != hidden);
-                Response::ApiVersions(cx.shard.with_features(asker.head.version, served))
+                api_versions(cx.shard, head, &body)
             }
-            // `parse_request` lets none of these through on a broker's port.
-            Request::AlterPartition(_)
-            | Request::BrokerRegistration(_)
-            | Request::BrokerHeartbeat(_)
-            | Request::AllocateProducerIds(_) => return clients.end(cx.io, connection),
+            // The decoder rejects the controller's own APIs on a broker's port.
+            _ => return clients.close(cx.io, request.connection),
         };
-        clients.answer(cx.io, &asker, &response);
+        clients.respond(cx.io, request, &response);
     }
+}
+
+fn describe_cluster<P: ShardEnv>(
+    cx: &Context<'_, P>,
+    request: &DescribeClusterRequest,
+    received: MonotonicTime,
+) -> Response {
+    let response = cx.with_status(request, cx.shard.describe_cluster(request));
+    let response = wire::tell_clock(response, request, (cx.shard.clock, received));
+    let report = |since| cx.env.storage_report(since);
+    let response = wire::with_storage_report(response, request, report);
+    Response::DescribeCluster(match wire::asks_traffic(request) {
+        true => wire::tell_traffic(response, &cx.traffic_report()),
+        false => response,
+    })
+}
+
+fn api_versions(shard: &Shard, head: &RequestHead, request: &Request) -> Response {
+    let mut response = wire::api_versions_response(Listener::Broker, head, request);
+    // Clients use every API that is listed.
+    let optional = ApiKey::ConsumerGroupHeartbeat.code();
+    response.api_keys.retain(|api| shard.config.group.reconcile || api.api_key != optional);
+    Response::ApiVersions(shard.with_features(head.version, response))
 }

@@ -1,59 +1,58 @@
-//! Answers leave a connection in the order their requests came, whenever they become ready.
-//!
-//! Requests on one connection are worked on side by side (appends are pipelined); only the answers
-//! queue up (spec/kafka-wire.md 1.4 item 6).
+//! A connection's requests are processed concurrently, but their responses are sent in request order
+//! (spec/kafka-wire.md 1.4 item 6).
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-/// A request's place in its connection's order of answers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// A request's position in its connection's order.
+#[derive(Debug)]
 pub(super) struct Turn(u64);
 
-/// One answer.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Answer {
-    /// A frame as pieces: the first carries the response header.
-    Frame(Vec<Bytes>),
-    /// `acks=0`: the request takes a turn but says nothing.
-    Silence,
-}
-
-/// The answers one connection owes.
+/// One entry for each request whose response has not been sent.
 #[derive(Debug, Default)]
 pub(super) struct ResponseQueue {
     first: u64,
-    owed: VecDeque<Option<Answer>>,
+    /// Head and payload of the responses that wait for an earlier one.
+    entries: VecDeque<Option<(Bytes, Vec<Bytes>)>>,
 }
 
 impl ResponseQueue {
-    /// Takes the next turn for a request that just arrived.
-    pub(super) fn take_turn(&mut self) -> Turn {
-        self.owed.push_back(None);
-        Turn(self.first + self.owed.len() as u64 - 1)
+    pub(super) fn push_request(&mut self) -> Turn {
+        self.entries.push_back(None);
+        Turn(self.first + self.entries.len() as u64 - 1)
     }
 
-    /// Notes an answer; [`ResponseQueue::next`] gives it when its turn has come.
-    pub(super) fn ready(&mut self, turn: Turn, answer: Answer) {
-        let index = turn.0.checked_sub(self.first).and_then(|index| usize::try_from(index).ok());
-        if let Some(slot) = index.and_then(|index| self.owed.get_mut(index)) {
-            *slot = Some(answer);
+    /// Completes a request with the pieces of its frame, or none for `acks=0`. Calls `send` with
+    /// head and payload of each response that can be sent now.
+    pub(super) fn complete(
+        &mut self,
+        turn: Turn,
+        pieces: &mut [Bytes],
+        mut send: impl FnMut(Bytes, &[Bytes]),
+    ) {
+        let head = pieces.first_mut().map(std::mem::take).unwrap_or_default();
+        let payload = pieces.get(1..).unwrap_or_default();
+        if turn.0 > self.first {
+            self.entries[(turn.0 - self.first) as usize] = Some((head, payload.to_vec()));
+            return;
+        }
+        self.pop(head, payload, &mut send);
+        while let Some((head, payload)) = self.entries.front_mut().and_then(Option::take) {
+            self.pop(head, &payload, &mut send);
         }
     }
 
-    /// The next answer that may leave now.
-    pub(super) fn next(&mut self) -> Option<Answer> {
-        if self.owed.front()?.is_none() {
-            return None;
-        }
+    fn pop(&mut self, head: Bytes, payload: &[Bytes], send: &mut impl FnMut(Bytes, &[Bytes])) {
         self.first += 1;
-        self.owed.pop_front().flatten()
+        self.entries.pop_front();
+        if !head.is_empty() {
+            send(head, payload);
+        }
     }
 
-    /// Requests without an answer yet, or with one that waits for an earlier one.
-    pub(super) fn owed(&self) -> usize {
-        self.owed.len()
+    pub(super) fn in_flight(&self) -> usize {
+        self.entries.len()
     }
 }
 
@@ -61,22 +60,22 @@ impl ResponseQueue {
 mod tests {
     use super::*;
 
-    fn frame(text: &'static str) -> Answer {
-        Answer::Frame(vec![Bytes::from_static(text.as_bytes())])
+    fn complete(queue: &mut ResponseQueue, turn: Turn, pieces: &[&'static str]) -> Vec<Vec<u8>> {
+        let mut pieces: Vec<Bytes> = pieces.iter().map(|&piece| piece.into()).collect();
+        let mut sent = Vec::new();
+        queue.complete(turn, &mut pieces, |head, payload| {
+            sent.push([head.to_vec(), payload.concat()].concat());
+        });
+        sent
     }
 
     #[test]
-    fn answers_leave_in_the_order_of_their_requests() {
-        let mut answers = ResponseQueue::default();
-        let (first, second, third) =
-            (answers.take_turn(), answers.take_turn(), answers.take_turn());
-        answers.ready(third, frame("third"));
-        answers.ready(second, Answer::Silence);
-        assert_eq!(answers.next(), None, "the first request is not answered yet");
-        answers.ready(first, frame("first"));
-        assert_eq!(answers.next(), Some(frame("first")));
-        assert_eq!(answers.next(), Some(Answer::Silence));
-        assert_eq!(answers.next(), Some(frame("third")));
-        assert_eq!((answers.next(), answers.owed()), (None, 0));
+    fn responses_are_sent_in_request_order() {
+        let mut queue = ResponseQueue::default();
+        let [first, second, third, _fourth] = [(); 4].map(|()| queue.push_request());
+        assert!(complete(&mut queue, third, &["th", "ird"]).is_empty());
+        assert!(complete(&mut queue, second, &[]).is_empty());
+        assert_eq!(complete(&mut queue, first, &["fir", "st"]), [b"first", b"third"]);
+        assert_eq!(queue.in_flight(), 1);
     }
 }

@@ -1,54 +1,43 @@
-//! One request as questions to the shards that own its partitions, and their answers as one response.
-//! What the questions are and how an answer fills its place is the request's own (`produce`,
-//! `fetch`, `offsets`, `log_info`, `log_dirs`); that none is forgotten or counted twice is here.
+//! Requests other than Produce and Fetch that cannot be served at once: those split across the shards
+//! that own their partitions, and those forwarded to the controller. `offsets`, `log_info`,
+//! `log_dirs` and `groups` split their requests and fill in their responses.
 
 use std::collections::BTreeMap;
 
 use super::clients::{Clients, RequestContext};
 use super::env::ShardEnv;
-use super::fetch::{self, FetchedAnswer};
-use super::fetch_sessions::FetchSessions;
 use super::groups::{GroupResponse, MemberIds, OffsetsTopic};
 use super::log_dirs::LogDirsResponse;
 use super::log_info::LogInfoResponse;
 use super::message::{
-    Message, Part, PartitionRequest, PartitionResponse, ShardId, ToController, next_ticket,
+    Message, Part, PartitionRequest, PartitionResponse, Sender, ShardId, ToController,
 };
 use super::offsets::OffsetsResponse;
-use super::produce::ProduceAnswer;
 use super::producer_ids::{self, ProducerIds};
-use super::response_queue::Answer;
 use super::shard::{Context, Shard};
 use crate::engine::ConnectionId;
-use crate::protocol::fetch_session::{Claim, NO_SESSION};
-use crate::protocol::metadata::ClusterMetadata;
-use crate::types::{ErrorCode, MonotonicTime, TopicPartition};
-use crate::wire::{self, FetchRequest, FetchResponse, Response};
+use crate::types::TopicPartition;
+use crate::wire::{Request, Response};
 
-/// Where a part's answer goes in the response.
+/// The position of a partition in a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ResponseIndex {
     pub(super) topic: usize,
     pub(super) partition: usize,
 }
 
-/// A response being put together.
+/// A response that some partitions are still missing from.
 pub(super) enum PartialResponse {
-    Produce(ProduceAnswer),
-    Fetch(FetchedAnswer),
     Offsets(OffsetsResponse),
     LogInfo(LogInfoResponse),
     LogDirs(LogDirsResponse),
     Group(Box<GroupResponse>),
 }
 
-/// A request, split.
+/// A request, split by partition.
 pub(super) struct SplitRequest {
-    /// The response, with everything that needs no question.
-    pub(super) partial: PartialResponse,
-    pub(super) parts: Vec<(ResponseIndex, PartitionRequest)>,
-    /// No part waits for news: another one has some.
-    pub(super) is_finishing: bool,
+    partial: PartialResponse,
+    parts: Vec<(ResponseIndex, PartitionRequest)>,
 }
 
 impl SplitRequest {
@@ -56,260 +45,143 @@ impl SplitRequest {
         partial: PartialResponse,
         parts: Vec<(ResponseIndex, PartitionRequest)>,
     ) -> SplitRequest {
-        SplitRequest { partial, parts, is_finishing: false }
+        SplitRequest { partial, parts }
     }
 }
 
-/// A request whose answer is not complete.
 struct Pending {
-    asker: RequestContext,
-    work: Work,
+    request: RequestContext,
+    state: State,
 }
 
-enum Work {
-    Gather(Gather),
-    /// With the controller; and what is said if it does not answer.
+enum State {
+    Gathering(Gathering),
+    /// With the response to send if the controller cannot be reached.
     Forwarded(Option<Response>),
-    /// A producer, for whom the controller was asked for ids.
-    Identify,
+    /// An InitProducerId that waits for a block of ids from the controller.
+    AllocatingProducerIds,
 }
 
-struct Gather {
+struct Gathering {
     partial: PartialResponse,
-    parts: Vec<PartState>,
+    parts: Vec<PendingPart>,
+    /// Parts without a response.
     waiting: usize,
-    /// The parts without an answer were asked to answer with what they have.
-    is_finishing: bool,
 }
 
-#[derive(Clone, Copy)]
-struct PartState {
+struct PendingPart {
     position: ResponseIndex,
     id: TopicPartition,
     owner: ShardId,
-    is_answered: bool,
 }
 
-/// Requests whose answers are not complete.
+/// The pending requests, and the state that some requests need.
+#[derive(Default)]
 pub(super) struct Requests {
+    /// By ticket.
     pending: BTreeMap<u64, Pending>,
-    tickets: u64,
-    pub(super) fetch_sessions: FetchSessions,
+    last_ticket: u64,
     producer_ids: ProducerIds,
     pub(super) member_ids: MemberIds,
     pub(super) offsets_topic: OffsetsTopic,
 }
 
 impl Requests {
-    /// Of one of so many shards.
-    pub(super) fn new(shards: usize) -> Requests {
-        Requests {
-            pending: BTreeMap::new(),
-            tickets: 0,
-            fetch_sessions: FetchSessions::new(shards),
-            producer_ids: ProducerIds::default(),
-            member_ids: MemberIds::default(),
-            offsets_topic: OffsetsTopic::default(),
-        }
+    fn next_part(&mut self, shard: &Shard) -> Part {
+        self.last_ticket += 1;
+        Part::new(shard.id, Sender::Client, self.last_ticket)
     }
 
-    fn next_ticket(&mut self) -> u64 {
-        self.tickets = next_ticket(self.tickets);
-        self.tickets
-    }
-
-    fn wait(&mut self, asker: RequestContext, work: Work) -> u64 {
-        let ticket = self.next_ticket();
-        self.pending.insert(ticket, Pending { asker, work });
-        ticket
-    }
-
-    /// A request goes to the controller; its response will be [`Requests::forwarded`].
-    pub(super) fn forward<P: ShardEnv>(
-        &mut self,
-        cx: &mut Context<'_, P>,
-        asker: RequestContext,
-        otherwise: Option<Response>,
-    ) -> Part {
-        let ticket = self.wait(asker, Work::Forwarded(otherwise));
-        Part { origin: cx.shard.id, index: 0, ticket }
-    }
-
-    /// A producer wants an id: there is one, or the controller gives more.
-    pub(super) fn identify<P: ShardEnv>(
-        &mut self,
-        cx: &mut Context<'_, P>,
-        clients: &mut Clients,
-        asker: RequestContext,
-    ) {
-        self.producer_ids.discard_below(cx.shard.deleted_topics.first_new_id());
-        if let Some(response) = self.producer_ids.next() {
-            return clients.answer(cx.io, &asker, &response);
-        }
-        let ticket = self.wait(asker, Work::Identify);
-        let part = Part { origin: cx.shard.id, index: 0, ticket };
-        let request = Box::new(producer_ids::request(cx.shard));
-        let ask = ToController::Forward(part, producer_ids::ALLOCATE_VERSION, request);
-        cx.shard.post(ShardId::FIRST, Message::ToController(ask));
-    }
-
-    /// A fetch: one that goes on from the last is its session's, any other is split like all requests.
-    pub(super) fn fetch<P: ShardEnv>(
-        &mut self,
-        cx: &mut Context<'_, P>,
-        clients: &mut Clients,
-        (asker, ask): (RequestContext, FetchRequest),
-        received: MonotonicTime,
-    ) {
-        match self.fetch_sessions.claim(cx, clients, &asker, &ask, received) {
-            Ok(Claim::Next) => {
-                let tickets = &mut self.tickets;
-                self.fetch_sessions.next(cx, clients, (asker, ask), tickets, received);
-            }
-            Ok(Claim::Whole { opens }) => {
-                let version = asker.head.version;
-                let scatter = fetch::split(&cx.shard.metadata, version, ask, opens, received);
-                self.scatter(cx, clients, asker, scatter);
-            }
-            Err(error) => {
-                let response = FetchResponse { error, session_id: NO_SESSION, topics: Vec::new() };
-                clients.answer(cx.io, &asker, &Response::Fetch(response));
-            }
-        }
-    }
-
-    /// Answers the fetches that go on from their last, where there is an answer.
-    pub(super) fn answer_fetches<P: ShardEnv>(
-        &mut self,
-        cx: &mut Context<'_, P>,
-        clients: &mut Clients,
-    ) {
-        self.fetch_sessions.answer_ready(cx, clients, &mut self.tickets);
-    }
-
-    /// Asks the owners of all parts.
+    /// Posts each part to the shard that owns its partition.
     pub(super) fn scatter<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         clients: &mut Clients,
-        asker: RequestContext,
-        scatter: SplitRequest,
+        request: RequestContext,
+        split: SplitRequest,
     ) {
-        let SplitRequest { partial, parts, is_finishing } = scatter;
-        let ticket = self.next_ticket();
-        let ask = |(index, (position, question)): (u32, (ResponseIndex, PartitionRequest))| {
-            let id = question.partition();
-            let owner = cx.shard.owner_of(id);
-            let part = Part { origin: cx.shard.id, index, ticket };
-            cx.shard.post(owner, Message::Ask(part, question));
-            PartState { position, id, owner, is_answered: false }
-        };
-        let parts: Vec<PartState> = (0..).zip(parts).map(ask).collect();
-        let waiting = parts.len();
-        let gather = Gather { partial, parts, waiting, is_finishing };
-        self.pending.insert(ticket, Pending { asker, work: Work::Gather(gather) });
-        if waiting == 0 {
-            self.complete(cx, clients, ticket);
+        if split.parts.is_empty() {
+            return clients.respond(cx.io, request, &split.partial.into_response());
         }
+        let (first_part, mut parts) = (self.next_part(cx.shard), Vec::new());
+        for (position, part) in split.parts {
+            let id = part.partition();
+            let owner = cx.shard.owner_of(id);
+            cx.shard.post(owner, Message::Ask(first_part.with_index(parts.len()), part));
+            parts.push(PendingPart { position, id, owner });
+        }
+        let gathering = Gathering { partial: split.partial, waiting: parts.len(), parts };
+        let state = State::Gathering(gathering);
+        self.pending.insert(first_part.ticket, Pending { request, state });
     }
 
-    /// A part is answered. The last one completes the response; one with news ends the waiting of the
-    /// others.
+    /// Handles the response of one partition. The last one completes the request.
     pub(super) fn gather<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         clients: &mut Clients,
         part: Part,
-        mut answered: PartitionResponse,
+        mut response: PartitionResponse,
     ) {
-        let Some(Pending { work: Work::Gather(gather), .. }) = self.pending.get_mut(&part.ticket)
-        else {
-            return;
+        let pending = self.pending.remove(&part.ticket);
+        let Some(Pending { request, state: State::Gathering(mut gathering) }) = pending else {
+            return cx.shard.fail_invariant("a partition responded to a finished request");
         };
-        let Some(state) = gather.parts.get_mut(part.place()).filter(|part| !part.is_answered)
-        else {
-            return;
-        };
-        let mut has_records = false;
-        match &mut answered {
-            PartitionResponse::Produced(Err(error), _) | PartitionResponse::Offset(Err(error)) => {
-                refine(error, &cx.shard.metadata, state.id)
-            }
-            PartitionResponse::Fetched(fetched) => {
-                refine(&mut fetched.answer.error, &cx.shard.metadata, state.id);
-                has_records = !fetched.records.is_empty();
-            }
-            _ => {}
+        let PendingPart { position, id, .. } = gathering.parts[part.place()];
+        if let PartitionResponse::Offset(Err(error)) = &mut response {
+            cx.shard.refine_error(error, id);
         }
-        let has_news = gather.partial.fill(state.position, answered, cx.shard);
-        if has_records
-            && let PartialResponse::Fetch(fetch) = &mut gather.partial
-            && let Some(next) = fetch.read_on(state.position, state.id)
-            && next.deadline > cx.io.now()
-        {
-            return cx.shard.post(state.owner, Message::Ask(part, PartitionRequest::Fetch(next)));
+        gathering.partial.fill(cx.shard, position, response);
+        gathering.waiting -= 1;
+        if gathering.waiting == 0 {
+            return clients.respond(cx.io, request, &gathering.partial.into_response());
         }
-        state.is_answered = true;
-        gather.waiting -= 1;
-        if gather.waiting == 0 {
-            return self.complete(cx, clients, part.ticket);
-        }
-        if has_news && !gather.is_finishing {
-            gather.is_finishing = true;
-            let open = (0..).zip(&gather.parts).filter(|(_, other)| !other.is_answered);
-            for (index, other) in open {
-                cx.shard.post(other.owner, Message::Finish(Part { index, ..part }));
-            }
-        }
+        self.pending.insert(part.ticket, Pending { request, state: State::Gathering(gathering) });
     }
 
-    /// Every part is in: the answer leaves when its turn has come.
-    fn complete<P: ShardEnv>(
+    /// Forwards `body` to the controller. `fallback` is the response if that cannot be reached.
+    pub(super) fn forward(
+        &mut self,
+        shard: &mut Shard,
+        request: RequestContext,
+        body: Request,
+        fallback: Option<Response>,
+    ) {
+        let version = request.head.version;
+        let pending = Pending { request, state: State::Forwarded(fallback) };
+        self.send_to_controller(shard, pending, version, body);
+    }
+
+    /// InitProducerId: takes an id from this shard's block, or requests another block.
+    pub(super) fn init_producer_id<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         clients: &mut Clients,
-        ticket: u64,
+        request: RequestContext,
     ) {
-        let Some(Pending { asker, work: Work::Gather(gather) }) = self.pending.remove(&ticket)
-        else {
-            return;
-        };
-        match gather.partial {
-            PartialResponse::Produce(produce) => {
-                match produce.into_answer(&asker.head, cx.io.now()) {
-                    Some(answer) => {
-                        if answer != Answer::Silence {
-                            clients.note_answered_producer();
-                        }
-                        clients.send(cx.io, &asker, answer);
-                    }
-                    None => clients.end(cx.io, asker.connection),
-                }
-            }
-            PartialResponse::Fetch(fetch) => {
-                let (mut response, opening) = fetch.into_parts(cx.shard.clock);
-                if let Some(asked) = opening {
-                    let told = (asked, &response);
-                    let (sessions, connection) = (&mut self.fetch_sessions, asker.connection);
-                    response.session_id = sessions.open(cx, clients, connection, told);
-                }
-                let frame = wire::encode_fetch_response(&asker.head, &response);
-                clients.send(cx.io, &asker, Answer::Frame(frame));
-            }
-            PartialResponse::Offsets(offsets) => {
-                clients.answer(cx.io, &asker, &offsets.into_response());
-            }
-            PartialResponse::LogInfo(log_info) => {
-                clients.answer(cx.io, &asker, &log_info.into_response());
-            }
-            PartialResponse::LogDirs(log_dirs) => {
-                clients.answer(cx.io, &asker, &log_dirs.into_response());
-            }
-            PartialResponse::Group(group) => clients.answer(cx.io, &asker, &group.into_response()),
+        self.producer_ids.discard_below(cx.shard.deleted_topics.first_new_id());
+        if let Some(response) = self.producer_ids.next() {
+            return clients.respond(cx.io, request, &response);
         }
+        let pending = Pending { request, state: State::AllocatingProducerIds };
+        let body = producer_ids::request(cx.shard);
+        self.send_to_controller(cx.shard, pending, producer_ids::ALLOCATE_VERSION, body);
     }
 
-    /// The controller's response to a forwarded request, none if it could not be reached.
+    fn send_to_controller(
+        &mut self,
+        shard: &mut Shard,
+        pending: Pending,
+        version: i16,
+        body: Request,
+    ) {
+        let part = self.next_part(shard);
+        self.pending.insert(part.ticket, pending);
+        let forward = ToController::Forward(part, version, Box::new(body));
+        shard.post(ShardId::FIRST, Message::ToController(forward));
+    }
+
+    /// Handles the controller's response; `None` if it could not be reached.
     pub(super) fn forwarded<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -317,83 +189,61 @@ impl Requests {
         part: Part,
         response: Option<Response>,
     ) {
-        if part.is_of_coordinators() {
-            return self.offsets_topic.created(cx, response.as_ref());
-        }
-        // The next attempt looks at the metadata.
-        if part.is_of_store() {
-            return;
-        }
-        let Some(Pending { asker, work }) = self.pending.remove(&part.ticket) else { return };
-        let response = match work {
-            Work::Forwarded(otherwise) => response.or(otherwise),
-            Work::Identify => Some(self.producer_ids.allocated(response.as_ref())),
-            Work::Gather(_) => None,
+        let (request, response) = match self.pending.remove(&part.ticket) {
+            Some(Pending { request, state: State::Forwarded(fallback) }) => {
+                (request, response.or(fallback))
+            }
+            Some(Pending { request, state: State::AllocatingProducerIds }) => {
+                (request, Some(self.producer_ids.allocated(response.as_ref())))
+            }
+            _ => return cx.shard.fail_invariant("the controller responded to a finished request"),
         };
         match response {
-            Some(response) => clients.answer(cx.io, &asker, &response),
-            None => clients.end(cx.io, asker.connection),
+            Some(response) => clients.respond(cx.io, request, &response),
+            None => clients.close(cx.io, request.connection),
         }
     }
-}
 
-impl Requests {
-    /// A client is gone. The coordinator of a group that it was about to join need not wait for it.
-    pub(super) fn abandon<P: ShardEnv>(&self, cx: &mut Context<'_, P>, connection: ConnectionId) {
+    /// A client has disconnected, so the groups that it was joining need not wait for it.
+    pub(super) fn abandon(&self, shard: &mut Shard, connection: ConnectionId) {
         for (&ticket, pending) in &self.pending {
-            let Work::Gather(gather) = &pending.work else { continue };
-            let joins = matches!(&gather.partial, PartialResponse::Group(group) if group.is_join());
-            if pending.asker.connection == connection && joins {
-                let part = Part { origin: cx.shard.id, index: 0, ticket };
-                cx.shard.post(gather.parts[0].owner, Message::Abandoned(part));
+            if let State::Gathering(gathering) = &pending.state
+                && let PartialResponse::Group(group) = &gathering.partial
+                && group.is_join()
+                && pending.request.connection == connection
+            {
+                let part = Part::new(shard.id, Sender::Client, ticket);
+                shard.post(gathering.parts[0].owner, Message::Abandoned(part));
             }
         }
-    }
-}
-
-/// A shard without a replica reports an unknown topic. If the partition exists on other brokers, the
-/// client has to look for its leader instead.
-pub(super) fn refine(error: &mut ErrorCode, metadata: &ClusterMetadata, id: TopicPartition) {
-    if matches!(error, ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition)
-        && let Some(topic) = metadata.topic(id.topic)
-    {
-        *error = match topic.partitions.contains_key(&id.partition) {
-            true => ErrorCode::NotLeaderOrFollower,
-            false => ErrorCode::UnknownTopicOrPartition,
-        };
     }
 }
 
 impl PartialResponse {
-    /// Whether the answer is one that others need not wait beside.
-    fn fill(
-        &mut self,
-        position: ResponseIndex,
-        answered: PartitionResponse,
-        shard: &Shard,
-    ) -> bool {
-        match (self, answered) {
-            (PartialResponse::Produce(produce), PartitionResponse::Produced(result, stamps)) => {
-                produce.fill(position, result, stamps);
-            }
-            (PartialResponse::Fetch(fetch), PartitionResponse::Fetched(fetched)) => {
-                return fetch.fill(position, fetched, shard.clock);
-            }
+    fn fill(&mut self, shard: &mut Shard, position: ResponseIndex, response: PartitionResponse) {
+        match (self, response) {
             (PartialResponse::Offsets(offsets), PartitionResponse::Offset(result)) => {
-                offsets.fill(position, result)
+                offsets.fill(position, result);
             }
             (PartialResponse::LogInfo(log_info), PartitionResponse::LogInfo(info)) => {
-                log_info.fill(position, info)
+                log_info.fill(position, info);
             }
             (PartialResponse::LogDirs(log_dirs), PartitionResponse::StoredBytes(bytes)) => {
                 log_dirs.fill(position, bytes);
             }
-            (PartialResponse::Group(group), PartitionResponse::Group(answer)) => {
-                group.fill(&shard.metadata, position, answer);
+            (PartialResponse::Group(group), PartitionResponse::Group(response)) => {
+                group.fill(&shard.metadata, position, response);
             }
-            // A question is answered by what it asks for.
-            (_, answered) => debug_assert!(false, "{answered:?}"),
+            _ => shard.fail_invariant("a partition's response does not match its request"),
         }
-        false
+    }
+
+    fn into_response(self) -> Response {
+        match self {
+            PartialResponse::Offsets(offsets) => offsets.into_response(),
+            PartialResponse::LogInfo(log_info) => log_info.into_response(),
+            PartialResponse::LogDirs(log_dirs) => log_dirs.into_response(),
+            PartialResponse::Group(group) => group.into_response(),
+        }
     }
 }

@@ -1,42 +1,59 @@
-//! What all parts of a shard share: who it is, what it knows of the cluster, and its mail.
+//! The state that all components of a shard share: identity, cluster metadata, time and outgoing
+//! messages.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::env::ShardEnv;
 use super::error::HostError;
-use super::message::{Message, ShardId};
+use super::message::{Message, Part, PartitionResponse, ShardId};
+use super::spares::Spares;
 use crate::config::node::BrokerConfig;
 use crate::engine::Io;
 use crate::protocol::broker::DamagedLogs;
 use crate::protocol::metadata::ClusterMetadata;
 use crate::protocol::partition::DeletedTopics;
-use crate::types::{BrokerEpoch, BrokerId, ClockId, PartitionId, TopicPartition};
+use crate::types::{
+    BrokerEpoch, BrokerId, ClockId, ErrorCode, HighWatermarkStep, MonotonicTime, PartitionId,
+    TopicPartition,
+};
 
 /// What a component can access, besides its own state, while it handles one event.
 pub struct Context<'a, P: ShardEnv> {
     /// Connections, disk operations, and the time.
     pub(super) io: &'a mut dyn Io,
-    /// The shard.
     pub(super) shard: &'a mut Shard,
-    /// Everything else.
+    /// Logs, other shards and the process.
     pub(super) env: &'a mut P,
 }
 
-/// Deals a topic's partitions round robin, from a shard that depends on its name. Not on its id: a
+impl<P: ShardEnv> Context<'_, P> {
+    /// Reads the clock and updates [`Shard::now`].
+    pub(super) fn read_clock(&mut self) -> MonotonicTime {
+        self.shard.now = self.io.now();
+        self.shard.now
+    }
+}
+
+/// Assigns a topic's partitions round robin, from a shard that depends on its name. Not on its id: a
 /// recreated topic has the same directories, so the shard that deletes them must be the one to make them.
 pub(crate) fn shard_of(topic: &str, partition: PartitionId, shards: usize) -> ShardId {
     let first = topic.bytes().fold(0, |hash, byte| (hash * 257 + usize::from(byte)) % shards);
     ShardId(((first + partition.0.unsigned_abs() as usize) % shards) as u8)
 }
 
-/// See the module.
+/// One shard's shared state.
 pub struct Shard {
     pub(super) id: ShardId,
     pub(super) config: Arc<BrokerConfig>,
     pub(super) clock: ClockId,
-    /// How this broker calls itself towards leaders and the controller.
+    /// The latest reading of the clock, from this batch of events. Good for timeouts; a stage
+    /// timestamp needs [`Context::read_clock`].
+    pub(super) now: MonotonicTime,
+    /// Sent in requests to leaders and the controller.
     pub(super) client_id: String,
     pub(super) metadata: ClusterMetadata,
     pub(super) deleted_topics: DeletedTopics,
@@ -44,8 +61,13 @@ pub struct Shard {
     pub(super) epoch: Option<BrokerEpoch>,
     pub(super) failure: Option<HostError>,
     pub(super) damaged: DamagedLogs,
-    own_mail: VecDeque<Message>,
-    mail: Vec<(ShardId, Message)>,
+    /// Lists that reads fill and fetch responses return.
+    pub(super) spare_records: Spares<Bytes>,
+    pub(super) spare_steps: Spares<HighWatermarkStep>,
+    /// Messages for this shard's components.
+    pub(super) local_mail: VecDeque<Message>,
+    /// Messages for other shards.
+    pub(super) remote_mail: Vec<(ShardId, Message)>,
 }
 
 impl Shard {
@@ -60,17 +82,20 @@ impl Shard {
             deleted_topics: DeletedTopics::default(),
             epoch: None,
             failure: None,
-            own_mail: VecDeque::new(),
-            mail: Vec::new(),
+            now: MonotonicTime::ZERO,
+            spare_records: Spares::default(),
+            spare_steps: Spares::default(),
+            local_mail: VecDeque::new(),
+            remote_mail: Vec::new(),
         }
     }
 
-    /// Whether it talks to the controllers for all shards.
+    /// Whether it holds the connection to the controllers.
     pub(super) fn is_first(&self) -> bool {
         self.id == ShardId::FIRST
     }
 
-    /// The shard that owns a partition. Any shard can answer that a topic is unknown.
+    /// The shard that owns a partition. An unknown topic is left to this shard.
     pub(super) fn owner_of(&self, id: TopicPartition) -> ShardId {
         if self.config.shards == 1 {
             return ShardId::FIRST;
@@ -79,39 +104,56 @@ impl Shard {
         topic.map_or(self.id, |topic| shard_of(&topic.name, id.partition, self.config.shards))
     }
 
-    /// For a part of that shard, this one or another.
+    /// Queues a message for this shard or another.
     pub(super) fn post(&mut self, to: ShardId, message: Message) {
         if to == self.id {
-            self.own_mail.push_back(message);
+            self.local_mail.push_back(message);
         } else {
-            self.mail.push((to, message));
+            self.remote_mail.push((to, message));
         }
+    }
+
+    pub(super) fn post_to_owner(&mut self, id: TopicPartition, message: Message) {
+        self.post(self.owner_of(id), message);
+    }
+
+    /// Sends the response to a partition request to its sender.
+    pub(super) fn respond(&mut self, part: Part, response: PartitionResponse) {
+        self.post(part.origin, Message::Answer(part, response));
     }
 
     pub(super) fn post_others(&mut self, message: impl Fn() -> Message) {
         let others = self.shards().filter(|id| *id != self.id);
-        self.mail.extend(others.map(|id| (id, message())));
+        self.remote_mail.extend(others.map(|id| (id, message())));
     }
 
     pub(super) fn post_all(&mut self, message: impl Fn() -> Message) {
         self.post_others(&message);
-        self.own_mail.push_back(message());
+        self.local_mail.push_back(message());
     }
 
     pub(super) fn shards(&self) -> impl Iterator<Item = ShardId> + use<> {
         (0..=u8::MAX).take(self.config.shards).map(ShardId)
     }
 
-    pub(super) fn next_own_mail(&mut self) -> Option<Message> {
-        self.own_mail.pop_front()
+    /// A shard without a replica reports an unknown topic. If the partition exists on other brokers,
+    /// the client has to look for its leader instead.
+    pub(super) fn refine_error(&self, error: &mut ErrorCode, id: TopicPartition) {
+        if matches!(error, ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition)
+            && let Some(topic) = self.metadata.topic(id.topic)
+        {
+            *error = match topic.partitions.contains_key(&id.partition) {
+                true => ErrorCode::NotLeaderOrFollower,
+                false => ErrorCode::UnknownTopicOrPartition,
+            };
+        }
     }
 
-    pub(super) fn has_own_mail(&self) -> bool {
-        !self.own_mail.is_empty()
-    }
-
-    pub(super) fn take_mail(&mut self) -> Vec<(ShardId, Message)> {
-        std::mem::take(&mut self.mail)
+    /// Ends the broker in a state that only a bug can cause.
+    #[cold]
+    pub(super) fn fail_invariant(&mut self, observation: &'static str) {
+        let what = "internal error; please report it".to_owned();
+        self.fail(HostError::Place { what, source: std::io::Error::other(observation) });
     }
 
     /// Ends the broker; the first cause is the one reported.
@@ -154,8 +196,7 @@ mod tests {
         }
     }
 
-    /// Whoever has its id now is not this process: what it says in its old epoch would count for the
-    /// other.
+    /// After a new registration, its requests under the old epoch would count for another process.
     #[test]
     fn a_broker_does_not_outlive_its_epoch() {
         let text = "node_id = 1\ncluster_id = \"c\"\nlisten = \"127.0.0.1:9092\"\n\

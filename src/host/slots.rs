@@ -1,7 +1,6 @@
-//! Places that are used again, with a generation: what was meant for whoever had the place before
-//! finds nobody.
+//! Generational slab: a stale key returns `None`.
 
-/// One use of a place.
+/// The key of one entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Slot {
     index: u32,
@@ -9,78 +8,76 @@ pub(super) struct Slot {
 }
 
 impl Slot {
-    /// Its place: small, and used again.
+    /// Small, and reused after the entry is removed.
     pub(super) fn index(self) -> u32 {
         self.index
     }
 }
 
-/// See the module.
+/// Entries with their generations.
 pub(super) struct Slots<T> {
-    places: Vec<(u32, Option<T>)>,
+    entries: Vec<(u32, Option<T>)>,
     free: Vec<u32>,
 }
 
 impl<T> Default for Slots<T> {
     fn default() -> Slots<T> {
-        Slots { places: Vec::new(), free: Vec::new() }
+        Slots { entries: Vec::new(), free: Vec::new() }
     }
 }
 
 impl<T> Slots<T> {
-    /// Takes a free place, or a new one.
     pub(super) fn insert(&mut self, make: impl FnOnce(Slot) -> T) -> Slot {
         let index = self.free.pop().unwrap_or_else(|| {
-            self.places.push((0, None));
-            self.places.len() as u32 - 1
+            self.entries.push((0, None));
+            self.entries.len() as u32 - 1
         });
-        let place = &mut self.places[index as usize];
-        let slot = Slot { index, generation: place.0 };
-        place.1 = Some(make(slot));
+        let entry = &mut self.entries[index as usize];
+        let slot = Slot { index, generation: entry.0 };
+        entry.1 = Some(make(slot));
         slot
     }
 
     pub(super) fn get(&self, slot: Slot) -> Option<&T> {
-        let (generation, value) = self.places.get(slot.index as usize)?;
+        let (generation, value) = self.entries.get(slot.index as usize)?;
         value.as_ref().filter(|_| *generation == slot.generation)
     }
 
     pub(super) fn get_mut(&mut self, slot: Slot) -> Option<&mut T> {
-        let (generation, value) = self.places.get_mut(slot.index as usize)?;
+        let (generation, value) = self.entries.get_mut(slot.index as usize)?;
         value.as_mut().filter(|_| *generation == slot.generation)
     }
 
-    /// Whoever has the place now.
+    /// The key of the entry that is at `index` now.
     pub(super) fn at(&self, index: u32) -> Option<Slot> {
-        let (generation, value) = self.places.get(index as usize)?;
+        let (generation, value) = self.entries.get(index as usize)?;
         value.as_ref().map(|_| Slot { index, generation: *generation })
     }
 
-    /// Frees the place: this slot finds nobody any more.
     pub(super) fn remove(&mut self, slot: Slot) -> Option<T> {
         self.get(slot)?;
-        let (generation, value) = &mut self.places[slot.index as usize];
+        let (generation, value) = &mut self.entries[slot.index as usize];
         *generation = generation.wrapping_add(1);
         self.free.push(slot.index);
         value.take()
     }
 
-    /// All that are in use.
+    /// The keys of all entries.
     pub(super) fn all(&self) -> Vec<Slot> {
-        (0..self.places.len()).filter_map(|index| self.at(index as u32)).collect()
+        (0..self.entries.len()).filter_map(|index| self.at(index as u32)).collect()
     }
 
     pub(super) fn values(&self) -> impl Iterator<Item = &T> {
-        self.places.iter().filter_map(|(_, value)| value.as_ref())
+        self.entries.iter().filter_map(|(_, value)| value.as_ref())
     }
 
     pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        self.places.iter_mut().filter_map(|(_, value)| value.as_mut())
+        self.entries.iter_mut().filter_map(|(_, value)| value.as_mut())
     }
 
-    /// Everything, in the order of the places.
+    /// The entries, by index.
     pub(super) fn into_values(self) -> impl Iterator<Item = T> {
-        self.places.into_iter().filter_map(|(_, value)| value)
+        self.entries.into_iter().filter_map(|(_, value)| value)
     }
 }
 
@@ -89,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_used_again_is_another_slot() {
+    fn a_reused_index_has_another_key() {
         let mut slots = Slots::default();
         let first = slots.insert(|_| 'a');
         let other = slots.insert(|_| 'b');

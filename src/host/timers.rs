@@ -1,11 +1,13 @@
-//! When each of many wants to be looked at again: the next is found without looking at all of them.
+//! Timer queue ordered by deadline.
 
 use std::collections::BTreeSet;
 
 use crate::types::MonotonicTime;
 
-/// A due time for each key, which its owner keeps too: as `known`. One that has moved back stays until it
-/// has come, since most do so again and again before that.
+/// At most one timer per key. The key's owner stores its deadline and passes it in as `current`.
+///
+/// Timers only move earlier. Most deadlines are postponed by every request, so it is cheaper to let
+/// the timer fire and set it again.
 #[derive(Debug)]
 pub(super) struct Timers<K>(BTreeSet<(MonotonicTime, K)>);
 
@@ -16,28 +18,27 @@ impl<K> Default for Timers<K> {
 }
 
 impl<K: Copy + Ord> Timers<K> {
-    /// `key` is to be looked at by `due`.
-    pub(super) fn set(&mut self, key: K, known: &mut Option<MonotonicTime>, due: MonotonicTime) {
-        if known.is_none_or(|known| due < known) {
-            self.forget(key, known.replace(due));
+    /// Makes the timer of `key` fire at `due` or earlier.
+    pub(super) fn set(&mut self, key: K, current: &mut Option<MonotonicTime>, due: MonotonicTime) {
+        if current.is_none_or(|current| due < current) {
+            self.cancel(key, current.replace(due));
             self.0.insert((due, key));
         }
     }
 
-    /// `key` is gone.
-    pub(super) fn forget(&mut self, key: K, known: Option<MonotonicTime>) {
-        if let Some(known) = known {
-            self.0.remove(&(known, key));
+    pub(super) fn cancel(&mut self, key: K, current: Option<MonotonicTime>) {
+        if let Some(current) = current {
+            self.0.remove(&(current, key));
         }
     }
 
-    /// When [`Timers::take`] has something.
+    /// The earliest deadline.
     pub(super) fn next(&self) -> Option<MonotonicTime> {
         self.0.first().map(|(due, _)| *due)
     }
 
-    /// A key whose time has come by `now`; its owner knows of none from now on.
-    pub(super) fn take(&mut self, now: MonotonicTime) -> Option<K> {
+    /// Removes a timer that has expired. Its owner must reset `current`.
+    pub(super) fn pop_due(&mut self, now: MonotonicTime) -> Option<K> {
         let &(_, key) = self.0.first().filter(|(due, _)| *due <= now)?;
         self.0.pop_first();
         Some(key)

@@ -1,7 +1,5 @@
-//! Stage instants of the batches on their way: what a produce answer reports about its batch, and
-//! the steps of the high watermark that a consumer may ask for.
-//!
-//! Kept only for requests that ask for stamps; holds no rule, decides nothing.
+//! Stage timestamps of the batches in flight, for produce responses, and the steps of the high
+//! watermark, for consumers. Batches are traced only if their request wants it.
 
 use std::collections::VecDeque;
 
@@ -10,7 +8,7 @@ use crate::types::{
     BrokerId, BrokerStamps, ClockId, FollowerStamps, HighWatermarkStep, MonotonicTime, Offset,
 };
 
-/// High-watermark steps remembered per partition; a consumer that asks later misses older ones.
+/// High-watermark steps remembered per partition; a consumer that lags further misses older ones.
 const STEPS_MAX: usize = 4096;
 
 struct Batch {
@@ -19,24 +17,24 @@ struct Batch {
     stamps: BrokerStamps,
 }
 
-/// Fetch answers with records remembered per follower: more are in flight only towards a follower
+/// Fetch responses with records remembered per follower: more are in flight only towards a follower
 /// that does not acknowledge.
 const SERVED_MAX: usize = 256;
 
 struct Follower {
     id: BrokerId,
-    /// Exclusive end and time of the answers not acknowledged yet, in order of both.
+    /// Exclusive end and time of the responses not acknowledged yet, in order of both.
     served: VecDeque<(Offset, MonotonicTime)>,
     /// What it has acknowledged.
     acknowledged: Offset,
 }
 
-/// A follower's own instants of what it has appended, until it tells them to its leader.
+/// A follower's timestamps for what it has appended, until they are sent to its leader.
 #[derive(Default)]
 pub(super) struct FollowerTrace {
     /// By log end after the append.
     appended: VecDeque<(Offset, FollowerStamps)>,
-    /// Of the newest durable batches, not told yet.
+    /// Of the newest durable batches, not sent yet.
     durable: Option<FollowerStamps>,
 }
 
@@ -52,25 +50,26 @@ impl FollowerTrace {
     /// The log is durable up to `offset`.
     pub(super) fn durable(&mut self, offset: Offset, at: MonotonicTime) {
         while self.appended.front().is_some_and(|&(end, _)| end <= offset) {
-            let told = self.appended.pop_front();
-            self.durable = told.map(|(_, stamps)| FollowerStamps { durable: at, ..stamps });
+            let reported = self.appended.pop_front();
+            self.durable = reported.map(|(_, stamps)| FollowerStamps { durable: at, ..stamps });
         }
     }
 
-    /// What the acknowledgement that leaves now may say.
+    /// The timestamps for the acknowledgement that is sent now.
     pub(super) fn take(&mut self) -> Option<FollowerStamps> {
         self.durable.take()
     }
 
-    /// The log was cut, or another role begins.
+    /// The log was truncated, or another role begins.
     pub(super) fn clear(&mut self) {
         *self = FollowerTrace::default();
     }
 }
 
-/// The instants of one partition.
+/// A leader's timestamps for one partition.
 pub(super) struct Trace {
     clock: ClockId,
+    /// In offset order, so each stage has been reached by a prefix.
     batches: VecDeque<Batch>,
     followers: Vec<Follower>,
     steps: VecDeque<HighWatermarkStep>,
@@ -110,11 +109,7 @@ impl Trace {
 
     /// The leader's log is durable up to `offset`.
     pub(super) fn durable(&mut self, offset: Offset, at: MonotonicTime) {
-        for batch in self.up_to(offset) {
-            if batch.stamps.durable == MonotonicTime::ZERO {
-                batch.stamps.durable = at;
-            }
-        }
+        self.stamp_up_to(offset, at, |stamps| &mut stamps.durable);
     }
 
     /// Records up to `until` were handed to the socket of follower `id`.
@@ -129,7 +124,7 @@ impl Trace {
             self.followers.len() - 1
         });
         let served = &mut self.followers[index].served;
-        // What is served again after a cut counts from now.
+        // What is served again after a truncation counts from now.
         while served.back().is_some_and(|&(end, _)| end >= until) {
             served.pop_back();
         }
@@ -151,12 +146,11 @@ impl Trace {
         let Some(follower) = self.followers.iter_mut().find(|follower| follower.id == id) else {
             return;
         };
-        let before = follower.acknowledged;
-        let acknowledged = self.batches.iter_mut().take_while(|b| b.end_offset <= offset);
-        let newly = acknowledged.skip_while(|batch| batch.end_offset <= before);
+        let first = self.batches.partition_point(|it| it.end_offset <= follower.acknowledged);
+        let newly = self.batches.range_mut(first..).take_while(|it| it.end_offset <= offset);
         for Batch { end_offset, stamps, .. } in newly {
-            let answer = follower.served.partition_point(|&(until, _)| until < *end_offset);
-            if let Some(&(_, served)) = follower.served.get(answer)
+            let response = follower.served.partition_point(|&(until, _)| until < *end_offset);
+            if let Some(&(_, served)) = follower.served.get(response)
                 && stamps.committed == MonotonicTime::ZERO
                 && served >= stamps.appended
             {
@@ -180,34 +174,54 @@ impl Trace {
             self.steps.pop_front();
         }
         self.steps.push_back(HighWatermarkStep { high_watermark, at });
-        for batch in self.up_to(high_watermark) {
-            if batch.stamps.committed == MonotonicTime::ZERO {
-                batch.stamps.committed = at;
-            }
-        }
+        self.stamp_up_to(high_watermark, at, |stamps| &mut stamps.committed);
     }
 
-    /// The stamps of an answered request, which is then forgotten.
-    pub(super) fn take(&mut self, request: RequestId) -> Option<BrokerStamps> {
-        let index = self.batches.iter().position(|batch| batch.request == request)?;
+    /// Removes and returns the timestamps of a completed request. `base_offset` is `None` if it
+    /// failed.
+    pub(super) fn take(
+        &mut self,
+        request: RequestId,
+        base_offset: Option<Offset>,
+    ) -> Option<BrokerStamps> {
+        let index = match base_offset {
+            _ if self.batches.front()?.request == request => 0,
+            Some(base) => self.batches.partition_point(|batch| batch.end_offset <= base),
+            None => self.batches.iter().position(|batch| batch.request == request)?,
+        };
+        self.batches.get(index).filter(|batch| batch.request == request)?;
         self.batches.remove(index).map(|batch| batch.stamps)
     }
 
     /// The remembered steps that passed offsets in `(after, until]`.
-    pub(super) fn steps(&self, after: Offset, until: Offset) -> Vec<HighWatermarkStep> {
-        let first = self.steps.partition_point(|step| step.high_watermark <= after);
-        self.steps.range(first..).take_while(|step| step.high_watermark <= until).copied().collect()
+    pub(super) fn steps(
+        &self,
+        after: Offset,
+        until: Offset,
+    ) -> impl Iterator<Item = HighWatermarkStep> {
+        // Most consumers are at the end.
+        let newer = self.steps.iter().rev().take_while(|step| step.high_watermark > after).count();
+        let newer = self.steps.range(self.steps.len() - newer..).copied();
+        newer.take_while(move |step| step.high_watermark <= until)
     }
 
-    /// Leadership ended: nothing in flight will be answered with stamps.
+    /// Leadership ended: nothing in flight gets timestamps.
     pub(super) fn clear(&mut self) {
         self.batches.clear();
         self.followers.clear();
         self.steps.clear();
     }
 
-    fn up_to(&mut self, offset: Offset) -> impl Iterator<Item = &mut Batch> {
-        self.batches.iter_mut().take_while(move |batch| batch.end_offset <= offset)
+    /// Sets `stage` of the batches up to `offset` that have not reached it before.
+    fn stamp_up_to(
+        &mut self,
+        offset: Offset,
+        at: MonotonicTime,
+        stage: impl Fn(&mut BrokerStamps) -> &mut MonotonicTime,
+    ) {
+        let end = self.batches.partition_point(|batch| batch.end_offset <= offset);
+        let stamps = self.batches.range_mut(..end).rev().map(|batch| stage(&mut batch.stamps));
+        stamps.take_while(|stamp| **stamp == MonotonicTime::ZERO).for_each(|stamp| *stamp = at);
     }
 }
 
@@ -223,15 +237,15 @@ mod tests {
         FollowerStamps { clock: CLOCK, received, appended, durable }
     }
 
-    /// The instants at the leader: served, acknowledged.
+    /// The leader's timestamps: served, acknowledged.
     fn leaders(trace: &mut Trace, request: u64) -> (u64, u64) {
-        let stamps = trace.take(RequestId(request)).expect("it was appended");
+        let stamps = trace.take(RequestId(request), None).expect("it was appended");
         (stamps.follower_served.0, stamps.follower_acknowledged.0)
     }
 
-    /// With the next answer on its way before the last one is acknowledged.
+    /// With the next response sent before the last one is acknowledged.
     #[test]
-    fn a_batch_is_traced_to_the_answer_that_carried_it() {
+    fn a_batch_is_traced_to_the_response_that_carried_it() {
         let mut trace = Trace::new(CLOCK);
         for (request, end, at) in [(1, 5, 10), (2, 9, 20), (3, 12, 30)] {
             let at = MonotonicTime(at);
@@ -247,17 +261,33 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_tells_of_what_is_durable_once() {
+    fn a_stage_is_stamped_once_and_batches_are_taken_in_any_order() {
+        let mut trace = Trace::new(CLOCK);
+        for request in 1..=3 {
+            let at = MonotonicTime(1);
+            trace.appended(RequestId(request), Offset(10 * request as i64), at, at, at);
+        }
+        trace.durable(Offset(10), MonotonicTime(5));
+        trace.durable(Offset(25), MonotonicTime(6));
+        let mut durable = |request, base| {
+            trace.take(RequestId(request), Some(Offset(base))).map(|stamps| stamps.durable.0)
+        };
+        assert_eq!(durable(9, 10), None, "a duplicate of the second batch");
+        assert_eq!([durable(2, 10), durable(3, 20), durable(1, 0)], [6, 0, 5].map(Some));
+    }
+
+    #[test]
+    fn a_follower_reports_what_is_durable_once() {
         let mut trace = FollowerTrace::default();
         trace.appended(Offset(5), theirs(1));
         trace.appended(Offset(9), theirs(2));
         trace.durable(Offset(4), MonotonicTime(30));
         assert_eq!(trace.take(), None, "not the whole append");
         trace.durable(Offset(8), MonotonicTime(40));
-        let told = |received, durable| FollowerStamps { durable, ..theirs(received) };
-        assert_eq!(trace.take(), Some(told(1, MonotonicTime(40))));
+        let reported = |received, durable| FollowerStamps { durable, ..theirs(received) };
+        assert_eq!(trace.take(), Some(reported(1, MonotonicTime(40))));
         assert_eq!(trace.take(), None);
         trace.durable(Offset(9), MonotonicTime(50));
-        assert_eq!(trace.take(), Some(told(2, MonotonicTime(50))));
+        assert_eq!(trace.take(), Some(reported(2, MonotonicTime(50))));
     }
 }

@@ -11,12 +11,12 @@ use crate::config::units::show_duration;
 use crate::engine::ConnectionId;
 use crate::measure::traffic::{Traffic, WithZone};
 use crate::types::{BrokerId, Purpose, ToldTraffic, TopicId};
-use crate::wire::{ApiKey, Request, status};
+use crate::wire::{ApiKey, status};
 
-/// In front of every frame.
+/// The length prefix of a frame.
 const LENGTH_BYTES: usize = 4;
 
-/// Who is at the other end of a connection that was accepted here.
+/// The counters for an accepted connection.
 pub(super) struct Peer {
     /// A follower's connection carries nothing else.
     is_follower: bool,
@@ -24,30 +24,25 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    /// Somebody who has not said anything.
+    /// A client, until a request shows otherwise.
     pub(super) fn new(traffic: &Traffic) -> Peer {
         Peer { is_follower: false, counted: traffic.with(None) }
     }
 
-    /// A request came, in a frame of so many bytes.
-    pub(super) fn asked(
-        &mut self,
-        shard: &Shard,
-        traffic: &Traffic,
-        request: &Request,
-        bytes: usize,
-    ) {
-        // A follower that the metadata here does not know yet is looked up again.
+    /// Switches to a follower's zone once a request names a `replica` that the metadata knows.
+    pub(super) fn identify(&mut self, shard: &Shard, traffic: &Traffic, replica: Option<BrokerId>) {
         if !self.is_follower
-            && let Some(follower) = follower(request).and_then(|id| shard.metadata.broker(id))
+            && let Some(follower) = replica.and_then(|id| shard.metadata.broker(id))
         {
             *self = Peer { is_follower: true, counted: traffic.with(follower.rack.as_deref()) };
         }
-        self.counted.received(self.purpose(request.api()), bytes + LENGTH_BYTES);
     }
 
-    /// The answer to such a request leaves.
-    pub(super) fn answered(&self, api: ApiKey, frame: &[Bytes]) {
+    pub(super) fn count_request(&self, api: ApiKey, frame_bytes: usize) {
+        self.counted.received(self.purpose(api), frame_bytes + LENGTH_BYTES);
+    }
+
+    pub(super) fn count_response(&self, api: ApiKey, frame: &[Bytes]) {
         let bytes: usize = frame.iter().map(Bytes::len).sum();
         self.counted.sent(self.purpose(api), bytes + LENGTH_BYTES);
     }
@@ -62,18 +57,9 @@ impl Peer {
     }
 }
 
-/// The broker that asks, if it is one.
-fn follower(request: &Request) -> Option<BrokerId> {
-    match request {
-        Request::Fetch(ask) => ask.replica.map(|replica| replica.id),
-        Request::OffsetForLeaderEpoch(ask) => Some(BrokerId(ask.replica_id.0)),
-        _ => None,
-    }
-}
-
 impl<P: ShardEnv> Context<'_, P> {
     /// What all shards have counted.
-    pub(super) fn told_traffic(&self) -> ToldTraffic {
+    pub(super) fn traffic_report(&self) -> ToldTraffic {
         ToldTraffic { broker_epoch: self.shard.epoch, exchanges: self.env.traffic().exchanges() }
     }
 
@@ -114,14 +100,14 @@ impl<P: ShardEnv> Context<'_, P> {
         }
     }
 
-    /// Sends a frame to the controller.
+    /// Counts and sends a frame to the controller.
     pub(super) fn tell_controller(&mut self, connection: ConnectionId, frame: Bytes) {
         let counted = self.env.traffic().with(None);
         counted.sent(Purpose::Controller, frame.len() + LENGTH_BYTES);
         self.io.send(connection, frame, &[]);
     }
 
-    /// The controller sent a frame.
+    /// Counts a frame from the controller.
     pub(super) fn heard_controller(&self, frame: &Bytes) {
         let counted = self.env.traffic().with(None);
         counted.received(Purpose::Controller, frame.len() + LENGTH_BYTES);

@@ -1,9 +1,9 @@
 //! Append-only memory whose filled part can be shared without a copy.
 //!
-//! Owns the only `unsafe` of this room. Leaves to others what the bytes mean and where they go.
+//! Holds the only `unsafe` of `storage`.
 //!
 //! Why this is sound, in one place. A [`Chunk`] is the only writer of its allocation and is not
-//! `Clone`. It writes at and above `filled` only, then raises `filled`. A [`View`] covers a range
+//! `Clone`. It writes at and above `filled` only, then raises `filled`. A view covers a range
 //! that was below `filled` when the view was made and only reads. Bytes below `filled` are never
 //! written again: `filled` goes back to 0 only in [`Chunk::recycle`], which first proves (by
 //! `Arc::get_mut`, an acquiring load) that no view is alive. Slices are made for exactly the range
@@ -12,12 +12,19 @@
 //! [`Chunk::edit`] needs the same proof as `recycle`. Memory from a [`Pool`] is a run of a slab's
 //! units, whose bits are set (acquiring) when it is taken and cleared (releasing) by its last owner,
 //! so no two chunks share a byte.
+//!
+//! Views do not allocate: they are slices of one `Bytes` that spans the allocation, is never read
+//! and never leaves the chunk. Creating it takes a `&[u8]` of the whole allocation, which ends
+//! before the chunk can be written again; `Bytes` keeps only a raw pointer. Miri's experimental
+//! aliasing models reject reading later appends through that pointer, although no live reference
+//! is ever written behind.
 
 use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
+use std::fmt;
 use std::ops::Range;
 use std::ptr::NonNull;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
@@ -91,7 +98,7 @@ impl Pool {
 // SAFETY: the allocation belongs to no thread, and the module's rule keeps readers and the one
 // writer on disjoint ranges.
 unsafe impl Send for Memory {}
-// SAFETY: as for `Send`: through a shared `Memory` only `View` reads, and only below `filled`.
+// SAFETY: as for `Send`: through a shared `Memory` only views read, and only below `filled`.
 unsafe impl Sync for Memory {}
 
 impl Memory {
@@ -120,20 +127,27 @@ impl Drop for Memory {
     }
 }
 
-/// A reader's hold on a filled range.
-struct View {
+/// Owns an allocation on behalf of all its views.
+struct Whole {
     memory: Arc<Memory>,
-    range: Range<usize>,
+    capacity: usize,
 }
 
-impl AsRef<[u8]> for View {
+impl AsRef<[u8]> for Whole {
     fn as_ref(&self) -> &[u8] {
-        // SAFETY: the range was below the chunk's `filled` at birth (`Chunk::view` asserts it), so
-        // it lies in the allocation and nobody writes to it while this view keeps the memory.
-        unsafe {
-            let start = self.memory.start.as_ptr().add(self.range.start);
-            std::slice::from_raw_parts(start, self.range.len())
-        }
+        // SAFETY: the allocation has `capacity` initialised bytes. Only `Bytes::from_owner` calls
+        // this, once, while `Chunk::view` borrows the only writer.
+        unsafe { std::slice::from_raw_parts(self.memory.start.as_ptr(), self.capacity) }
+    }
+}
+
+/// Spans a chunk's allocation. Only its slices below `filled` may be read.
+#[derive(Default)]
+struct Views(OnceLock<Bytes>);
+
+impl fmt::Debug for Views {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("Views")
     }
 }
 
@@ -144,6 +158,7 @@ impl AsRef<[u8]> for View {
 pub(super) struct Chunk {
     /// There from the first byte on: most logs of a broker with many are idle.
     memory: Option<Arc<Memory>>,
+    views: Views,
     capacity: usize,
     alignment: usize,
     filled: usize,
@@ -153,7 +168,7 @@ pub(super) struct Chunk {
 impl Chunk {
     /// An empty chunk. `alignment` is a power of two; it holds for the memory's start.
     pub(super) fn new(capacity: usize, alignment: usize) -> Chunk {
-        Chunk { memory: None, capacity, alignment, filled: 0, pool: None }
+        Chunk { memory: None, views: Views::default(), capacity, alignment, filled: 0, pool: None }
     }
 
     /// As [`Chunk::new`], with memory from `pool` while that has some.
@@ -180,6 +195,7 @@ impl Chunk {
     /// # Panics
     /// If a view is alive.
     pub(super) fn edit(&mut self) -> &mut [u8] {
+        self.views = Views::default();
         let Some(memory) = &mut self.memory else { return &mut [] };
         let memory = Arc::get_mut(memory).unwrap_or_else(|| panic!("edit of a shared chunk"));
         // SAFETY: no view is alive, and `&mut self` lets none be made while the slice lives.
@@ -227,14 +243,14 @@ impl Chunk {
     /// If the range is not filled.
     pub(super) fn view(&self, range: Range<usize>) -> Bytes {
         assert!(range.start <= range.end && range.end <= self.filled, "{range:?} is not filled");
-        match &self.memory {
-            Some(memory) => Bytes::from_owner(View { memory: Arc::clone(memory), range }),
-            None => Bytes::new(),
-        }
+        let Some(memory) = &self.memory else { return Bytes::new() };
+        let whole = || Whole { memory: Arc::clone(memory), capacity: self.capacity };
+        self.views.0.get_or_init(|| Bytes::from_owner(whole())).slice(range)
     }
 
     /// Empties the chunk if no view of it is alive; says whether it did.
     pub(super) fn recycle(&mut self) -> bool {
+        self.views = Views::default();
         let unshared = self.memory.as_mut().is_none_or(|memory| Arc::get_mut(memory).is_some());
         if unshared {
             self.filled = 0;
@@ -305,6 +321,7 @@ mod tests {
         let view = chunk.view(range);
         assert_eq!(view.as_ptr() as usize % 8192, 0);
         assert!(!chunk.recycle(), "a view is alive");
+        assert_eq!(chunk.view(0..100), view);
         drop(view);
         assert!(chunk.recycle());
         chunk.append(&[2; 10], |_| ());

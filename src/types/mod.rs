@@ -11,6 +11,7 @@ pub mod commit;
 mod durability;
 mod error_code;
 mod format;
+mod id_map;
 mod ids;
 mod log_layout;
 pub(crate) mod median;
@@ -28,6 +29,7 @@ pub use bucket_url::{BucketUrl, StorePlace};
 pub use durability::{CommitRoute, DurabilityMode, EngineKind, FilePreparation, Flush, Idle, Sync};
 pub use error_code::ErrorCode;
 pub(crate) use format::{Format, UnsupportedVersion};
+pub(crate) use id_map::IdMap;
 pub use ids::{
     BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionId, ProducerEpoch,
     ProducerId, TopicId, TopicPartition,

@@ -1,4 +1,4 @@
-//! Bodies: the common part of reading and writing one, by this room's codecs or the schema crate's.
+//! Bodies: the common part of reading and writing one, by this module's codecs or the schema crate's.
 
 use kafka_protocol::protocol::{Decodable, Encodable};
 
@@ -28,7 +28,7 @@ pub(super) struct Body<'a> {
 }
 
 impl<'a> Body<'a> {
-    /// Reads the body to its end with a codec of this room.
+    /// Reads the body to its end with a codec of this module.
     pub(super) fn read<T>(
         &mut self,
         codec: impl FnOnce(&mut Reader<'a>) -> Result<T, Problem>,
@@ -93,7 +93,7 @@ pub(super) struct Encoder {
 }
 
 impl Encoder {
-    /// Writes with a codec of this room, if every field that is set exists in the version.
+    /// Writes with a codec of this module, if every field that is set exists in the version.
     pub(super) fn write(
         &mut self,
         fits: bool,

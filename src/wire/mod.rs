@@ -4,7 +4,8 @@
 //! headers; `Reader` checks each primitive against the remaining bytes, and `Writer` passes
 //! payloads through without copying. Produce, Fetch and the KIP-966 messages that the schema crate
 //! lacks have their own codecs. All others use the schema crate, after a bounds check (`bounds`,
-//! `shapes`), because its decoders trust their input.
+//! `shapes`), because its decoders trust their input. Brokers use Produce and Fetch through `flat`,
+//! which does not allocate.
 //!
 //! No input panics, and no allocation is sized by the input. The engine strips the length prefix
 //! from frames.
@@ -18,10 +19,12 @@ mod api;
 mod apis;
 mod body;
 mod bounds;
+mod by_topic;
 pub mod config_numbers;
 mod embedded_protocol;
 mod error;
 mod fields;
+mod flat;
 mod frame;
 mod group_record;
 mod head;
@@ -45,13 +48,18 @@ pub use apis::{
     is_joined, latest_offset_request, resources, session_timeout, set_damaged, tell_clock,
     tell_traffic, told_clock, told_traffic, with_joined, with_resources, with_session_timeout,
 };
-pub(crate) use apis::{storage_report, storage_request, with_storage_report};
+pub(crate) use apis::{
+    FetchParams, FetchResponseTopics, FetchTopics, FetchedTopics, FlatFetch, FlatProduce,
+    decode_fetch_response, storage_report, storage_request, with_storage_report,
+};
+pub(crate) use by_topic::ByTopic;
 pub(crate) use embedded_protocol::subscribed_topics;
 pub use embedded_protocol::{
     encode_assignment, encode_subscription, read_assignment, read_subscription,
 };
 pub use error::{Direction, Problem, WireError};
 pub use fields::{CurrentLeader, millis};
+pub(crate) use flat::{Decoded, FrameEncoder, RequestDecoder};
 pub use frame::{encode_request, encode_response, parse_request, parse_response};
 pub use group_record::{GroupRecordError, decode_group_record, encode_group_record};
 pub(crate) use group_record::{decode_annotated_record, encode_annotated_record};

@@ -1,4 +1,4 @@
-//! Bounds-checked reading of protocol primitives. Every decoder in this room stands on it.
+//! Bounds-checked reading of protocol primitives. All decoders use it.
 
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
@@ -6,11 +6,12 @@ use kafka_protocol::protocol::StrBytes;
 use crate::record::varint;
 use crate::types::TopicId;
 
+use super::by_topic::ByTopic;
 use super::error::Problem;
 
 /// Most array elements and tagged fields one message may have. A decoded element takes up to a few
 /// hundred bytes however small it was on the wire; this keeps a frame of the largest allowed size
-/// from becoming gigabytes, and is far above what a cluster of this product answers.
+/// from becoming gigabytes, and is far above what a cluster of this product sends.
 pub const ELEMENTS_MAX: usize = 1 << 18;
 
 /// A position in a frame, and what is still allowed from there.
@@ -56,6 +57,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
+    #[inline]
     pub(super) fn i8(&mut self) -> Read<i8> {
         self.array().map(i8::from_be_bytes)
     }
@@ -64,6 +66,7 @@ impl<'a> Reader<'a> {
         Ok(self.i8()? != 0)
     }
 
+    #[inline]
     pub(super) fn i16(&mut self) -> Read<i16> {
         self.array().map(i16::from_be_bytes)
     }
@@ -72,14 +75,17 @@ impl<'a> Reader<'a> {
         self.array().map(u16::from_be_bytes)
     }
 
+    #[inline]
     pub(super) fn i32(&mut self) -> Read<i32> {
         self.array().map(i32::from_be_bytes)
     }
 
+    #[inline]
     pub(super) fn i64(&mut self) -> Read<i64> {
         self.array().map(i64::from_be_bytes)
     }
 
+    #[inline]
     pub(super) fn u64(&mut self) -> Read<u64> {
         self.array().map(u64::from_be_bytes)
     }
@@ -92,7 +98,15 @@ impl<'a> Reader<'a> {
         self.uuid().map(TopicId)
     }
 
+    #[inline]
     pub(super) fn unsigned_varint(&mut self) -> Read<u32> {
+        // Nearly all are counts and tags of one byte.
+        if let Some(&byte) = self.frame[self.at..self.end].first()
+            && byte < 0x80
+        {
+            self.at += 1;
+            return Ok(u32::from(byte));
+        }
         let (value, used) = varint::read_u32(&self.frame[self.at..self.end])?;
         self.at += used;
         Ok(value)
@@ -104,7 +118,7 @@ impl<'a> Reader<'a> {
         let Some(count) = self.length(Width::Four)? else {
             return Ok(None);
         };
-        if count > self.left() / element_bytes_min.max(1) {
+        if count.saturating_mul(element_bytes_min.max(1)) > self.left() {
             return Err(Problem::Count { count, left: self.left() });
         }
         Ok(Some(count))
@@ -141,6 +155,32 @@ impl<'a> Reader<'a> {
             elements.push(element(self)?);
         }
         Ok(Some(elements))
+    }
+
+    /// Reads an array of topics into `out`. Each is a key, an array of partitions and tagged fields.
+    /// `element_bytes_min` is the least size of a topic and of a partition.
+    pub(super) fn by_topic<T, P>(
+        &mut self,
+        out: &mut ByTopic<T, P>,
+        element_bytes_min: [usize; 2],
+        mut topic: impl FnMut(&mut Reader<'a>) -> Read<T>,
+        mut partition: impl FnMut(&mut Reader<'a>) -> Read<P>,
+    ) -> Read<()> {
+        out.clear();
+        for _ in 0..self.count(element_bytes_min[0])? {
+            out.push_topic(topic(self)?);
+            for _ in 0..self.count(element_bytes_min[1])? {
+                out.push(partition(self)?);
+            }
+            self.skip_tags()?;
+        }
+        Ok(())
+    }
+
+    fn count(&mut self, element_bytes_min: usize) -> Read<usize> {
+        let count = self.nullable_count(element_bytes_min)?.ok_or(Problem::Null)?;
+        self.spend(count)?;
+        Ok(count)
     }
 
     pub(super) fn nullable_string(&mut self) -> Read<Option<StrBytes>> {
@@ -211,6 +251,7 @@ impl<'a> Reader<'a> {
     }
 
     /// A length: compact in flexible versions, else of the given width. `None` is null.
+    #[inline]
     fn length(&mut self, width: Width) -> Read<Option<usize>> {
         if self.flexible {
             return Ok((self.unsigned_varint()? as usize).checked_sub(1));
@@ -241,6 +282,7 @@ impl<'a> Reader<'a> {
         Ok(array)
     }
 
+    #[inline]
     fn check(&self, wanted: usize) -> Read<()> {
         let left = self.left();
         if wanted <= left { Ok(()) } else { Err(Problem::Truncated { wanted, left }) }

@@ -1,8 +1,12 @@
 //! Writes protocol primitives into one buffer, and lets payload through uncopied.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 
 use crate::record::varint;
+
+/// Bounds for the buffer of a writer that is used for many frames.
+const REUSED_BYTES_MIN: usize = 1 << 10;
+const REUSED_BYTES_MAX: usize = 128 << 10;
 
 /// A message under construction.
 #[derive(Debug)]
@@ -13,6 +17,10 @@ pub(super) struct Writer {
     pieces: Vec<Bytes>,
     /// Compact lengths and tagged fields.
     flexible: bool,
+    /// Bytes of this frame that were cut from the buffer.
+    cut_bytes: usize,
+    /// Size of the allocation that [`Writer::restart`] made.
+    reused_bytes: usize,
 }
 
 impl Writer {
@@ -23,7 +31,29 @@ impl Writer {
             // Without payload the buffer is all there is.
             pieces: Vec::with_capacity(if payload_pieces > 0 { 2 * payload_pieces + 1 } else { 0 }),
             flexible,
+            cut_bytes: 0,
+            reused_bytes: 0,
         }
+    }
+
+    /// Begins another frame. The buffer is reused once all its pieces have been dropped; if it runs
+    /// short before that, a larger one replaces it.
+    pub(super) fn restart(&mut self) {
+        let wanted = (2 * self.cut_bytes).clamp(REUSED_BYTES_MIN, REUSED_BYTES_MAX);
+        self.cut_bytes = 0;
+        let is_enough = wanted <= self.reused_bytes
+            && (self.buffer.try_reclaim(self.reused_bytes) || self.buffer.capacity() >= wanted);
+        if !is_enough {
+            self.reused_bytes = (2 * self.reused_bytes).clamp(wanted, REUSED_BYTES_MAX);
+            self.buffer = BytesMut::with_capacity(self.reused_bytes);
+        }
+    }
+
+    /// Ends the frame, lends its pieces to `send` and drops them.
+    pub(super) fn drain_pieces(&mut self, send: impl FnOnce(&mut [Bytes])) {
+        self.cut();
+        send(&mut self.pieces);
+        self.pieces.clear();
     }
 
     pub(super) fn set_flexible(&mut self, flexible: bool) {
@@ -34,40 +64,45 @@ impl Writer {
         self.flexible
     }
 
+    #[inline]
     pub(super) fn i8(&mut self, value: i8) {
-        self.buffer.put_i8(value);
+        self.put(&value.to_be_bytes());
     }
 
     pub(super) fn bool(&mut self, value: bool) {
-        self.buffer.put_u8(u8::from(value));
+        self.put(&[u8::from(value)]);
     }
 
+    #[inline]
     pub(super) fn i16(&mut self, value: i16) {
-        self.buffer.put_i16(value);
+        self.put(&value.to_be_bytes());
     }
 
     pub(super) fn u16(&mut self, value: u16) {
-        self.buffer.put_u16(value);
+        self.put(&value.to_be_bytes());
     }
 
+    #[inline]
     pub(super) fn i32(&mut self, value: i32) {
-        self.buffer.put_i32(value);
+        self.put(&value.to_be_bytes());
     }
 
+    #[inline]
     pub(super) fn i64(&mut self, value: i64) {
-        self.buffer.put_i64(value);
+        self.put(&value.to_be_bytes());
     }
 
+    #[inline]
     pub(super) fn u64(&mut self, value: u64) {
-        self.buffer.put_u64(value);
+        self.put(&value.to_be_bytes());
     }
 
     pub(super) fn uuid(&mut self, value: &[u8; 16]) {
-        self.buffer.put_slice(value);
+        self.put(value);
     }
 
     pub(super) fn unsigned_varint(&mut self, value: u32) {
-        varint::write_u64(&mut self.buffer, u64::from(value));
+        self.varint(u64::from(value));
     }
 
     /// # Panics
@@ -77,9 +112,9 @@ impl Writer {
         if self.flexible {
             self.compact_length(length);
         } else {
-            self.buffer.put_i16(length.map_or(-1, in_15_bits));
+            self.i16(length.map_or(-1, in_15_bits));
         }
-        self.buffer.put_slice(value.unwrap_or_default().as_bytes());
+        self.put(value.unwrap_or_default().as_bytes());
     }
 
     pub(super) fn string(&mut self, value: &str) {
@@ -109,14 +144,14 @@ impl Writer {
     /// The head of a section of tagged fields; nothing in versions that have none.
     pub(super) fn tag_count(&mut self, count: usize) {
         if self.flexible {
-            varint::write_u64(&mut self.buffer, count as u64);
+            self.varint(count as u64);
         }
     }
 
     /// The head of one tagged field whose value takes `size_bytes`.
     pub(super) fn tag(&mut self, tag: u32, size_bytes: usize) {
         self.unsigned_varint(tag);
-        varint::write_u64(&mut self.buffer, size_bytes as u64);
+        self.varint(size_bytes as u64);
     }
 
     /// The buffer, for encoders of other crates.
@@ -138,8 +173,23 @@ impl Writer {
         Bytes::from(self.into_pieces().concat())
     }
 
+    /// Unlike the methods of `BufMut`, this is inlined to a store.
+    #[inline]
+    fn put(&mut self, bytes: &[u8]) {
+        self.buffer.extend_from_slice(bytes);
+    }
+
+    #[inline]
+    fn varint(&mut self, value: u64) {
+        match value {
+            ..0x80 => self.put(&[value as u8]),
+            _ => varint::write_u64(&mut self.buffer, value),
+        }
+    }
+
     fn cut(&mut self) {
         if !self.buffer.is_empty() {
+            self.cut_bytes += self.buffer.len();
             self.pieces.push(self.buffer.split().freeze());
         }
     }
@@ -150,13 +200,13 @@ impl Writer {
         if self.flexible {
             self.compact_length(length);
         } else {
-            self.buffer.put_i32(length.map_or(-1, in_31_bits));
+            self.i32(length.map_or(-1, in_31_bits));
         }
     }
 
     fn compact_length(&mut self, length: Option<usize>) {
         let length = length.map_or(0, |length| in_31_bits(length) as u64 + 1);
-        varint::write_u64(&mut self.buffer, length);
+        self.varint(length);
     }
 }
 

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use super::{bytes, size};
+use super::bytes;
 use crate::host::message::{FetchPart, Fetched};
 use crate::record;
-use crate::wire::FetchRequest;
+use crate::wire::FetchParams;
 
 /// What one request has gathered, by partition `K`.
-pub(in crate::host) struct Accumulator<K> {
+pub(super) struct Accumulator<K> {
     missing_bytes: usize,
     held: BTreeMap<K, Held>,
 }
@@ -24,19 +24,19 @@ struct Held {
 impl<K: Ord> Accumulator<K> {
     /// `None` if any record completes the request. That holds for every follower: its fetch offset is an
     /// acknowledgement, so the broker must not advance it.
-    pub(in crate::host) fn of(request: &FetchRequest) -> Option<Accumulator<K>> {
-        let missing_bytes = bytes(request.min_bytes.min(request.max_bytes));
-        let waits = missing_bytes > 1 && request.max_wait_ms > 0 && request.replica.is_none();
+    pub(super) fn of(params: &FetchParams) -> Option<Accumulator<K>> {
+        let missing_bytes = bytes(params.min_bytes.min(params.max_bytes));
+        let waits = missing_bytes > 1 && params.max_wait_ms > 0 && params.replica.is_none();
         waits.then(|| Accumulator { missing_bytes, held: BTreeMap::new() })
     }
 
     /// There are enough bytes, an error, or more records than the response may take.
-    pub(in crate::host) fn is_complete(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         self.missing_bytes == 0
     }
 
-    pub(in crate::host) fn add(&mut self, key: K, new: Fetched) {
-        let bytes = size(&new.records);
+    pub(super) fn add(&mut self, key: K, new: Fetched) {
+        let bytes = new.record_bytes();
         let last = new.records.last().and_then(|chunk| record::batches(chunk).flatten().last());
         let has_more = bytes > 0 && last.is_none_or(|(it, _)| it.end_offset() != new.answer.until);
         self.missing_bytes = match has_more || new.answer.has_failed() {
@@ -60,7 +60,7 @@ impl<K: Ord> Accumulator<K> {
     }
 
     /// Moves `part` past the records that are held of its partition.
-    pub(in crate::host) fn resume(&mut self, key: &K, part: &mut FetchPart) {
+    pub(super) fn resume(&mut self, key: &K, part: &mut FetchPart) {
         if let Some(held) = self.held.get_mut(key).filter(|held| held.bytes > 0) {
             held.bytes_max = part.bytes_max;
             part.bytes_max = part.bytes_max.saturating_sub(held.bytes);
@@ -69,7 +69,7 @@ impl<K: Ord> Accumulator<K> {
         }
     }
 
-    pub(in crate::host) fn into_fetched(self) -> impl Iterator<Item = (K, Fetched)> {
+    pub(super) fn into_fetched(self) -> impl Iterator<Item = (K, Fetched)> {
         self.held.into_iter().map(|(key, held)| (key, held.fetched))
     }
 }

@@ -1,7 +1,7 @@
 //! ListOffsets by time: the first record that is not older than a time, or the newest record.
 //!
-//! Timestamps are taken to grow along the log, so that a few batches tell: half of what is left is
-//! skipped with each. In a compressed batch the first record stands for all.
+//! Timestamps are taken to grow along the log, so the search is binary.
+//! In a compressed batch the first record stands for all.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use bytes::{Bytes, BytesMut};
 use super::{Replicas, check};
 use crate::engine::OperationId;
 use crate::host::env::{Log, LogRead, ReadRange, ShardEnv};
-use crate::host::message::{Message, Moment, OffsetFound, Part, PartitionResponse};
+use crate::host::message::{Moment, OffsetFound, Part, PartitionResponse};
 use crate::host::shard::Context;
 use crate::host::slots::Slot;
 use crate::record::{self, BatchHeader};
@@ -39,7 +39,7 @@ struct Search {
 }
 
 impl Search {
-    /// An offset whose batch says more; `None` once all is known.
+    /// The offset to probe next; `None` once the search has ended.
     fn next(&self) -> Option<Offset> {
         (self.low < self.high).then(|| match self.moment {
             Moment::Since(_) => Offset(self.low.0 + (self.high.0 - self.low.0) / 2),
@@ -47,7 +47,7 @@ impl Search {
         })
     }
 
-    /// Takes in the batch that holds the offset asked for; whether it is one.
+    /// Narrows the search by the probed batch. Returns whether the batch is valid.
     fn take(&mut self, batch: &[u8]) -> bool {
         let Ok(mut header) = record::parse_batch(batch) else { return false };
         header.max_timestamp_ms = record::largest_timestamp_ms(batch, &header);
@@ -86,7 +86,7 @@ fn timestamps(
 }
 
 impl<L: Log> Replicas<L> {
-    /// Looks for a record of a partition that is led here; the answer follows.
+    /// Starts a search in a partition that this broker leads.
     pub(super) fn find_moment<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -104,16 +104,15 @@ impl<L: Log> Replicas<L> {
         match bounds {
             Ok((slot, high)) => {
                 let low = self.get(slot).map_or(high, |replica| replica.machine.log_start_offset());
-                go_on(self, cx, Search { part, slot, moment, low, high, found: None });
+                run_search(self, cx, Search { part, slot, moment, low, high, found: None });
             }
             Err(error) => {
-                let answer = Message::Answer(part, PartitionResponse::Offset(Err(error)));
-                cx.shard.post(part.origin, answer);
+                cx.shard.respond(part, PartitionResponse::Offset(Err(error)));
             }
         }
     }
 
-    /// A disk read is done, of a search if it was one.
+    /// Continues the search that waited for this disk read, if any.
     pub(super) fn continue_search<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -125,17 +124,17 @@ impl<L: Log> Replicas<L> {
         let is_read = self
             .get(search.slot)
             .is_some_and(|replica| replica.finish_read(cx, &read, result, &mut batches).is_some());
-        match is_read && takes(&mut search, &batches) {
-            true => go_on(self, cx, search),
+        match is_read && probe(&mut search, &batches) {
+            true => run_search(self, cx, search),
             false => {
                 let failed = PartitionResponse::Offset(Err(ErrorCode::NotLeaderOrFollower));
-                cx.shard.post(search.part.origin, Message::Answer(search.part, failed));
+                cx.shard.respond(search.part, failed);
             }
         }
     }
 }
 
-/// Reads batch after batch until all is known, or the disk has to be waited for.
+/// Probes batches until the search ends or waits for the disk.
 fn go_on<L: Log, P: ShardEnv<Log = L>>(
     replicas: &mut Replicas<L>,
     cx: &mut Context<'_, P>,
@@ -157,7 +156,7 @@ fn go_on<L: Log, P: ShardEnv<Log = L>>(
                 replicas.serving.searches.0.insert(operation, (search, read));
                 return;
             }
-            Some(LogRead::Done(_)) if takes(&mut search, &batches) => {}
+            Some(LogRead::Done(_)) if probe(&mut search, &batches) => {}
             Some(LogRead::Done(_)) => break,
         }
     }
@@ -169,10 +168,9 @@ fn go_on<L: Log, P: ShardEnv<Log = L>>(
         }
         None => OffsetFound { offset: Offset(-1), leader_epoch: None, timestamp_ms: None },
     };
-    let answer = Message::Answer(search.part, PartitionResponse::Offset(Ok(found)));
-    cx.shard.post(search.part.origin, answer);
+    cx.shard.respond(search.part, PartitionResponse::Offset(Ok(found)));
 }
 
-fn takes(search: &mut Search, batches: &[Bytes]) -> bool {
+fn probe(search: &mut Search, batches: &[Bytes]) -> bool {
     batches.first().is_some_and(|batch| search.take(batch))
 }

@@ -1,14 +1,15 @@
-//! Parts of requests, answered by the machine of their partition. Fetches are in `serving`.
+//! Takes partition requests to their replicas, and handles produces and offset lookups.
 
 use super::Replicas;
 use super::stepping::InputData;
 use crate::host::env::{Log, ShardEnv};
 use crate::host::log_info;
 use crate::host::message::{
-    Message, OffsetFound, OffsetQuery, Part, PartitionRequest, PartitionResponse, ProducePart,
+    FetchPart, Message, OffsetFound, OffsetQuery, Part, PartitionRequest, PartitionResponse,
+    ProducePart,
 };
 use crate::host::shard::{Context, Shard};
-use crate::protocol::group::coordinator as group;
+use crate::host::slots::Slot;
 use crate::protocol::partition::{Input, Partition, Sequence};
 use crate::record::{self, BatchHeader};
 use crate::types::{
@@ -16,19 +17,57 @@ use crate::types::{
 };
 
 impl<L: Log> Replicas<L> {
-    /// A part of a request, for a partition this shard owns.
-    pub(in crate::host) fn ask<P: ShardEnv<Log = L>>(
+    /// Appends a batch if its partition is on this shard, or posts it to its owner.
+    pub(in crate::host) fn submit_produce<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
         part: Part,
-        question: PartitionRequest,
+        produce: ProducePart,
     ) {
-        let answer = match question {
-            PartitionRequest::Produce(produce) => match self.produce(cx, part, &produce) {
-                Ok(()) => return,
-                Err(error) => PartitionResponse::Produced(Err(error), None),
-            },
-            PartitionRequest::Fetch(fetch) => return self.fetch(cx, part, fetch),
+        let id = produce.partition;
+        let Some(slot) = self.slot(id) else {
+            let request = PartitionRequest::Produce(produce);
+            return cx.shard.post_to_owner(id, Message::Ask(part, request));
+        };
+        if let Err(error) = self.produce(cx, slot, part, &produce) {
+            cx.shard.respond(part, PartitionResponse::Produced(Err(error), None));
+        }
+    }
+
+    /// Starts a read if its partition is on this shard, or posts it to its owner.
+    pub(in crate::host) fn submit_fetch<P: ShardEnv<Log = L>>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        part: Part,
+        fetch: FetchPart,
+    ) {
+        let id = fetch.partition;
+        match self.slot(id) {
+            Some(slot) => self.fetch(cx, slot, part, fetch),
+            None => cx.shard.post_to_owner(id, Message::Ask(part, PartitionRequest::Fetch(fetch))),
+        }
+    }
+
+    /// Handles a request that was posted to this shard. There may be no such replica.
+    pub(in crate::host) fn dispatch<P: ShardEnv<Log = L>>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        part: Part,
+        request: PartitionRequest,
+    ) {
+        let slot = self.slot(request.partition());
+        let response = match request {
+            PartitionRequest::Produce(produce) => {
+                let slot = slot.ok_or(ErrorCode::UnknownTopicOrPartition);
+                match slot.and_then(|slot| self.produce(cx, slot, part, &produce)) {
+                    Ok(()) => return,
+                    Err(error) => PartitionResponse::Produced(Err(error), None),
+                }
+            }
+            PartitionRequest::Fetch(fetch) => {
+                let Some(slot) = slot else { return fetch.fail_unknown(cx.shard, part) };
+                return self.fetch(cx, slot, part, fetch);
+            }
             PartitionRequest::Moment(id, moment) => return self.find_moment(cx, part, id, moment),
             PartitionRequest::DeleteRecords { partition, before, deadline } => {
                 match self.delete_records(cx, part, partition, before, deadline) {
@@ -40,44 +79,38 @@ impl<L: Log> Replicas<L> {
                 PartitionResponse::Offset(self.offset(id, query))
             }
             PartitionRequest::LogInfo(id) => {
-                let replica = self.slot(id).and_then(|slot| self.get(slot));
                 let absent = || log_info::absent(&cx.shard.metadata, id);
-                PartitionResponse::LogInfo(replica.map_or_else(absent, log_info::present))
+                PartitionResponse::LogInfo(self.find(id).map_or_else(absent, log_info::present))
             }
             PartitionRequest::StoredBytes(id) => {
-                let replica = self.slot(id).and_then(|slot| self.get(slot));
-                PartitionResponse::StoredBytes(replica.map(|replica| replica.log.stored_bytes()))
+                PartitionResponse::StoredBytes(self.find(id).map(|it| it.log.stored_bytes()))
             }
-            // Coordinators have their own questions; a replica coordinates nothing.
-            PartitionRequest::Group(_, asked) => {
-                PartitionResponse::Group(asked.1.refused(ErrorCode::NotCoordinator))
-            }
-            PartitionRequest::Groups(_) => {
-                PartitionResponse::Group(group::Answer::List(Err(ErrorCode::NotCoordinator)))
+            PartitionRequest::Group(..) | PartitionRequest::Groups(_) => {
+                return cx.shard.fail_invariant("a group request reached a replica");
             }
         };
-        cx.shard.post(part.origin, Message::Answer(part, answer));
+        cx.shard.respond(part, response);
     }
 
+    /// Validates a batch and passes it to the state machine, which responds unless this fails.
     fn produce<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
+        slot: Slot,
         part: Part,
         produce: &ProducePart,
     ) -> Result<(), ErrorCode> {
-        let slot = self.slot(produce.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let replica = self.get_mut(slot).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let bytes_max = replica.retention.admit(cx.shard.config.log.message_bytes_max)?;
         let header = record::validate_produced(&produce.records, bytes_max)
             .map_err(|error| error.error_code())?;
-        let append_started = cx.io.now();
+        let append_started = if produce.wants_stamps { cx.read_clock() } else { cx.shard.now };
         if replica.machine.is_leader() {
             replica.retention.check_timestamps(&header, cx.env)?;
             replica.roll_if_old(append_started);
-            self.require_files(cx, slot)?;
+            replica.require_files(cx.shard)?;
         }
-        let sequence =
-            self.get(slot).and_then(|it| sequence(cx.shard, it.id.topic, &it.log, &header));
+        let sequence = sequence(cx.shard, replica.id.topic, &replica.log, &header);
         let input = Input::Produce {
             request: part.into(),
             acks: produce.acks,
@@ -95,16 +128,15 @@ impl<L: Log> Replicas<L> {
     }
 
     fn offset(&self, id: TopicPartition, query: OffsetQuery) -> Result<OffsetFound, ErrorCode> {
-        let replica = self.slot(id).and_then(|slot| self.get(slot));
-        let replica = replica.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let replica = self.find(id).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         match replica.machine.is_leader() {
-            true => answer_query(&replica.machine, query),
+            true => look_up(&replica.machine, query),
             false => Err(ErrorCode::NotLeaderOrFollower),
         }
     }
 }
 
-/// Where the batch of an idempotent producer belongs, and what the log says of that producer.
+/// The sequence of an idempotent producer's batch, with the log's state of that producer.
 fn sequence(
     shard: &Shard,
     topic: TopicId,
@@ -124,7 +156,7 @@ fn sequence(
     })
 }
 
-fn answer_query(machine: &Partition, query: OffsetQuery) -> Result<OffsetFound, ErrorCode> {
+fn look_up(machine: &Partition, query: OffsetQuery) -> Result<OffsetFound, ErrorCode> {
     let leader_epoch = machine.leader_epoch();
     let found = |offset| OffsetFound { offset, leader_epoch, timestamp_ms: None };
     match query {

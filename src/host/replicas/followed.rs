@@ -1,6 +1,4 @@
-//! Who follows whom, and which of them have something to say to their leader.
-
-use std::collections::BTreeMap;
+//! A shard's follower replicas by leader, and which of them have a request to send.
 
 use crate::host::slots::Slot;
 use crate::types::BrokerId;
@@ -8,14 +6,15 @@ use crate::types::BrokerId;
 /// The replicas of a shard that follow, by leader.
 #[derive(Default)]
 pub(in crate::host) struct Followed {
-    by_leader: BTreeMap<BrokerId, Followers>,
+    /// Sorted by leader.
+    by_leader: Vec<(BrokerId, Followers)>,
 }
 
-/// Those of one leader. A replica may be listed that has nothing to say any more.
+/// The followers of one leader. The lists may hold replicas that no longer have a request.
 #[derive(Default)]
 pub(in crate::host) struct Followers {
     count: usize,
-    /// Have a fetch that has not left.
+    /// Have a fetch to send.
     pub(in crate::host) fetching: Vec<Slot>,
     /// Have something to acknowledge beside their fetch in flight.
     pub(in crate::host) acknowledging: Vec<Slot>,
@@ -24,18 +23,23 @@ pub(in crate::host) struct Followers {
 }
 
 impl Followed {
-    pub(in crate::host) fn leaders(&self) -> impl Iterator<Item = BrokerId> {
-        self.by_leader.keys().copied()
+    /// The leader at `index`, among all that are or were followed.
+    pub(in crate::host) fn leader(&self, index: usize) -> Option<BrokerId> {
+        self.by_leader.get(index).map(|(leader, _)| *leader)
     }
 
-    /// Whether anybody follows `leader`.
+    /// Whether any replica follows `leader`.
     pub(in crate::host) fn has_any(&self, leader: BrokerId) -> bool {
-        self.by_leader.get(&leader).is_some_and(|followers| followers.count > 0)
+        self.by_leader.iter().any(|(id, followers)| *id == leader && followers.count > 0)
     }
 
     /// The replicas that follow `leader`.
     pub(in crate::host) fn of(&mut self, leader: BrokerId) -> &mut Followers {
-        self.by_leader.entry(leader).or_default()
+        let index = self.by_leader.partition_point(|(id, _)| *id < leader);
+        if self.leader(index) != Some(leader) {
+            self.by_leader.insert(index, (leader, Followers::default()));
+        }
+        &mut self.by_leader[index].1
     }
 
     /// A replica follows another leader, or none, from now on.

@@ -1,5 +1,5 @@
-//! What is known of all replicas of a shard together, kept up to date with each of them: nobody looks at
-//! all to learn it.
+//! Totals and timers of all replicas of a shard, kept incrementally so that idle replicas cost nothing.
+//! A replica that changes is marked, and recomputed once per batch of events.
 
 use std::collections::VecDeque;
 
@@ -10,121 +10,142 @@ use crate::host::slots::{Slot, Slots};
 use crate::host::timers::Timers;
 use crate::types::MonotonicTime;
 
-/// Replicas that are asked in vain to forget something before the next batch of events: some wait for the
-/// disk, others have next to nothing.
+/// How many replicas may fail to free memory before the next batch of events: some wait for the disk,
+/// others hold almost none.
 const REFUSALS_MAX: usize = 4;
 
-/// See the module.
+/// The sum of all replicas' [`Share`]s.
 #[derive(Default)]
 pub(in crate::host) struct Overview {
-    /// When each machine or log wants to be looked at again, or earlier.
-    dues: Timers<Slot>,
-    /// Bytes appended that are not durable yet.
+    /// Bytes appended that are not durable yet. Always current, because it pauses producers.
     pub(in crate::host) undurable_bytes: usize,
-    /// Of recent batches.
+    /// Replicas that have changed since [`Overview::refresh`].
+    stale: Vec<Slot>,
+    timers: Timers<Slot>,
+    /// The memory of the logs' recent batches.
     memory_bytes: usize,
-    /// Whose they are, in the order in which memory is taken back.
-    remembering: VecDeque<Slot>,
-    /// As of the last look.
+    /// The replicas that hold some, in the order of eviction.
+    evictable: VecDeque<Slot>,
     tally: Tally,
-    /// Took an input since.
-    changed: Vec<Slot>,
+    /// Replicas that have changed since [`Overview::tally`].
+    untallied: Vec<Slot>,
 }
 
-/// What one replica adds to it.
+/// One replica's contribution, and which of the overview's lists it is in.
 #[derive(Default)]
 pub(super) struct Share {
-    due: Option<MonotonicTime>,
+    timer: Option<MonotonicTime>,
     undurable_bytes: usize,
     memory_bytes: usize,
-    /// It has its turn among those whose memory is taken back.
-    is_remembering: bool,
     tally: Tally,
-    has_changed: bool,
+    is_stale: bool,
+    is_evictable: bool,
+    is_untallied: bool,
 }
 
 impl Overview {
-    /// Something may have changed this replica.
-    pub(super) fn update<L: Log>(&mut self, slot: Slot, replica: Option<&mut Replica<L>>) {
-        let Some(replica) = replica else { return };
-        let share = &mut replica.share;
-        if !std::mem::replace(&mut share.has_changed, true) {
-            self.changed.push(slot);
-        }
+    /// Notes that a replica may have changed.
+    pub(super) fn touch<L: Log>(&mut self, slot: Slot, replica: &mut Replica<L>) {
         let undurable_bytes = replica.log.undurable_bytes();
-        let before = std::mem::replace(&mut share.undurable_bytes, undurable_bytes);
+        let before = std::mem::replace(&mut replica.share.undurable_bytes, undurable_bytes);
         self.undurable_bytes = self.undurable_bytes - before + undurable_bytes;
-        let memory_bytes = replica.log.memory_bytes();
+        if !std::mem::replace(&mut replica.share.is_stale, true) {
+            self.stale.push(slot);
+        }
+    }
+
+    pub(super) fn is_stale(&self) -> bool {
+        !self.stale.is_empty()
+    }
+
+    /// Recomputes the shares of the replicas that have changed.
+    pub(super) fn refresh<L: Log>(&mut self, replicas: &mut Slots<Replica<L>>) {
+        while let Some(slot) = self.stale.pop() {
+            let Some(replica) = replicas.get_mut(slot) else { continue };
+            self.update_memory(slot, replica);
+            let share = &mut replica.share;
+            share.is_stale = false;
+            if !std::mem::replace(&mut share.is_untallied, true) {
+                self.untallied.push(slot);
+            }
+            let deadlines = [
+                replica.machine.deadline(),
+                replica.log.deadline(),
+                replica.sends_offsets_at,
+                replica.retention.deadline(),
+            ];
+            let deadline = deadlines.into_iter().flatten().min();
+            if let Some(deadline) = deadline.filter(|_| !replica.is_doomed) {
+                self.timers.set(slot, &mut share.timer, deadline);
+            }
+        }
+    }
+
+    fn update_memory<L: Log>(&mut self, slot: Slot, replica: &mut Replica<L>) {
+        let (share, memory_bytes) = (&mut replica.share, replica.log.memory_bytes());
         let before = std::mem::replace(&mut share.memory_bytes, memory_bytes);
         self.memory_bytes = self.memory_bytes - before + memory_bytes;
-        if memory_bytes > 0 && !std::mem::replace(&mut share.is_remembering, true) {
-            self.remembering.push_back(slot);
-        }
-        let dues = [
-            replica.machine.deadline(),
-            replica.log.deadline(),
-            replica.tells_marks_at,
-            replica.retention.deadline(),
-        ];
-        let due = dues.into_iter().flatten().min().filter(|_| !replica.is_doomed);
-        if let Some(due) = due {
-            self.dues.set(slot, &mut share.due, due);
+        if memory_bytes > 0 && !std::mem::replace(&mut share.is_evictable, true) {
+            self.evictable.push_back(slot);
         }
     }
 
-    /// This replica is gone.
-    pub(super) fn forget<L>(&mut self, slot: Slot, replica: &Replica<L>) {
+    /// Subtracts a deleted replica.
+    pub(super) fn remove<L>(&mut self, slot: Slot, replica: &Replica<L>) {
         self.undurable_bytes -= replica.share.undurable_bytes;
         self.memory_bytes -= replica.share.memory_bytes;
-        self.tally -= replica.share.tally.of_now();
-        self.dues.forget(slot, replica.share.due);
+        self.tally -= replica.share.tally.gauges();
+        self.timers.cancel(slot, replica.share.timer);
     }
 
-    /// What there is to say of `replicas`, which are all there are.
-    pub(super) fn tally<L>(&mut self, replicas: &mut Slots<Replica<L>>) -> Tally {
-        for slot in self.changed.drain(..) {
-            // One that is deleted counts until it is gone.
+    pub(super) fn tally<L: Log>(&mut self, replicas: &mut Slots<Replica<L>>) -> Tally {
+        self.refresh(replicas);
+        for slot in self.untallied.drain(..) {
+            // A deleted replica counts until its writes have completed.
             let replica = replicas.get_mut(slot).filter(|replica| !replica.is_doomed);
             let Some(replica) = replica else { continue };
             let now = Tally::of(&replica.machine);
             self.tally += now;
             self.tally -= std::mem::replace(&mut replica.share.tally, now);
-            replica.share.has_changed = false;
+            replica.share.is_untallied = false;
         }
         self.tally
     }
 
-    /// While they take more than this, has replicas forget their oldest batches, each some in its turn.
+    /// Evicts the oldest batches of the replicas in turn, until all hold at most `bytes_max`.
     pub(super) fn limit_memory<L: Log>(
         &mut self,
         replicas: &mut Slots<Replica<L>>,
         bytes_max: usize,
     ) {
+        self.refresh(replicas);
         let mut refusals = 0;
         while self.memory_bytes > bytes_max
             && refusals < REFUSALS_MAX
-            && let Some(slot) = self.remembering.pop_front()
+            && let Some(slot) = self.evictable.pop_front()
         {
             let Some(replica) = replicas.get_mut(slot) else { continue };
-            replica.share.is_remembering = false;
+            replica.share.is_evictable = false;
             refusals += usize::from(!replica.log.forget_oldest());
-            self.update(slot, Some(replica));
+            self.update_memory(slot, replica);
+            self.touch(slot, replica);
         }
     }
 
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
-        self.dues.next()
+        self.timers.next()
     }
 
-    /// The next replica whose time has come by `now`.
-    pub(super) fn take_due(&mut self, now: MonotonicTime) -> Option<Slot> {
-        self.dues.take(now)
-    }
-}
-
-impl Share {
-    /// Its time has come.
-    pub(super) fn was_due(&mut self) {
-        self.due = None;
+    /// Removes an expired timer and returns its replica.
+    pub(super) fn pop_due<L>(
+        &mut self,
+        replicas: &mut Slots<Replica<L>>,
+        now: MonotonicTime,
+    ) -> Option<Slot> {
+        let slot = self.timers.pop_due(now)?;
+        if let Some(replica) = replicas.get_mut(slot) {
+            replica.share.timer = None;
+        }
+        Some(slot)
     }
 }

@@ -4,7 +4,7 @@
 use super::{Replica, Replicas, check};
 use crate::host::describe::is_internal;
 use crate::host::env::{Log, ShardEnv};
-use crate::host::message::{Message, OffsetFound, Part, PartitionResponse};
+use crate::host::message::{OffsetFound, Part, PartitionResponse};
 use crate::host::shard::{Context, Shard};
 use crate::host::slots::Slot;
 use crate::protocol::group::coordinator::OFFSETS_TOPIC;
@@ -17,7 +17,7 @@ const INVALID_TIMESTAMP: ErrorCode = ErrorCode::Other(32);
 /// Internal topics keep little, and disk space comes back a segment at a time.
 const INTERNAL_SEGMENT_BYTES_MAX: u64 = 16 << 20;
 
-/// One replica's.
+/// One replica's retention state.
 #[derive(Default)]
 pub(super) struct Retention {
     schedule: Schedule,
@@ -115,7 +115,7 @@ impl<L: Log> Replica<L> {
         decision.rolls
     }
 
-    fn answer_deletions(&mut self, now: MonotonicTime, shard: &mut Shard) {
+    fn complete_deletions(&mut self, now: MonotonicTime, shard: &mut Shard) {
         self.retention.deletions.retain(|&Deletion { part, before, deadline }| {
             let result = match self.machine.low_watermark() {
                 Ok(offset) if offset >= before => {
@@ -125,7 +125,7 @@ impl<L: Log> Replica<L> {
                 Ok(_) => Err(ErrorCode::RequestTimedOut),
                 Err(error) => Err(error),
             };
-            shard.post(part.origin, Message::Answer(part, PartitionResponse::Offset(result)));
+            shard.respond(part, PartitionResponse::Offset(result));
             false
         });
     }
@@ -165,7 +165,7 @@ impl<L: Log> Replicas<L> {
         }
     }
 
-    /// After every input and deadline: applies retention, and moves the log's start to the machine's.
+    /// After a step or deadline: applies retention, and moves the log's start to the machine's.
     pub(super) fn retain<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -181,9 +181,9 @@ impl<L: Log> Replicas<L> {
         let has_moved = start > replica.log.log_start_offset();
         if has_moved {
             check(cx.shard, replica.log.advance_log_start(cx.io, start));
-            replica.tell_marks_soon(now);
+            replica.send_offsets_soon(now);
         }
-        replica.answer_deletions(now, cx.shard);
+        replica.complete_deletions(now, cx.shard);
         if has_rolled || has_moved {
             self.mark_dirty(slot);
         }
@@ -196,14 +196,14 @@ impl<L: Log> Replicas<L> {
         id: TopicPartition,
         start: Offset,
     ) {
-        let (Some(slot), now) = (self.slot(id), cx.io.now()) else { return };
+        let (Some(slot), now) = (self.slot(id), cx.read_clock()) else { return };
         let Some(replica) = self.get_mut(slot) else { return };
         replica.machine.raise_log_start(start);
         self.retain(cx, slot, now);
-        self.overview.update(slot, self.slots.get_mut(slot));
+        self.touch(slot);
     }
 
-    /// One partition of a DeleteRecords request; unless it is refused, the answer follows.
+    /// One partition of a DeleteRecords request; unless it is refused, the response follows.
     pub(super) fn delete_records<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,

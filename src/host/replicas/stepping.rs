@@ -1,4 +1,4 @@
-//! Inputs to the machines, and what they decide, carried out.
+//! Steps a partition's state machine and carries out its outputs.
 
 use std::time::Duration;
 
@@ -12,74 +12,92 @@ use crate::host::message::{Message, Part, PartitionResponse, ProducePart, ShardI
 use crate::host::remote_wal::StoreEvent;
 use crate::host::shard::Context;
 use crate::host::slots::Slot;
-use crate::protocol::partition::{BatchSpan, FollowerFetch, Input, Output, PartitionMetadata};
+use crate::protocol::partition::{
+    BatchSpan, Fetched, FollowerFetch, Input, Output, PartitionMetadata,
+};
 use crate::protocol::remote_wal::Batch;
 use crate::types::{BrokerId, MonotonicTime, TopicPartition};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// One batch of a leader's answer.
+/// One batch of a fetch response.
 pub(in crate::host) struct FetchedBatch {
     pub(in crate::host) span: BatchSpan,
     pub(in crate::host) bytes: Bytes,
 }
 
-/// What the input at hand brought with it, for the outputs that refer to it.
-pub(in crate::host) enum InputData<'a> {
+/// The records that belong to an input, for the outputs that append them.
+pub(super) enum InputData<'a> {
     Nothing,
     Produced { part: &'a ProducePart, record_count: i64, append_started: MonotonicTime },
     Fetched { batches: &'a [FetchedBatch], received: MonotonicTime },
 }
 
 impl<L: Log> Replicas<L> {
-    /// Gives a machine one input and carries out its outputs.
+    /// Steps a state machine with an input from off the request path, and carries out its outputs.
     pub(in crate::host) fn step<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
         slot: Slot,
         input: Input,
     ) {
+        cx.read_clock();
+        if matches!(input, Input::Metadata(_) | Input::Settings(_) | Input::MetadataAndSettings(..))
+        {
+            self.configure(cx, slot);
+        }
         self.step_with(cx, slot, input, &InputData::Nothing);
     }
 
-    pub(in crate::host) fn step_with<P: ShardEnv<Log = L>>(
+    /// As [`Replicas::step`], but without reading the clock or applying topic settings.
+    pub(super) fn step_with<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
         slot: Slot,
         input: Input,
         input_data: &InputData<'_>,
     ) {
-        if matches!(input, Input::Metadata(_) | Input::Settings(_) | Input::MetadataAndSettings(..))
-        {
-            self.configure(cx, slot);
-        }
+        let Some(replica) = self.slots.get_mut(slot).filter(|it| !it.is_doomed) else { return };
+        let may_change_isr = may_change_isr(&input);
+        replica.machine.step(cx.shard.now, input, &mut self.outputs);
+        self.finish_step(cx, slot, input_data, may_change_isr);
+    }
+
+    /// Steps a follower with a fetch response. `batches` are those of `fetched`.
+    pub(in crate::host) fn step_fetched<P: ShardEnv<Log = L>>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        slot: Slot,
+        fetched: &Fetched<'_>,
+        batches: &[FetchedBatch],
+        received: MonotonicTime,
+    ) {
+        let Some(replica) = self.slots.get_mut(slot).filter(|it| !it.is_doomed) else { return };
+        replica.machine.step_fetched(cx.shard.now, fetched, &mut self.outputs);
+        self.finish_step(cx, slot, &InputData::Fetched { batches, received }, false);
+    }
+
+    fn finish_step<P: ShardEnv<Log = L>>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        slot: Slot,
+        input_data: &InputData<'_>,
+        mut may_change_isr: bool,
+    ) {
         let mut outputs = std::mem::take(&mut self.outputs);
-        let now = cx.io.now();
-        let mut may_change_isr = may_change_isr(&input);
-        let mut has_moved = false;
-        if let Some(replica) = self.get_mut(slot) {
-            replica.machine.step(now, input, &mut outputs);
-            if cfg!(debug_assertions) {
-                replica.machine.check_invariants();
-            }
-        }
         for output in outputs.drain(..) {
             may_change_isr |= matches!(output, Output::ProposeIsr(_));
-            has_moved |= matches!(output, Output::HighWatermark(_));
             self.carry_out(cx, slot, output, input_data);
         }
         self.outputs = outputs;
-        if has_moved
-            && let Some(replica) = self.slots.get_mut(slot)
-            && replica.machine.waiting_fetches().next().is_some()
-        {
-            replica.tell_marks_soon(now);
+        let now = cx.shard.now;
+        // An append changes nothing that retention acts on until it is durable.
+        if !matches!(input_data, InputData::Produced { .. }) {
+            self.retain(cx, slot, now);
         }
-        self.retain(cx, slot, now);
-        self.overview.update(slot, self.slots.get_mut(slot));
-        if cx.env.events().is_open()
-            && let Some(replica) = self.get_mut(slot)
-        {
+        let Some(replica) = self.slots.get_mut(slot) else { return };
+        self.overview.touch(slot, replica);
+        if cx.env.events().is_open() {
             match may_change_isr {
                 true => replica.isr_watch.changed(now, &replica.machine, cx.env.events()),
                 false => replica.isr_watch.moved(now, &replica.machine, cx.env.events()),
@@ -94,27 +112,23 @@ impl<L: Log> Replicas<L> {
         output: Output,
         input_data: &InputData<'_>,
     ) {
+        let Some(replica) = self.get_mut(slot) else {
+            return cx.shard.fail_invariant("a replica was deleted during its step");
+        };
         match output {
-            Output::AnswerFetch { request, answer } => {
-                return self.answer_or_later(cx, slot, request, answer);
-            }
-            Output::FetchFromLeader(fetch) => return self.want_fetch(slot, fetch),
-            Output::Acknowledge(fetch) => return self.want_acknowledgement(slot, fetch),
-            _ => {}
-        }
-        let Some(replica) = self.get_mut(slot) else { return };
-        match output {
+            Output::AnswerFetch { request, answer } => self.defer_read(cx, slot, request, answer),
+            Output::FetchFromLeader(fetch) => self.want_fetch(slot, fetch),
+            Output::Acknowledge(fetch) => self.want_acknowledgement(slot, fetch),
             Output::Append { request, base_offset, leader_epoch } => {
-                let InputData::Produced { part, record_count, append_started, .. } = input_data
-                else {
-                    return;
+                let InputData::Produced { part, record_count, append_started } = input_data else {
+                    return cx.shard.fail_invariant("a leader was to append without a batch");
                 };
                 let end = base_offset.plus(*record_count);
                 let appended =
                     replica.log.append(&part.records, base_offset, end, leader_epoch, true);
                 if part.wants_stamps {
-                    let received = part.received;
-                    replica.trace.appended(request, end, received, *append_started, cx.io.now());
+                    let (received, now) = (part.received, cx.read_clock());
+                    replica.trace.appended(request, end, received, *append_started, now);
                 }
                 check(cx.shard, appended);
                 self.mark_dirty(slot);
@@ -124,14 +138,15 @@ impl<L: Log> Replicas<L> {
             }
             Output::AppendFetched { count } => self.append_fetched(cx, slot, count, input_data),
             Output::AnswerProduce { request, result } => {
-                let stamps = replica.trace.take(request);
-                let part = Part::from(request);
-                let answer = Message::Answer(part, PartitionResponse::Produced(result, stamps));
-                cx.shard.post(part.origin, answer);
+                let stamps = replica.trace.take(request, result.ok());
+                cx.shard.respond(Part::from(request), PartitionResponse::Produced(result, stamps));
             }
             Output::HighWatermark(high_watermark) => {
                 if replica.machine.is_leader() {
-                    replica.trace.committed(high_watermark, cx.io.now());
+                    replica.trace.committed(high_watermark, cx.read_clock());
+                    if replica.machine.waiting_fetches().next().is_some() {
+                        replica.send_offsets_soon(cx.shard.now);
+                    }
                 }
             }
             Output::ProposeIsr(proposal) => {
@@ -171,10 +186,7 @@ impl<L: Log> Replicas<L> {
                     self.followed.of(leader).asking.push(slot);
                 }
             }
-            Output::AnswerFetch { .. }
-            | Output::FetchFromLeader(_)
-            | Output::Acknowledge(_)
-            | Output::Ignored(_) => {}
+            Output::Ignored(_) => {}
         }
     }
 
@@ -190,7 +202,7 @@ impl<L: Log> Replicas<L> {
         let Some(replica) = self.get(slot) else { return };
         let wanted = ReadRange { from: base_offset, until: end_offset, bytes_max: 0 };
         let read = replica.log.read(cx.io, operation, wanted, &mut batches);
-        // What memory does not hold any more followers get from the disk.
+        // If the batch has left memory, followers get it from the disk.
         let (Ok(LogRead::Done(_)), [data]) = (read, &batches[..]) else { return };
         let (publisher_epoch, bytes, data) = (leader_epoch, data.len(), data.clone());
         let batch = Batch { base_offset, end_offset, leader_epoch, publisher_epoch, bytes, data };
@@ -207,7 +219,7 @@ impl<L: Log> Replicas<L> {
 
     fn want_acknowledgement(&mut self, slot: Slot, fetch: FollowerFetch) {
         let Some(replica) = self.get_mut(slot) else { return };
-        // A fetch that has not left yet takes the news with it.
+        // An unsent fetch carries the durable offset.
         match &mut replica.next_fetch {
             Some(unsent) => unsent.durable_offset = fetch.durable_offset,
             None => {
@@ -217,33 +229,32 @@ impl<L: Log> Replicas<L> {
         }
     }
 
-    /// Machines and logs whose time has come.
+    /// Handles the expired deadlines of state machines and logs.
     pub(in crate::host) fn tick<P: ShardEnv<Log = L>>(&mut self, cx: &mut Context<'_, P>) {
-        let now = cx.io.now();
-        let hour_ends = self.hour_ends <= now;
-        if hour_ends {
+        let now = cx.shard.now;
+        if self.hour_ends <= now {
             self.hour_ends = now.plus(HOUR);
             self.slots.values_mut().for_each(|replica| replica.log.age_producers());
         }
-        let due: Vec<Slot> = std::iter::from_fn(|| self.overview.take_due(now)).collect();
-        for slot in due {
+        self.refresh_overview();
+        // Timers are set again only by the next refresh, so this ends.
+        while let Some(slot) = self.overview.pop_due(&mut self.slots, now) {
             let Some(replica) = self.get_mut(slot) else { continue };
-            replica.share.was_due();
-            let tells_marks = replica.tells_marks_at.take_if(|at| *at <= now).is_some();
+            let sends_offsets = replica.sends_offsets_at.take_if(|at| *at <= now).is_some();
             let flushed = replica.log.on_deadline(cx.io, &mut replica.next_operation);
             check(cx.shard, flushed);
             if replica.machine.deadline().is_some_and(|due| due <= now) {
                 self.step(cx, slot, Input::Tick);
             }
             self.retain(cx, slot, now);
-            if tells_marks && let Some(replica) = self.slots.get(slot) {
-                self.serving.tell_marks(cx.shard, &replica.machine);
+            if sends_offsets && let Some(replica) = self.slots.get(slot) {
+                self.serving.send_offsets(cx.shard, &replica.machine);
             }
-            self.overview.update(slot, self.slots.get_mut(slot));
+            self.touch(slot);
         }
     }
 
-    /// The controller's word on a proposal that left at `sent`, as an input.
+    /// Handles the controller's response to a proposal that was sent at `sent`.
     pub(in crate::host) fn decided<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -258,8 +269,8 @@ impl<L: Log> Replicas<L> {
         self.step(cx, slot, input);
     }
 
-    /// What an earlier role left behind must not outlive it, nor what was to be asked under an earlier
-    /// leader epoch: the machine may wait for the disk before it wants the next fetch.
+    /// Drops the traces of an earlier role and the unsent requests of an earlier leader epoch. The
+    /// state machine may wait for the disk before it replaces them.
     pub(in crate::host) fn before_role(
         &mut self,
         slot: Slot,
@@ -283,7 +294,7 @@ impl<L: Log> Replicas<L> {
     }
 }
 
-/// Besides these, an input that ends in a proposal.
+/// Whether an input can change leadership or the ISR other than by a proposal.
 fn may_change_isr(input: &Input) -> bool {
     matches!(
         input,

@@ -1,25 +1,22 @@
-//! What metrics say of all replicas of a shard together. Only those that took an input since the last look
-//! are looked at again.
+//! The gauges and counters of all replicas of a shard.
 
 use std::ops::{AddAssign, SubAssign};
 
-use super::Replicas;
-use crate::host::env::Log;
 use crate::protocol::partition::Partition;
 use crate::protocol::partition::high_watermark::{HighWatermark, Hold};
 
-/// Replicas by what they are now; then what they did since they were opened, which stays when they go.
+/// Gauges of the current replicas, then counters, which also include deleted replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// All.
+    /// All replicas.
     pub replicas: u64,
-    /// Those that lead.
+    /// Leaders.
     pub leaders: u64,
-    /// Those that lead under min ISR.
+    /// Leaders under min ISR.
     pub under_min_isr: u64,
-    /// Those that lead and have an ISR proposal out.
+    /// Leaders with a pending ISR proposal.
     pub isr_pending: u64,
-    /// Those that lead, and whose records wait for min ISR.
+    /// Leaders whose records wait for min ISR.
     pub stalled: u64,
     /// Committed ISR expansions.
     pub isr_expands: u64,
@@ -27,11 +24,6 @@ pub struct Tally {
     pub isr_shrinks: u64,
     /// ISR proposals that failed.
     pub isr_failed_updates: u64,
-}
-
-/// What there is to say of a shard's replicas.
-pub(in crate::host) fn tally<L: Log>(replicas: &mut Replicas<L>) -> Tally {
-    replicas.overview.tally(&mut replicas.slots)
 }
 
 impl Tally {
@@ -50,8 +42,8 @@ impl Tally {
         }
     }
 
-    /// Without what stays when the replica goes.
-    pub(super) fn of_now(self) -> Tally {
+    /// Without the counters.
+    pub(super) fn gauges(self) -> Tally {
         Tally { isr_expands: 0, isr_shrinks: 0, isr_failed_updates: 0, ..self }
     }
 

@@ -1,17 +1,27 @@
-//! Logs and the disk: what was appended is written once a batch of events, and what a write made
-//! durable is told to the machine.
+//! Writes what was appended, once per batch of events, and reports what is durable to the state
+//! machines.
 
 use super::followed::Followed;
 use super::overview::Overview;
 use super::stepping::InputData;
-use super::{OPERATION_BITS, Replicas, check, object_events};
+use super::{OPERATION_BITS, Replica, Replicas, check, object_events};
 use crate::engine::OperationId;
 use crate::host::env::{Log, ShardEnv};
-use crate::host::shard::Context;
+use crate::host::shard::{Context, Shard};
 use crate::host::slots::Slot;
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::partition::{BatchSpan, Input};
 use crate::types::{ErrorCode, FollowerStamps, MonotonicTime, Offset, TopicPartition};
+
+impl<L: Log> Replica<L> {
+    /// Creates the log's files if it has none. If a limit prevents that, only this partition fails.
+    pub(in crate::host) fn require_files(&mut self, shard: &mut Shard) -> Result<(), ErrorCode> {
+        match check(shard, self.log.make_files()) {
+            Some(true) => Ok(()),
+            Some(false) | None => Err(ErrorCode::KafkaStorageError),
+        }
+    }
+}
 
 impl<L: Log> Replicas<L> {
     pub(super) fn mark_dirty(&mut self, slot: Slot) {
@@ -23,21 +33,7 @@ impl<L: Log> Replicas<L> {
         }
     }
 
-    /// Whether the log of a replica can take records: an error of its own if a limit is in the way, since
-    /// everything else goes on.
-    pub(in crate::host) fn require_files<P: ShardEnv<Log = L>>(
-        &mut self,
-        cx: &mut Context<'_, P>,
-        slot: Slot,
-    ) -> Result<(), ErrorCode> {
-        let Some(replica) = self.get_mut(slot) else { return Ok(()) };
-        match check(cx.shard, replica.log.make_files()) {
-            Some(true) => Ok(()),
-            Some(false) | None => Err(ErrorCode::KafkaStorageError),
-        }
-    }
-
-    /// Starts what the last batch of events made possible.
+    /// Starts the writes for this batch of events.
     pub(in crate::host) fn start_writes<P: ShardEnv<Log = L>>(&mut self, cx: &mut Context<'_, P>) {
         loop {
             self.queue_writes(cx);
@@ -62,15 +58,15 @@ impl<L: Log> Replicas<L> {
                 cx.io,
                 &mut replica.next_operation,
             );
-            self.overview.update(slot, self.slots.get_mut(slot));
+            self.overview.touch(slot, replica);
             if let Some(Some(offset)) = check(cx.shard, started) {
-                let now = cx.io.now();
+                let now = cx.read_clock();
                 self.durable(cx, slot, offset, now);
             }
         }
     }
 
-    /// A write or sync is done.
+    /// Handles the completion of a write or sync.
     pub(in crate::host) fn written<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -83,9 +79,9 @@ impl<L: Log> Replicas<L> {
         let Some(replica) = self.slots.get_mut(slot) else { return };
         let written = replica.log.written(operation, result);
         let is_doomed = replica.is_doomed;
-        self.overview.update(slot, self.slots.get_mut(slot));
+        self.overview.touch(slot, replica);
         if is_doomed {
-            return self.bury(cx, slot);
+            return self.remove_if_idle(cx, slot);
         }
         if let Some(Some(offset)) = check(cx.shard, written) {
             self.durable(cx, slot, offset, completed);
@@ -107,7 +103,7 @@ impl<L: Log> Replicas<L> {
         } else {
             replica.follower_trace.durable(offset, when);
         }
-        self.step(cx, slot, Input::Durable(offset));
+        self.step_with(cx, slot, Input::Durable(offset), &InputData::Nothing);
     }
 
     pub(super) fn append_fetched<P: ShardEnv<Log = L>>(
@@ -117,7 +113,11 @@ impl<L: Log> Replicas<L> {
         count: usize,
         input_data: &InputData<'_>,
     ) {
-        let InputData::Fetched { batches, received } = input_data else { return };
+        let InputData::Fetched { batches, received } = input_data else {
+            return cx
+                .shard
+                .fail_invariant("a follower was to append batches that it has not fetched");
+        };
         let Some(replica) = self.get_mut(slot) else { return };
         if count > 0 {
             replica.roll_if_old(*received);
@@ -130,7 +130,7 @@ impl<L: Log> Replicas<L> {
         let stamps = FollowerStamps {
             clock: cx.shard.clock,
             received: *received,
-            appended: cx.io.now(),
+            appended: cx.read_clock(),
             durable: MonotonicTime::ZERO,
         };
         replica.follower_trace.appended(end, stamps);
@@ -154,19 +154,19 @@ impl<L: Log> Replicas<L> {
             check(cx.shard, cx.env.begin_delete(id, &mut replica.log, cx.io));
             replica.isr_watch.end(cx.env.events());
         }
-        self.bury(cx, slot);
+        self.remove_if_idle(cx, slot);
     }
 
-    fn bury<P: ShardEnv<Log = L>>(&mut self, cx: &mut Context<'_, P>, slot: Slot) {
+    fn remove_if_idle<P: ShardEnv<Log = L>>(&mut self, cx: &mut Context<'_, P>, slot: Slot) {
         let is_idle = self.slots.get(slot).is_some_and(|replica| replica.log.in_flight() == 0);
         if is_idle && let Some(replica) = self.slots.remove(slot) {
-            self.overview.forget(slot, &replica);
+            self.overview.remove(slot, &replica);
             check(cx.shard, replica.log.delete(cx.io));
         }
     }
 
-    /// Closes every log with a checkpoint, so that the next start scans nothing; gives what may be
-    /// vouched for.
+    /// Closes every log with a checkpoint, so that the next start scans nothing; returns their
+    /// clean-shutdown entries.
     pub(in crate::host) fn close<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,

@@ -11,7 +11,7 @@ const EVICTION_AGE_MIN: Duration = Duration::from_secs(120);
 
 /// The kind of a fetch request, by its session id and epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Claim {
+pub enum FetchKind {
     /// A full fetch. It closes the session that it names, if any.
     Whole {
         /// The response may create a session.
@@ -24,7 +24,7 @@ pub enum Claim {
 /// The fetch sessions of a broker or a shard. `C` identifies a connection; `S` is a session's
 /// state.
 #[derive(Debug)]
-pub struct Cache<C, S> {
+pub struct FetchSessionCache<C, S> {
     open: BTreeMap<C, Entry<S>>,
     slots: usize,
     last_id: i32,
@@ -41,11 +41,11 @@ struct Entry<S> {
     session: S,
 }
 
-impl<C: Ord + Copy, S> Cache<C, S> {
+impl<C: Ord + Copy, S> FetchSessionCache<C, S> {
     /// An empty cache for at most `slots` consumer sessions (Kafka's
     /// `max.incremental.fetch.session.cache.slots`). Followers are few and always get a session.
-    pub fn new(slots: usize) -> Cache<C, S> {
-        Cache { open: BTreeMap::new(), slots, last_id: NO_SESSION }
+    pub fn new(slots: usize) -> FetchSessionCache<C, S> {
+        FetchSessionCache { open: BTreeMap::new(), slots, last_id: NO_SESSION }
     }
 
     /// Validates a request's session id and epoch, and advances the expected epoch.
@@ -53,14 +53,14 @@ impl<C: Ord + Copy, S> Cache<C, S> {
     /// # Errors
     /// FETCH_SESSION_ID_NOT_FOUND or INVALID_FETCH_SESSION_EPOCH: the fetcher must send a full
     /// fetch.
-    pub fn claim(
+    pub fn classify(
         &mut self,
         connection: C,
         (id, epoch): (i32, i32),
         now: MonotonicTime,
-    ) -> Result<Claim, ErrorCode> {
+    ) -> Result<FetchKind, ErrorCode> {
         if let SESSIONLESS | INITIAL_EPOCH = epoch {
-            return Ok(Claim::Whole { opens: epoch == INITIAL_EPOCH });
+            return Ok(FetchKind::Whole { opens: epoch == INITIAL_EPOCH });
         }
         let open = self.open.get_mut(&connection).filter(|open| open.id == id);
         let open = open.ok_or(ErrorCode::FetchSessionIdNotFound)?;
@@ -68,7 +68,7 @@ impl<C: Ord + Copy, S> Cache<C, S> {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
         }
         (open.epoch, open.used) = (next(epoch), now);
-        Ok(Claim::Next)
+        Ok(FetchKind::Next)
     }
 
     /// Creates a session for a connection that has none. Returns its id, or [`NO_SESSION`] if the

@@ -4,7 +4,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{INITIAL_EPOCH, NO_SESSION, next};
-use crate::types::TopicPartition;
+use crate::types::{IdMap, TopicPartition};
+
+/// Two requests are in flight at most, while a third is built.
+const SPARE_LISTS_MAX: usize = 3;
 
 /// A fetcher's session with one leader on one connection. `F` is one partition's fetch.
 #[derive(Debug)]
@@ -16,12 +19,14 @@ pub struct FetchSessionHandler<F> {
     /// The fetches listed in each in-flight request, oldest first.
     in_flight: VecDeque<Vec<(TopicPartition, F)>>,
     /// The fetches that the leader holds, as of its last response.
-    at_leader: BTreeMap<TopicPartition, F>,
+    at_leader: IdMap<TopicPartition, F>,
+    /// Empty lists of earlier requests.
+    spare: Vec<Vec<(TopicPartition, F)>>,
 }
 
 /// The contents of a fetch request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ask<'a, F> {
+pub struct SessionRequest<'a, F> {
     /// Session id and epoch.
     pub session: (i32, i32),
     /// The connection's first request. It must not wait for records, because the session exists
@@ -38,7 +43,8 @@ impl<F> Default for FetchSessionHandler<F> {
             epoch: INITIAL_EPOCH,
             has_sent: false,
             in_flight: VecDeque::new(),
-            at_leader: BTreeMap::new(),
+            at_leader: IdMap::default(),
+            spare: Vec::new(),
         }
     }
 }
@@ -46,7 +52,7 @@ impl<F> Default for FetchSessionHandler<F> {
 impl<F> FetchSessionHandler<F> {
     /// Makes the next request a full fetch that closes the current session. Kafka's sessions
     /// outlive their connections.
-    pub fn begin_anew(&mut self) {
+    pub fn reset(&mut self) {
         *self = FetchSessionHandler { id: self.id, ..FetchSessionHandler::default() };
     }
 }
@@ -60,14 +66,26 @@ impl<F: Copy> FetchSessionHandler<F> {
     /// Whether a request may be sent. Within a session, a second one may follow the one parked at
     /// the leader, which then completes the first. Later changes are batched until a response
     /// arrives.
-    pub fn may_ask(&self) -> bool {
+    pub fn may_send(&self) -> bool {
         self.in_flight.is_empty() || self.id != NO_SESSION && self.in_flight.len() < 2
+    }
+
+    /// An empty list for [`FetchSessionHandler::next_request`], with the capacity of an earlier one.
+    pub(crate) fn spare_list(&mut self) -> Vec<(TopicPartition, F)> {
+        self.spare.pop().unwrap_or_default()
+    }
+
+    fn keep(&mut self, empty: Vec<(TopicPartition, F)>) {
+        if empty.capacity() > 0 && self.spare.len() < SPARE_LISTS_MAX {
+            self.spare.push(empty);
+        }
     }
 
     /// Builds the next request: for the `new` fetches, or an empty one that waits for records.
     /// `None` if neither is needed.
-    pub fn ask(&mut self, new: Vec<(TopicPartition, F)>) -> Option<Ask<'_, F>> {
+    pub fn next_request(&mut self, new: Vec<(TopicPartition, F)>) -> Option<SessionRequest<'_, F>> {
         if new.is_empty() && (self.in_flight() > 0 || self.at_leader.is_empty()) {
+            self.keep(new);
             return None;
         }
         let (session, is_first) = ((self.id, self.epoch), !self.has_sent);
@@ -75,18 +93,22 @@ impl<F: Copy> FetchSessionHandler<F> {
         let mut fetches = new;
         if self.id == NO_SESSION {
             // Without a session, every request is a full fetch.
-            self.at_leader.extend(fetches);
-            fetches = self.at_leader.iter().map(|(&id, &fetch)| (id, fetch)).collect();
+            self.at_leader.extend(fetches.drain(..));
+            fetches.extend(self.at_leader.iter().map(|(&id, &fetch)| (id, fetch)));
+            fetches.sort_unstable_by_key(|&(id, _)| id);
         } else {
             self.epoch = next(self.epoch);
         }
         self.in_flight.push_back(fetches);
-        Some(Ask { session, is_first, fetches: self.in_flight.back()? })
+        Some(SessionRequest { session, is_first, fetches: self.in_flight.back()? })
     }
 
     /// Handles the response to the oldest request; `id` is the session id in it.
-    pub fn answered(&mut self, id: i32) {
-        self.at_leader.extend(self.in_flight.pop_front().into_iter().flatten());
+    pub fn handle_response(&mut self, id: i32) {
+        if let Some(mut listed) = self.in_flight.pop_front() {
+            self.at_leader.extend(listed.drain(..));
+            self.keep(listed);
+        }
         if self.id != id {
             (self.id, self.epoch) =
                 (id, if id == NO_SESSION { INITIAL_EPOCH } else { next(INITIAL_EPOCH) });
@@ -94,9 +116,9 @@ impl<F: Copy> FetchSessionHandler<F> {
     }
 
     /// Returns the fetch that a partition in the response belongs to. If it has records or an error
-    /// (`has_news`), the leader no longer holds that fetch.
-    pub fn take(&mut self, partition: TopicPartition, has_news: bool) -> Option<F> {
-        match has_news {
+    /// (`is_complete`), the leader no longer holds that fetch.
+    pub fn take(&mut self, partition: TopicPartition, is_complete: bool) -> Option<F> {
+        match is_complete {
             true => self.at_leader.remove(&partition),
             false => self.at_leader.get(&partition).copied(),
         }
@@ -106,6 +128,6 @@ impl<F: Copy> FetchSessionHandler<F> {
     pub fn end(&mut self) -> BTreeMap<TopicPartition, F> {
         let FetchSessionHandler { mut at_leader, in_flight, .. } = std::mem::take(self);
         at_leader.extend(in_flight.into_iter().flatten());
-        at_leader
+        at_leader.into_iter().collect()
     }
 }

@@ -7,17 +7,22 @@
 //! after each response with records or an error for it (docs/design.md, "Fetch sessions").
 
 mod cache;
+mod deprecated;
 mod handler;
 mod session;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
-pub use self::{handler::FetchSessionHandler as Asking, session::FetchSession as Reading};
-pub use cache::{Cache, Claim};
-pub use handler::{Ask, FetchSessionHandler};
-pub use session::{FetchSession, Found, Question, Told};
+pub use cache::{FetchKind, FetchSessionCache};
+pub use handler::{FetchSessionHandler, SessionRequest};
+pub use session::{FetchSession, PartitionRead, PartitionResult, ReadOutcome};
 
+#[doc(hidden)]
+pub use self::{
+    FetchKind as Claim, FetchSession as Reading, FetchSessionCache as Cache,
+    FetchSessionHandler as Asking, LogOffsets as Marks, PartitionRead as Question,
+    PartitionResult as Told, ReadOutcome as Found, SessionRequest as Ask,
+};
 use crate::types::Offset;
 
 /// The session id of a fetch without a session.
@@ -29,7 +34,7 @@ const INITIAL_EPOCH: i32 = 0;
 
 /// The high watermark and log start offset of a partition in a fetch response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Marks {
+pub struct LogOffsets {
     /// The high watermark.
     pub high_watermark: Offset,
     /// The log start offset.

@@ -3,10 +3,8 @@
 //! Each partition has one read outstanding at its shard until there are records or an error. A
 //! request therefore touches only the partitions that it lists and those in the previous response.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-
-use super::Marks;
-use crate::types::TopicPartition;
+use super::LogOffsets;
+use crate::types::{IdMap, TopicPartition};
 
 /// The partitions of a session. `A` is one partition's fetch parameters and `N` its result.
 #[derive(Debug)]
@@ -14,23 +12,24 @@ pub struct FetchSession<A, N> {
     /// A follower lists a partition again after each result for it. A consumer need not: its last
     /// fetch is repeated.
     is_follower: bool,
-    partitions: BTreeMap<TopicPartition, CachedPartition<A>>,
+    partitions: IdMap<TopicPartition, CachedPartition<A>>,
     /// Partitions to read with the next request, in order. Entries no longer `Due` are skipped.
-    due: VecDeque<TopicPartition>,
-    /// Results for the next response.
-    news: Vec<(TopicPartition, Marks, Found<N>)>,
-    /// Partitions whose high watermark or log start differs from what was last sent.
-    moved: BTreeSet<TopicPartition>,
+    due: Vec<TopicPartition>,
+    /// Results for the next response, and whether each is a failure.
+    results: Vec<(PartitionResult<N>, bool)>,
+    /// Partitions whose offsets may differ from those last sent.
+    changed: Vec<TopicPartition>,
 }
 
 #[derive(Debug)]
 struct CachedPartition<A> {
-    asked: A,
+    params: A,
     state: State,
     /// These parameters have been read with before.
     is_repeated: bool,
-    marks: Option<Marks>,
-    told: Option<Marks>,
+    /// Offsets for the next response; `None` if the fetcher has them.
+    unsent: Option<LogOffsets>,
+    sent: Option<LogOffsets>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,13 +37,15 @@ enum State {
     Due,
     /// The read with this number is outstanding.
     Pending(u64),
-    /// A result awaits the next response, or was sent to a follower.
+    /// A result awaits the next response.
     Completed,
+    /// A follower has been sent a result and must list the partition again.
+    Sent,
 }
 
 /// The outcome of a partition read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Found<N> {
+pub enum ReadOutcome<N> {
     /// The wait expired without records.
     Nothing,
     /// Records.
@@ -55,7 +56,7 @@ pub enum Found<N> {
 
 /// A read to send to the shard that owns the partition.
 #[derive(Debug)]
-pub struct Question<'a, A> {
+pub struct PartitionRead<'a, A> {
     /// The partition to read.
     pub partition: TopicPartition,
     /// The fetcher's latest parameters.
@@ -63,16 +64,16 @@ pub struct Question<'a, A> {
     /// The fetcher has not listed the partition since the previous read.
     pub is_repeated: bool,
     /// The high watermark and log start last sent to the fetcher.
-    pub told: Option<Marks>,
+    pub told: Option<LogOffsets>,
 }
 
 /// One partition of a fetch response.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Told<N> {
+pub struct PartitionResult<N> {
     /// The partition.
     pub partition: TopicPartition,
     /// Its high watermark and log start.
-    pub marks: Marks,
+    pub marks: LogOffsets,
     /// Records or an error; `None` if only the high watermark or log start changed.
     pub news: Option<N>,
 }
@@ -82,10 +83,10 @@ impl<A, N> FetchSession<A, N> {
     pub fn new(is_follower: bool) -> FetchSession<A, N> {
         FetchSession {
             is_follower,
-            partitions: BTreeMap::new(),
-            due: VecDeque::new(),
-            news: Vec::new(),
-            moved: BTreeSet::new(),
+            partitions: IdMap::default(),
+            due: Vec::new(),
+            results: Vec::new(),
+            changed: Vec::new(),
         }
     }
 
@@ -99,42 +100,46 @@ impl<A, N> FetchSession<A, N> {
         self.partitions.is_empty()
     }
 
-    /// Adds a partition of the full fetch that created the session. `marks` is `None` if it failed.
-    pub fn opened(
+    /// Adds a partition of the full fetch that created the session. `sent` is `None` if it failed.
+    pub fn add_initial(
         &mut self,
         partition: TopicPartition,
-        asked: A,
-        marks: Option<Marks>,
-        had_news: bool,
+        params: A,
+        sent: Option<LogOffsets>,
+        had_result: bool,
     ) {
-        let state = if had_news { State::Completed } else { State::Due };
-        self.partitions.insert(
-            partition,
-            CachedPartition { asked, state, is_repeated: true, marks, told: marks },
-        );
-        self.after_response(partition, marks.is_none());
+        let state = State::Due;
+        let cached = CachedPartition { params, state, is_repeated: true, unsent: None, sent };
+        self.partitions.insert(partition, cached);
+        match had_result {
+            true => self.result_sent(partition, sent),
+            false => self.due.push(partition),
+        }
     }
 
     /// Adds or updates a partition that a request lists. Returns the read to cancel, if any.
     ///
     /// A follower may have discarded the last response as stale, so it is sent the high watermark
     /// and log start again.
-    pub fn change(&mut self, partition: TopicPartition, asked: A) -> Option<u64> {
-        let told = self.partitions.get(&partition).and_then(|cached| cached.told);
-        let told = told.filter(|_| !self.is_follower);
-        let cached =
-            CachedPartition { asked, state: State::Due, is_repeated: false, marks: told, told };
-        let before = self.partitions.insert(partition, cached);
-        self.due.push_back(partition);
-        self.discard_result(partition, before?.state)
+    pub fn update(&mut self, partition: TopicPartition, params: A) -> Option<u64> {
+        self.due.push(partition);
+        let state = State::Due;
+        let new = CachedPartition { params, state, is_repeated: false, unsent: None, sent: None };
+        let Some(cached) = self.partitions.get_mut(&partition) else {
+            self.partitions.insert(partition, new);
+            return None;
+        };
+        let before = cached.state;
+        *cached = CachedPartition { sent: cached.sent.filter(|_| !self.is_follower), ..new };
+        self.discard_result(partition, before)
     }
 
     /// Makes a partition due again. Returns its outstanding read, which is now cancelled.
-    pub(crate) fn withdraw(&mut self, partition: TopicPartition) -> Option<u64> {
+    pub(crate) fn cancel_read(&mut self, partition: TopicPartition) -> Option<u64> {
         let cached = self.partitions.get_mut(&partition)?;
         let State::Pending(number) = cached.state else { return None };
         cached.state = State::Due;
-        self.due.push_back(partition);
+        self.due.push(partition);
         Some(number)
     }
 
@@ -146,108 +151,123 @@ impl<A, N> FetchSession<A, N> {
 
     /// Discards a partition's unsent result. Returns the read to cancel, if any.
     fn discard_result(&mut self, partition: TopicPartition, state: State) -> Option<u64> {
-        self.moved.remove(&partition);
         match state {
             State::Pending(number) => return Some(number),
-            State::Completed => self.news.retain(|(known, ..)| *known != partition),
-            State::Due => {}
+            State::Completed => self.results.retain(|(result, _)| result.partition != partition),
+            State::Due | State::Sent => {}
         }
         None
     }
 
-    /// Starts a read for each due partition. `send` returns the read's number.
-    pub fn ask(&mut self, mut send: impl FnMut(Question<'_, A>) -> u64) {
+    /// Starts a read for each due partition. `start` returns the read's number.
+    pub fn start_reads(&mut self, mut start: impl FnMut(PartitionRead<'_, A>) -> u64) {
         for partition in self.due.drain(..) {
             let Some(cached) = self.partitions.get_mut(&partition) else { continue };
             if cached.state == State::Due {
-                let CachedPartition { asked, is_repeated, told, .. } = &*cached;
-                let (is_repeated, told) = (*is_repeated, *told);
-                cached.state =
-                    State::Pending(send(Question { partition, asked, is_repeated, told }));
+                let (is_repeated, told) = (cached.is_repeated, cached.sent);
+                let read = PartitionRead { partition, asked: &cached.params, is_repeated, told };
+                cached.state = State::Pending(start(read));
                 cached.is_repeated = true;
             }
         }
     }
 
     /// Handles the outcome of read `number`. A cancelled read is ignored.
-    pub fn found(&mut self, partition: TopicPartition, number: u64, marks: Marks, found: Found<N>) {
-        self.moved(partition, number, marks);
+    pub fn complete_read(
+        &mut self,
+        partition: TopicPartition,
+        number: u64,
+        offsets: LogOffsets,
+        outcome: ReadOutcome<N>,
+    ) {
         let cached = self.partitions.get_mut(&partition);
         let Some(cached) = cached.filter(|cached| cached.state == State::Pending(number)) else {
             return;
         };
-        if let Found::Nothing = found {
-            cached.state = State::Due;
-            self.due.push_back(partition);
-        } else {
-            cached.state = State::Completed;
-            self.news.push((partition, marks, found));
-        }
+        let (result, has_failed) = match outcome {
+            ReadOutcome::Nothing => {
+                if cached.set_offsets(offsets) {
+                    self.changed.push(partition);
+                }
+                cached.state = State::Due;
+                return self.due.push(partition);
+            }
+            ReadOutcome::News(result) => (result, false),
+            ReadOutcome::Failed(result) => (result, true),
+        };
+        (cached.state, cached.unsent) = (State::Completed, None);
+        let result = PartitionResult { partition, marks: offsets, news: Some(result) };
+        self.results.push((result, has_failed));
     }
 
     /// Records a new high watermark or log start while read `number` is outstanding. It goes into
     /// the next response but does not complete the fetch (KAFKA-9952).
-    pub fn moved(&mut self, partition: TopicPartition, number: u64, marks: Marks) {
-        let cached = self.partitions.get_mut(&partition);
-        let Some(cached) = cached.filter(|cached| cached.state == State::Pending(number)) else {
-            return;
-        };
-        cached.marks = Some(marks);
-        match cached.told == cached.marks {
-            true => self.moved.remove(&partition),
-            false => self.moved.insert(partition),
-        };
+    pub fn update_offsets(&mut self, partition: TopicPartition, number: u64, offsets: LogOffsets) {
+        if let Some(cached) = self.partitions.get_mut(&partition)
+            && cached.state == State::Pending(number)
+            && cached.set_offsets(offsets)
+        {
+            self.changed.push(partition);
+        }
     }
 
     /// Whether a partition has records or an error, so that the fetch can complete.
-    pub fn has_news(&self) -> bool {
-        !self.news.is_empty()
+    pub fn has_results(&self) -> bool {
+        !self.results.is_empty()
     }
 
-    /// Takes the next response: the results, then partitions whose offsets alone changed.
-    pub fn answer(&mut self) -> Vec<Told<N>> {
-        let mut answer = Vec::with_capacity(self.news.len() + self.moved.len());
-        let mut news = std::mem::take(&mut self.news);
-        for (partition, marks, found) in news.drain(..) {
-            self.moved.remove(&partition);
+    /// Passes the partitions of the next response to `add`: the results, then partitions whose
+    /// offsets alone changed.
+    pub fn take_response(&mut self, mut add: impl FnMut(PartitionResult<N>)) {
+        let mut results = std::mem::take(&mut self.results);
+        for (result, has_failed) in results.drain(..) {
             // After an error, the offsets must be sent again.
-            let (told, has_failed) = match found {
-                Found::Nothing => continue,
-                Found::News(news) => (news, false),
-                Found::Failed(news) => (news, true),
-            };
-            if let Some(cached) = self.partitions.get_mut(&partition) {
-                cached.told = (!has_failed).then_some(marks);
+            self.result_sent(result.partition, (!has_failed).then_some(result.marks));
+            add(result);
+        }
+        self.results = results;
+        for partition in self.changed.drain(..) {
+            if let Some(cached) = self.partitions.get_mut(&partition)
+                && let Some(offsets) = cached.unsent.take()
+            {
+                cached.sent = Some(offsets);
+                add(PartitionResult { partition, marks: offsets, news: None });
             }
-            self.after_response(partition, has_failed);
-            answer.push(Told { partition, marks, news: Some(told) });
         }
-        self.news = news;
-        for partition in std::mem::take(&mut self.moved) {
-            let Some(cached) = self.partitions.get_mut(&partition) else { continue };
-            cached.told = cached.marks;
-            answer.extend(cached.marks.map(|marks| Told { partition, marks, news: None }));
-        }
-        answer
     }
 
-    /// The outstanding reads and their numbers.
-    pub fn questions(&self) -> impl Iterator<Item = (TopicPartition, u64)> {
-        self.partitions.iter().filter_map(|(&partition, cached)| match cached.state {
-            State::Pending(number) => Some((partition, number)),
-            State::Due | State::Completed => None,
-        })
+    /// The outstanding reads and their numbers, by partition.
+    pub fn pending_reads(&self) -> impl Iterator<Item = (TopicPartition, u64)> {
+        let pending =
+            self.partitions.iter().filter_map(|(&partition, cached)| match cached.state {
+                State::Pending(number) => Some((partition, number)),
+                State::Due | State::Completed | State::Sent => None,
+            });
+        let mut pending: Vec<_> = pending.collect();
+        pending.sort_unstable();
+        pending.into_iter()
     }
 
-    /// Updates a partition that was in a response. A consumer's fetch is repeated. A follower's
-    /// failed partition leaves the session until the follower lists it again.
-    fn after_response(&mut self, partition: TopicPartition, has_failed: bool) {
+    /// A response had records or, if `sent` is `None`, an error. A consumer's fetch is repeated. A
+    /// follower's failed partition leaves the session until the follower lists it again.
+    fn result_sent(&mut self, partition: TopicPartition, sent: Option<LogOffsets>) {
         let Some(cached) = self.partitions.get_mut(&partition) else { return };
-        if !self.is_follower || cached.state == State::Due {
+        cached.sent = sent;
+        if !self.is_follower {
             cached.state = State::Due;
-            self.due.push_back(partition);
-        } else if has_failed {
+            self.due.push(partition);
+        } else if sent.is_some() {
+            cached.state = State::Sent;
+        } else {
             self.partitions.remove(&partition);
         }
+    }
+}
+
+impl<A> CachedPartition<A> {
+    /// Returns whether the partition now has unsent offsets and had none before.
+    fn set_offsets(&mut self, offsets: LogOffsets) -> bool {
+        let unsent = Some(offsets).filter(|_| self.sent != Some(offsets));
+        std::mem::replace(&mut self.unsent, unsent).is_none() && unsent.is_some()
     }
 }

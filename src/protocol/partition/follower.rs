@@ -44,19 +44,19 @@ pub(super) enum Waits {
 
 /// A fetch response without error.
 #[derive(Debug)]
-pub(super) struct Fetched<'a> {
+pub(crate) struct Fetched<'a> {
     /// Fetch position of the request.
-    pub(super) request_offset: Offset,
+    pub(crate) request_offset: Offset,
     /// Leader epoch of the request.
-    pub(super) request_leader_epoch: LeaderEpoch,
+    pub(crate) request_leader_epoch: LeaderEpoch,
     /// The batches, in order.
-    pub(super) batches: &'a [BatchSpan],
+    pub(crate) batches: &'a [BatchSpan],
     /// Log start offset of the leader.
-    pub(super) leader_start: Offset,
+    pub(crate) leader_start: Offset,
     /// High watermark of the leader.
-    pub(super) leader_high_watermark: Offset,
+    pub(crate) leader_high_watermark: Offset,
     /// Set when the leader found the logs to diverge.
-    pub(super) diverging: Option<(LeaderEpoch, Offset)>,
+    pub(crate) diverging: Option<(LeaderEpoch, Offset)>,
 }
 
 /// A fetch that failed.

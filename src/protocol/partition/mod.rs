@@ -30,6 +30,7 @@ mod sequences;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use follower::Fetched;
 pub use ignored::Ignored;
 pub use leader_epochs::LeaderEpochs;
 pub use local::{IsrCounters, PendingIsr};
@@ -42,7 +43,7 @@ pub(crate) use sequences::DeletedTopics;
 pub use sequences::Sequence;
 
 use crate::types::{BrokerEpoch, BrokerId, ErrorCode, MonotonicTime, Offset};
-use follower::{Failed, Fetched, Follower, Following, LogRange};
+use follower::{Failed, Follower, Following, LogRange};
 use isr_changes::Settled;
 use leader::{Asked, Leader, Produce, epoch_error};
 use local::{Local, Term};
@@ -140,7 +141,7 @@ impl Partition {
                 high_watermark,
                 log_start_offset,
                 diverging,
-            } => self.follow(out, |follower, local, out| {
+            } => {
                 let fetched = Fetched {
                     request_offset,
                     request_leader_epoch,
@@ -149,8 +150,8 @@ impl Partition {
                     leader_high_watermark: high_watermark,
                     diverging,
                 };
-                follower.fetched(local, now, &fetched, out);
-            }),
+                return self.step_fetched(now, &fetched, out);
+            }
             Input::FetchFailed { request_leader_epoch, error } => {
                 self.follow(out, |follower, local, out| {
                     let failed = Failed { request_leader_epoch, error };
@@ -164,6 +165,19 @@ impl Partition {
                 });
             }
         }
+        if cfg!(debug_assertions) {
+            self.check_invariants();
+        }
+    }
+
+    /// [`Input::FetchedFromLeader`], with borrowed batches.
+    pub(crate) fn step_fetched(
+        &mut self,
+        now: MonotonicTime,
+        fetched: &Fetched<'_>,
+        out: &mut Vec<Output>,
+    ) {
+        self.follow(out, |follower, local, out| follower.fetched(local, now, fetched, out));
         if cfg!(debug_assertions) {
             self.check_invariants();
         }

@@ -4,7 +4,8 @@ use super::high_watermark::HighWatermark;
 use super::leader::Leader;
 use super::leader_epochs::LeaderEpochs;
 use super::local::{IsrCounters, PendingIsr, Term};
-use super::{Fetcher, Partition, RequestId, Role};
+use super::parked_fetches::readable;
+use super::{Fetch, FetchAnswer, Fetcher, Partition, RequestId, Role};
 use crate::types::{BrokerId, ErrorCode, HwmGate, LeaderEpoch, MonotonicTime, Offset};
 
 impl Partition {
@@ -76,6 +77,17 @@ impl Partition {
     /// The parked fetches.
     pub fn waiting_fetches(&self) -> impl Iterator<Item = RequestId> {
         self.leading().into_iter().flat_map(|leader| leader.fetches.requests())
+    }
+
+    /// Extends a follower's unsent response by what may be served by now, if the leader epoch is
+    /// still the one in its fetch.
+    pub(crate) fn extend_response(&self, fetch: &Fetch, response: FetchAnswer) -> FetchAnswer {
+        let epoch = self.leading().map(|leader| leader.term.leader_epoch);
+        let is_current = epoch.is_some() && epoch == fetch.current_leader_epoch;
+        if !is_current || response.has_failed() || fetch.fetcher == Fetcher::Consumer {
+            return response;
+        }
+        FetchAnswer { until: readable(fetch, &self.local).until, ..response }
     }
 
     /// Whether an `acks=all` request is waiting for the high watermark.

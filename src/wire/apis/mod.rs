@@ -55,6 +55,9 @@ pub use elect_leaders::{
     ElectLeadersOutcome, ElectLeadersRequest, ElectLeadersResponse, ElectLeadersTopic,
     ElectLeadersTopicResponse,
 };
+pub(crate) use fetch::{
+    FetchParams, FetchResponseTopics, FetchTopics, FetchedTopics, FlatFetch, decode_fetch_response,
+};
 pub use fetch::{
     FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,
     FetchTopicResponse, FetchingReplica, ForgottenTopic, TopicRef, encode_fetch_request,
@@ -63,6 +66,7 @@ pub use fetch::{
 pub use get_replica_log_info::{ReplicaLogInfo, ReplicaLogInfoRequest, ReplicaLogInfoResponse};
 pub use heartbeat::{is_joined, with_joined};
 pub use list_offsets::latest_offset_request;
+pub(crate) use produce::FlatProduce;
 pub use produce::{
     ProducePartition, ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopic,
     ProduceTopicResponse, encode_produce_request, encode_produce_response,

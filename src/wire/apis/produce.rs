@@ -7,7 +7,6 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::prelude::*;
 use crate::types::{BrokerStamps, ErrorCode, Offset, PartitionId};
-use crate::wire::ApiKey;
 use crate::wire::fields::{
     CURRENT_LEADER_BYTES, CurrentLeader, offset_or_none, read_current_leader, some_offset,
     write_current_leader,
@@ -16,6 +15,7 @@ use crate::wire::head::{self, RequestHead};
 use crate::wire::stamps::{
     BROKER_STAMPS, BROKER_STAMPS_BYTES, WANTS_STAMPS, read_broker_stamps, write_broker_stamps,
 };
+use crate::wire::{ApiKey, ByTopic, FrameEncoder};
 
 pub(super) type Request = ProduceRequest;
 pub(super) type Response = ProduceResponse;
@@ -23,6 +23,9 @@ pub(super) type Response = ProduceResponse;
 /// Listed from 0 although 0 to 2 are refused: otherwise older librdkafka silently drops compression
 /// (spec/kafka-wire.md MUST 2).
 pub(super) const SPEC: Spec = Spec::new(0, versions(3, 12), 9, Served::Broker).advertised_from(0);
+
+/// The least size of a topic and of a partition in a request.
+const ELEMENT_BYTES_MIN: [usize; 2] = [2, 5];
 
 /// Appends batches. Versions 3 to 12 carry the same fields, but for `wants_stamps`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,17 +55,26 @@ pub struct ProduceTopic {
 /// One partition of a [`ProduceRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProducePartition {
-    /// Which.
+    /// The partition index.
     pub partition: PartitionId,
     /// One record batch, not yet looked at; empty if the client sent null. Shares the frame's
     /// memory after decoding.
     pub records: Bytes,
 }
 
-/// The answer to a [`ProduceRequest`].
+/// A decoded [`ProduceRequest`] in reused lists; see `wire::flat`.
+#[derive(Debug, Default)]
+pub(crate) struct FlatProduce {
+    pub(crate) acks: i16,
+    pub(crate) timeout_ms: i32,
+    pub(crate) wants_stamps: bool,
+    pub(crate) topics: ByTopic<StrBytes, ProducePartition>,
+}
+
+/// The response to a [`ProduceRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProduceResponse {
-    /// By topic, as asked.
+    /// By topic, in request order.
     pub topics: Vec<ProduceTopicResponse>,
 }
 
@@ -78,19 +90,19 @@ pub struct ProduceTopicResponse {
 /// One partition of a [`ProduceResponse`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProducePartitionResponse {
-    /// Which.
+    /// The partition index.
     pub partition: PartitionId,
-    /// What became of the batch.
+    /// Why the batch was not appended or not acknowledged.
     pub error: ErrorCode,
     /// Offset of its first record, if it was appended.
     pub base_offset: Option<Offset>,
     /// First offset of the log, if known (from version 5).
     pub log_start_offset: Option<Offset>,
-    /// For people (from version 8).
+    /// A description of the error (from version 8).
     pub error_message: Option<StrBytes>,
     /// Who leads instead, if this broker does not (from version 10).
     pub current_leader: Option<CurrentLeader>,
-    /// When what happened to the batch (flexible versions, this product only).
+    /// The batch's stage timestamps (flexible versions, this product only).
     pub stamps: Option<BrokerStamps>,
 }
 
@@ -143,15 +155,38 @@ fn write_request_tags(writer: &mut Writer, wants_stamps: bool) {
 }
 
 fn read_request(reader: &mut Reader<'_>) -> Result<ProduceRequest, Problem> {
+    read_request_with(reader, |reader| {
+        reader.array_of(ELEMENT_BYTES_MIN[0], |reader| {
+            let name = reader.string()?;
+            let partitions = reader.array_of(ELEMENT_BYTES_MIN[1], read_request_partition)?;
+            reader.skip_tags()?;
+            Ok(ProduceTopic { name, partitions })
+        })
+    })
+}
+
+impl FlatProduce {
+    pub(in crate::wire) fn read(&mut self, reader: &mut Reader<'_>) -> Result<(), Problem> {
+        let request = read_request_with(reader, |reader| {
+            let topics = &mut self.topics;
+            reader.by_topic(topics, ELEMENT_BYTES_MIN, Reader::string, read_request_partition)?;
+            Ok(Vec::new())
+        })?;
+        self.acks = request.acks;
+        self.timeout_ms = request.timeout_ms;
+        self.wants_stamps = request.wants_stamps;
+        Ok(())
+    }
+}
+
+fn read_request_with<'a>(
+    reader: &mut Reader<'a>,
+    read_topics: impl FnOnce(&mut Reader<'a>) -> Result<Vec<ProduceTopic>, Problem>,
+) -> Result<ProduceRequest, Problem> {
     let transactional_id = reader.nullable_string()?;
     let acks = reader.i16()?;
     let timeout_ms = reader.i32()?;
-    let topics = reader.array_of(2, |reader| {
-        let name = reader.string()?;
-        let partitions = reader.array_of(5, read_request_partition)?;
-        reader.skip_tags()?;
-        Ok(ProduceTopic { name, partitions })
-    })?;
+    let topics = read_topics(reader)?;
     let mut wants_stamps = false;
     reader.tags(|tag, _| {
         wants_stamps |= tag == WANTS_STAMPS;
@@ -183,12 +218,34 @@ pub fn encode_produce_response(head: &RequestHead, response: &ProduceResponse) -
     writer.into_bytes()
 }
 
+impl FrameEncoder {
+    /// As [`encode_produce_response`].
+    pub(crate) fn produce_response<'a>(
+        &mut self,
+        head: &RequestHead,
+        topics: impl ExactSizeIterator<Item = (&'a str, &'a [ProducePartitionResponse])>,
+    ) {
+        let writer = self.begin();
+        head::write_response(writer, head);
+        write_response_topics(writer, head.version, topics);
+    }
+}
+
 fn write_response(writer: &mut Writer, version: i16, response: &ProduceResponse) {
-    writer.count(response.topics.len());
-    for topic in &response.topics {
-        writer.string(&topic.name);
-        writer.count(topic.partitions.len());
-        for partition in &topic.partitions {
+    let topics = response.topics.iter().map(|topic| (topic.name.as_str(), &topic.partitions[..]));
+    write_response_topics(writer, version, topics);
+}
+
+fn write_response_topics<'a>(
+    writer: &mut Writer,
+    version: i16,
+    topics: impl ExactSizeIterator<Item = (&'a str, &'a [ProducePartitionResponse])>,
+) {
+    writer.count(topics.len());
+    for (name, partitions) in topics {
+        writer.string(name);
+        writer.count(partitions.len());
+        for partition in partitions {
             write_response_partition(writer, version, partition);
         }
         writer.tag_count(0);

@@ -1,7 +1,8 @@
-//! Tests of the whole room, through its public functions.
+//! Tests of the whole module, through its public functions.
 
 mod bad_input;
 mod embedded_protocol;
+mod flat;
 mod group_record;
 pub(super) mod hot_samples;
 mod mutation;

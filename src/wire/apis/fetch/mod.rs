@@ -1,9 +1,13 @@
 //! Fetch (1): reads batches; a follower's fetch also acknowledges.
 
+mod flat;
 mod objects;
 mod request;
 mod response;
 
+pub(crate) use flat::{
+    FetchParams, FetchResponseTopics, FetchTopics, FetchedTopics, FlatFetch, decode_fetch_response,
+};
 pub use request::{
     FetchPartition, FetchRequest, FetchTopic, FetchingReplica, ForgottenTopic, TopicRef,
     encode_fetch_request,

@@ -21,6 +21,9 @@ const TOPIC_IDS_FROM: i16 = 13;
 /// First version whose replica is a tagged field with its epoch.
 const REPLICA_STATE_FROM: i16 = 15;
 
+/// The least size of a topic and of a partition.
+pub(super) const ELEMENT_BYTES_MIN: [usize; 2] = [3, 16];
+
 const CLUSTER_ID_TAG: u32 = 0;
 const REPLICA_STATE_TAG: u32 = 1;
 /// Replica id, replica epoch, empty section of tagged fields.
@@ -34,11 +37,11 @@ pub struct FetchRequest {
     pub cluster_id: Option<StrBytes>,
     /// Set by followers; a consumer is `None`.
     pub replica: Option<FetchingReplica>,
-    /// How long the answer may wait for `min_bytes`, milliseconds.
+    /// How long the response may wait for `min_bytes`, milliseconds.
     pub max_wait_ms: i32,
-    /// How many bytes of records the answer waits for.
+    /// How many bytes of records the response waits for.
     pub min_bytes: i32,
-    /// How many bytes of records the answer should not exceed.
+    /// How many bytes of records the response should not exceed.
     pub max_bytes: i32,
     /// The fetch session; 0 is none (from version 7).
     pub session_id: i32,
@@ -58,7 +61,7 @@ pub struct FetchRequest {
 pub struct FetchingReplica {
     /// Its id.
     pub id: BrokerId,
-    /// Its epoch, if it said (from version 15).
+    /// Its epoch, if sent (from version 15).
     pub epoch: Option<BrokerEpoch>,
 }
 
@@ -75,7 +78,7 @@ pub struct TopicRef {
 /// One topic of a [`FetchRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchTopic {
-    /// Which.
+    /// The topic.
     pub topic: TopicRef,
     /// What to read, by partition.
     pub partitions: Vec<FetchPartition>,
@@ -84,26 +87,26 @@ pub struct FetchTopic {
 /// Partitions of a topic that a session no longer reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForgottenTopic {
-    /// Which.
+    /// The topic.
     pub topic: TopicRef,
-    /// Of it.
+    /// Its forgotten partitions.
     pub partitions: Vec<PartitionId>,
 }
 
 /// One partition of a [`FetchRequest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchPartition {
-    /// Which.
+    /// The partition index.
     pub partition: PartitionId,
-    /// The leader epoch the fetcher believes in, if it said (from version 9).
+    /// The leader epoch the fetcher believes in, if sent (from version 9).
     pub current_leader_epoch: Option<LeaderEpoch>,
     /// First offset wanted. Not checked: may be negative.
     pub fetch_offset: Offset,
-    /// Epoch of the last record the fetcher holds, if it said (from version 12).
+    /// Epoch of the last record the fetcher holds, if sent (from version 12).
     pub last_fetched_epoch: Option<LeaderEpoch>,
     /// A follower's log start offset (from version 5).
     pub log_start_offset: Option<Offset>,
-    /// How many bytes of this partition the answer should not exceed.
+    /// How many bytes of this partition the response should not exceed.
     pub partition_max_bytes: i32,
     /// When the follower received, appended and made durable what it acknowledges (flexible
     /// versions, this product only).
@@ -111,7 +114,7 @@ pub struct FetchPartition {
     /// Exclusive end of what is durable at a follower that fetches past it (flexible versions, this
     /// product only).
     pub durable_offset: Option<Offset>,
-    /// The answer may say where the batches are stored instead of having them (flexible versions,
+    /// The response may say where the batches are stored instead of having them (flexible versions,
     /// this product only).
     pub takes_objects: bool,
 }
@@ -180,6 +183,17 @@ pub fn encode_fetch_request(
 }
 
 fn write_request(writer: &mut Writer, version: i16, request: &FetchRequest) {
+    let topics = request.topics.iter().map(|topic| (&topic.topic, &topic.partitions[..]));
+    write_request_with(writer, version, request, topics);
+}
+
+/// Writes `request` with `topics` in place of its own.
+pub(super) fn write_request_with<'a>(
+    writer: &mut Writer,
+    version: i16,
+    request: &FetchRequest,
+    topics: impl ExactSizeIterator<Item = (&'a TopicRef, &'a [FetchPartition])>,
+) {
     if version < REPLICA_STATE_FROM {
         writer.i32(request.replica.map_or(-1, |replica| replica.id.0));
     }
@@ -191,11 +205,11 @@ fn write_request(writer: &mut Writer, version: i16, request: &FetchRequest) {
         writer.i32(request.session_id);
         writer.i32(request.session_epoch);
     }
-    writer.count(request.topics.len());
-    for topic in &request.topics {
-        write_topic_ref(writer, version, &topic.topic);
-        writer.count(topic.partitions.len());
-        for partition in &topic.partitions {
+    writer.count(topics.len());
+    for (topic, partitions) in topics {
+        write_topic_ref(writer, version, topic);
+        writer.count(partitions.len());
+        for partition in partitions {
             write_partition(writer, version, partition);
         }
         writer.tag_count(0);
@@ -264,6 +278,23 @@ fn write_request_tags(writer: &mut Writer, version: i16, request: &FetchRequest)
 }
 
 fn read_request(reader: &mut Reader<'_>, version: i16) -> Result<FetchRequest, Problem> {
+    let [topic_bytes_min, partition_bytes_min] = ELEMENT_BYTES_MIN;
+    read_request_with(reader, version, |reader| {
+        reader.array_of(topic_bytes_min, |reader| {
+            let topic = read_topic_ref(reader, version)?;
+            let partitions =
+                reader.array_of(partition_bytes_min, |reader| read_partition(reader, version))?;
+            reader.skip_tags()?;
+            Ok(FetchTopic { topic, partitions })
+        })
+    })
+}
+
+pub(super) fn read_request_with<'a>(
+    reader: &mut Reader<'a>,
+    version: i16,
+    read_topics: impl FnOnce(&mut Reader<'a>) -> Result<Vec<FetchTopic>, Problem>,
+) -> Result<FetchRequest, Problem> {
     let mut replica = None;
     if version < REPLICA_STATE_FROM {
         replica = some_replica(reader.i32()?, -1);
@@ -274,12 +305,7 @@ fn read_request(reader: &mut Reader<'_>, version: i16) -> Result<FetchRequest, P
     reader.i8()?; // isolation level
     let (session_id, session_epoch) =
         if version >= 7 { (reader.i32()?, reader.i32()?) } else { (0, -1) };
-    let topics = reader.array_of(3, |reader| {
-        let topic = read_topic_ref(reader, version)?;
-        let partitions = reader.array_of(16, |reader| read_partition(reader, version))?;
-        reader.skip_tags()?;
-        Ok(FetchTopic { topic, partitions })
-    })?;
+    let topics = read_topics(reader)?;
     let forgotten = if version >= 7 { read_forgotten(reader, version)? } else { Vec::new() };
     if version >= 11 {
         reader.skip_string()?; // rack
@@ -311,7 +337,10 @@ fn read_request(reader: &mut Reader<'_>, version: i16) -> Result<FetchRequest, P
     })
 }
 
-fn read_partition(reader: &mut Reader<'_>, version: i16) -> Result<FetchPartition, Problem> {
+pub(super) fn read_partition(
+    reader: &mut Reader<'_>,
+    version: i16,
+) -> Result<FetchPartition, Problem> {
     let partition = PartitionId(reader.i32()?);
     let current_leader_epoch = if version >= 9 { some_epoch(reader.i32()?) } else { None };
     let fetch_offset = Offset(reader.i64()?);

@@ -20,12 +20,15 @@ use crate::wire::stamps::{
     HIGH_WATERMARK_TRACE, HighWatermarkTrace, read_trace, trace_bytes, write_trace,
 };
 
+/// The least size of a topic and of a partition.
+pub(super) const ELEMENT_BYTES_MIN: [usize; 2] = [3, 24];
+
 const DIVERGING_EPOCH_TAG: u32 = 0;
 /// Epoch, end offset, empty section of tagged fields.
 const DIVERGING_EPOCH_BYTES: usize = 13;
 const CURRENT_LEADER_TAG: u32 = 1;
 
-/// The answer to a fetch. Snapshot ids and node endpoints are neither written nor kept.
+/// The response to a fetch. Snapshot ids and node endpoints are neither written nor kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchResponse {
     /// What is wrong with the request as a whole (from version 7).
@@ -48,7 +51,7 @@ impl FetchResponse {
 /// One topic of a [`FetchResponse`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchTopicResponse {
-    /// Which.
+    /// The topic.
     pub topic: TopicRef,
     /// By partition.
     pub partitions: Vec<FetchPartitionResponse>,
@@ -57,9 +60,9 @@ pub struct FetchTopicResponse {
 /// One partition of a [`FetchResponse`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchPartitionResponse {
-    /// Which.
+    /// The partition index.
     pub partition: PartitionId,
-    /// Why there is nothing.
+    /// Why there are no records.
     pub error: ErrorCode,
     /// Exclusive end of what consumers may read, if known. Also stands for the last stable offset,
     /// which equals it without transactions.
@@ -82,7 +85,7 @@ pub struct FetchPartitionResponse {
 }
 
 impl FetchPartitionResponse {
-    /// Nothing is wrong, and nothing is told.
+    /// Without error, offsets or records.
     pub fn empty(partition: PartitionId) -> FetchPartitionResponse {
         FetchPartitionResponse {
             partition,
@@ -97,12 +100,12 @@ impl FetchPartitionResponse {
         }
     }
 
-    /// Whether there is more than where high watermark and log start are.
+    /// Whether it has records, their locations, an error or a diverging epoch.
     pub fn has_news(&self) -> bool {
         !self.records.is_empty() || !self.objects.is_empty() || self.has_failed()
     }
 
-    /// Whether it says why there is nothing.
+    /// Whether it has an error or a diverging epoch.
     pub fn has_failed(&self) -> bool {
         self.error != ErrorCode::None || self.diverging.is_some()
     }
@@ -128,16 +131,31 @@ pub fn encode_fetch_response(head: &RequestHead, response: &FetchResponse) -> Ve
 }
 
 fn write_response(writer: &mut Writer, version: i16, response: &FetchResponse) {
+    write_status(writer, version, response.error, response.session_id);
+    let topics = response.topics.iter().map(|topic| (&topic.topic, &topic.partitions[..]));
+    write_topics(writer, version, topics);
+}
+
+/// Writes what precedes the topics.
+pub(super) fn write_status(writer: &mut Writer, version: i16, error: ErrorCode, session_id: i32) {
     writer.i32(0); // throttle time: clients really sleep for it
     if version >= 7 {
-        writer.i16(response.error.code());
-        writer.i32(response.session_id);
+        writer.i16(error.code());
+        writer.i32(session_id);
     }
-    writer.count(response.topics.len());
-    for topic in &response.topics {
-        write_topic_ref(writer, version, &topic.topic);
-        writer.count(topic.partitions.len());
-        for partition in &topic.partitions {
+}
+
+/// Writes the topics and what follows them.
+pub(super) fn write_topics<'a>(
+    writer: &mut Writer,
+    version: i16,
+    topics: impl ExactSizeIterator<Item = (&'a TopicRef, &'a [FetchPartitionResponse])>,
+) {
+    writer.count(topics.len());
+    for (topic, partitions) in topics {
+        write_topic_ref(writer, version, topic);
+        writer.count(partitions.len());
+        for partition in partitions {
             write_partition(writer, version, partition);
         }
         writer.tag_count(0);
@@ -187,16 +205,27 @@ fn write_partition_tags(writer: &mut Writer, partition: &FetchPartitionResponse)
     }
 }
 
-fn read_response(reader: &mut Reader<'_>, version: i16) -> Result<FetchResponse, Problem> {
+/// Reads what precedes the topics: the error and the session id.
+pub(super) fn read_status(
+    reader: &mut Reader<'_>,
+    version: i16,
+) -> Result<(ErrorCode, i32), Problem> {
     reader.i32()?; // throttle time
-    let (error, session_id) = if version >= 7 {
-        (ErrorCode::from_code(reader.i16()?), reader.i32()?)
-    } else {
-        (ErrorCode::None, 0)
-    };
-    let topics = reader.array_of(3, |reader| {
+    if version < 7 {
+        return Ok((ErrorCode::None, 0));
+    }
+    Ok((ErrorCode::from_code(reader.i16()?), reader.i32()?))
+}
+
+fn read_response(reader: &mut Reader<'_>, version: i16) -> Result<FetchResponse, Problem> {
+    let (error, session_id) = read_status(reader, version)?;
+    let topics = reader.array_of(ELEMENT_BYTES_MIN[0], |reader| {
         let topic = read_topic_ref(reader, version)?;
-        let partitions = reader.array_of(24, |reader| read_partition(reader, version))?;
+        let partitions = reader.array_of(ELEMENT_BYTES_MIN[1], |reader| {
+            let (mut partition, records) = read_partition_and_records(reader, version)?;
+            partition.records = records.into_iter().collect();
+            Ok(partition)
+        })?;
         reader.skip_tags()?;
         Ok(FetchTopicResponse { topic, partitions })
     })?;
@@ -204,10 +233,11 @@ fn read_response(reader: &mut Reader<'_>, version: i16) -> Result<FetchResponse,
     Ok(FetchResponse { error, session_id, topics })
 }
 
-fn read_partition(
+/// A partition with an empty list of records, and its records if it has any.
+pub(super) fn read_partition_and_records(
     reader: &mut Reader<'_>,
     version: i16,
-) -> Result<FetchPartitionResponse, Problem> {
+) -> Result<(FetchPartitionResponse, Option<Bytes>), Problem> {
     let partition = PartitionId(reader.i32()?);
     let error = ErrorCode::from_code(reader.i16()?);
     let high_watermark = some_offset(reader.i64()?);
@@ -230,17 +260,18 @@ fn read_partition(
         }
         Ok(true)
     })?;
-    Ok(FetchPartitionResponse {
+    let response = FetchPartitionResponse {
         partition,
         error,
         high_watermark,
         log_start_offset,
         diverging,
         current_leader,
-        records: records.into_iter().collect(),
+        records: Vec::new(),
         trace,
         objects,
-    })
+    };
+    Ok((response, records))
 }
 
 fn skip_aborted_transactions(reader: &mut Reader<'_>) -> Result<(), Problem> {

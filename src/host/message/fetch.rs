@@ -1,0 +1,154 @@
+//! One partition's share of a fetch, and its result.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+
+use super::{Message, Part, PartitionResponse};
+use crate::host::slots::Slot;
+use crate::protocol::fetch_session::LogOffsets;
+use crate::protocol::partition::{Fetch, FetchAnswer};
+use crate::protocol::remote_wal::Location;
+use crate::types::{
+    ErrorCode, FollowerStamps, HighWatermarkStep, MonotonicTime, Offset, TopicPartition,
+};
+
+/// A read of one partition.
+#[derive(Debug)]
+pub struct FetchPart {
+    pub(in crate::host) partition: TopicPartition,
+    pub(in crate::host) fetch: Fetch,
+    pub(in crate::host) deadline: MonotonicTime,
+    pub(in crate::host) bytes_max: usize,
+    pub(in crate::host) budget: Arc<ResponseBudget>,
+    pub(in crate::host) received: MonotonicTime,
+    pub(in crate::host) session: Option<InSession>,
+    /// A follower's timestamps for the batches that it acknowledges.
+    pub(in crate::host) follower_stamps: Option<FollowerStamps>,
+    /// The consumer wants the steps of the high watermark.
+    pub(in crate::host) wants_steps: bool,
+    /// The follower accepts the locations of objects instead of records.
+    pub(in crate::host) takes_objects: bool,
+}
+
+/// The state of a fetch session's read, which stays parked across requests until it has a result.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::host) struct InSession {
+    pub(in crate::host) read: SessionRead,
+    /// The offsets that the session has.
+    pub(in crate::host) known: Option<LogOffsets>,
+    /// The fetcher has not listed the partition since the previous read.
+    pub(in crate::host) is_repeated: bool,
+}
+
+/// Identifies a fetch session's read.
+#[derive(Clone, Copy, Debug)]
+pub struct SessionRead {
+    pub(in crate::host) session: Slot,
+    pub(in crate::host) partition: TopicPartition,
+    pub(in crate::host) number: u64,
+}
+
+impl FetchPart {
+    /// A fetch by the broker itself, outside any session.
+    pub(in crate::host) fn internal(
+        partition: TopicPartition,
+        fetch: Fetch,
+        bytes_max: usize,
+        received: MonotonicTime,
+        deadline: MonotonicTime,
+    ) -> FetchPart {
+        FetchPart {
+            partition,
+            fetch,
+            deadline,
+            bytes_max,
+            budget: Arc::new(ResponseBudget(AtomicUsize::new(bytes_max))),
+            received,
+            session: None,
+            follower_stamps: None,
+            wants_steps: false,
+            takes_objects: false,
+        }
+    }
+
+    /// The message that takes the result to the sender.
+    pub(in crate::host) fn response(&self, part: Part, fetched: Fetched) -> Message {
+        match self.session {
+            Some(session) => Message::Found(session.read, fetched),
+            None => Message::Answer(part, PartitionResponse::Fetched(fetched)),
+        }
+    }
+}
+
+/// The bytes of records that a response may still take. Its reads share it, on whichever shards
+/// they run.
+#[derive(Debug, Default)]
+pub(in crate::host) struct ResponseBudget(AtomicUsize);
+
+impl ResponseBudget {
+    pub(in crate::host) fn reset(&self, bytes: usize) {
+        self.0.store(bytes, Ordering::Relaxed);
+    }
+
+    pub(in crate::host) fn is_spent(&self) -> bool {
+        self.0.load(Ordering::Relaxed) == 0
+    }
+
+    /// Takes `bytes`, or as many as are left.
+    pub(in crate::host) fn take(&self, bytes: usize) -> usize {
+        let take = |left: usize| Some(left - left.min(bytes));
+        let left = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+        left.unwrap_or_default().min(bytes)
+    }
+
+    /// Returns what a read took but did not use.
+    pub(in crate::host) fn refund(&self, bytes: usize) {
+        self.0.fetch_add(bytes, Ordering::Relaxed);
+    }
+}
+
+/// The result of a [`FetchPart`].
+#[derive(Debug)]
+pub struct Fetched {
+    pub(in crate::host) answer: FetchAnswer,
+    /// Whole batches, contiguous from `answer.offset`.
+    pub(in crate::host) records: Vec<Bytes>,
+    /// The locations of such batches, instead of `records`.
+    pub(in crate::host) objects: Vec<Location>,
+    pub(in crate::host) steps: Vec<HighWatermarkStep>,
+}
+
+impl Fetched {
+    pub(in crate::host) fn empty(answer: FetchAnswer) -> Fetched {
+        Fetched { answer, records: Vec::new(), objects: Vec::new(), steps: Vec::new() }
+    }
+
+    /// An error, with unknown offsets.
+    pub(in crate::host) fn failed(error: ErrorCode) -> Fetched {
+        let unknown = Offset(-1);
+        Fetched::empty(FetchAnswer {
+            error,
+            offset: unknown,
+            until: unknown,
+            high_watermark: unknown,
+            log_start_offset: unknown,
+            diverging: None,
+        })
+    }
+
+    /// Whether it has records or a failure, so that the request need not wait for other partitions.
+    pub(in crate::host) fn completes_fetch(&self) -> bool {
+        !self.records.is_empty() || !self.objects.is_empty() || self.answer.has_failed()
+    }
+
+    pub(in crate::host) fn record_bytes(&self) -> usize {
+        self.records.iter().map(Bytes::len).sum()
+    }
+
+    pub(in crate::host) fn offsets(&self) -> LogOffsets {
+        let FetchAnswer { high_watermark, log_start_offset, .. } = self.answer;
+        LogOffsets { high_watermark, log_start_offset }
+    }
+}

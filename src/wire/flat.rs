@@ -1,0 +1,86 @@
+//! Produce and Fetch without allocation, for brokers. The codecs are those of the owned messages,
+//! but topics and partitions go into reused lists, and frames are cut from a reused buffer.
+
+use bytes::Bytes;
+
+use super::apis::{FlatFetch, FlatProduce, Request};
+use super::body::Body;
+use super::error::{Direction, WireError};
+use super::head::{self, Preamble, RequestHead};
+use super::reader::Reader;
+use super::writer::Writer;
+use super::{ApiKey, Listener};
+
+/// Decodes the requests that a broker serves.
+#[derive(Debug, Default)]
+pub(crate) struct RequestDecoder {
+    produce: FlatProduce,
+    fetch: FlatFetch,
+}
+
+/// A request, in its decoder's memory if it is Produce or Fetch.
+#[derive(Debug)]
+pub(crate) enum Decoded<'a> {
+    Produce(&'a mut FlatProduce),
+    Fetch(&'a mut FlatFetch),
+    Other(Box<Request>),
+}
+
+impl RequestDecoder {
+    /// As [`super::parse_request`]. The head of a Produce or Fetch has no client id, which would keep
+    /// the frame's read buffer from being reused while the request waits.
+    pub(crate) fn decode(
+        &mut self,
+        frame: &Bytes,
+    ) -> Result<(RequestHead, Decoded<'_>), WireError> {
+        let mut reader = Reader::new(frame);
+        let head = match head::read_preamble(&mut reader, Listener::Broker)? {
+            Preamble::UnsupportedApiVersions(head) => {
+                return Ok((head, Decoded::Other(Box::new(Request::UnsupportedApiVersions))));
+            }
+            Preamble::Served(head) => head::read_client_id(&mut reader, head)?,
+        };
+        let (api, version) = (head.api, head.version);
+        let mut body = Body { reader, api, direction: Direction::Request, version };
+        let decoded = match api {
+            ApiKey::Produce => {
+                body.read(|reader| self.produce.read(reader))?;
+                Decoded::Produce(&mut self.produce)
+            }
+            ApiKey::Fetch => {
+                body.read(|reader| self.fetch.read(reader, version))?;
+                Decoded::Fetch(&mut self.fetch)
+            }
+            _ => return Ok((head, Decoded::Other(Box::new(Request::read(&mut body)?)))),
+        };
+        Ok((RequestHead { client_id: None, ..head }, decoded))
+    }
+
+    /// Drops what is left of the last frame.
+    pub(crate) fn clear(&mut self) {
+        self.produce.topics.clear();
+        self.fetch.topics.clear();
+    }
+}
+
+/// Encodes one connection's frames. The methods for each message are next to its codec.
+#[derive(Debug)]
+pub(crate) struct FrameEncoder(Writer);
+
+impl Default for FrameEncoder {
+    fn default() -> FrameEncoder {
+        FrameEncoder(Writer::new(false, 0, 0))
+    }
+}
+
+impl FrameEncoder {
+    pub(super) fn begin(&mut self) -> &mut Writer {
+        self.0.restart();
+        &mut self.0
+    }
+
+    /// Lends the pieces of the frame just encoded to `send`, the head first, and drops them.
+    pub(crate) fn finish(&mut self, send: impl FnOnce(&mut [Bytes])) {
+        self.0.drain_pieces(send);
+    }
+}
