@@ -11,6 +11,7 @@ import argparse
 import json
 import math
 import os
+import re
 import shutil
 import statistics
 import subprocess
@@ -31,8 +32,6 @@ WORKLOADS = ROOT / "fixtures" / "workloads"
 # A virtual disk stalls for a few seconds after large files are deleted.
 REST_SECONDS = 5
 SYNCED_MODES = ("fsync", "direct-fsync", "direct-dsync")
-# A median latency above this is a backlog, and grows with the length of the run.
-BACKLOG_MS = 500
 # Exit status of ackmark when the checker finds a violation.
 DATA_WRONG = 6
 STEAL_PERCENT_MIN = 0.5
@@ -88,6 +87,7 @@ class Bench:
         self.data = data
         self.out = out
         self.runs = 0
+        self.latest: Path | None = None  # the last result
         self.peak_disk_bytes = 0
 
     def folder(self, name: str) -> Path:
@@ -147,7 +147,8 @@ class Bench:
         command = [self.options.ackmark, "run", file, "--no-floors", "--data", self.data]
         command += ["--out", file.parent, "--kafka", self.options.kafka]
         self.execute(file.parent, command, watch_disk=watch_disk)
-        result = json.loads(next(file.parent.glob("*/*/result.json")).read_text())
+        self.latest = next(file.parent.glob("*/*/result.json"))
+        result = json.loads(self.latest.read_text())
         if result["tool"]["build"] != "release":
             print("debug build: the figures are not valid", file=sys.stderr)
         return list(result["cells"])
@@ -333,27 +334,20 @@ def cached_partitions(bench: Bench) -> Iterator[Figure]:
 
 def kafka(bench: Bench) -> Iterator[Figure]:
     # The rounds are the repeats of one run, in which Kafka stays warm.
-    cells = bench.run(
-        "storage/kafka-loaded",
-        cluster={"kafka_heap_bytes": "1GiB"},
-        load={"repeats": bench.options.rounds},
-    )
+    cells = bench.run("storage/kafka-loaded", load={"repeats": bench.options.rounds})
+    # The program decides whether a ratio is fair.
+    report = bench.execute(bench.folder("report"), [bench.options.ackmark, "report", bench.latest])
+    if objection := re.search(r"ack p50 .*(no ratio: .*)", report):
+        raise NotMeasured(objection[1])
     rounds = {cell["factors"].get("system", "ackmark"): cell["repeats"] for cell in cells}
     ours, theirs = ([{"latency": it} for it in rounds[name]] for name in ("ackmark", "kafka"))
-    kept_up = all((latency_ms(side, "p50") or 0) < BACKLOG_MS for side in (ours, theirs)) and all(
-        found["verdict"] != "differs"
-        for cell in cells
-        for found in cell["observed"]
-        if found["factor"] == "rate"
-    )
     for percentile in ("p99", "p99.9"):
-        figure = ratio(
+        yield ratio(
             f"kafka-loaded: {percentile} / Kafka",
             latency_ms(ours, percentile),
             latency_ms(theirs, percentile),
             1 / 3,
         )
-        yield provided(figure, kept_up, "a system fell behind the schedule")
 
 
 def typical_p99_ms(intervals: list[Json]) -> float | None:

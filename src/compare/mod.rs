@@ -14,6 +14,7 @@
 pub mod blocks;
 pub(crate) mod cluster;
 pub mod comparable;
+mod fairness;
 pub mod gate;
 pub mod interval;
 pub(crate) mod method;

@@ -1,5 +1,4 @@
-//! Two systems side by side within one run: every cell that Apache Kafka's nodes ran, and its twin on
-//! this program's own.
+//! Compares ackmark with Apache Kafka within one run, between cells that differ only in the system.
 //!
 //! Blocks alternate between the systems, so a repeat is a pair of blocks (see [`interval`]).
 
@@ -13,31 +12,43 @@ use crate::report::{claims, numbers};
 use crate::results::schema::{Cell, Factors, Failover, Repeat, RunResult};
 
 use super::blocks::{Blocks, Endpoint, complete_repeats, per_repeat};
+use super::fairness::{Measure, objection};
 use super::interval::{self, Figure};
 
 const ENDPOINTS: [(Endpoint, &str); 2] =
     [(Endpoint::Acknowledged, "ack"), (Endpoint::Consumed, "consumed")];
-const HEADER: [&str; 6] = ["cell", "figure", "ackmark", "kafka", "kafka / ackmark", "95 % sure"];
+const HEADER: [&str; 6] =
+    ["cell", "figure", "ackmark", "kafka", "kafka / ackmark", "95 % interval"];
 /// Percentiles that are shown.
 const SHOWN: [&str; 3] = ["p50", "p99", "p99.9"];
 
 /// One figure of a pair of cells.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Row {
-    /// The cell on this program's nodes.
+    /// The name of ackmark's cell.
     pub cell: String,
     /// `ack p50`, `records/s` …
     pub figure: &'static str,
     /// Which percentile, if it is of a latency.
     pub percentile: &'static str,
-    /// Nanoseconds, or a count.
+    /// ackmark's value: nanoseconds, or a rate.
     pub own: f64,
-    /// The same of Kafka's nodes.
+    /// Kafka's value.
     pub kafka: f64,
-    /// Ends of what covers the true `kafka / own` with 95 %; absent with one repeat.
+    /// 95 % confidence interval of `kafka / own`. Absent if no ratio should be quoted: a system was
+    /// saturated or unsettled, or there was one repeat.
     pub interval: Option<(f64, f64)>,
     /// Whether the figures are nanoseconds.
     pub is_latency: bool,
+}
+
+/// A row with what is needed to print it.
+struct Compared {
+    row: Row,
+    /// The ratio of each pair of blocks.
+    ratios: Vec<f64>,
+    /// Why no ratio is shown.
+    objection: Option<String>,
 }
 
 /// Both sides of a figure, from a choice of blocks, and how many there are.
@@ -47,37 +58,39 @@ struct Sides<'a> {
 }
 
 impl Sides<'_> {
-    /// With the ratio of each pair of blocks; `None` where a side has no such figure.
+    /// `None` if a side lacks the figure.
     fn row(
         &self,
         cell: &str,
         (figure, percentile): (&'static str, &'static str),
         is_latency: bool,
+        objection: Option<String>,
         seed: u64,
-    ) -> Option<(Row, Vec<f64>)> {
+    ) -> Option<Compared> {
         let all = |(blocks, of): (usize, Figure<'_>)| of(&(0..blocks).collect::<Vec<_>>());
         let (own, kafka) = (all(self.own)?, all(self.kafka)?);
         let estimate = match self.own.0 == self.kafka.0 {
             true => interval::paired_ratio(self.own.0, self.own.1, self.kafka.1, seed),
             false => interval::ratio(self.own, self.kafka, seed),
         };
-        let ends = estimate.map(|estimate| estimate.interval());
+        let ends = estimate.filter(|_| objection.is_none()).map(|estimate| estimate.interval());
         let interval = ends.map(|(low, high)| (low.exp(), high.exp()));
         let cell = cell.to_owned();
         let ratio = |picks: &[usize]| Some(self.kafka.1(picks)? / self.own.1(picks)?);
         let ratios = interval::singles(self.own.0.min(self.kafka.0), &ratio);
-        Some((Row { cell, figure, percentile, own, kafka, interval, is_latency }, ratios))
+        let row = Row { cell, figure, percentile, own, kafka, interval, is_latency };
+        Some(Compared { row, ratios, objection })
     }
 }
 
 /// Every figure that both systems have.
 pub fn rows(result: &RunResult, seed: u64) -> Vec<Row> {
-    with_ratios(result, seed).into_iter().map(|(row, _)| row).collect()
+    compared(result, seed).into_iter().map(|it| it.row).collect()
 }
 
 /// The project's targets for the comparison with Kafka that apply to `result`.
 pub(crate) fn bars(result: &RunResult, seed: u64) -> Vec<Bar> {
-    let judge = |row: Row| {
+    let judge = |Compared { row, objection, .. }: Compared| {
         let figure = format!("{} {}", row.figure, row.percentile).trim_end().to_owned();
         let cell = row.cell.replace(" ackmark", "");
         let kafka = TARGETS.kafka.iter().find(|it| {
@@ -85,26 +98,31 @@ pub(crate) fn bars(result: &RunResult, seed: u64) -> Vec<Bar> {
                 && cell.contains(&it.cell)
                 && it.figures.contains(&figure)
         })?;
+        if let Some(reason) = objection {
+            let shown = format!("{figure}: no ratio: {reason}");
+            return Some(kafka.target.judge(&cell, Measured::Missing, shown));
+        }
         let ratio = row.kafka / row.own;
         let shown = format!("{figure} {}x", numbers::significant(ratio));
         Some(kafka.target.judge(&cell, Measured::Interval(ratio, row.interval), shown))
     };
-    rows(result, seed).into_iter().filter_map(judge).collect()
+    compared(result, seed).into_iter().filter_map(judge).collect()
 }
 
-fn with_ratios(result: &RunResult, seed: u64) -> Vec<(Row, Vec<f64>)> {
+fn compared(result: &RunResult, seed: u64) -> Vec<Compared> {
     let own = result.cells.iter().filter(|cell| cell.factors.system == "ackmark");
     let pair = |cell| Some((cell, twin(result, cell)?));
-    own.filter_map(pair).flat_map(|(own, kafka)| rows_of(own, kafka, seed)).collect()
+    own.filter_map(pair).flat_map(|(own, kafka)| rows_of(result, own, kafka, seed)).collect()
 }
 
-/// The cell of Kafka's nodes that is like `own` in all else.
+/// Kafka's cell with the same other factors as `own`.
 fn twin<'a>(result: &'a RunResult, own: &Cell) -> Option<&'a Cell> {
     let factors = Factors { system: "kafka".to_owned(), ..own.factors.clone() };
     result.cells.iter().find(|cell| cell.factors == factors)
 }
 
-fn rows_of(own: &Cell, kafka: &Cell, seed: u64) -> Vec<(Row, Vec<f64>)> {
+fn rows_of(result: &RunResult, own: &Cell, kafka: &Cell, seed: u64) -> Vec<Compared> {
+    let against = |measure| objection(result, own, kafka, measure);
     let mut rows = Vec::new();
     for (endpoint, name) in ENDPOINTS {
         let sides = per_repeat(own, endpoint).ok().zip(per_repeat(kafka, endpoint).ok());
@@ -115,20 +133,22 @@ fn rows_of(own: &Cell, kafka: &Cell, seed: u64) -> Vec<(Row, Vec<f64>)> {
                 own: (one.len(), &|picks| quantile(&one, percentile, picks)),
                 kafka: (other.len(), &|picks| quantile(&other, percentile, picks)),
             };
-            rows.extend(sides.row(&own.name, (name, percentile.name), true, seed));
+            let figure = (name, percentile.name);
+            rows.extend(sides.row(&own.name, figure, true, against(Measure::Latency), seed));
         }
     }
-    let mut add = |figure, is_latency, one: Vec<f64>, other: Vec<f64>| {
+    let mut add = |figure, measure: Measure, one: Vec<f64>, other: Vec<f64>| {
         let sides = Sides {
             own: (one.len(), &|picks| mean(&one, picks)),
             kafka: (other.len(), &|picks| mean(&other, picks)),
         };
-        rows.extend(sides.row(&own.name, (figure, ""), is_latency, seed));
+        let is_latency = measure != Measure::Throughput;
+        rows.extend(sides.row(&own.name, (figure, ""), is_latency, against(measure), seed));
     };
     if own.factors.load_mode != "open" {
         for (figure, of) in [("records/s", rate as fn(&Repeat) -> _), ("records/CPU s", per_cpu)] {
             let all = |cell| complete_repeats(cell).filter_map(of).collect();
-            add(figure, false, all(own), all(kafka));
+            add(figure, Measure::Throughput, all(own), all(kafka));
         }
     }
     for (figure, of) in
@@ -137,7 +157,7 @@ fn rows_of(own: &Cell, kafka: &Cell, seed: u64) -> Vec<(Row, Vec<f64>)> {
         let all = |cell| {
             complete_repeats(cell).flat_map(|repeat| &repeat.failovers).filter_map(of).collect()
         };
-        add(figure, true, all(own), all(kafka));
+        add(figure, Measure::Outage, all(own), all(kafka));
     }
     rows
 }
@@ -177,14 +197,14 @@ fn after_detection(failover: &Failover) -> Option<f64> {
     Some(outage(failover)? - *detection as f64)
 }
 
-/// For people; empty unless both systems ran.
+/// The table for the terminal; empty unless both systems ran.
 pub fn text(result: &RunResult, seed: u64) -> String {
-    let rows = with_ratios(result, seed);
+    let rows = compared(result, seed);
     if rows.is_empty() {
         return String::new();
     }
     let mut last = "";
-    let lines = rows.iter().map(|(row, ratios)| {
+    let lines = rows.iter().map(|Compared { row, ratios, objection }| {
         let shown = |value: f64| match row.is_latency {
             true => numbers::latency(value as u64),
             false => numbers::count(value),
@@ -196,7 +216,13 @@ pub fn text(result: &RunResult, seed: u64) -> String {
             let open = if (low..=high).contains(&1.0) { ", no difference shown" } else { "" };
             format!("{} to {}{open}", numbers::significant(low), numbers::significant(high))
         });
-        // Of both systems: the name without that of one.
+        let (ratio, remark) = match ends {
+            Some(ends) => (numbers::significant(row.kafka / row.own), ends),
+            None => {
+                let reason = objection.as_deref().unwrap_or("too few samples");
+                ("-".to_owned(), format!("no ratio: {reason}"))
+            }
+        };
         let name = if row.cell == last { String::new() } else { row.cell.replace(" ackmark", "") };
         last = &row.cell;
         [
@@ -204,8 +230,8 @@ pub fn text(result: &RunResult, seed: u64) -> String {
             format!("{} {}", row.figure, row.percentile),
             shown(row.own),
             shown(row.kafka),
-            numbers::significant(row.kafka / row.own),
-            ends.unwrap_or_else(|| "one repeat".to_owned()),
+            ratio,
+            remark,
         ]
     });
     let table = laid_out(HEADER, lines, |column| (2..5).contains(&column));

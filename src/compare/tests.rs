@@ -1,6 +1,7 @@
 mod coverage;
 mod replication;
 mod reports;
+mod systems;
 mod twins;
 
 use crate::compare::blocks::{Block, Counts};

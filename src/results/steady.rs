@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use super::schema::Cell;
 
+/// Part of the warning that Kafka's warm-up ended early. Stored results are searched for it.
+pub(crate) const NOT_LEVEL: &str = "its p50 was still not level";
+
 /// The verdict on all repeats of a cell.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]

@@ -1,5 +1,4 @@
-//! When Kafka is warm: its latency no longer falls. A Java broker compiles its hot code while it runs,
-//! which takes minutes on few CPUs.
+//! Warms up Kafka until its latency stops falling. JIT compilation takes minutes on few CPUs.
 
 use std::time::Duration;
 
@@ -7,17 +6,18 @@ use crate::config::cells::{Block, Cell};
 use crate::config::workload::Pacing;
 use crate::driver::error::DriverError;
 use crate::driver::spec::CellSpec;
+use crate::results::steady::NOT_LEVEL;
 use crate::types::{Acks, SystemKind};
 
 use super::block::Cells;
 use super::cell;
 use super::run::RunError;
 
-/// So many windows in a row must agree.
+/// Consecutive windows whose medians must agree.
 const WINDOWS: usize = 3;
-/// The highest of them is at most this much of the lowest.
+/// Largest ratio between those medians.
 const APART_MAX: f64 = 1.1;
-/// After so many a system is measured as it is.
+/// After this many windows the run continues with a warning, and reports show no ratios.
 const WINDOWS_MAX: usize = 16;
 /// A new topic's first records wait for its followers to find it.
 const WINDOW_WARMUP: Duration = Duration::from_secs(1);
@@ -86,7 +86,7 @@ fn not_level(medians_ns: &[Option<u64>]) -> String {
     };
     let last: Vec<String> = last.map(shown).collect();
     let (windows, last) = (medians_ns.len(), last.join(", "));
-    format!("after {windows} windows of load its p50 was still not level: {last}")
+    format!("after {windows} windows of load {NOT_LEVEL}: {last}")
 }
 
 #[cfg(test)]

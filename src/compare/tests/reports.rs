@@ -440,6 +440,7 @@ fn single_values_replace_an_interval_that_says_nothing() {
     );
     both.cells[1].factors.hwm_gate = "legacy".to_owned();
     both.cells[1].factors.system = "kafka".to_owned();
+    set_levels(&mut both.cells[1], &[1.0, 2.5], 2_000);
     let table = systems::text(&both, 1);
-    assert!(table.contains("too few repeats: 1.00, 9.00") && !table.contains(" to "), "{table}");
+    assert!(table.contains("too few repeats: 1.00, 2.50") && !table.contains(" to "), "{table}");
 }
