@@ -14,6 +14,7 @@ mod completions;
 mod drive;
 mod examples;
 mod exit;
+mod fetch_kafka;
 mod gate;
 mod help;
 mod input;
@@ -93,6 +94,7 @@ Start a cluster or a node:
   ackmark cluster demo
   ackmark controller --config demo/controller-100.toml
   ackmark broker --config demo/broker-1.toml
+  ackmark fetch-kafka
   ackmark peer --kafka target/kafka
 
 Administer a cluster:
@@ -150,6 +152,7 @@ enum Command {
     BenchFloor(bench_floor::BenchFloorArguments),
     Cluster(cluster::ClusterArguments),
     Peer(peer::PeerArguments),
+    FetchKafka(fetch_kafka::FetchKafkaArguments),
     Topics(admin::TopicsArguments),
     ElectLeaders(admin::ElectLeadersArguments),
     ReassignPartitions(admin::ReassignPartitionsArguments),
@@ -213,6 +216,7 @@ pub fn main() -> ExitCode {
         Command::ReadLog(arguments) => read_log::run(&arguments),
         Command::Cluster(arguments) => cluster::run(&arguments),
         Command::Peer(arguments) => peer::run(&arguments),
+        Command::FetchKafka(arguments) => fetch_kafka::run(&arguments),
         Command::BenchFloor(arguments) => bench_floor::run(&arguments),
         Command::BenchDriver(arguments) => bench_driver::run(&arguments),
         Command::BenchJournal(arguments) => bench_journal::run(&arguments),

@@ -24,7 +24,7 @@ const SETTINGS: &str = "name = \"peer\"";
 /// Run a local Apache Kafka cluster until Ctrl-C: a controller and three brokers, with eligible
 /// leader replicas
 ///
-/// Its data is deleted on exit. Needs Java 17 or newer; `make peer` fetches Kafka and starts it.
+/// Its data is deleted on exit. Needs Java 17 or newer, and `ackmark fetch-kafka` first.
 #[derive(Debug, Args)]
 pub struct PeerArguments {
     /// Directory for node data
@@ -40,7 +40,7 @@ pub fn run(arguments: &PeerArguments) -> Result<Exit, Failure> {
     let stop = signals::stop_flag()?;
     let workload =
         Workload::from_text(Path::new("peer"), SETTINGS).map_err(|error| Failure::usage(&error))?;
-    let jars = Jars::find(&arguments.kafka).map_err(|error| Failure::usage(&error))?;
+    let jars = super::fetch_kafka::jars(&arguments.kafka)?;
     let id = uuid::Uuid::new_v4().to_string();
     let folder = RunFolder::create(&arguments.data, &id).map_err(|error| Failure::usage(&error))?;
     let mut cluster = Cluster::start(&Plan {

@@ -14,13 +14,12 @@ use crate::results::{folder, time};
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::{self, RunError, Settings};
 use crate::scenario::subject::{Premises, Subject};
-use crate::system::kafka::Jars;
 use crate::types::{EngineKind, SystemKind};
 
 use super::exit::{Exit, Failure};
 use super::live::LiveArguments;
 use super::workloads::Overrides;
-use super::{share, signals};
+use super::{fetch_kafka, share, signals};
 
 /// Start a cluster on this machine, drive the workload, store the result and print the table
 #[derive(Debug, Args)]
@@ -99,8 +98,7 @@ pub fn run(arguments: &RunArguments) -> Result<Exit, Failure> {
         super::say("ackmark: debug build: figures are not valid; use a release build");
     }
     let starts_kafka = workload.matrix.systems.contains(&SystemKind::Kafka);
-    let kafka = starts_kafka.then(|| Jars::find(&arguments.kafka)).transpose();
-    let kafka = kafka.map_err(|error| Failure::usage(&error))?;
+    let kafka = starts_kafka.then(|| fetch_kafka::jars(&arguments.kafka)).transpose()?;
     workload.notes.iter().for_each(|note| super::say(note));
     let live = arguments.live.start(&workload)?;
     let settings = Settings {

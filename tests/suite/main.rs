@@ -14,6 +14,7 @@ mod deprecated;
 mod drive;
 mod experiments;
 mod faults;
+mod fetch_kafka;
 mod full_disk;
 mod golden;
 mod group_input;

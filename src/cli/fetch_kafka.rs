@@ -1,0 +1,87 @@
+//! `ackmark fetch-kafka`: Apache Kafka's jars, downloaded by Maven.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::{fs, io};
+
+use clap::Args;
+
+use crate::system::kafka::Jars;
+
+use super::exit::{Exit, Failure};
+
+const POM: &str = include_str!("../../scripts/kafka/pom.xml");
+/// Holds the download until it is complete. The next attempt removes what an interruption left.
+const SCRATCH: &str = ".ackmark-fetching";
+const ALTERNATIVE: &str = "or pass the libs directory of a Kafka 4 release as --kafka";
+
+/// Download Apache Kafka 4 with Maven, for `peer` and workloads with system = "kafka"
+#[derive(Debug, Args)]
+pub struct FetchKafkaArguments {
+    /// Directory for the jars. Nothing is downloaded if it already contains Kafka
+    #[arg(long, value_name = "DIR", default_value = "target/kafka")]
+    kafka: PathBuf,
+}
+
+/// `ackmark fetch-kafka`
+pub fn run(arguments: &FetchKafkaArguments) -> Result<Exit, Failure> {
+    let folder = &arguments.kafka;
+    if Jars::find(folder).is_err() {
+        let scratch = folder.join(SCRATCH);
+        let fetched = fetch(folder, &scratch);
+        // A leftover is not on the class path.
+        let _ = fs::remove_dir_all(&scratch);
+        fetched?;
+    }
+    let jars = jars(folder)?;
+    super::print(&format!("Apache Kafka {} is in {}\n", jars.version(), folder.display()))?;
+    Ok(Exit::Done)
+}
+
+/// The jars in the directory that `--kafka` names.
+pub(super) fn jars(folder: &Path) -> Result<Jars, Failure> {
+    Jars::find(folder).map_err(|_| {
+        Failure::unusable(format!(
+            "--kafka {}: no Apache Kafka found; run `ackmark fetch-kafka` with the same --kafka \
+             (`make kafka` in a checkout), {ALTERNATIVE}",
+            folder.display()
+        ))
+    })
+}
+
+fn fetch(folder: &Path, scratch: &Path) -> Result<(), Failure> {
+    let unusable = |error: io::Error| {
+        let folder = folder.display();
+        Failure::unusable(format!("--kafka {folder}: must be a writable directory: {error}"))
+    };
+    let _ = fs::remove_dir_all(scratch);
+    fs::create_dir_all(scratch).map_err(unusable)?;
+    fs::write(scratch.join("pom.xml"), POM).map_err(unusable)?;
+    super::say("downloading Apache Kafka with Maven");
+    let status = Command::new("mvn")
+        .args(["--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=jars"])
+        .current_dir(scratch)
+        .stdin(Stdio::null())
+        .stdout(io::stderr())
+        .status()
+        .map_err(|error| {
+            Failure::unusable(format!(
+                "cannot run mvn: {error}; install Maven and Java 17, {ALTERNATIVE}"
+            ))
+        })?;
+    if !status.success() {
+        return Err(Failure::invalid(format!(
+            "mvn failed ({status}); check the network and ~/.m2/settings.xml, {ALTERNATIVE}"
+        )));
+    }
+    install(&scratch.join("jars"), folder).map_err(unusable)
+}
+
+/// [`Jars::find`] looks for `kafka-clients`, so that jar is moved last.
+fn install(from: &Path, to: &Path) -> io::Result<()> {
+    let names = fs::read_dir(from)?.map(|entry| entry.map(|entry| entry.file_name()));
+    let mut names: Vec<OsString> = names.collect::<io::Result<_>>()?;
+    names.sort_by_key(|name| name.to_string_lossy().starts_with("kafka-clients-"));
+    names.iter().try_for_each(|name| fs::rename(from.join(name), to.join(name)))
+}
