@@ -10,7 +10,7 @@ BUDGET ?= 3m
 
 # Of everything random in `make torture`.
 SEED ?= 1
-# The browser that `make report-check` starts.
+# The browser that `make report-check` and `make results` start.
 CHROMIUM ?= chromium
 # What `make experiments` runs, each alone by `make experiment-NAME`; QUICK=1 runs each shortly.
 EXPERIMENTS ?= durability isr-gate heartbeat-partition failover last-replica-standing unclean-recovery \
@@ -26,7 +26,7 @@ successors = $(foreach name,$1,$(or \
 	$(name)))
 QUICK ?=
 # Which of fixtures/workloads/vs-kafka `make compare-kafka` runs.
-COMPARE ?= latency throughput failover
+COMPARE ?= latency linger throughput
 # How many seeds `make sim` runs of each profile.
 SEEDS ?= 10000
 
@@ -42,7 +42,7 @@ CARGO ?= cargo
 ACKMARK = target/release/ackmark
 API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
 WEED = target/seaweedfs/bin/weed
-MEASURE = ACKMARK=$(ACKMARK) scripts/results/measure.py --data "$(DATA)" --kafka "$(KAFKA)" --weed "$(WEED)" $(if $(QUICK),--quick)
+MEASURE = ACKMARK=$(ACKMARK) scripts/results/measure.py --data "$(DATA)" --kafka "$(KAFKA)" --weed "$(WEED)" --chromium "$(CHROMIUM)" $(if $(QUICK),--quick)
 # Read by src/main.rs. Sources unpacked inside another repository must not take its commit.
 STAMP = ACKMARK_GIT_DESCRIBE="$$(test -e .git && git describe --always --dirty --exclude='*' --abbrev=12)"
 # Test filters for the modules with uncommitted changes. Without any, all unit tests run.
@@ -133,7 +133,7 @@ group-experiments: build
 experiment-%: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$*)
 
-# run the remote WAL on SeaweedFS, an S3 server started on loopback; needs micromamba
+# measure and publish the remote WAL on SeaweedFS, an S3 server on loopback; needs micromamba
 experiment-s3: build $(WEED)
 	$(MEASURE) s3
 
@@ -145,7 +145,7 @@ target/seaweedfs/bin/weed:
 model-check: experiment-model
 	$(ACKMARK) model $(if $(QUICK),target/quick-experiments,results/experiments)/model --at rate=1M/s --at partitions=100000
 
-# measure and publish the experiments in about two hours; resumes; ONLY="NAME..." or storage, QUICK=1
+# measure and replace all published figures, in 90 minutes; resumes; ONLY="NAME...", QUICK=1
 results: build kafka $(WEED)
 	$(MEASURE) $(ONLY)
 

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Measures ackmark and Apache Kafka in turns, by the workloads of fixtures/workloads/vs-kafka that are
-# named. Results replace the ones in results/vs-kafka, packed, and their tables those in
-# docs/vs-kafka.md; a quick look (QUICK=1) is only printed.
+# named. Results replace the ones in results/vs-kafka, packed;
+# a quick look (QUICK=1) is only printed.
 # From the environment: ACKMARK (the program), KAFKA (its jars), DATA (holds the nodes' data), QUICK=1.
 set -eu
 
@@ -27,5 +27,4 @@ for name in "$@"; do
     fi
     rm -rf "$out"
 done
-[ -n "$quick" ] || ACKMARK=$ackmark scripts/results/doc_tables.py --write
 exit "$status"

@@ -42,5 +42,4 @@ for name in "$@"; do
     # shellcheck disable=SC2086 # no name has a blank
     [ -z "$kept" ] || "$ackmark" report --bars $kept
 done
-[ -n "$quick" ] || ACKMARK=$ackmark scripts/results/doc_tables.py --write
 exit "$status"

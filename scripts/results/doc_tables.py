@@ -11,46 +11,50 @@ import subprocess
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
+import plan
 import rows
-from stored import OUTPUT, RESULT, ROOT, Json, figure_lines, load, program, provenance
+from stored import (
+    OUTPUT,
+    PICTURE,
+    PUBLISHED,
+    RESULT,
+    ROOT,
+    Json,
+    figure_lines,
+    load,
+    program,
+    provenance,
+)
 
-PAGES = [ROOT / "docs" / name for name in ("experiments.md", "performance.md", "vs-kafka.md")]
+PAGES = [
+    ROOT / name
+    for name in ("README.md", "docs/experiments.md", "docs/performance.md", "docs/vs-kafka.md")
+]
 BLOCK = re.compile(r"^<!-- ([\w-]+) -->\n(.*?)^<!-- end -->$", re.MULTILINE | re.DOTALL)
-MISSING = "No published result.\n"
+MISSING = "No result is published yet.\n"
+# The README's picture while no survey is published.
+REPORT_PICTURE = "![Latency by percentile and by stage in the HTML report](docs/report.png)\n"
 
-GROUPS = ["upgrade", "bounce", "defaults", "scale", "leader", "coordinator", "heartbeat", "size"]
 # The result folders of each table, and its rows.
 TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
-    "last-replica-standing": ("experiments/last-replica-standing-*", rows.losses),
-    "unclean-recovery": ("experiments/unclean-recovery-*", rows.losses),
-    "isr-gate": ("experiments/isr-gate experiments/isr-gate-3-voters", rows.isr_gate),
-    "heartbeat-partition": ("experiments/heartbeat-partition", rows.visibility),
-    "premature-expansion": ("experiments/premature-expansion", rows.expansions),
-    "leader-failover": ("experiments/failover*", rows.failovers),
     "default": ("baselines/*/default baselines/default", rows.durability_modes),
-    "durability": ("experiments/durability", rows.sustained_rates),
-    "rebalance-restarts": ("experiments/rebalance", rows.restarts),
-    "rebalance-zombies": ("experiments/rebalance-zombies", rows.zombies),
-    "group-policies": ("experiments/group-policies", rows.pauses),
-    "group-durability": ("experiments/group-durability", rows.offset_commits),
-    "group-durability-min-isr": ("experiments/group-durability-min-isr", rows.group_events),
-    "group-drain": ("experiments/group-drain", rows.drain),
-    **{f"group-{name}": (f"experiments/group-{name}", rows.group_events) for name in GROUPS},
-    "remote-wal": ("experiments/remote-wal", rows.remote_wal),
-    "remote-wal-republish": ("experiments/remote-wal-republish", rows.republishing),
-    "s3": ("experiments/s3", rows.latency),
+    "engines": ("experiments/engines", rows.engines),
     "scale": ("experiments/scale", rows.latency),
-    "event-loops": (
-        "experiments/scale-shards experiments/scale-spin experiments/scale-connections",
-        rows.latency,
-    ),
-    "idle-partitions": ("experiments/scale-idle experiments/scale-loss", rows.idle_partitions),
-    "idempotence": ("experiments/idempotence", rows.idempotence),
-    "settings": ("vs-kafka/settings-*", rows.kafka_settings),
-    "isr-expansion": ("vs-kafka/isr-expansion", rows.isr_expansion),
+    "isr-gate": ("experiments/isr-gate experiments/isr-gate-3-voters", rows.isr_gate),
+    "zone-rtt": ("experiments/zone-rtt*", rows.latency),
+    "last-replica-standing": ("experiments/last-replica-standing-*", rows.last_replica_standing),
+    "unclean-recovery": ("experiments/unclean-recovery-*", rows.unclean_recovery),
+    "leader-failover": ("experiments/failover experiments/failover-elr", rows.failovers),
+    "group-policies": ("experiments/group-policies", rows.pauses),
+    "remote-wal": ("experiments/remote-wal", rows.remote_wal),
+    "s3": ("experiments/s3", rows.latency),
 }
-COMPARISONS = ["latency", "throughput", "failover", "linger", "drowning", "partitions"]
-NAMES = [*TABLES, *COMPARISONS, "storage"]
+COMPARISONS = ["latency", "linger", "throughput"]
+# The output folders of each table of storage figures.
+STORAGE = {"loaded-partitions": "storage/*-partitions", "amplification": "storage/amplification"}
+# Commands whose output is shown as printed.
+VERBATIM = ["survey", "request"]
+NAMES = [*TABLES, *COMPARISONS, *STORAGE, *VERBATIM]
 
 
 def markdown(table: Iterable[dict[str, object]]) -> str:
@@ -71,21 +75,41 @@ def comparison(folder: Path) -> str:
     return f"{text}{provenance(result)}.\n"
 
 
-def storage(results: Path) -> str | None:
-    outputs = [file.read_text() for file in sorted(results.glob(f"storage/*/{OUTPUT}"))]
+def origin(output: str) -> str:
+    """The CPU and the commit from the first line of a stored output."""
+    version, cpu, *_ = output.splitlines()[0].split(", ")
+    return f"{cpu}, commit {version.partition('(')[2][:7]}"
+
+
+def storage(folders: Iterable[Path]) -> str | None:
+    outputs = [(folder / OUTPUT).read_text() for folder in sorted(folders)]
     table = markdown(
-        {"Figure": name, "Value": value, "From": detail or "-"}
+        {"Figure": name, "Ratio": value} | ({"Of": sides[0]} if sides else {})
         for output in outputs
         for name, value, detail in figure_lines(output)
+        for sides in [re.findall(r"[\d.]+ ms / [\d.]+ ms", detail)]
     )
-    caption = "; ".join(dict.fromkeys(output.splitlines()[0] for output in outputs))
+    caption = "; ".join(dict.fromkeys(map(origin, outputs)))
     return f"{table}{caption}.\n" if table else None
+
+
+def verbatim(folder: Path) -> str:
+    output = (folder / OUTPUT).read_text()
+    body = output.split("\n", 2)[2].strip("\n")
+    text = f"```text\n{body}\n```\n\n{origin(output)}.\n"
+    if (folder / PICTURE).exists():
+        link = PUBLISHED.relative_to(ROOT) / plan.SURVEY / PICTURE
+        text += f"\n![The top of the survey's page]({link})\n"
+    return text
 
 
 def render(name: str, results: Path) -> str | None:
     """The text of a block, or None without a result for it."""
-    if name == "storage":
-        return storage(results)
+    if name in STORAGE:
+        return storage(results.glob(STORAGE[name]))
+    if name in VERBATIM:
+        folder = results / "experiments" / name
+        return verbatim(folder) if folder.exists() else None
     if name in COMPARISONS:
         folder = results / "vs-kafka" / name
         return comparison(folder) if folder.exists() else None
@@ -103,7 +127,7 @@ def regenerated(page: Path, results: Path) -> str:
         name = match[1]
         if name not in NAMES:
             raise SystemExit(f"{page}: table {name!r}: must be one of {', '.join(NAMES)}")
-        text = render(name, results) or MISSING
+        text = render(name, results) or (REPORT_PICTURE if name == "survey" else MISSING)
         return f"<!-- {name} -->\n{text}<!-- end -->"
 
     return BLOCK.sub(block, page.read_text())
@@ -116,7 +140,7 @@ def differences(page: Path, results: Path) -> str:
 
 def write() -> None:
     for page in PAGES:
-        page.write_text(regenerated(page, ROOT / "results"))
+        page.write_text(regenerated(page, PUBLISHED))
 
 
 def main() -> None:
@@ -126,7 +150,7 @@ def main() -> None:
     mode.add_argument("--check", action="store_true", help="fail if a table differs")
     if parser.parse_args().write:
         write()
-    elif diff := "".join(differences(page, ROOT / "results") for page in PAGES):
+    elif diff := "".join(differences(page, PUBLISHED) for page in PAGES):
         raise SystemExit(f"{diff}The docs differ from the results: run `make doc-tables`.")
 
 

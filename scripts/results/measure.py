@@ -2,12 +2,13 @@
 """Measure the published results with a release build of the current commit.
 
 Finished experiments are kept in STAGE/COMMIT and skipped by the next call. At the end they
-replace their predecessors in results/, and the tables in the docs are generated. A result is kept
-whatever it shows; delete its folder to measure it again. ACKMARK names the program.
+replace their predecessors in results/published, and the tables in the docs are generated. A result
+is kept whatever it shows; delete its folder to measure it again. ACKMARK names the program.
 Exit status: 1 if an experiment left no result or its run failed, 2 for bad arguments.
 """
 
 import argparse
+import json
 import re
 import resource
 import shutil
@@ -18,16 +19,25 @@ import tempfile
 from contextlib import ExitStack
 from os import environ
 from pathlib import Path
+from typing import IO
 
 import doc_tables
 import plan
 import seaweedfs
 from plan import Step
-from stored import OUTPUT, RESULT, ROOT, Json, figure_lines, load, program
+from stored import OUTPUT, PICTURE, PUBLISHED, RESULT, ROOT, Json, figure_lines, load, program
 
 STATUS = "exit-status"
 INTERRUPTED = 130
 S3 = "experiments/s3"
+BROWSER_FLAGS = (
+    "--headless=new",
+    "--no-sandbox",
+    "--disable-gpu",
+    "--disable-background-networking",
+    "--hide-scrollbars",
+    "--window-size=1100,1400",
+)
 
 
 class NotMeasured(Exception):
@@ -40,7 +50,8 @@ def output(*command: str | Path) -> str:
 
 def clean_commit() -> str:
     """The current commit, provided that the sources and the program are exactly it."""
-    if changed := output("git", "status", "--porcelain", "--", ".", ":!results", ":!docs"):
+    generated = (":!results", ":!docs", ":!README.md")
+    if changed := output("git", "status", "--porcelain", "--", ".", *generated):
         raise SystemExit(f"commit or stash these changes first, or use QUICK=1:\n{changed}")
     commit, version = (
         output("git", "rev-parse", "--short=12", "HEAD"),
@@ -54,22 +65,11 @@ def clean_commit() -> str:
     return commit
 
 
-def best_candidate(stage: Path) -> str:
-    rates: dict[str, float] = {}
-    for name in plan.KAFKA_CANDIDATES:
-        folder = stage / f"vs-kafka/settings-{name}"
-        if not folder.exists():
-            raise NotMeasured(f"needs vs-kafka/settings-{name} first")
-        if (result := load(folder))["status"] == "complete":
-            rates[name] = result["cells"][0]["rate"]["achieved_per_s"]
-    if not rates:
-        raise NotMeasured("no run of vs-kafka/settings is complete")
-    return max(rates, key=rates.__getitem__)
-
-
-def call(command: list[str], environment: dict[str, str] | None) -> int:
+def call(
+    command: list[str], environment: dict[str, str] | None, stdout: IO[str] | None = None
+) -> int:
     """Runs ackmark, and lets it stop its nodes and delete their data if this is interrupted."""
-    process = subprocess.Popen(command, env=environment, process_group=0)
+    process = subprocess.Popen(command, env=environment, stdout=stdout, process_group=0)
     try:
         status = process.wait()
     finally:
@@ -80,18 +80,20 @@ def call(command: list[str], environment: dict[str, str] | None) -> int:
     return status
 
 
-def run_workload(step: Step, options: argparse.Namespace, stage: Path, out: Path) -> int:
-    command = [program(), "run", str(step.workload), "--plain"]
+def workload_arguments(step: Step) -> list[str]:
+    overrides = (f"--set={key}={json.dumps(value)}" for key, value in step.overrides.items())
+    return [str(step.workload), *overrides]
+
+
+def run_workload(step: Step, options: argparse.Namespace, out: Path) -> int:
+    command = [program(), "run", *workload_arguments(step), "--plain"]
     command += [f"--data={options.data}", f"--out={out.parent}/run"]
     if options.quick:
         command.append("--quick")
     if options.quick or step.uses_kafka:
         command.append("--no-floors")
     if step.uses_kafka:
-        candidate = step.candidate or ("default" if options.quick else best_candidate(stage))
-        heap, properties = plan.KAFKA_CANDIDATES[candidate]
-        command += [f"--kafka={options.kafka}", f'--set=cluster.kafka_heap_bytes="{heap}"']
-        command.append(f'--set=cluster.kafka_properties="{properties}"')
+        command.append(f"--kafka={options.kafka}")
     with ExitStack() as services:
         environment = None
         if step.name == S3:
@@ -108,29 +110,56 @@ def run_workload(step: Step, options: argparse.Namespace, stage: Path, out: Path
     return status
 
 
+def store_output(out: Path, command: str, text: str) -> None:
+    cpu = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())[:1]
+    head = ", ".join([output(program(), "--version"), *cpu, output("uname", "-srm")])
+    (out / OUTPUT).write_text(f"{head}\n$ {command}\n{text}")
+
+
 def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
-    environment = {
-        **environ,
+    variables = {
         "ACKMARK": str(Path(shutil.which(program()) or program()).resolve()),
         "DATA": str(options.data.resolve()),
         "KAFKA": str(options.kafka.resolve()),
     }
-    command = list(step.command)
-    if options.quick:
-        environment |= {"ROUNDS": "1", "CONCURRENCY": "16"}
-        command += [] if command[0] == "cargo" else ["--rounds=1", "--seconds=8"]
+    command, is_storage = list(step.command), step.matches("storage")
+    if not is_storage:
+        # The environment does not override a Makefile's variables.
+        command += [f"{name}={value}" for name, value in variables.items()]
+        command += ["QUICK=1"] * options.quick
+    elif options.quick:
+        command += ["--rounds=1", "--seconds=8"]
     ended = subprocess.run(
-        command, cwd=ROOT, env=environment, stdout=subprocess.PIPE, text=True, check=False
+        command, cwd=ROOT, env=environ | variables, stdout=subprocess.PIPE, text=True, check=False
     )
     print(ended.stdout)
     # Status 1 is a missed target, which is a result.
-    if ended.returncode not in (0, 1) or not figure_lines(ended.stdout):
+    has_figures = figure_lines(ended.stdout) if is_storage else ended.stdout.strip()
+    if ended.returncode not in (0, 1) or not has_figures:
         raise NotMeasured(f"{' '.join(command)} gave no figure (status {ended.returncode})")
-    cpu = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())[:1]
-    head = ", ".join([output(program(), "--version"), *cpu, output("uname", "-srm")])
-    figures = re.sub(r"; results in .*", "", ended.stdout)
-    (out / OUTPUT).write_text(f"{head}\n$ {' '.join(command)}\n{figures}")
+    store_output(out, " ".join(step.command), re.sub(r"; results in .*", "", ended.stdout))
     return ended.returncode
+
+
+def run_survey(options: argparse.Namespace, out: Path) -> int:
+    """Keeps the survey's screen and a picture of the top of its page."""
+    if not shutil.which(options.chromium):
+        raise NotMeasured("its picture needs Chromium: install it, or set CHROMIUM")
+    budget = f"--budget={20 if options.quick else plan.SURVEY_SECONDS}s"
+    command = [program(), "survey", str(options.data), budget, f"--out={out.parent}/run"]
+    with tempfile.TemporaryFile("w+") as screen:
+        status = call(command, None, screen)
+        screen.seek(0)
+        store_output(out, f"ackmark survey DIR {budget}", screen.read())
+    pages = list(out.parent.glob("run/survey/*/survey.html"))
+    if status < 0 or not pages:
+        raise NotMeasured(f"ackmark ended with status {status}")
+    browser = [options.chromium, *BROWSER_FLAGS, f"--user-data-dir={out.parent}/browser"]
+    browser += [f"--screenshot={out / PICTURE}", pages[0].as_uri()]
+    subprocess.run(browser, capture_output=True, check=True)
+    if not (out / PICTURE).exists():
+        raise NotMeasured(f"{options.chromium} wrote no picture")
+    return status
 
 
 def measure(steps: list[Step], options: argparse.Namespace, stage: Path) -> list[str]:
@@ -147,7 +176,9 @@ def measure(steps: list[Step], options: argparse.Namespace, stage: Path) -> list
                 out.mkdir()
                 try:
                     if step.workload:
-                        status = run_workload(step, options, stage, out)
+                        status = run_workload(step, options, out)
+                    elif step.name == plan.SURVEY:
+                        status = run_survey(options, out)
                     else:
                         status = run_command(step, options, out)
                 except (NotMeasured, OSError, subprocess.CalledProcessError) as error:
@@ -169,7 +200,7 @@ def machine(result: Json) -> str:
 
 
 def publish(steps: list[Step], stage: Path, results: Path) -> None:
-    """Copies the finished `steps`, and removes the results of workloads that no longer exist."""
+    """Copies the finished `steps`, and removes the results that are no longer in the plan."""
     for step in (it for it in steps if (stage / it.name).exists()):
         name = step.name
         if step.matches("baselines"):
@@ -177,30 +208,27 @@ def publish(steps: list[Step], stage: Path, results: Path) -> None:
         ignore = shutil.ignore_patterns(STATUS)
         shutil.copytree(stage / step.name, results / name, ignore=ignore, dirs_exist_ok=True)
     current = {results / step.name for step in steps}
-    for section in ("experiments", "vs-kafka"):
-        for file in list(results.glob(f"{section}/*/{RESULT}")):
-            if file.parent not in current:
-                shutil.rmtree(file.parent)
+    for section in ("experiments", "storage", "vs-kafka"):
+        for folder in list(results.glob(f"{section}/*")):
+            if folder not in current:
+                shutil.rmtree(folder)
 
 
-def parse_arguments(steps: list[Step]) -> argparse.Namespace:
+def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
-    add(
-        "only", nargs="*", metavar="NAME", help="experiments or sections (default: all but storage)"
-    )
+    add("only", nargs="*", metavar="NAME", help="experiments or sections (default: all)")
     add("--list", action="store_true", help="print the experiments with estimated times")
     add("--quick", action="store_true", help="short runs of any build; only prints the tables")
     add("--data", type=Path, default=".", help="a directory on the device to measure")
     add("--kafka", type=Path, default=ROOT / "target/kafka", help="holds Apache Kafka's jars")
     add("--weed", type=Path, default=ROOT / "target/seaweedfs/bin/weed", help="SeaweedFS")
+    add("--chromium", default="chromium", help="takes the survey's picture")
     add("--stage", type=Path, default=ROOT / "results/staged", help="keeps finished experiments")
     options = parser.parse_args()
     for word in options.only:
-        if not any(step.matches(word) for step in steps):
-            parser.error(
-                f"experiment {word!r}: must be storage or one that `make results-plan` lists"
-            )
+        if not plan.matching(word):
+            parser.error(f"experiment {word!r}: must be one that `make results-plan` lists")
     if not options.data.is_dir():
         parser.error(f"--data {options.data}: must be a directory")
     if not options.list and not shutil.which(program()):
@@ -210,7 +238,7 @@ def parse_arguments(steps: list[Step]) -> argparse.Namespace:
 
 def main() -> int:
     everything = plan.steps()
-    options = parse_arguments(everything)
+    options = parse_arguments()
     steps = plan.selected(options.only)
     if options.list:
         for step in steps:
@@ -230,7 +258,7 @@ def main() -> int:
     done = sum((stage / step.name).exists() for step in everything)
     print(f"\n{done} of {len(everything)} experiments are in {stage}")
     if done and not options.quick:
-        publish(everything, stage, ROOT / "results")
+        publish(everything, stage, PUBLISHED)
         doc_tables.write()
         print("published: check the text around the tables and the README's findings, then commit")
     for failure in failures:

@@ -3,56 +3,63 @@
 import math
 import re
 import tomllib
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
-from stored import ROOT
+from stored import ROOT, Json
 
 WORKLOADS = ROOT / "fixtures/workloads"
+SURVEY = "experiments/survey"
+SURVEY_SECONDS = 180
+REPEATS_MIN = 5
 
-# Heap and broker properties. The comparisons use the candidate with the highest throughput.
-KAFKA_CANDIDATES = {
-    "default": ("1GiB", ""),
-    "large-heap": ("2GiB", ""),
-    "few-threads": ("1GiB", "num.io.threads=2,num.network.threads=2"),
-    "two-fetchers": ("1GiB", "num.replica.fetchers=2"),
+# The workloads whose latencies are published, with the part of the matrix that the table shows.
+LATENCIES: dict[str, Json] = {
+    "default": {},
+    "engines": {"rate": ["2k/s"]},
+    "experiments/scale": {},
+    "experiments/isr-gate": {"acks": [1], "commit_delay": ["0s", "20ms"]},
+    "experiments/isr-gate-3-voters": {"acks": [1], "hwm_gate": ["kip966"]},
+    "experiments/failover": {"acks": ["all"]},
+    "experiments/failover-elr": {},
+    "experiments/group-policies": {
+        "policy": ["eager", "coop-immediate", "coop-deferred", "server-reconcile"]
+    },
+    "experiments/remote-wal": {"acks": ["all"]},
+    "experiments/s3": {},
+    "vs-kafka/latency": {},
+    "vs-kafka/linger": {},
+    "vs-kafka/throughput": {},
 }
+# These count lost records, and keep the repeats of their files.
+LOSSES = ("experiments/last-replica-standing-*", "experiments/unclean-recovery-*")
 # The rows of `make bench-storage`, with their minutes.
-STORAGE_ROWS = {
+STORAGE_ROWS = {"amplification": 5, "journal-partitions": 8, "cached-partitions": 4}
+OTHER_STORAGE_ROWS = {
     "rolls": 18,
     "default": 2,
-    "amplification": 5,
     "flat-out": 40,
-    "journal-partitions": 8,
-    "cached-partitions": 4,
     "kafka": 12,
     "gate": 1,
     "torture": 21,
+    "half-hour": 61,
 }
-# A step each, so that an interruption costs one of them.
-HALF_HOUR_MODES = ("fsync", "page-cache")
 
 
 @dataclass(frozen=True)
 class Step:
     """One measurement: a workload, or a command whose output is stored."""
 
-    name: str  # its folder below results/
+    name: str  # its folder below results/published
     seconds: float
     workload: Path | None = None
+    overrides: Json = field(default_factory=dict)  # values by `table.key`
     command: tuple[str, ...] = ()
-    candidate: str | None = None
 
     def matches(self, word: str) -> bool:
         """Whether `word` names this step, its section, or the experiment it is a variant of."""
         section, name = self.name.split("/")
-        is_variant = name == word or name.startswith(word + "-")
-        return word in (section, self.name) or (is_variant and self.is_default)
-
-    @property
-    def is_default(self) -> bool:
-        """The storage benchmarks take three hours of their own, so they must be named."""
-        return not self.name.startswith("storage/")
+        return word in (section, name, self.name) or name.startswith(word + "-")
 
     @property
     def uses_kafka(self) -> bool:
@@ -66,9 +73,8 @@ def duration(text: str) -> float:
     return int(match[1]) / (1000 if match[2] == "ms" else 1)
 
 
-def estimate(workload: Path) -> float:
+def estimate(tables: Json) -> float:
     """Seconds of load plus the overheads that runs on two CPUs have shown."""
-    tables = tomllib.loads(workload.read_text())
     load, matrix = tables["load"], tables["matrix"]
     cells: int = math.prod(len(values) for values in matrix.values())
     repeats: int = load["repeats"]
@@ -81,41 +87,55 @@ def estimate(workload: Path) -> float:
     return seconds
 
 
-def steps() -> list[Step]:
-    def of(section: str, workload: Path) -> Step:
-        return Step(f"{section}/{workload.stem}", estimate(workload), workload)
+def workload_step(file: Path, matrix: Json | None = None, repeats_min: int = 1) -> Step:
+    tables = tomllib.loads(file.read_text())
+    overrides = {f"matrix.{key}": values for key, values in (matrix or {}).items()}
+    tables["matrix"] |= matrix or {}
+    if tables["load"]["repeats"] < repeats_min:
+        tables["load"]["repeats"] = overrides["load.repeats"] = repeats_min
+    section = "vs-kafka" if file.parent.name == "vs-kafka" else "experiments"
+    name = "baselines/default" if file.stem == "default" else f"{section}/{file.stem}"
+    return Step(name, estimate(tables), file, overrides)
 
-    search = WORKLOADS / "vs-kafka/settings.toml"
-    journal = (
-        "cargo",
-        "bench",
-        "--quiet",
-        "--manifest-path=benches/raft_engine/Cargo.toml",
-        "--target-dir=target/raft-engine",
-    )
+
+def storage_steps(rows: dict[str, int]) -> list[Step]:
     return [
-        of("baselines", WORKLOADS / "default.toml"),
-        *(of("experiments", file) for file in sorted(WORKLOADS.glob("experiments/*.toml"))),
-        *(
-            Step(f"vs-kafka/settings-{name}", estimate(search), search, candidate=name)
-            for name in KAFKA_CANDIDATES
-        ),
-        *(of("vs-kafka", it) for it in sorted(WORKLOADS.glob("vs-kafka/*.toml")) if it != search),
-        *(
-            Step(f"storage/{row}", 60 * minutes, command=("scripts/bench_storage.py", row))
-            for row, minutes in STORAGE_ROWS.items()
-        ),
-        *(
-            Step(
-                f"storage/half-hour-{mode}",
-                1830,
-                command=("scripts/bench_storage.py", "half-hour", f"--mode={mode}"),
-            )
-            for mode in HALF_HOUR_MODES
-        ),
-        Step("storage/raft-engine", 330, command=journal),
+        Step(f"storage/{row}", 60 * minutes, command=("scripts/bench_storage.py", row))
+        for row, minutes in rows.items()
     ]
 
 
+def files(*patterns: str) -> list[Path]:
+    return [file for it in patterns for file in sorted(WORKLOADS.glob(f"{it}.toml"))]
+
+
+def steps() -> list[Step]:
+    """The published measurements."""
+    request = ("make", "--silent", "--old-file=build", "bench-request")
+    return [
+        Step(SURVEY, SURVEY_SECONDS + 10),
+        Step("experiments/request", 240, command=request),
+        *(workload_step(file) for file in files(*LOSSES)),
+        *(
+            workload_step(WORKLOADS / f"{name}.toml", matrix, REPEATS_MIN)
+            for name, matrix in LATENCIES.items()
+        ),
+        *storage_steps(STORAGE_ROWS),
+    ]
+
+
+def unpublished_steps() -> list[Step]:
+    """These run only when named, and their results stay in the staging folder."""
+    published = {step.workload for step in steps()}
+    others = [it for it in files("experiments/*", "vs-kafka/*") if it not in published]
+    return [*map(workload_step, others), *storage_steps(OTHER_STORAGE_ROWS)]
+
+
+def matching(word: str) -> list[Step]:
+    published = [step for step in steps() if step.matches(word)]
+    return published or [step for step in unpublished_steps() if step.matches(word)]
+
+
 def selected(words: list[str]) -> list[Step]:
-    return [it for it in steps() if (any(map(it.matches, words)) if words else it.is_default)]
+    named = {step.name: step for word in words for step in matching(word)}
+    return list(named.values()) if words else steps()

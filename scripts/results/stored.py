@@ -13,8 +13,10 @@ from typing import Any
 Json = dict[str, Any]
 
 ROOT = Path(__file__).resolve().parents[2]
+PUBLISHED = ROOT / "results/published"
 RESULT = "result.json.gz"
 OUTPUT = "output.txt"
+PICTURE = "survey.png"
 
 
 def program() -> str:
@@ -28,9 +30,7 @@ def load(folder: Path) -> Json:
 
 def figure_lines(output: str) -> list[tuple[str, str, str]]:
     """Name, value and detail of each figure that a storage benchmark has printed."""
-    rows = re.findall(r"^(.+?) +([\d.]+)  [<>]= \S+ +(?:met|MISSED) *(.*)$", output, re.MULTILINE)
-    pairs = re.findall(r"^(concurrency \d+): ([\d.]+)x", output, re.MULTILINE)
-    return rows + [(f"journal alone, {at}: appends / raft-engine", it, "") for at, it in pairs]
+    return re.findall(r"^(.+?) +([\d.]+)  [<>]= \S+ +(?:met|MISSED) *(.*)$", output, re.MULTILINE)
 
 
 def median(values: Iterable[float]) -> float | None:
@@ -56,14 +56,6 @@ def time_until(event: str, cell: Json, percentile: str) -> str:
 
 ack = partial(time_until, "acknowledged")
 consumed = partial(time_until, "consumed")
-
-
-def broker_total(repeat: Json, figure: str) -> float | None:
-    """The sum over the brokers' processes, unless one is unknown, as after a restart."""
-    brokers = [node for node in repeat.get("nodes", []) if node["name"].startswith("broker")]
-    values = [node["process"].get(figure) for node in brokers]
-    known = values and all(isinstance(value, int | float) for value in values)
-    return float(sum(values)) if known else None
 
 
 def provenance(result: Json) -> str:

@@ -1,13 +1,12 @@
 """Tests of `make results` that measure nothing: stored results stand in for runs."""
 
 import argparse
-import gzip
-import json
 import re
 import runpy
 import shutil
 import subprocess
 import tempfile
+import tomllib
 import unittest
 from pathlib import Path
 from unittest.mock import patch
@@ -16,25 +15,49 @@ import doc_tables
 import plan
 import rows
 import seaweedfs
-from stored import OUTPUT, RESULT, ROOT, figure_lines, load
+from stored import OUTPUT, PICTURE, PUBLISHED, RESULT, ROOT, figure_lines, load, program
 
 import measure
 
-RESULTS = ROOT / "results"
 BASELINE = "baselines/epyc-2cpu-virtio-ext4/default"
+# Steps whose tables say that no result is published yet.
+UNMEASURED = ("survey", "request", "engines", "last-replica-standing-gate", "zone-rtt")
 
 
 class Results(unittest.TestCase):
     def setUp(self) -> None:
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
 
-    def test_the_plan_takes_about_two_hours(self) -> None:
-        self.assertLess(sum(step.seconds for step in plan.selected([])) / 60, 135)
+    def test_the_plan_takes_at_most_ninety_minutes(self) -> None:
+        self.assertLessEqual(sum(step.seconds for step in plan.selected([])) / 60, 90)
 
-    def test_storage_rows_run_only_when_named(self) -> None:
-        names = [step.name for step in plan.selected(["default", "storage/gate"])]
-        self.assertEqual(names, ["baselines/default", "storage/gate"])
-        self.assertEqual(len(plan.selected([]) + plan.selected(["storage"])), len(plan.steps()))
+    def test_the_published_results_take_a_few_megabytes(self) -> None:
+        self.assertLess(sum(file.stat().st_size for file in PUBLISHED.rglob("*")), 7e6)
+
+    def test_the_program_accepts_every_workload_and_a_latency_has_five_repeats(self) -> None:
+        losses = plan.files(*plan.LOSSES)
+        for step in (it for it in plan.steps() if it.workload):
+            command = [program(), "workloads", *measure.workload_arguments(step)]
+            tables = tomllib.loads(subprocess.check_output(command, text=True))
+            self.assertEqual(plan.estimate(tables), step.seconds, step.name)
+            if step.workload not in losses:
+                self.assertGreaterEqual(tables["load"]["repeats"], 5, step.name)
+
+    def test_compare_kafka_runs_the_published_workloads_with_their_settings(self) -> None:
+        steps = plan.selected(["vs-kafka"])
+        names = " ".join(Path(step.name).name for step in steps)
+        commands = subprocess.check_output(["make", "-n", "compare-kafka"], cwd=ROOT, text=True)
+        self.assertIn(f"compare_kafka.sh {names}\n", commands)
+        for step in steps:
+            written = tomllib.loads((plan.WORKLOADS / f"{step.name}.toml").read_text())
+            heap_bytes = load(PUBLISHED / step.name)["workload"]["cluster"]["kafka_heap_bytes"]
+            self.assertEqual(written["cluster"]["kafka_heap_bytes"], f"{heap_bytes >> 30}GiB")
+            self.assertEqual(step.overrides, {})
+
+    def test_unpublished_steps_run_only_when_named(self) -> None:
+        names = [step.name for step in plan.selected(["default", "storage/gate", "group-size"])]
+        self.assertEqual(names, ["baselines/default", "storage/gate", "experiments/group-size"])
+        self.assertNotIn("storage/gate", [step.name for step in plan.selected(["storage"])])
 
     def test_a_missed_storage_figure_is_published_like_any_other(self) -> None:
         output = (
@@ -59,7 +82,9 @@ class Results(unittest.TestCase):
     def test_every_step_has_a_result_of_a_clean_release_build(self) -> None:
         latest = max(int(it.name[1:]) for it in ROOT.glob("fixtures/results/v*"))
         for step in plan.steps():
-            folder = RESULTS / (BASELINE if step.matches("baselines") else step.name)
+            folder = PUBLISHED / (BASELINE if step.matches("baselines") else step.name)
+            if not folder.exists() and any(map(step.matches, UNMEASURED)):
+                continue
             with self.subTest(step.name):
                 if step.workload:
                     result = load(folder)
@@ -69,32 +94,31 @@ class Results(unittest.TestCase):
                 else:
                     self.assertRegex((folder / OUTPUT).read_text(), r"^ackmark \S+ \([0-9a-f]+\)")
 
-    def test_a_comparison_keeps_kafkas_wins_and_says_how_a_cell_ran(self) -> None:
-        def cell(system: str, cpu: float, verdict: str) -> dict[str, object]:
-            broker = {"name": "broker-1", "process": {"repeat_cpu_seconds": cpu}}
-            return {
-                "name": f"acks=all {system} 5/s",
-                "status": "complete",
-                "factors": {"system": system},
-                "observed": [{"factor": "mode", "verdict": verdict}],
-                "repeats": [{"nodes": [broker]}],
-            }
-
-        result = {"cells": [cell("ackmark", 2, "confirmed"), cell("kafka", 3, "differs")]}
+    def test_a_comparison_keeps_kafkas_wins_and_shows_only_fair_ratios(self) -> None:
+        cells = [{"name": f"acks=all {it} 5/s", "status": "complete"} for it in ("ackmark", "kafka")]
         report = (
             "acks=all 5/s  ack p50       1 ms  2 ms  2.00  1.5 to 2.5\n"
+            "              ack p99       1 ms  9 ms     -  no ratio: Kafka saturated\n"
             "              ack p99.9     8 ms  4 ms  0.50  too few repeats: 0.4, 0.6\n"
-            "              consumed p50  1 ms  2 ms  2.00  one repeat\n"
+            "              consumed p50  1 ms  2 ms     -  no ratio: one repeat\n"
         )
-        title = "`acks=all 5/s` (Kafka window full)"
         self.assertEqual(
-            [list(row.values()) for row in rows.comparison(result, report)],
+            [list(row.values()) for row in rows.comparison({"cells": cells}, report)],
             [
-                [title, "ack p50", "1 ms", "2 ms", "2.00", "1.5 to 2.5"],
-                ["", "ack p99.9", "8 ms", "4 ms", "0.50", "too few repeats"],
-                ["", "broker CPU", "2.00 s", "3.00 s", "1.50", ""],
+                ["`acks=all 5/s`", "ack p50", "1 ms", "2 ms", "2.00 (1.5 to 2.5)"],
+                ["", "ack p99", "1 ms", "9 ms", "Kafka saturated"],
+                ["", "ack p99.9", "8 ms", "4 ms", "too few repeats"],
             ],
         )
+
+    def test_the_readme_shows_a_surveys_screen_and_picture(self) -> None:
+        folder = self.folder / plan.SURVEY
+        folder.mkdir(parents=True)
+        (folder / OUTPUT).write_text("ackmark 1 (0123456789ab), A CPU, Linux\n$ it\n\n  a\nb\n")
+        (folder / PICTURE).touch()
+        readme = doc_tables.regenerated(ROOT / "README.md", self.folder)
+        self.assertIn("```text\n  a\nb\n```\n\nA CPU, commit 0123456.\n", readme)
+        self.assertIn("](results/published/experiments/survey/survey.png)", readme)
 
     def test_every_table_is_in_the_docs_once(self) -> None:
         text = "".join(page.read_text() for page in doc_tables.PAGES)
@@ -103,10 +127,10 @@ class Results(unittest.TestCase):
     def test_an_edited_figure_is_a_difference(self) -> None:
         page = self.folder / "page.md"
         page.write_text("text\n<!-- scale -->\n<!-- end -->\n")
-        page.write_text(doc_tables.regenerated(page, RESULTS))
-        self.assertEqual(doc_tables.differences(page, RESULTS), "")
+        page.write_text(doc_tables.regenerated(page, PUBLISHED))
+        self.assertEqual(doc_tables.differences(page, PUBLISHED), "")
         page.write_text(re.sub(r" [mu]s \|", "7 years |", page.read_text(), count=1))
-        self.assertIn("7 years", doc_tables.differences(page, RESULTS))
+        self.assertIn("7 years", doc_tables.differences(page, PUBLISHED))
 
     def test_a_second_call_measures_only_what_has_no_result(self) -> None:
         steps = [plan.Step(f"experiments/{name}", 1, Path(name)) for name in "abcd"]
@@ -125,28 +149,18 @@ class Results(unittest.TestCase):
             with patch("measure.output", side_effect=outputs), self.assertRaises(SystemExit):
                 measure.clean_commit()
 
-    def test_kafka_gets_its_fastest_complete_candidate(self) -> None:
-        runs = [("complete", 1), ("partial", 9), ("complete", 3), ("complete", 2)]
-        for name, (status, rate) in zip(plan.KAFKA_CANDIDATES, runs, strict=True):
-            self.assertRaises(measure.NotMeasured, measure.best_candidate, self.folder)
-            folder = self.folder / f"vs-kafka/settings-{name}"
-            folder.mkdir(parents=True)
-            result = {"status": status, "cells": [{"rate": {"achieved_per_s": rate}}]}
-            (folder / RESULT).write_bytes(gzip.compress(json.dumps(result).encode()))
-        self.assertEqual(measure.best_candidate(self.folder), "few-threads")
-
     def test_publishing_removes_stale_results_and_keeps_other_machines(self) -> None:
         stage, results = self.folder / "stage", self.folder / "results"
         names, other = ["baselines/default", "experiments/new"], "baselines/other/default"
         for folder in [*(stage / it for it in names), results / "experiments/old", results / other]:
-            shutil.copytree(RESULTS / BASELINE, folder)
+            shutil.copytree(PUBLISHED / BASELINE, folder)
         measure.publish([plan.Step(name, 1) for name in names], stage, results)
         found = [str(file.parent.relative_to(results)) for file in results.rglob(RESULT)]
         self.assertCountEqual(found, [BASELINE, other, "experiments/new"])
 
     def test_an_experiment_that_was_not_measured_keeps_its_result(self) -> None:
         kept = self.folder / "results/experiments/kept"
-        shutil.copytree(RESULTS / BASELINE, kept)
+        shutil.copytree(PUBLISHED / BASELINE, kept)
         measure.publish([plan.Step("experiments/kept", 1)], self.folder / "stage", kept.parents[1])
         self.assertTrue((kept / RESULT).exists())
 

@@ -31,14 +31,17 @@ fn the_last_replica_standing_loses_records_without_eligible_leader_replicas() {
     if !can_lose_page_cache() {
         return;
     }
-    let result = last_replica_standing(0, "legacy");
-    let (repeat, check) = only_repeat(&result);
-    let [lost] = repeat.failovers.as_slice() else { panic!("{:?}", repeat.failovers) };
-    assert_eq!(lost.next_broker, Some(lost.lost_broker), "the last of the ISR leads again");
-    assert!(check.lost > 0, "what it had acknowledged is gone: {check:?}");
-    assert_eq!(check.violations, [""; 0], "it was promised by nobody");
-    let warned = |warning: &String| warning.contains("elr_level 0");
-    assert!(result.cells[0].warnings.iter().any(warned), "{:?}", result.cells[0].warnings);
+    // The gate alone does not prevent the loss.
+    for gate in ["legacy", "kip966"] {
+        let result = last_replica_standing(0, gate);
+        let (repeat, check) = only_repeat(&result);
+        let [lost] = repeat.failovers.as_slice() else { panic!("{:?}", repeat.failovers) };
+        assert_eq!(lost.next_broker, Some(lost.lost_broker), "the last of the ISR leads again");
+        assert!(check.lost > 0, "what it had acknowledged is gone: {check:?}");
+        assert_eq!(check.violations, [""; 0], "it was promised by nobody");
+        let warned = |warning: &String| warning.contains("elr_level 0");
+        assert!(result.cells[0].warnings.iter().any(warned), "{:?}", result.cells[0].warnings);
+    }
 }
 
 #[test]

@@ -78,24 +78,27 @@ fn workloads_are_listed_and_printed_in_an_empty_folder() {
 }
 
 #[test]
-fn a_quick_run_keeps_the_published_result() {
+fn experiments_publish_nothing_and_a_quick_run_keeps_the_stored_result() {
     let mut result = scaled(1.0, 0.0);
     result.workload.name = "idempotence".to_owned();
     for (name, results, quick) in [
         ("experiments.sh", "experiments", "1"),
         ("compare_kafka.sh", "vs-kafka", "1"),
         ("experiments.sh", "experiments", ""),
+        ("compare_kafka.sh", "vs-kafka", ""),
     ] {
         let (folder, root) = (tempfile::tempdir().unwrap(), Path::new(env!("CARGO_MANIFEST_DIR")));
         std::os::unix::fs::symlink(root.join("fixtures"), folder.path().join("fixtures")).unwrap();
-        let published = folder.path().join(format!("results/{results}/idempotence/published"));
+        let [published, stored] = ["results/published", "results"]
+            .map(|it| folder.path().join(format!("{it}/{results}/idempotence/earlier")));
+        fs::create_dir_all(&stored).unwrap();
         fs::create_dir_all(&published).unwrap();
         fs::create_dir_all(folder.path().join("scripts/results")).unwrap();
         script(&folder.path().join("scripts/results/doc_tables.py"), "touch tables");
         let mut command = Command::new(root.join("scripts").join(name));
         command.env("ACKMARK", replaying(folder.path(), &result)).env("QUICK", quick);
         output(command.arg("idempotence").current_dir(&folder), 0);
-        assert_eq!(published.exists(), quick == "1", "{name}");
-        assert_eq!(folder.path().join("tables").exists(), quick.is_empty(), "{name}");
+        assert_eq!(stored.exists(), quick == "1", "{name}");
+        assert!(published.exists() && !folder.path().join("tables").exists(), "{name}");
     }
 }

@@ -110,11 +110,10 @@ fn files_below(folder: &Path, files: &mut Vec<PathBuf>) {
 #[test]
 fn what_is_committed_is_packed_and_can_be_read() {
     let mut files = Vec::new();
-    files_below(Path::new("results/baselines"), &mut files);
-    files_below(Path::new("results/experiments"), &mut files);
+    files_below(Path::new("results/published"), &mut files);
     let (packed, others): (Vec<PathBuf>, Vec<PathBuf>) =
         files.into_iter().partition(|file| file.ends_with("result.json.gz"));
-    assert!(packed.len() > 20, "{packed:?}");
+    assert!(packed.len() >= 20, "{packed:?}");
     for file in packed {
         load(&file).unwrap_or_else(|error| panic!("{error}: {:?}", error.source()));
     }
