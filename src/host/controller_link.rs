@@ -1,16 +1,15 @@
-//! Shard 0's link to the controllers: registration and heartbeats, the metadata log, ISR proposals of
-//! all shards, and requests passed on for clients.
+//! Shard 0's connections to the controller: registration, heartbeats, the metadata log, the ISR
+//! proposals of all shards, and requests forwarded for clients.
 //!
-//! What to send and when is decided by `protocol::broker`; this file carries it. Of several
-//! controllers it stays with one until that one is gone, is silent for too long (its network may be;
-//! TCP alone would not tell for minutes) or says that it is not the active one, then takes the next in
-//! turn, for both connections.
+//! `protocol::broker` decides what to send and when. Both connections move to the next controller
+//! when the current one disconnects, returns NOT_CONTROLLER or times out. The timeout is needed
+//! because TCP takes minutes to detect a network failure.
 
-mod asking;
 mod channel;
 mod machines;
 mod messages;
 mod metadata_feed;
+mod requests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -19,10 +18,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use self::asking::Asked;
 use self::channel::Channel;
 pub use self::messages::registration;
-use self::metadata_feed::{Fed, Position};
+use self::metadata_feed::{FetchOutcome, Position};
+use self::requests::Pending;
 use super::env::ShardEnv;
 use super::message::{Message, ShardId, ToController};
 use super::shard::Context;
@@ -35,47 +34,48 @@ use crate::protocol::controller::Registration;
 use crate::protocol::metadata;
 use crate::types::{MonotonicTime, Offset};
 
-/// A stop that the controller does not answer ends anyway after this long.
+/// A controlled shutdown proceeds without the controller's approval after this long.
 const SHUTDOWN_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// See the module.
+/// A broker's client of the controller quorum.
 pub struct ControllerLink {
     addresses: Vec<SocketAddr>,
-    /// A controller that says nothing for so long, though asked, is given up.
+    /// Timeout for a controller that owes a response.
     silence_max: Duration,
-    /// Which of them is believed to be active; counts on past the end.
-    turn: usize,
+    /// Index of the presumed active controller, modulo the number of addresses.
+    current: usize,
     /// Addresses at which another cluster's controller was reported.
     foreign: BTreeSet<SocketAddr>,
-    /// The last registration or heartbeat, for the next controller if this one passes it on.
+    /// The last registration or heartbeat, kept to resend it after NOT_CONTROLLER.
     lifecycle_frame: Bytes,
-    /// This one did.
-    passed_on: Option<Asked>,
+    /// The request to resend to the next controller.
+    to_resend: Option<Pending>,
     registration: Registration,
     heartbeat_interval: Duration,
     /// Set once the broker listens.
     lifecycle: Option<Lifecycle>,
     proposals: IsrProposals,
-    /// When the AlterPartition request left that was answered last.
-    answered_sent_at: MonotonicTime,
-    /// Registration, heartbeats, AlterPartition, forwarded requests; answered in order.
+    /// Send time of the AlterPartition request whose response arrived last.
+    alter_partition_sent_at: MonotonicTime,
+    /// Carries everything except metadata fetches. Responses arrive in request order.
     requests: Channel,
-    asked: VecDeque<Asked>,
-    /// The metadata log: its long poll must not hold up the requests.
+    in_flight: VecDeque<Pending>,
+    /// Metadata fetches have their own connection, so that a long poll delays no other request.
     feed: Channel,
     position: Position,
-    /// How far each shard has applied it.
+    /// End offset of the metadata that each shard has applied.
     applied: BTreeMap<ShardId, Offset>,
-    /// Over either connection; or when one was begun, or asked while it owed nothing.
-    last_heard: MonotonicTime,
+    /// Start of the timeout: the last response on either connection, connection attempt, or request
+    /// sent with none outstanding.
+    timeout_start: MonotonicTime,
     shutdown_deadline: Option<MonotonicTime>,
     lifecycle_outputs: Vec<LifecycleOutput>,
     proposal_outputs: Vec<IsrProposalsOutput>,
 }
 
 impl ControllerLink {
-    /// A link that begins when the broker listens. `registration` says how the last process left what
-    /// is stored.
+    /// Creates a link that connects once the broker listens. `registration` tells the controller
+    /// whether the previous shutdown was clean.
     pub fn new(
         config: &BrokerConfig,
         registration: Registration,
@@ -84,21 +84,21 @@ impl ControllerLink {
         ControllerLink {
             addresses: config.controllers.clone(),
             silence_max,
-            turn: 0,
+            current: 0,
             foreign: BTreeSet::new(),
             lifecycle_frame: Bytes::new(),
-            passed_on: None,
+            to_resend: None,
             registration,
             heartbeat_interval: config.heartbeat_interval,
             lifecycle: None,
             proposals: IsrProposals::new(config.node_id).under(config.alter_partition),
-            answered_sent_at: MonotonicTime::ZERO,
+            alter_partition_sent_at: MonotonicTime::ZERO,
             requests: Channel::Down { retry_at: MonotonicTime::ZERO },
-            asked: VecDeque::new(),
+            in_flight: VecDeque::new(),
             feed: Channel::Down { retry_at: MonotonicTime::ZERO },
             position: Position::START,
             applied: BTreeMap::new(),
-            last_heard: MonotonicTime::ZERO,
+            timeout_start: MonotonicTime::ZERO,
             shutdown_deadline: None,
             lifecycle_outputs: Vec::new(),
             proposal_outputs: Vec::new(),
@@ -106,10 +106,10 @@ impl ControllerLink {
     }
 
     fn address(&self) -> SocketAddr {
-        self.addresses[self.turn % self.addresses.len()]
+        self.addresses[self.current % self.addresses.len()]
     }
 
-    /// When something is due.
+    /// When `tick` must be called next.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         let lifecycle = self.lifecycle.as_ref();
         let is_up = self.requests.up().is_some();
@@ -119,7 +119,7 @@ impl ControllerLink {
             self.feed.retry_at().filter(|_| wants_feed),
             lifecycle.and_then(Lifecycle::deadline).filter(|_| is_up),
             self.proposals.deadline().filter(|_| is_up),
-            self.silence_deadline(),
+            self.timeout_deadline(),
             self.shutdown_deadline,
         ]
         .into_iter()
@@ -127,19 +127,19 @@ impl ControllerLink {
         .min()
     }
 
-    /// When the controller has been silent for too long, if it owes an answer or a connection.
-    fn silence_deadline(&self) -> Option<MonotonicTime> {
-        // The metadata log is always asked for more.
-        let owes_feed = self.feed.id().is_some();
-        let owes_answer = match self.requests {
+    /// When the controller times out, if a response or a connection attempt is outstanding.
+    fn timeout_deadline(&self) -> Option<MonotonicTime> {
+        // A metadata fetch is always outstanding.
+        let awaits_metadata = self.feed.id().is_some();
+        let awaits_response = match self.requests {
             Channel::Connecting(_) => true,
-            Channel::Up(_) => !self.asked.is_empty(),
+            Channel::Up(_) => !self.in_flight.is_empty(),
             Channel::Down { .. } => false,
         };
-        (owes_feed || owes_answer).then(|| self.last_heard.plus(self.silence_max))
+        (awaits_metadata || awaits_response).then(|| self.timeout_start.plus(self.silence_max))
     }
 
-    /// The broker listens: from now on it may be registered.
+    /// Starts registering. Called once the broker listens.
     pub(super) fn start<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, bound: SocketAddr) {
         let bound = cx.shard.config.advertised.unwrap_or(bound);
         self.registration.endpoints = vec![metadata::Endpoint::plain_text(bound)];
@@ -149,7 +149,7 @@ impl ControllerLink {
         self.tick(cx);
     }
 
-    /// Everything whose time has come.
+    /// Handles timeouts, reconnects and steps the state machines.
     pub(super) fn tick<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         let now = cx.io.now();
         if self.shutdown_deadline.take_if(|at| *at <= now).is_some() {
@@ -157,20 +157,20 @@ impl ControllerLink {
         }
         let Some(lifecycle) = &self.lifecycle else { return };
         let is_registered = lifecycle.epoch().is_some();
-        if self.silence_deadline().is_some_and(|at| at <= now) {
-            // Once: that they are closed is told later.
-            self.last_heard = now;
+        if self.timeout_deadline().is_some_and(|at| at <= now) {
+            // Restarts the timeout: the engine reports the closed connections later.
+            self.timeout_start = now;
             let open = [self.requests.id(), self.feed.id()];
             open.into_iter().flatten().for_each(|connection| cx.io.close(connection));
             return;
         }
         if self.requests.is_due(now) {
             self.requests = Channel::Connecting(cx.io.connect(self.address()));
-            self.last_heard = now;
+            self.timeout_start = now;
         }
         if is_registered && self.feed.is_due(now) {
             self.connect_feed(cx.io);
-            self.last_heard = now;
+            self.timeout_start = now;
         }
         if self.requests.up().is_some() {
             self.step_lifecycle(cx, LifecycleInput::Tick);
@@ -182,15 +182,15 @@ impl ControllerLink {
         self.feed = Channel::Connecting(io.connect(self.address()));
     }
 
-    /// A connection is up, if it is one of this link's.
+    /// Handles an established connection; ignores those of other components.
     pub(super) fn connected<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         connection: ConnectionId,
     ) {
         if self.requests.id() == Some(connection) {
-            // Of the requests only the registration names the cluster. Another cluster's controller
-            // at this address would take the others for those of its own broker with this id.
+            // Only a registration carries the cluster id, so a registered broker probes first.
+            // Another cluster's controller would attribute its requests to a broker of its own.
             match self.lifecycle.as_ref().and_then(Lifecycle::epoch) {
                 Some(_) => {
                     let probe = metadata_feed::probe(cx.shard, self.position.end);
@@ -206,12 +206,12 @@ impl ControllerLink {
 
     fn open_requests<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, connection: ConnectionId) {
         self.requests = Channel::Up(connection);
-        match self.passed_on.take() {
-            Some(asked) => {
-                self.asked.push_back(asked);
+        match self.to_resend.take() {
+            Some(pending) => {
+                self.in_flight.push_back(pending);
                 cx.tell_controller(connection, self.lifecycle_frame.clone());
             }
-            // A request decided while the link was down has not left.
+            // Any request produced while disconnected was not sent.
             None => self.step_lifecycle(cx, LifecycleInput::Disconnected),
         }
         self.step_proposals(cx, IsrProposalsInput::Connected);
@@ -228,7 +228,7 @@ impl ControllerLink {
         }
     }
 
-    /// A connection is gone, if it is one of this link's.
+    /// Handles a closed connection; ignores those of other components.
     pub(super) fn closed<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -242,29 +242,29 @@ impl ControllerLink {
         }
         if is_requests || (is_feed && is_moving) {
             self.requests.disconnect(cx.io, connection);
-            self.turn += 1;
-            for asked in std::mem::take(&mut self.asked) {
-                if let Asked::Forward(part, ..) = asked {
+            self.current += 1;
+            for pending in std::mem::take(&mut self.in_flight) {
+                if let Pending::Forward(part, ..) = pending {
                     cx.shard.post(part.origin, Message::Forwarded(part, None));
                 }
             }
-            if self.passed_on.is_none() {
+            if self.to_resend.is_none() {
                 self.step_lifecycle(cx, LifecycleInput::Disconnected);
             }
             self.step_proposals(cx, IsrProposalsInput::Disconnected);
         }
     }
 
-    /// A frame from the controller.
+    /// Handles a response. Closes the connection if it is malformed or unexpected.
     pub(super) fn answered<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         connection: ConnectionId,
         frame: Bytes,
     ) {
-        self.last_heard = cx.io.now();
+        self.timeout_start = cx.io.now();
         cx.heard_controller(&frame);
-        let understood = if self.feed.id() == Some(connection) {
+        let is_valid = if self.feed.id() == Some(connection) {
             self.metadata_fetched(cx, frame)
         } else if matches!(self.requests, Channel::Connecting(probed) if probed == connection) {
             let is_own = metadata_feed::is_own_cluster(frame);
@@ -275,20 +275,20 @@ impl ControllerLink {
             }
             is_own == Some(true)
         } else if self.requests.id() == Some(connection)
-            && let Some(asked) = self.asked.pop_front()
+            && let Some(pending) = self.in_flight.pop_front()
         {
-            self.request_answered(cx, asked, frame)
+            self.on_response(cx, pending, frame)
         } else {
             false
         };
-        if !understood {
+        if !is_valid {
             cx.io.close(connection);
         }
     }
 
-    // --- what shards want of the controller ------------------------------------------------------
+    // --- requests from shards --------------------------------------------------------------------
 
-    /// A shard's message.
+    /// Handles a message from a shard.
     pub(super) fn take<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, message: ToController) {
         match message {
             ToController::Propose(id, proposal) => {
@@ -298,13 +298,13 @@ impl ControllerLink {
                 if self.requests.up().is_none() {
                     return cx.shard.post(part.origin, Message::Forwarded(part, None));
                 }
-                let asked = Asked::Forward(part, request.api(), version);
-                self.ask(cx, asked, &request);
+                let pending = Pending::Forward(part, request.api(), version);
+                self.send(cx, pending, &request);
             }
             ToController::Applied(shard, end) => {
                 self.applied.insert(shard, end);
                 let applied = cx.shard.shards().map(|shard| self.applied.get(&shard));
-                // `None`, the least, while some shard has not applied anything.
+                // The minimum is `None` until every shard has applied something.
                 if let Some(Some(&end)) = applied.min() {
                     self.step_lifecycle(cx, LifecycleInput::MetadataApplied(end));
                     self.step_lifecycle(cx, LifecycleInput::Ready);
@@ -313,7 +313,7 @@ impl ControllerLink {
         }
     }
 
-    /// Asked to stop: hand leaderships over first. Asked again: stop now.
+    /// Starts a controlled shutdown, which moves leaderships first. A second call stops at once.
     pub(super) fn begin_shutdown<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         if self.shutdown_deadline.is_some() || self.requests.up().is_none() {
             return cx.shard.post(ShardId::FIRST, Message::Close);
@@ -332,8 +332,8 @@ impl ControllerLink {
     }
 
     fn metadata_fetched<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, frame: Bytes) -> bool {
-        match metadata_feed::answer(frame, &self.position) {
-            Ok(Fed::Records(records)) => {
+        match metadata_feed::parse_response(frame, &self.position) {
+            Ok(FetchOutcome::Records(records)) => {
                 if let Some(records) = self.position.advance(records) {
                     let records = Arc::new(records);
                     cx.shard.post_all(|| Message::Metadata(records.clone()));
@@ -341,7 +341,7 @@ impl ControllerLink {
                 self.fetch_metadata(cx);
                 true
             }
-            Ok(Fed::Purged) => {
+            Ok(FetchOutcome::Purged) => {
                 cx.env.tell(format_args!(
                     "metadata log: offset {} is below the controller's log start; loading its snapshot",
                     self.position.fetch_offset()
@@ -350,15 +350,15 @@ impl ControllerLink {
                 self.fetch_metadata(cx);
                 true
             }
-            Ok(Fed::NotActive) => {
+            Ok(FetchOutcome::NotActive) => {
                 self.feed.up().into_iter().for_each(|connection| cx.io.close(connection));
                 true
             }
-            Ok(Fed::Foreign) => {
+            Ok(FetchOutcome::Foreign) => {
                 self.report_foreign(cx);
                 false
             }
-            Ok(Fed::Nonsense) => false,
+            Ok(FetchOutcome::Invalid) => false,
             Err(error) => {
                 cx.shard.fail(error);
                 true

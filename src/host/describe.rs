@@ -1,4 +1,4 @@
-//! Questions about the cluster, answered from the metadata this shard knows.
+//! Metadata, DescribeCluster and related requests, served from the shard's copy of the metadata.
 
 use std::collections::BTreeSet;
 
@@ -41,7 +41,7 @@ const UNSUPPORTED_ENDPOINT_TYPE: ErrorCode = ErrorCode::Other(115);
 const FEATURES_FROM: i16 = 3;
 const LEVEL_ZERO_FROM: i16 = 4;
 
-/// The error for a name that no topic has. Clients retry unless the name is illegal.
+/// The error for a topic that does not exist. Clients retry unless the name is illegal.
 pub(super) fn absent_topic(name: &str) -> ErrorCode {
     match NewTopic::is_legal_name(name) {
         true => ErrorCode::UnknownTopicOrPartition,
@@ -55,7 +55,7 @@ pub(super) fn is_internal(topic: &str) -> bool {
 }
 
 impl Shard {
-    /// Live brokers and this one: an empty list makes clients give up for good.
+    /// Unfenced brokers, and always this one: clients treat an empty list as fatal.
     fn live_brokers(&self) -> Vec<&BrokerRegistration> {
         let own = self.config.node_id;
         self.metadata
@@ -83,16 +83,16 @@ impl Shard {
         let mut seen = BTreeSet::new();
         let mut topics: Vec<_> = match &request.topics {
             None => self.metadata.topics().map(|topic| self.describe_topic(topic)).collect(),
-            Some(asked) if asked.is_empty() && head.version == 0 => {
+            Some(requested) if requested.is_empty() && head.version == 0 => {
                 self.metadata.topics().map(|topic| self.describe_topic(topic)).collect()
             }
-            Some(asked) => asked
+            Some(requested) => requested
                 .iter()
-                .filter(|asked| seen.insert((asked.name.clone(), asked.topic_id)))
-                .map(|asked| {
-                    // Java's clients ask by id with an empty name, others without one.
-                    let id = TopicId(asked.topic_id.into_bytes());
-                    let name = asked.name.as_ref().filter(|_| id == TopicId::ZERO);
+                .filter(|requested| seen.insert((requested.name.clone(), requested.topic_id)))
+                .map(|requested| {
+                    // To look up by id, Java clients send an empty name and others a null one.
+                    let id = TopicId(requested.topic_id.into_bytes());
+                    let name = requested.name.as_ref().filter(|_| id == TopicId::ZERO);
                     let id = name.map_or(Some(id), |name| self.metadata.topic_id(name));
                     match id.and_then(|id| self.metadata.topic(id)) {
                         Some(topic) => self.describe_topic(topic),
@@ -105,7 +105,7 @@ impl Shard {
                             .with_name(
                                 name.cloned().or((head.version < 12).then(TopicName::default)),
                             )
-                            .with_topic_id(asked.topic_id),
+                            .with_topic_id(requested.topic_id),
                     }
                 })
                 .collect(),
@@ -152,18 +152,18 @@ impl Shard {
         partition.replicas.iter().copied().filter(|&replica| !online(replica)).collect()
     }
 
-    /// The partitions whose replicas are being moved, of those asked for.
+    /// The ongoing reassignments among the requested partitions.
     pub(super) fn list_reassignments(
         &self,
         request: &ListPartitionReassignmentsRequest,
     ) -> ListPartitionReassignmentsResponse {
-        let asked = request.topics.as_ref().map(|topics| {
+        let requested = request.topics.as_ref().map(|topics| {
             topics.iter().map(|topic| (&topic.name, topic.partition_indexes.as_slice()))
         });
         let topics = self.metadata.topics().filter_map(|topic| {
             let moving = topic.partitions.iter().filter(|(index, partition)| {
                 let is_moving = !partition.adding.is_empty() || !partition.removing.is_empty();
-                is_moving && is_named(asked.clone(), &topic.name, **index)
+                is_moving && is_named(requested.clone(), &topic.name, **index)
             });
             let moving = moving.map(|(index, partition)| {
                 OngoingPartitionReassignment::default()
@@ -252,14 +252,15 @@ impl Shard {
     }
 }
 
-/// Whether a request is about a partition: it names topics with their partitions, or all by no list.
+/// Whether the request's topic list includes the partition. A null list means all partitions.
 pub(super) fn is_named<'a>(
-    asked: Option<impl Iterator<Item = (&'a TopicName, &'a [i32])>>,
+    requested: Option<impl Iterator<Item = (&'a TopicName, &'a [i32])>>,
     topic: &str,
     partition: PartitionId,
 ) -> bool {
-    asked.is_none_or(|mut asked| {
-        asked.any(|(name, partitions)| name.as_str() == topic && partitions.contains(&partition.0))
+    requested.is_none_or(|mut requested| {
+        requested
+            .any(|(name, partitions)| name.as_str() == topic && partitions.contains(&partition.0))
     })
 }
 

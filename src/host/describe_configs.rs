@@ -1,5 +1,5 @@
-//! DescribeConfigs: every setting with its value, who gave it, and what would hold otherwise.
-//! Kafka's tools take a source or a default that is missing for an error.
+//! DescribeConfigs: each config with its value, source and synonyms. Kafka's tools treat a missing
+//! source or default as an error.
 
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{
@@ -15,14 +15,14 @@ use crate::wire::config_numbers::{
     BROKER, DEFAULT, NODE_FILE, SET_FOR_CLUSTER, SET_FOR_TOPIC, TOPIC,
 };
 
-/// Kafka's numbers of types.
+/// Kafka's `ConfigType` ids.
 const BOOLEAN: i8 = 1;
 const STRING: i8 = 2;
 const INT: i8 = 3;
 const LONG: i8 = 5;
 const LIST: i8 = 7;
 
-/// Kafka's broker-level names of two values in the broker's file.
+/// Kafka's broker-level names for two settings of the node file.
 const BROKER_MESSAGE_BYTES_MAX: &str = "message.max.bytes";
 const BROKER_SEGMENT_BYTES: &str = "log.segment.bytes";
 
@@ -72,7 +72,8 @@ impl Shard {
                 return Err((ErrorCode::InvalidRequest, message));
             }
             (other, _) => {
-                let message = format!("resource type {other}: there are topics and brokers");
+                let message =
+                    format!("resource type {other}: must be {TOPIC} (topic) or {BROKER} (broker)");
                 return Err((ErrorCode::InvalidRequest, message));
             }
         };
@@ -92,7 +93,7 @@ impl Shard {
             .collect())
     }
 
-    /// What this broker's file says of a key.
+    /// The value of `key` in this broker's node file.
     fn value_of_file(&self, key: &str) -> Option<String> {
         use log_policy::{FLUSH_MESSAGES, FLUSH_MS, MESSAGE_BYTES_MAX, SEGMENT_BYTES};
         let log = &self.config.log;
@@ -126,12 +127,12 @@ fn describe(config: DescribedConfig, of_file: Option<String>) -> DescribeConfigs
                 .with_source(source)
         })
         .collect();
-    let holds = synonyms.first().cloned().unwrap_or_default();
+    let effective = synonyms.first().cloned().unwrap_or_default();
     DescribeConfigsResourceResult::default()
         .with_name(key.into())
-        .with_value(holds.value)
+        .with_value(effective.value)
         .with_read_only(matches!(key, BROKER_MESSAGE_BYTES_MAX | BROKER_SEGMENT_BYTES))
-        .with_config_source(holds.source)
+        .with_config_source(effective.source)
         .with_config_type(match key {
             topic_config::MIN_ISR
             | log_policy::MESSAGE_BYTES_MAX

@@ -1,4 +1,4 @@
-//! Why a shard, and with it the broker, ends other than by being asked to.
+//! Fatal errors of a shard.
 
 use std::io;
 use std::net::SocketAddr;
@@ -7,44 +7,44 @@ use crate::protocol::metadata::ApplyError;
 use crate::storage::StorageError;
 use crate::types::{BrokerEpoch, ErrorCode, Offset};
 
-/// See the module.
+/// An error that terminates the shard, and with it the broker.
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
-    /// The port cannot be had.
+    /// The listener cannot be bound.
     #[error("listen on {address}: {source}")]
     Listen {
         /// The configured address.
         address: SocketAddr,
-        /// Why.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
-    /// The controller refused this broker for good.
+    /// The controller refused the registration or a heartbeat with a non-retriable error.
     #[error("the controller refuses this broker: {0}")]
     Refused(ErrorCode),
-    /// The controller forgot this broker and registered it anew: its replicas would be trusted
-    /// under an epoch they did not live in.
+    /// The controller registered this running broker again. The new broker epoch would vouch for
+    /// replica state from the old one.
     #[error("broker epoch changed from {from} to {to} while running; restart the broker")]
     EpochChanged {
-        /// The epoch of this process's life so far.
+        /// The epoch of the first registration.
         from: BrokerEpoch,
-        /// The one the controller gave now.
+        /// The newly assigned epoch.
         to: BrokerEpoch,
     },
-    /// The leader's log ends inside a batch of this replica's.
+    /// The truncation offset lies inside a batch of this replica.
     #[error("truncation to offset {to} cut a batch: the log ends at {end}")]
     TruncatedInsideBatch {
-        /// Where the machine wanted the log to end.
+        /// The requested log end offset.
         to: Offset,
-        /// Where it ends.
+        /// The actual log end offset.
         end: Offset,
     },
     /// The metadata log cannot be applied.
     #[error("metadata log: {0}")]
     Metadata(#[from] ApplyError),
-    /// A metadata record of a kind or version that this broker does not know: what it says may
-    /// concern this broker's replicas.
-    #[error("metadata log: {0}; a newer broker understands it")]
+    /// A metadata record has an unknown type or version. It cannot be skipped, since it may affect
+    /// this broker's replicas.
+    #[error("metadata log: {0}; a newer release wrote it, so upgrade this broker")]
     UnknownRecord(String),
     /// The controllers' metadata log is shorter than what this broker has read, or lacks its
     /// registration.
@@ -56,12 +56,12 @@ pub enum HostError {
     /// A log failed; the broker stops rather than acknowledge what it did not store.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The surroundings failed.
+    /// An operation of the [`ShardEnv`](super::ShardEnv) failed.
     #[error("{what}: {source}")]
     Place {
         /// What was attempted, or on which path.
         what: String,
-        /// Why it failed.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },

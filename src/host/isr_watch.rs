@@ -1,22 +1,22 @@
-//! Watches one partition this broker leads and tells what happens to its ISR and high watermark:
-//! instants only, no rule. What the events mean is in `measure::isr`; where they go is [`IsrEvents`]'.
+//! Records when a leader's ISR and high watermark change. It only observes: `measure::isr`
+//! interprets the events, and [`IsrEvents`] receives them.
 //!
-//! Hot path: [`IsrWatch::moved`] compares two offsets and keeps a sum.
+//! Hot path: [`IsrWatch::moved`] compares two offsets and updates a sum.
 
 use crate::measure::isr::{IsrChange, IsrEvent, IsrEventKind, IsrOutcome, StallReason};
 use crate::protocol::partition::high_watermark::{HighWatermark, Hold as Held};
 use crate::protocol::partition::{Partition, PendingIsr};
 use crate::types::{BrokerId, LeaderEpoch, MonotonicTime, Offset, PartitionId};
 
-/// Who is told.
+/// A sink for ISR events.
 pub trait IsrEvents {
-    /// Whether anybody listens.
+    /// Whether events are collected.
     fn is_open(&self) -> bool;
-    /// Something happened.
+    /// Records an event.
     fn tell(&mut self, event: IsrEvent);
 }
 
-/// Nobody listens.
+/// Discards all events.
 impl IsrEvents for () {
     fn is_open(&self) -> bool {
         false
@@ -25,7 +25,7 @@ impl IsrEvents for () {
     fn tell(&mut self, _: IsrEvent) {}
 }
 
-/// See the module.
+/// The observer of one partition.
 pub(super) struct IsrWatch {
     topic: String,
     partition: PartitionId,
@@ -33,7 +33,7 @@ pub(super) struct IsrWatch {
     leading: Option<Leading>,
 }
 
-/// One leadership.
+/// State of one leader epoch.
 struct Leading {
     epoch: LeaderEpoch,
     known: MonotonicTime,
@@ -46,17 +46,17 @@ struct Leading {
     change: Option<Change>,
 }
 
-/// Since the high watermark moved last.
+/// Records waiting since the high watermark last advanced.
 struct Hold {
-    /// First record waiting.
+    /// When the first of them began to wait.
     since: Option<MonotonicTime>,
-    /// Up to when `held_record_ns` is summed.
+    /// The time up to which `held_record_ns` is summed.
     last: MonotonicTime,
     held_record_ns: u64,
     reason: Option<StallReason>,
 }
 
-/// The newest change proposed.
+/// The most recently proposed ISR change.
 struct Change {
     proposed: PendingIsr,
     submitted: MonotonicTime,
@@ -70,7 +70,7 @@ impl IsrWatch {
         IsrWatch { topic: topic.to_owned(), partition, broker, leading: None }
     }
 
-    /// After each step.
+    /// Call after each step of the state machine.
     #[inline]
     pub(super) fn moved(
         &mut self,
@@ -89,7 +89,7 @@ impl IsrWatch {
         }
     }
 
-    /// After a step that may have changed leadership, ISR, or a proposal.
+    /// Call after a step that may have changed the leader, the ISR or a proposal.
     pub(super) fn changed(
         &mut self,
         now: MonotonicTime,
@@ -104,13 +104,13 @@ impl IsrWatch {
         let Some(leading) = &mut self.leading else { return };
         let pending = machine.pending_isr();
         leading.settle(now, pending.as_ref(), machine);
-        let mut told = Vec::new();
+        let mut events = Vec::new();
         if let Some(pending) = pending
             && leading.change.as_ref().is_none_or(|change| {
                 change.settled.is_some() || change.proposed.id() != pending.id()
             })
         {
-            told.extend(leading.change.take().map(Change::told));
+            events.extend(leading.change.take().map(Change::into_event));
             leading.change = Some(Change {
                 proposed: pending,
                 submitted: now,
@@ -125,19 +125,19 @@ impl IsrWatch {
             Some(since) if !is_under => {
                 leading.under_min_isr_since = None;
                 let until_ns = Some(now.0);
-                told.push(IsrEventKind::UnderMinIsr { since_ns: since.0, until_ns });
+                events.push(IsrEventKind::UnderMinIsr { since_ns: since.0, until_ns });
             }
             _ => {}
         }
-        leading.give_reason(machine);
-        for kind in told {
-            self.tell(kind, sink);
+        leading.update_stall_reason(machine);
+        for kind in events {
+            self.emit(kind, sink);
         }
         self.moved(now, machine, sink);
-        self.tell_finished_change(sink);
+        self.emit_finished_change(sink);
     }
 
-    /// The controller has decided on what left at `sent`.
+    /// Records that the AlterPartition request sent at `sent` got its response.
     pub(super) fn decided(&mut self, sent: MonotonicTime) {
         if let Some(change) = self.leading.as_mut().and_then(|leading| leading.change.as_mut())
             && sent >= change.submitted
@@ -146,24 +146,24 @@ impl IsrWatch {
         }
     }
 
-    /// The partition goes away, or the broker ends.
+    /// Emits the unfinished events when leadership ends or the broker stops.
     pub(super) fn end(&mut self, sink: &mut impl IsrEvents) {
         let Some(mut leading) = self.leading.take() else { return };
-        let mut told: Vec<IsrEventKind> = Vec::new();
-        told.extend(leading.change.take().map(Change::told));
+        let mut events: Vec<IsrEventKind> = Vec::new();
+        events.extend(leading.change.take().map(Change::into_event));
         if let Some(since) = leading.under_min_isr_since {
-            told.push(IsrEventKind::UnderMinIsr { since_ns: since.0, until_ns: None });
+            events.push(IsrEventKind::UnderMinIsr { since_ns: since.0, until_ns: None });
         }
         if !leading.has_committed {
-            told.push(leading.led(None));
+            events.push(leading.led(None));
         }
         let epoch = leading.epoch;
-        for kind in told {
-            self.tell_of(epoch, kind, sink);
+        for kind in events {
+            self.emit_in_epoch(epoch, kind, sink);
         }
     }
 
-    /// The high watermark passed `records`.
+    /// The high watermark advanced by `records`.
     fn committed(&mut self, now: MonotonicTime, records: u64, sink: &mut impl IsrEvents) {
         let Some(leading) = &mut self.leading else { return };
         let stall = leading.hold.stall(now, records);
@@ -174,31 +174,32 @@ impl IsrWatch {
             change.high_watermark_moved.get_or_insert(now);
         }
         for kind in stall.into_iter().chain(led) {
-            self.tell(kind, sink);
+            self.emit(kind, sink);
         }
-        self.tell_finished_change(sink);
+        self.emit_finished_change(sink);
     }
 
-    /// A change is told once it is settled, its request answered (metadata may settle it before), and
-    /// the high watermark has moved after it; or once the next one is proposed.
-    fn tell_finished_change(&mut self, sink: &mut impl IsrEvents) {
+    /// Emits a change once it is settled, its response has arrived (metadata may settle it
+    /// earlier), and the high watermark has advanced. `changed` emits it sooner if another is
+    /// proposed.
+    fn emit_finished_change(&mut self, sink: &mut impl IsrEvents) {
         let Some(leading) = &mut self.leading else { return };
         let is_finished = |change: &mut Change| {
-            let is_answered = change.settled.is_some() && change.sent.is_some();
-            is_answered && change.high_watermark_moved.is_some()
+            let has_response = change.settled.is_some() && change.sent.is_some();
+            has_response && change.high_watermark_moved.is_some()
         };
         if let Some(change) = leading.change.take_if(is_finished) {
-            self.tell(change.told(), sink);
+            self.emit(change.into_event(), sink);
         }
     }
 
-    fn tell(&self, kind: IsrEventKind, sink: &mut impl IsrEvents) {
+    fn emit(&self, kind: IsrEventKind, sink: &mut impl IsrEvents) {
         if let Some(leading) = &self.leading {
-            self.tell_of(leading.epoch, kind, sink);
+            self.emit_in_epoch(leading.epoch, kind, sink);
         }
     }
 
-    fn tell_of(&self, epoch: LeaderEpoch, kind: IsrEventKind, sink: &mut impl IsrEvents) {
+    fn emit_in_epoch(&self, epoch: LeaderEpoch, kind: IsrEventKind, sink: &mut impl IsrEvents) {
         sink.tell(IsrEvent {
             topic: self.topic.clone(),
             partition: self.partition.0,
@@ -230,7 +231,7 @@ impl Leading {
         }
     }
 
-    /// Takes note of both ends; how many records the high watermark passed, if it moved.
+    /// Updates both offsets. Returns how far the high watermark advanced, if it did.
     #[inline]
     fn moved(&mut self, now: MonotonicTime, log_end: Offset, committed: Offset) -> Option<u64> {
         let waiting = (self.log_end.0 - self.high_watermark.0).max(0).unsigned_abs();
@@ -265,8 +266,8 @@ impl Leading {
         change.settled = Some((now, outcome));
     }
 
-    /// The closed gate before the lagging member: it holds longer.
-    fn give_reason(&mut self, machine: &Partition) {
+    /// The closed gate takes precedence over a lagging member, because it lasts longer.
+    fn update_stall_reason(&mut self, machine: &Partition) {
         let decision = machine.high_watermark_decision();
         if matches!(decision, Some(HighWatermark::Hold(Held::UnderMinIsr { .. }))) {
             self.hold.reason = Some(StallReason::UnderMinIsr);
@@ -305,7 +306,7 @@ impl Hold {
 }
 
 impl Change {
-    fn told(self) -> IsrEventKind {
+    fn into_event(self) -> IsrEventKind {
         let PendingIsr { is_expand, members, isr_before, isr_after, min_isr, detected_at, .. } =
             self.proposed;
         IsrEventKind::Change {

@@ -1,4 +1,4 @@
-//! DescribeLogDirs: how much this broker's replicas have on disk. Each shard answers for those it owns.
+//! DescribeLogDirs: the disk usage of this broker's replicas. Each shard reports those it owns.
 
 use kafka_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -12,12 +12,12 @@ use super::shard::Shard;
 use crate::types::TopicPartition;
 use crate::wire::Response;
 
-/// First version that says how much room there is.
-const ROOM_FROM: i16 = 4;
-/// What Kafka says for a volume whose size it cannot tell.
+/// First version with `usable_bytes`.
+const USABLE_BYTES_FROM: i16 = 4;
+/// Kafka's value for an unknown size.
 const UNKNOWN_BYTES: i64 = -1;
 
-/// An answer being put together.
+/// A response that is filled in as the shards' results arrive.
 pub(super) struct LogDirsResponse(DescribeLogDirsResponse);
 
 impl LogDirsResponse {
@@ -37,15 +37,14 @@ impl LogDirsResponse {
     }
 }
 
-/// The parts of a request: one for each replica of this broker that is asked for. `free_bytes` are
-/// those of its disk.
+/// One part per requested replica of this broker. `free_bytes` is the data directory's free space.
 pub(super) fn split(
     shard: &Shard,
     version: i16,
     request: &DescribeLogDirsRequest,
     free_bytes: Option<u64>,
 ) -> SplitRequest {
-    let asked = request
+    let requested = request
         .topics
         .as_ref()
         .map(|topics| topics.iter().map(|topic| (&topic.topic, topic.partitions.as_slice())));
@@ -53,7 +52,7 @@ pub(super) fn split(
     for topic in shard.metadata.topics() {
         let own = topic.partitions.iter().filter(|(index, partition)| {
             partition.replicas.contains(&shard.config.node_id)
-                && is_named(asked.clone(), &topic.name, **index)
+                && is_named(requested.clone(), &topic.name, **index)
         });
         let mut partitions = Vec::new();
         for (&index, _) in own {
@@ -72,8 +71,9 @@ pub(super) fn split(
         .with_log_dir(shard.config.data_dir.display().to_string().into())
         .with_topics(topics);
     let free = free_bytes.and_then(|bytes| i64::try_from(bytes).ok()).unwrap_or(UNKNOWN_BYTES);
-    let directory = if version < ROOM_FROM { directory } else { directory.with_usable_bytes(free) };
+    let directory =
+        if version < USABLE_BYTES_FROM { directory } else { directory.with_usable_bytes(free) };
     let response = DescribeLogDirsResponse::default().with_results(vec![directory]);
     let partial = PartialResponse::LogDirs(LogDirsResponse(response));
-    SplitRequest { partial, parts, is_finishing: false }
+    SplitRequest::new(partial, parts)
 }

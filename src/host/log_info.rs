@@ -1,6 +1,6 @@
-//! GetReplicaLogInfo: where this broker's replicas' logs end, for the controller's unclean recovery.
-//! Answered whether the broker is fenced or not, by leaders and followers alike; each shard answers
-//! for the replicas it owns.
+//! GetReplicaLogInfo: the log ends of this broker's replicas, for the controller's unclean
+//! recovery. Leaders and followers respond, even when fenced. Each shard reports the replicas it
+//! owns.
 
 use super::env::Log;
 use super::message::PartitionRequest;
@@ -11,10 +11,10 @@ use crate::protocol::metadata::ClusterMetadata;
 use crate::types::{ErrorCode, Offset, PartitionId, TopicPartition};
 use crate::wire::{ReplicaLogInfo, ReplicaLogInfoRequest, ReplicaLogInfoResponse, Response};
 
-/// Most replicas of one answer, as in the KIP; whoever asks for more has to ask again.
+/// Replicas per response, as in KIP-966. `has_more_data` tells the client to request the rest.
 const REPLICAS_MAX: usize = 1000;
 
-/// An answer being put together.
+/// A response that is filled in as the shards' results arrive.
 pub(super) struct LogInfoResponse(ReplicaLogInfoResponse);
 
 impl LogInfoResponse {
@@ -27,9 +27,9 @@ impl LogInfoResponse {
     }
 }
 
-/// The parts of a request: one for each replica asked for.
+/// One part per requested replica.
 pub(super) fn split(shard: &Shard, request: ReplicaLogInfoRequest) -> SplitRequest {
-    let mut asked: Vec<TopicPartition> = match request.topics {
+    let mut requested: Vec<TopicPartition> = match request.topics {
         None => own_replicas(shard),
         Some(topics) => topics
             .into_iter()
@@ -38,12 +38,12 @@ pub(super) fn split(shard: &Shard, request: ReplicaLogInfoRequest) -> SplitReque
             })
             .collect(),
     };
-    let has_more_data = asked.len() > REPLICAS_MAX;
-    asked.truncate(REPLICAS_MAX);
+    let has_more_data = requested.len() > REPLICAS_MAX;
+    requested.truncate(REPLICAS_MAX);
     let mut response =
         ReplicaLogInfoResponse { broker_epoch: shard.epoch, has_more_data, topics: Vec::new() };
-    let mut parts = Vec::with_capacity(asked.len());
-    for id in asked {
+    let mut parts = Vec::with_capacity(requested.len());
+    for id in requested {
         if response.topics.last().is_none_or(|(topic, _)| *topic != id.topic) {
             response.topics.push((id.topic, Vec::new()));
         }
@@ -53,10 +53,10 @@ pub(super) fn split(shard: &Shard, request: ReplicaLogInfoRequest) -> SplitReque
             ResponseIndex { topic, partition: replicas.len() },
             PartitionRequest::LogInfo(id),
         ));
-        replicas.push(nothing_known(id.partition, ErrorCode::UnknownServerError));
+        replicas.push(error_entry(id.partition, ErrorCode::UnknownServerError));
     }
     let partial = PartialResponse::LogInfo(LogInfoResponse(response));
-    SplitRequest { partial, parts, is_finishing: false }
+    SplitRequest::new(partial, parts)
 }
 
 fn own_replicas(shard: &Shard) -> Vec<TopicPartition> {
@@ -65,17 +65,17 @@ fn own_replicas(shard: &Shard) -> Vec<TopicPartition> {
     partitions.filter(|(_, known)| known.replicas.contains(&own)).map(|(id, _)| id).collect()
 }
 
-/// What the owner says of a replica that it does not have.
+/// The entry for a replica that this broker does not host.
 pub(super) fn absent(metadata: &ClusterMetadata, id: TopicPartition) -> ReplicaLogInfo {
     let error = match (metadata.topic(id.topic), metadata.partition(id)) {
         (None, _) => ErrorCode::UnknownTopicId,
         (Some(_), None) => ErrorCode::UnknownTopicOrPartition,
         (Some(_), Some(_)) => ErrorCode::NotLeaderOrFollower,
     };
-    nothing_known(id.partition, error)
+    error_entry(id.partition, error)
 }
 
-fn nothing_known(partition: PartitionId, error: ErrorCode) -> ReplicaLogInfo {
+fn error_entry(partition: PartitionId, error: ErrorCode) -> ReplicaLogInfo {
     ReplicaLogInfo {
         partition,
         last_written_leader_epoch: None,
@@ -85,10 +85,10 @@ fn nothing_known(partition: PartitionId, error: ErrorCode) -> ReplicaLogInfo {
     }
 }
 
-/// What it says of one that it has.
+/// The entry for a hosted replica.
 pub(super) fn present<L: Log>(replica: &Replica<L>) -> ReplicaLogInfo {
     let end = replica.machine.log_end_offset();
-    // The log remembers its last record's epoch when that record has expired; the machine does not.
+    // Unlike the state machine, the log keeps the last record's epoch after that record expires.
     let expired = replica.log.contents().epochs.last().map(|(epoch, _)| *epoch);
     ReplicaLogInfo {
         partition: replica.id.partition,

@@ -1,5 +1,5 @@
-//! ListOffsets, OffsetForLeaderEpoch and DeleteRecords: requests that each partition's owner answers
-//! with an offset.
+//! ListOffsets, OffsetForLeaderEpoch and DeleteRecords: requests whose result is an offset per
+//! partition.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -28,20 +28,20 @@ use crate::types::{
 };
 use crate::wire::Response;
 
-/// ListOffsets' timestamps with a meaning of their own.
+/// Special timestamps of ListOffsets.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const NEWEST: i64 = -3;
-/// The earliest that is not in remote storage: there is none.
+/// The earliest local offset (KIP-405). Without tiered storage it equals the earliest.
 const EARLIEST_LOCAL: i64 = -4;
-/// The latest that is in remote storage.
+/// The latest offset in tiered storage (KIP-1005), which does not exist here.
 const LATEST_TIERED: i64 = -5;
-/// First version of ListOffsets whose answer names the leader epoch.
+/// First version of the ListOffsets response with a leader epoch.
 const LEADER_EPOCH_FROM: i16 = 4;
 
-/// An answer being put together.
+/// A response that is filled in as the shards' results arrive.
 pub(super) enum OffsetsResponse {
-    /// With leader epochs, if the version has room for them.
+    /// `has_epochs`: whether the version has the leader epoch field.
     List {
         response: ListOffsetsResponse,
         has_epochs: bool,
@@ -63,26 +63,26 @@ impl OffsetsResponse {
         let error = result.err().unwrap_or(ErrorCode::None).code();
         match self {
             OffsetsResponse::List { response, has_epochs } => {
-                let answer = &mut response.topics[position.topic].partitions[position.partition];
-                answer.error_code = error;
+                let entry = &mut response.topics[position.topic].partitions[position.partition];
+                entry.error_code = error;
                 if let Ok(found) = result {
-                    answer.offset = found.offset.0;
-                    answer.timestamp = found.timestamp_ms.unwrap_or(-1);
+                    entry.offset = found.offset.0;
+                    entry.timestamp = found.timestamp_ms.unwrap_or(-1);
                     let epoch = found.leader_epoch.filter(|_| *has_epochs);
-                    answer.leader_epoch = epoch.map_or(-1, |epoch| epoch.0);
+                    entry.leader_epoch = epoch.map_or(-1, |epoch| epoch.0);
                 }
             }
             OffsetsResponse::LowWatermarks(response) => {
-                let answer = &mut response.topics[position.topic].partitions[position.partition];
-                answer.error_code = error;
-                answer.low_watermark = result.map_or(-1, |found| found.offset.0);
+                let entry = &mut response.topics[position.topic].partitions[position.partition];
+                entry.error_code = error;
+                entry.low_watermark = result.map_or(-1, |found| found.offset.0);
             }
             OffsetsResponse::EpochEnds(response) => {
-                let answer = &mut response.topics[position.topic].partitions[position.partition];
-                answer.error_code = error;
+                let entry = &mut response.topics[position.topic].partitions[position.partition];
+                entry.error_code = error;
                 if let Ok(found) = result {
-                    answer.end_offset = found.offset.0;
-                    answer.leader_epoch = found.leader_epoch.map_or(-1, |epoch| epoch.0);
+                    entry.end_offset = found.offset.0;
+                    entry.leader_epoch = found.leader_epoch.map_or(-1, |epoch| epoch.0);
                 }
             }
         }
@@ -98,31 +98,34 @@ pub(super) fn split_list(
     let is_replica = request.replica_id.0 >= 0;
     let mut mentions: BTreeMap<(&str, i32), usize> = BTreeMap::new();
     for topic in &request.topics {
-        for asked in &topic.partitions {
-            *mentions.entry((topic.name.as_str(), asked.partition_index)).or_default() += 1;
+        for requested in &topic.partitions {
+            *mentions.entry((topic.name.as_str(), requested.partition_index)).or_default() += 1;
         }
     }
     let (mut parts, mut topics) = (Vec::new(), Vec::new());
     for topic in &request.topics {
         let id = metadata.topic_id(&topic.name);
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for asked in &topic.partitions {
-            let mut answer =
-                ListOffsetsPartitionResponse::default().with_partition_index(asked.partition_index);
-            let located = match mentions[&(topic.name.as_str(), asked.partition_index)] {
-                1 => locate(metadata, id, asked.partition_index, asked.current_leader_epoch),
+        for requested in &topic.partitions {
+            let mut entry = ListOffsetsPartitionResponse::default()
+                .with_partition_index(requested.partition_index);
+            let located = match mentions[&(topic.name.as_str(), requested.partition_index)] {
+                1 => {
+                    locate(metadata, id, requested.partition_index, requested.current_leader_epoch)
+                }
                 _ => Err(ErrorCode::InvalidRequest),
             };
-            match located.and_then(|id| list_question(id, asked.timestamp, version, is_replica)) {
-                Err(error) => answer.error_code = error.code(),
+            match located.and_then(|id| list_request(id, requested.timestamp, version, is_replica))
+            {
+                Err(error) => entry.error_code = error.code(),
                 Ok(None) => {}
-                Ok(Some(question)) => {
+                Ok(Some(part)) => {
                     let position =
                         ResponseIndex { topic: topics.len(), partition: partitions.len() };
-                    parts.push((position, question));
+                    parts.push((position, part));
                 }
             }
-            partitions.push(answer);
+            partitions.push(entry);
         }
         topics.push(
             ListOffsetsTopicResponse::default()
@@ -131,12 +134,12 @@ pub(super) fn split_list(
         );
     }
     let response = ListOffsetsResponse::default().with_topics(topics);
-    let answer = OffsetsResponse::List { response, has_epochs: version >= LEADER_EPOCH_FROM };
-    SplitRequest { partial: PartialResponse::Offsets(answer), parts, is_finishing: false }
+    let partial = OffsetsResponse::List { response, has_epochs: version >= LEADER_EPOCH_FROM };
+    SplitRequest::new(PartialResponse::Offsets(partial), parts)
 }
 
-/// `None` if the answer is "no such offset" for every log.
-fn list_question(
+/// `None` if no log can have such an offset.
+fn list_request(
     id: TopicPartition,
     timestamp: i64,
     version: i16,
@@ -153,7 +156,7 @@ fn list_question(
     }))
 }
 
-/// The partition, if it exists and has the leader epoch that the client believes current (KIP-320).
+/// The partition, if it exists and the request's current leader epoch matches (KIP-320).
 fn locate(
     metadata: &ClusterMetadata,
     topic: Option<TopicId>,
@@ -178,20 +181,20 @@ pub(super) fn split_epoch_ends(
     for topic in &request.topics {
         let id = metadata.topic_id(&topic.topic);
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for asked in &topic.partitions {
-            let mut answer = EpochEndOffset::default().with_partition(asked.partition);
-            match locate(metadata, id, asked.partition, asked.current_leader_epoch) {
-                Err(error) => answer.error_code = error.code(),
+        for requested in &topic.partitions {
+            let mut entry = EpochEndOffset::default().with_partition(requested.partition);
+            match locate(metadata, id, requested.partition, requested.current_leader_epoch) {
+                Err(error) => entry.error_code = error.code(),
                 // An undefined epoch has an undefined end.
-                Ok(_) if asked.leader_epoch < 0 => {}
+                Ok(_) if requested.leader_epoch < 0 => {}
                 Ok(id) => {
                     let position =
                         ResponseIndex { topic: topics.len(), partition: partitions.len() };
-                    let query = OffsetQuery::EpochEnd(LeaderEpoch(asked.leader_epoch));
+                    let query = OffsetQuery::EpochEnd(LeaderEpoch(requested.leader_epoch));
                     parts.push((position, PartitionRequest::Offset(id, query)));
                 }
             }
-            partitions.push(answer);
+            partitions.push(entry);
         }
         topics.push(
             OffsetForLeaderTopicResult::default()
@@ -200,8 +203,8 @@ pub(super) fn split_epoch_ends(
         );
     }
     let response = OffsetForLeaderEpochResponse::default().with_topics(topics);
-    let answer = OffsetsResponse::EpochEnds(response);
-    SplitRequest { partial: PartialResponse::Offsets(answer), parts, is_finishing: false }
+    let partial = OffsetsResponse::EpochEnds(response);
+    SplitRequest::new(PartialResponse::Offsets(partial), parts)
 }
 
 /// The parts of a DeleteRecords request.
@@ -220,12 +223,12 @@ pub(super) fn split_delete(
             Some(id) => Ok(id),
         };
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for asked in &topic.partitions {
+        for requested in &topic.partitions {
             if let Ok(topic) = id {
                 let position = ResponseIndex { topic: topics.len(), partition: partitions.len() };
                 let partition =
-                    TopicPartition { topic, partition: PartitionId(asked.partition_index) };
-                let before = Offset(asked.offset);
+                    TopicPartition { topic, partition: PartitionId(requested.partition_index) };
+                let before = Offset(requested.offset);
                 parts.push((
                     position,
                     PartitionRequest::DeleteRecords { partition, before, deadline },
@@ -233,7 +236,7 @@ pub(super) fn split_delete(
             }
             partitions.push(
                 DeleteRecordsPartitionResult::default()
-                    .with_partition_index(asked.partition_index)
+                    .with_partition_index(requested.partition_index)
                     .with_low_watermark(-1)
                     .with_error_code(id.err().unwrap_or(ErrorCode::None).code()),
             );
@@ -244,7 +247,7 @@ pub(super) fn split_delete(
                 .with_partitions(partitions),
         );
     }
-    let answer =
+    let partial =
         OffsetsResponse::LowWatermarks(DeleteRecordsResponse::default().with_topics(topics));
-    SplitRequest { partial: PartialResponse::Offsets(answer), parts, is_finishing: false }
+    SplitRequest::new(PartialResponse::Offsets(partial), parts)
 }

@@ -1,5 +1,5 @@
-//! The end of a shard: asked to stop, it closes its logs once the disk owes nothing; shard 0 waits
-//! for the others and then marks the broker's end as a clean one.
+//! Clean shutdown. Each shard closes its logs once no disk operation is outstanding. Shard 0 waits
+//! for the others and then writes the clean shutdown marker.
 
 use super::env::ShardEnv;
 use super::message::{Message, ShardId};
@@ -7,13 +7,13 @@ use super::replicas::Replicas;
 use super::shard::{Context, Shard};
 use crate::protocol::broker::VouchedLog;
 
-/// See the module.
+/// A shard's progress through the shutdown.
 #[derive(Default)]
 pub(super) struct Stopping {
     state: State,
-    /// What is vouched for of the logs that were closed: this shard's; shard 0 has the others' too.
+    /// The closed logs, for the marker. Shard 0 also collects those of the other shards.
     closed_logs: Vec<VouchedLog>,
-    /// Other shards whose logs are closed: some are before this one's.
+    /// Other shards that have closed their logs, which may happen before this one does.
     stopped_others: usize,
 }
 
@@ -21,7 +21,7 @@ pub(super) struct Stopping {
 enum State {
     #[default]
     Running,
-    /// Asked to close; the disk still owes something.
+    /// Waiting for outstanding disk operations.
     Draining,
     /// Shard 0 has closed its logs and waits for the others.
     Closing,
@@ -29,8 +29,8 @@ enum State {
 }
 
 impl Stopping {
-    /// Shard 0: the controller lets this broker go. The others: shard 0 says so. Logs are closed
-    /// before the clean mark is written.
+    /// Shard 0 begins when the controller approves the shutdown, and tells the others. All logs are
+    /// closed before the marker is written.
     pub(super) fn begin(&mut self, shard: &mut Shard) {
         if self.state == State::Running {
             if shard.is_first() {
@@ -40,7 +40,8 @@ impl Stopping {
         }
     }
 
-    /// Its logs are closed, and vouched for: whatever comes, none is opened again.
+    /// Whether the logs are closed. None may be reopened, since the marker describes them as
+    /// closed.
     pub(super) fn has_closed(&self) -> bool {
         matches!(self.state, State::Closing | State::Finished)
     }
@@ -64,7 +65,8 @@ impl Stopping {
         let closed = replicas.close(cx);
         self.closed_logs.extend(closed);
         if cx.shard.failure.is_some() {
-            // Shard 0 waits for this shard's word in vain, or ends itself: nothing is marked clean.
+            // Shard 0 never gets this shard's `Stopped`, or has failed itself, so no marker is
+            // written.
             return;
         }
         if cx.shard.is_first() {
@@ -77,7 +79,7 @@ impl Stopping {
         }
     }
 
-    /// Shard 0: another shard's logs are closed.
+    /// On shard 0: another shard has closed its logs.
     pub(super) fn other_stopped<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,

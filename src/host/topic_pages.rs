@@ -1,7 +1,7 @@
-//! DescribeTopicPartitions: topics with ELR and last known ELR, a page at a time. What is on a page is
-//! [`crate::protocol::metadata::Page`]'s business.
+//! DescribeTopicPartitions (KIP-966): topics with their ELR and last known ELR, in pages that
+//! [`crate::protocol::metadata::Page`] selects.
 
-use kafka_protocol::messages::describe_topic_partitions_request::Cursor as AskedCursor;
+use kafka_protocol::messages::describe_topic_partitions_request::Cursor as RequestCursor;
 use kafka_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
@@ -16,7 +16,6 @@ use crate::protocol::metadata::{PageRequest, PageTopic, PartitionRegistration};
 use crate::types::ErrorCode;
 
 impl Shard {
-    /// Topics by name with ELR and last known ELR, a page at a time (KIP-966 DescribeTopicPartitions).
     pub(super) fn describe_topic_partitions(
         &self,
         request: &DescribeTopicPartitionsRequest,
@@ -24,12 +23,12 @@ impl Shard {
         let topics: Vec<String> =
             request.topics.iter().map(|topic| topic.name.to_string()).collect();
         let cursor = request.cursor.as_ref();
-        let asked = PageRequest {
+        let requested = PageRequest {
             topics: &topics,
             cursor: cursor.map(|cursor| (cursor.topic_name.as_str(), cursor.partition_index)),
             partitions_max: request.response_partition_limit,
         };
-        let page = match self.metadata.page(&asked) {
+        let page = match self.metadata.page(&requested) {
             Ok(page) => page,
             Err(error) => return refused_page(topics, cursor, error),
         };
@@ -74,10 +73,10 @@ impl Shard {
     }
 }
 
-/// The response has no place for an error but beside topics: each one asked for, or the cursor's.
+/// The response has no top-level error, so it goes on each requested topic, or on the cursor's.
 fn refused_page(
     topics: Vec<String>,
-    cursor: Option<&AskedCursor>,
+    cursor: Option<&RequestCursor>,
     error: ErrorCode,
 ) -> DescribeTopicPartitionsResponse {
     let topics = if topics.is_empty() {

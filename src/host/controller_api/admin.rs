@@ -1,5 +1,5 @@
-//! Operators' requests to the controller machine's values and back: elections, assignments, settings.
-//! Requests that no value could stand for are refused here.
+//! Converts admin requests and responses between wire and controller types: elections,
+//! reassignments and configs.
 
 use kafka_protocol::messages::alter_partition_reassignments_request::ReassignableTopic;
 use kafka_protocol::messages::alter_partition_reassignments_response::{
@@ -24,12 +24,13 @@ use crate::wire::{
     ElectLeadersOutcome, ElectLeadersRequest, ElectLeadersResponse, ElectLeadersTopicResponse,
 };
 
-/// Kafka's numbers of operations on a setting.
+/// Operations of IncrementalAlterConfigs.
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 
 /// # Errors
-/// The response: an election type that nobody knows, or leaders that do not match the partitions.
+/// The error response, if the election type is unknown or the desired leaders do not match the
+/// partitions.
 pub(super) fn elect_leaders(
     request: ElectLeadersRequest,
 ) -> Result<ElectLeaders, ElectLeadersResponse> {
@@ -92,15 +93,15 @@ pub(super) fn leaders_elected(
     ElectLeadersResponse { error: ErrorCode::None, topics: topics.collect() }
 }
 
-/// Outcomes as answers list them: partitions that follow one another under their topic.
+/// Groups consecutive outcomes by topic, as responses list them.
 fn by_topic<T>(
     outcomes: Vec<(PartitionName, Result<(), Refusal>)>,
-    told: impl Fn(PartitionId, ErrorCode, Option<StrBytes>) -> T,
+    entry: impl Fn(PartitionId, ErrorCode, Option<StrBytes>) -> T,
 ) -> Vec<(StrBytes, Vec<T>)> {
     let mut topics: Vec<(StrBytes, Vec<T>)> = Vec::new();
     for (PartitionName { topic, partition }, outcome) in outcomes {
         let (error, message) = error_and_message(outcome);
-        let outcome = told(partition, error, message);
+        let outcome = entry(partition, error, message);
         match topics.last_mut().filter(|(last, _)| last.as_str() == topic) {
             Some((_, partitions)) => partitions.push(outcome),
             None => topics.push((StrBytes::from_string(topic), vec![outcome])),
@@ -139,7 +140,7 @@ pub(super) fn reassigned(
 }
 
 /// # Errors
-/// The response, if one of the resources makes no sense: then none is changed.
+/// The error response, if any resource is invalid. No resource is changed then.
 pub(super) fn alter_configs(
     request: IncrementalAlterConfigsRequest,
 ) -> Result<AlterConfigs, IncrementalAlterConfigsResponse> {

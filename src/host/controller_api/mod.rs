@@ -1,5 +1,5 @@
-//! Kafka's messages to the controller machine's values and back. Sentinels of the wire (-1, empty,
-//! absent by version) end here; no rule is decided.
+//! Converts between Kafka's messages and the controller state machine's types. Wire sentinels (-1,
+//! empty, absent in a version) stop here. This module decides no protocol rule.
 
 mod admin;
 mod refusal;
@@ -37,7 +37,7 @@ use crate::types::{
 };
 use crate::wire;
 
-/// First versions of CreateTopics answers with counts, and with topic ids.
+/// First versions of the CreateTopics response with partition counts, and with topic ids.
 const CREATE_TOPICS_COUNTS_FROM: i16 = 5;
 const CREATE_TOPICS_IDS_FROM: i16 = 7;
 /// First versions of DeleteTopics with messages, and with topic ids.
@@ -46,12 +46,11 @@ const DELETE_TOPICS_IDS_FROM: i16 = 6;
 /// First version of AlterPartition with broker epochs.
 const ISR_EPOCHS_FROM: i16 = 3;
 
-/// First version of UpdateFeatures that names the type of upgrade, and first without an outcome for
-/// each feature.
+/// First version of UpdateFeatures with an upgrade type, and the first without per-feature results.
 const UPDATE_FEATURES_TYPES_FROM: i16 = 1;
 const UPDATE_FEATURES_ONE_OUTCOME_FROM: i16 = 2;
 
-/// What the configuration means for the controller machine.
+/// The controller state machine's settings for this configuration.
 pub fn settings(config: &ControllerConfig) -> Settings {
     let election = config.election;
     Settings {
@@ -63,16 +62,16 @@ pub fn settings(config: &ControllerConfig) -> Settings {
     }
 }
 
-/// A request as the controller takes it.
+/// A decoded request.
 #[derive(Debug)]
 pub enum Asked {
-    /// For the controller machine.
+    /// Input for the controller state machine.
     Controller(Request),
-    /// Not even that; this is the answer.
+    /// The request is invalid; this is its error response.
     Refused(wire::Response),
 }
 
-/// What the controller is asked; `None` if this is nothing for the controller machine.
+/// Converts a request; `None` if the controller state machine does not handle its API.
 pub fn request(version: i16, request: wire::Request) -> Option<Asked> {
     Some(Asked::Controller(match request {
         wire::Request::BrokerRegistration(request) => {
@@ -138,7 +137,7 @@ fn registration(request: BrokerRegistrationRequest) -> Registration {
         features: request.features.into_iter().map(feature).collect(),
         rack: request.rack.map(|rack| rack.to_string()),
         log_dirs: request.log_dirs.iter().copied().map(directory).collect(),
-        // A list that cannot be read may name any replica.
+        // An unreadable list of damaged replicas could name any, so the shutdown counts as unclean.
         previous_epoch: known_epoch(request.previous_broker_epoch).filter(|_| damaged.is_some()),
         damaged: damaged.unwrap_or_default(),
     }
@@ -219,7 +218,7 @@ fn delete_topics(request: DeleteTopicsRequest) -> Vec<TopicSelector> {
 }
 
 /// # Errors
-/// A type of upgrade that nobody knows.
+/// The upgrade type is unknown.
 fn update_features(
     version: i16,
     request: UpdateFeaturesRequest,
@@ -255,12 +254,12 @@ fn directory(id: Uuid) -> DirectoryId {
     DirectoryId(id.into_bytes())
 }
 
-/// -1 is the wire's "not given"; no registration has another negative epoch.
+/// -1 means absent. Other negative epochs are kept and match no registration.
 fn known_epoch(epoch: i64) -> Option<BrokerEpoch> {
     (epoch != -1).then_some(BrokerEpoch(epoch))
 }
 
-/// The answer to a request of `version`; `None` if the wire has no message for it yet.
+/// Converts a response for `version`; `None` if it has no wire message.
 pub fn response(version: i16, response: Response) -> Option<wire::Response> {
     Some(match response {
         Response::RegisterBroker(result) => wire::Response::BrokerRegistration(registered(result)),
@@ -395,7 +394,7 @@ fn producer_ids(result: Result<(i64, i32), ErrorCode>) -> AllocateProducerIdsRes
     }
 }
 
-/// The error is the request's as a whole: no feature changes unless all do.
+/// The error applies to the whole request: features change all together or not at all.
 fn features_updated(version: i16, result: Result<Vec<String>, Refusal>) -> UpdateFeaturesResponse {
     let response = UpdateFeaturesResponse::default().with_error_message(None);
     match result {

@@ -1,13 +1,12 @@
-//! What a controller that is not the active one answers: NOT_CONTROLLER, in the place where each
-//! answer says such things, so that brokers and clients ask another one.
+//! Responses of a standby controller: NOT_CONTROLLER, so that brokers and clients try another.
 
 use crate::protocol::controller::{Refusal, Request, Response};
 use crate::types::ErrorCode;
 
 const ERROR: ErrorCode = ErrorCode::NotController;
 
-/// The answer; `None` where it has no place for an error (an election of everything): then nobody
-/// answers and the connection ends.
+/// The NOT_CONTROLLER response to `request`. `None` for an election of all partitions, whose
+/// response has no entry to carry the error; the caller then closes the connection.
 pub fn not_controller(request: &Request) -> Option<Response> {
     let refusal = || Refusal::new(ERROR, "this controller is not the active one");
     Some(match request {

@@ -1,4 +1,4 @@
-//! Where replicas' logs end: the controller's question to a broker, and the answer.
+//! The controller's side of GetReplicaLogInfo, which finds log ends for an unclean recovery.
 
 use bytes::Bytes;
 
@@ -8,12 +8,12 @@ use crate::wire::{self, ApiKey, ReplicaLogInfo, ReplicaLogInfoRequest};
 
 const VERSION: i16 = 0;
 
-/// The question as a frame; `None` if there is no such frame.
+/// Encodes the request; `None` if encoding fails.
 pub fn request(partitions: &[TopicPartition]) -> Option<Bytes> {
     let mut topics: Vec<(TopicId, Vec<_>)> = Vec::new();
     for id in partitions {
         match topics.last_mut().filter(|(topic, _)| *topic == id.topic) {
-            Some((_, asked)) => asked.push(id.partition),
+            Some((_, indexes)) => indexes.push(id.partition),
             None => topics.push((id.topic, vec![id.partition])),
         }
     }
@@ -21,7 +21,7 @@ pub fn request(partitions: &[TopicPartition]) -> Option<Bytes> {
     wire::encode_request(0, "ackmark-controller", VERSION, &request).ok()
 }
 
-/// The broker's word; `None` if the bytes make no sense.
+/// Decodes a broker's response; `None` if it is malformed.
 pub fn answer(frame: Bytes) -> Option<ReplicaLogsAnswer> {
     let response = wire::parse_response(ApiKey::GetReplicaLogInfo, VERSION, frame);
     let Ok((_, wire::Response::GetReplicaLogInfo(response))) = response else { return None };

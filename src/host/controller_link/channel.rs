@@ -1,15 +1,13 @@
-//! One connection to the controller.
+//! The state of one connection to the controller.
 
 use std::time::Duration;
 
 use crate::engine::{ConnectionId, Io};
 use crate::types::MonotonicTime;
 
-/// Pause before a broken connection is tried again.
+/// Delay before reconnecting.
 const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
 
-/// See the module.
-/// One connection to the controller.
 #[derive(Debug)]
 pub(super) enum Channel {
     Down { retry_at: MonotonicTime },
@@ -43,7 +41,7 @@ impl Channel {
         self.retry_at().is_some_and(|at| at <= now)
     }
 
-    /// `closed` needs no closing.
+    /// Closes the connection, unless it is the already `closed` one, and schedules a reconnect.
     pub(super) fn disconnect(&mut self, io: &mut dyn Io, closed: ConnectionId) {
         if let Some(connection) = self.id().filter(|&id| id != closed) {
             io.close(connection);

@@ -1,8 +1,8 @@
-//! The machines that decide what to tell the controller, and what they decide, carried out.
+//! Steps the broker lifecycle and ISR proposal state machines, and executes their outputs.
 
 use super::ControllerLink;
-use super::asking::Asked;
 use super::messages::{to_alter_partition, to_heartbeat, to_registration};
+use super::requests::Pending;
 use crate::host::env::ShardEnv;
 use crate::host::error::HostError;
 use crate::host::message::{Message, ShardId};
@@ -23,20 +23,16 @@ impl ControllerLink {
         let mut outputs = std::mem::take(&mut self.lifecycle_outputs);
         lifecycle.step(cx.io.now(), input, &mut outputs);
         for output in outputs.drain(..) {
-            self.carry_out_lifecycle(cx, output);
+            self.execute_lifecycle(cx, output);
         }
         self.lifecycle_outputs = outputs;
     }
 
-    fn carry_out_lifecycle<P: ShardEnv>(
-        &mut self,
-        cx: &mut Context<'_, P>,
-        output: LifecycleOutput,
-    ) {
+    fn execute_lifecycle<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, output: LifecycleOutput) {
         match output {
             LifecycleOutput::Register(registration) => {
                 let request = Request::BrokerRegistration(to_registration(&registration));
-                self.ask(cx, Asked::Registration, &request);
+                self.send(cx, Pending::Registration, &request);
             }
             LifecycleOutput::Heartbeat(heartbeat) => {
                 let mut request = to_heartbeat(&heartbeat);
@@ -44,7 +40,7 @@ impl ControllerLink {
                     request = wire::with_resources(request, &resources);
                 }
                 let request = Request::BrokerHeartbeat(request);
-                self.ask(cx, Asked::Heartbeat, &request);
+                self.send(cx, Pending::Heartbeat, &request);
             }
             LifecycleOutput::Epoch(epoch) => {
                 cx.shard.post_all(|| Message::Registered(epoch));
@@ -73,13 +69,13 @@ impl ControllerLink {
     ) {
         let mut outputs = std::mem::take(&mut self.proposal_outputs);
         self.proposals.step(cx.io.now(), input, &mut outputs);
-        let sent = self.answered_sent_at;
+        let sent = self.alter_partition_sent_at;
         for output in outputs.drain(..) {
             let (id, proposal, decision) = match output {
                 IsrProposalsOutput::Send(request) => {
-                    let asked = Asked::AlterPartition(cx.io.now());
+                    let pending = Pending::AlterPartition(cx.io.now());
                     let request = Request::AlterPartition(to_alter_partition(&request));
-                    self.ask(cx, asked, &request);
+                    self.send(cx, pending, &request);
                     continue;
                 }
                 IsrProposalsOutput::ForgetController => {

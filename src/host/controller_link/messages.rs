@@ -1,4 +1,4 @@
-//! What a broker and its controller say to each other, as Kafka's messages.
+//! Converts the broker's requests to the controller, and their responses, to and from wire types.
 
 use kafka_protocol::messages::alter_partition_request::{
     BrokerState as IsrMember, PartitionData, TopicData,
@@ -20,8 +20,8 @@ use crate::types::{
 };
 use crate::wire::{self, Response};
 
-/// Whether a registration or heartbeat went to a controller that is not active. Other answers say so
-/// to those who asked.
+/// Whether a registration or heartbeat was refused with NOT_CONTROLLER. For other APIs, the
+/// request's originator handles that error.
 pub(super) fn is_not_controller(response: &Response) -> bool {
     let code = match response {
         Response::BrokerRegistration(response) => response.error_code,
@@ -38,7 +38,7 @@ pub(super) fn checked<T>(code: i16, value: T) -> Result<T, ErrorCode> {
     }
 }
 
-/// What a broker registers with, but for its address.
+/// A broker's registration, without its endpoints, which are known only once it listens.
 pub fn registration(
     config: &BrokerConfig,
     incarnation: IncarnationId,
@@ -92,7 +92,7 @@ pub(super) fn to_heartbeat(heartbeat: &Heartbeat) -> BrokerHeartbeatRequest {
     BrokerHeartbeatRequest::default()
         .with_broker_id(heartbeat.broker.0.into())
         .with_broker_epoch(heartbeat.epoch.0)
-        // The wire names the last offset applied, the lifecycle the end.
+        // The wire carries the last applied offset; the lifecycle tracks the exclusive end.
         .with_current_metadata_offset(heartbeat.metadata_end.0 - 1)
         .with_want_fence(heartbeat.want_fence)
         .with_want_shut_down(heartbeat.want_shut_down)
@@ -126,24 +126,24 @@ pub(super) fn to_alter_partition(request: &AlterPartition) -> AlterPartitionRequ
         .with_topics(topics)
 }
 
-pub(super) fn partition_answers(
+pub(super) fn partition_results(
     response: &AlterPartitionResponse,
 ) -> Result<Vec<PartitionAnswer>, ErrorCode> {
     checked(response.error_code, ())?;
-    let answers = response.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|answer| {
+    let results = response.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|result| {
             let id = TopicPartition {
                 topic: TopicId(topic.topic_id.into_bytes()),
-                partition: PartitionId(answer.partition_index),
+                partition: PartitionId(result.partition_index),
             };
             let committed = IsrCommitted {
-                leader: (answer.leader_id.0 >= 0).then_some(BrokerId(answer.leader_id.0)),
-                leader_epoch: LeaderEpoch(answer.leader_epoch),
-                partition_epoch: PartitionEpoch(answer.partition_epoch),
-                isr: answer.isr.iter().map(|member| BrokerId(member.0)).collect(),
+                leader: (result.leader_id.0 >= 0).then_some(BrokerId(result.leader_id.0)),
+                leader_epoch: LeaderEpoch(result.leader_epoch),
+                partition_epoch: PartitionEpoch(result.partition_epoch),
+                isr: result.isr.iter().map(|member| BrokerId(member.0)).collect(),
             };
-            (id, checked(answer.error_code, committed))
+            (id, checked(result.error_code, committed))
         })
     });
-    Ok(answers.collect())
+    Ok(results.collect())
 }

@@ -12,7 +12,7 @@ use crate::wire::{
     self, ApiKey, FetchPartition, FetchRequest, FetchTopic, FetchingReplica, Response, TopicRef,
 };
 
-/// Kafka's wait for new metadata records.
+/// The long poll's wait, as in Kafka.
 const WAIT_MS: i32 = 500;
 const BYTES_MAX: i32 = 8 << 20;
 const VERSION: i16 = 17;
@@ -58,7 +58,7 @@ fn end_of(records: &[(Offset, Record)]) -> Offset {
 }
 
 /// The outcome of a metadata fetch.
-pub(super) enum Fed {
+pub(super) enum FetchOutcome {
     /// Committed records, in order; maybe none.
     Records(Vec<(Offset, Record)>),
     /// A snapshot has replaced the records at the fetch offset.
@@ -68,7 +68,7 @@ pub(super) enum Fed {
     /// The controller belongs to another cluster.
     Foreign,
     /// A malformed response, or an unexpected error.
-    Nonsense,
+    Invalid,
 }
 
 /// A long-polled fetch at `from`.
@@ -107,27 +107,31 @@ fn fetch(shard: &Shard, from: Offset, wait_ms: i32, bytes_max: i32) -> Bytes {
 ///
 /// # Errors
 /// Fatal: a record is unknown, or the controller's log is shorter than what this broker has read.
-pub(super) fn answer(frame: Bytes, position: &Position) -> Result<Fed, HostError> {
+pub(super) fn parse_response(frame: Bytes, position: &Position) -> Result<FetchOutcome, HostError> {
     let response = wire::parse_response(ApiKey::Fetch, VERSION, frame);
-    let Ok((_, Response::Fetch(response))) = response else { return Ok(Fed::Nonsense) };
+    let Ok((_, Response::Fetch(response))) = response else { return Ok(FetchOutcome::Invalid) };
     if response.error == ErrorCode::InconsistentClusterId {
-        return Ok(Fed::Foreign);
+        return Ok(FetchOutcome::Foreign);
     }
     let partition = response.topics.first().and_then(|topic| topic.partitions.first());
-    let Some(partition) = partition else { return Ok(Fed::Nonsense) };
+    let Some(partition) = partition else { return Ok(FetchOutcome::Invalid) };
     match partition.error {
         ErrorCode::None => {}
-        ErrorCode::NotLeaderOrFollower => return Ok(Fed::NotActive),
+        ErrorCode::NotLeaderOrFollower => return Ok(FetchOutcome::NotActive),
         ErrorCode::OffsetOutOfRange => {
             let is_shorter = partition.high_watermark.is_some_and(|end| end < position.end);
-            return if is_shorter { Err(HostError::MetadataPurged) } else { Ok(Fed::Purged) };
+            return if is_shorter {
+                Err(HostError::MetadataPurged)
+            } else {
+                Ok(FetchOutcome::Purged)
+            };
         }
-        _ => return Ok(Fed::Nonsense),
+        _ => return Ok(FetchOutcome::Invalid),
     }
     let committed_end = partition.high_watermark.unwrap_or(Offset::ZERO);
     let mut records = Vec::new();
     let Some(values) = values(&partition.records, position.fetch_offset(), committed_end) else {
-        return Ok(Fed::Nonsense);
+        return Ok(FetchOutcome::Invalid);
     };
     for (offset, value) in values {
         let record = wire::decode_metadata_record(&value);
@@ -136,10 +140,10 @@ pub(super) fn answer(frame: Bytes, position: &Position) -> Result<Fed, HostError
         })?;
         records.push((offset, record));
     }
-    Ok(Fed::Records(records))
+    Ok(FetchOutcome::Records(records))
 }
 
-/// The records in `[from, until)`; `None` if the bytes make no sense.
+/// The record values in `[from, until)`; `None` if a batch is malformed.
 fn values(chunks: &[Bytes], from: Offset, until: Offset) -> Option<Vec<(Offset, Bytes)>> {
     let mut values = Vec::new();
     for chunk in chunks {
@@ -167,7 +171,7 @@ mod tests {
     use super::*;
     use crate::wire::{FetchPartitionResponse, FetchResponse, FetchTopicResponse, RequestHead};
 
-    /// The offsets that the shards get after a response with these.
+    /// The offsets passed to the shards after a response with `offsets`.
     fn advance(position: &mut Position, offsets: &[i64]) -> Option<Vec<i64>> {
         let record = |&offset: &i64| (Offset(offset), Record::ClearElr { topic: None });
         let records = position.advance(offsets.iter().map(record).collect())?;
@@ -204,9 +208,9 @@ mod tests {
             let api = ApiKey::Fetch;
             let head = RequestHead { api, version: VERSION, correlation_id: 0, client_id: None };
             let frame = wire::encode_fetch_response(&head, &response).concat();
-            answer(frame.into(), &Position { end: Offset(10), reloaded: None })
+            parse_response(frame.into(), &Position { end: Offset(10), reloaded: None })
         };
-        assert!(matches!(out_of_range(50), Ok(Fed::Purged)));
+        assert!(matches!(out_of_range(50), Ok(FetchOutcome::Purged)));
         assert!(matches!(out_of_range(9), Err(HostError::MetadataPurged)));
     }
 }

@@ -1,5 +1,5 @@
-//! The ends of a leader's log, asked for after OFFSET_OUT_OF_RANGE: log start first, then log end, on
-//! the connection that fetches otherwise use. What to make of them is the machine's.
+//! After OFFSET_OUT_OF_RANGE, looks up the leader's log start and then its log end with
+//! ListOffsets, on the fetch connection. The partition's state machine interprets them.
 
 use std::ops::ControlFlow;
 
@@ -19,25 +19,25 @@ const LIST_OFFSETS_VERSION: i16 = 7;
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
-/// A question under way.
+/// A lookup in progress.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OffsetLookup {
     pub(super) slot: Slot,
-    /// Where the replica stands.
+    /// The replica's fetch position.
     pub(super) fetch: FollowerFetch,
-    /// The log start offset, once it is known: then the log end is asked for.
+    /// Set by the first response; the second request is for the log end.
     log_start_offset: Option<Offset>,
 }
 
-/// The question of a replica that follows `leader` and has one.
+/// Starts the next lookup that a follower of `leader` has requested.
 pub(super) fn wanted<L: Log>(replicas: &mut Replicas<L>, leader: BrokerId) -> Option<OffsetLookup> {
     let slot = loop {
         let slot = replicas.followed.of(leader).asking.pop()?;
-        let asks = |it: &mut Replica<L>| {
+        let take_request = |it: &mut Replica<L>| {
             // An entry left under an earlier leader must not use up the request to the current one.
             it.machine.leader() == Some(leader) && std::mem::take(&mut it.wants_leader_offsets)
         };
-        if replicas.get_mut(slot).is_some_and(asks) {
+        if replicas.get_mut(slot).is_some_and(take_request) {
             break slot;
         }
     };
@@ -54,18 +54,18 @@ pub(super) fn wanted<L: Log>(replicas: &mut Replicas<L>, leader: BrokerId) -> Op
     Some(OffsetLookup { slot, fetch, log_start_offset: None })
 }
 
-/// The frame that asks; `None` if replica or topic are gone.
+/// Encodes the next request; `None` if the replica or the topic no longer exists.
 pub(super) fn request<L: Log>(
     shard: &Shard,
     replicas: &Replicas<L>,
-    asking: &OffsetLookup,
+    lookup: &OffsetLookup,
 ) -> Option<Bytes> {
-    let id = replicas.get(asking.slot)?.id;
+    let id = replicas.get(lookup.slot)?.id;
     let name = shard.metadata.topic(id.topic)?.name.clone();
-    let timestamp = if asking.log_start_offset.is_none() { EARLIEST } else { LATEST };
+    let timestamp = if lookup.log_start_offset.is_none() { EARLIEST } else { LATEST };
     let partition = ListOffsetsPartition::default()
         .with_partition_index(id.partition.0)
-        .with_current_leader_epoch(asking.fetch.leader_epoch.0)
+        .with_current_leader_epoch(lookup.fetch.leader_epoch.0)
         .with_timestamp(timestamp);
     let topic = ListOffsetsTopic::default()
         .with_name(TopicName(name.into()))
@@ -77,20 +77,20 @@ pub(super) fn request<L: Log>(
     wire::encode_request(0, &shard.client_id, LIST_OFFSETS_VERSION, &request).ok()
 }
 
-/// The offset, or why there is none; the outer `None` if the bytes make no sense.
+/// Decodes the offset or the leader's error; `None` if the response is malformed.
 pub(super) fn answer(frame: Bytes) -> Option<Result<Offset, ErrorCode>> {
     let response = wire::parse_response(ApiKey::ListOffsets, LIST_OFFSETS_VERSION, frame);
     let Ok((_, Response::ListOffsets(response))) = response else { return None };
-    let answer = response.topics.first().and_then(|topic| topic.partitions.first());
-    let found = answer.map(|answer| match ErrorCode::from_code(answer.error_code) {
-        ErrorCode::None => Ok(Offset(answer.offset)),
+    let entry = response.topics.first().and_then(|topic| topic.partitions.first());
+    let found = entry.map(|entry| match ErrorCode::from_code(entry.error_code) {
+        ErrorCode::None => Ok(Offset(entry.offset)),
         error => Err(error),
     });
     Some(found.unwrap_or(Err(ErrorCode::UnknownServerError)))
 }
 
 impl OffsetLookup {
-    /// What comes next: another question, or an input for the machine.
+    /// Continues with the second request, or ends with an input for the state machine.
     pub(super) fn found(
         self,
         found: Result<Offset, ErrorCode>,

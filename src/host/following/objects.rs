@@ -1,5 +1,5 @@
-//! A leader's answer that says where batches are stored: they are read, checked, and put where the
-//! answer would have had them.
+//! Resolves the object locations in a fetch response: reads and verifies the slices, then inserts
+//! them as the response's records.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,34 +15,34 @@ use crate::protocol::remote_wal::Location;
 use crate::types::{TopicPartition, UnsupportedVersion};
 use crate::wire::FetchPartitionResponse;
 
-/// A leader's answer for one partition, and the fetch that it answers.
+/// One partition of a fetch response, with its request.
 pub(super) struct FetchedPartition {
     pub(super) id: TopicPartition,
     pub(super) fetch: FollowerFetch,
     pub(super) answer: FetchPartitionResponse,
 }
 
-/// A leader's answer, until everything it names has been read.
+/// A fetch response whose objects are being read.
 pub(super) struct ObjectReads {
     answered: Vec<FetchedPartition>,
-    /// By bucket and name.
+    /// By bucket and key.
     objects: BTreeMap<(Option<String>, String), Read>,
 }
 
-/// The part of an object that spans all slices wanted of it.
+/// One ranged GET, spanning all needed slices of an object.
 struct Read {
     number: u64,
     range: Range<u64>,
     result: Option<Result<Bytes, Unread>>,
 }
 
-/// Why an object's records cannot be had of it.
+/// Why an object's records are unavailable.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(super) enum Unread {
-    /// It was not read.
+    /// The GET failed.
     #[error(transparent)]
     Failed(#[from] StoreError),
-    /// It was, and is not what was stored.
+    /// The bytes differ from what the leader stored.
     #[error(transparent)]
     Damaged(#[from] Damage),
     /// A newer release wrote it.
@@ -51,7 +51,7 @@ pub(super) enum Unread {
 }
 
 impl ObjectReads {
-    /// Numbers what is to be read from `next_number` on.
+    /// Plans one GET per object, numbered after `next_number`.
     pub(super) fn of(answered: Vec<FetchedPartition>, next_number: &mut u64) -> ObjectReads {
         let mut objects: BTreeMap<_, Read> = BTreeMap::new();
         for location in answered.iter().flat_map(|it| &it.answer.objects) {
@@ -63,7 +63,7 @@ impl ObjectReads {
             read.range = read.range.start.min(slice.start)..read.range.end.max(slice.end);
         }
         for Read { range, .. } in objects.values_mut() {
-            // Where half of it is wanted, all of it is read, and with it the head.
+            // If at least half the prefix is needed anyway, read from 0 to verify the header too.
             if range.start <= range.end / 2 {
                 range.start = 0;
             }
@@ -71,7 +71,7 @@ impl ObjectReads {
         ObjectReads { answered, objects }
     }
 
-    /// What to ask the store.
+    /// The GETs to send.
     pub(super) fn requests(&self) -> impl Iterator<Item = Request> {
         self.objects.iter().map(|((zone, key), read)| Request::Get {
             number: read.number,
@@ -81,12 +81,12 @@ impl ObjectReads {
         })
     }
 
-    /// Whether this read was asked for here.
+    /// Whether the GET with this number belongs to this response.
     pub(super) fn has_asked(&self, number: u64) -> bool {
         self.objects.values().any(|read| read.number == number)
     }
 
-    /// The store answered. Gives whether it owes nothing more.
+    /// Records the result of a GET. Returns whether all have completed.
     pub(super) fn take(&mut self, number: u64, result: Result<Bytes, StoreError>) -> bool {
         let mut objects = self.objects.iter_mut();
         if let Some(((_, key), read)) = objects.find(|(_, read)| read.number == number) {
@@ -104,8 +104,8 @@ impl ObjectReads {
         self.objects.values().all(|read| read.result.is_some())
     }
 
-    /// The answer with records for its objects, up to the first that could not be read or is not what
-    /// the leader stored: `refused` hears of it.
+    /// The response with records in place of locations. A partition's records end before its first
+    /// unreadable or damaged slice, which is passed to `refused`.
     pub(super) fn into_answered(
         mut self,
         mut refused: impl FnMut(TopicPartition, &Location, &Unread),
@@ -168,7 +168,7 @@ mod tests {
         TopicPartition { topic: TopicId([7; 16]), partition: PartitionId(partition) }
     }
 
-    /// Two objects and what the leader says of them: partition 0 is in both, 1 in the first, 2 in none.
+    /// Two objects and their locations: partition 0 is in both, 1 in the first, 2 in neither.
     struct Stored {
         objects: BTreeMap<String, Bytes>,
         answers: [Vec<Location>; 3],
@@ -204,8 +204,8 @@ mod tests {
             stored
         }
 
-        /// What followers take if the store has `objects`: of each partition the number of slices; and
-        /// whose records were refused, with whether it is for damage.
+        /// Reads from a store that holds `objects`. Returns the number of slices accepted per
+        /// partition, and the refused partitions with whether the cause is damage.
         fn read(&self, objects: &BTreeMap<String, Bytes>) -> (Vec<usize>, Vec<(i32, bool)>) {
             let answered = (0..).zip(&self.answers).map(|(partition, objects)| {
                 let empty = FetchPartitionResponse::empty(PartitionId(partition));
@@ -220,7 +220,7 @@ mod tests {
                     panic!("{request:?}")
                 };
                 assert!(reading.has_asked(number) && !reading.has_asked(99));
-                // As a bucket: what is there of the range.
+                // Like a bucket, returns the part of the range that exists.
                 let part = |object: &Bytes| {
                     let end = object.len().min(range.end as usize);
                     object.slice(end.min(range.start as usize)..end)
@@ -245,11 +245,11 @@ mod tests {
         }
     }
 
-    /// Less than the heads of the objects, and more.
+    /// Slice sizes below and above that of an object's header.
     const SIZES: [usize; 2] = [2, 200];
 
     #[test]
-    fn slices_stand_where_the_answer_would_have_had_the_records() {
+    fn slices_become_the_records_of_the_response() {
         for stored in SIZES.map(Stored::of) {
             assert_eq!(stored.read(&stored.objects), (vec![2, 1, 0], vec![]));
         }
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_behind_a_lost_object_is_taken() {
+    fn slices_after_a_lost_object_are_dropped() {
         let stored = Stored::of(2);
         let mut objects = stored.objects.clone();
         objects.pop_last();
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_damaged_is_taken_and_all_of_it_is_told() {
+    fn damaged_slices_are_refused_and_reported() {
         for (slice_bytes, stored) in SIZES.into_iter().zip(SIZES.map(Stored::of)) {
             let (key, object) = stored.objects.first_key_value().expect("there are two");
             let read = |object: Vec<u8>| {
@@ -298,7 +298,7 @@ mod tests {
                 let mut flipped = object.to_vec();
                 flipped[at] ^= 0x10;
                 let expected = match at as u64 {
-                    // Not read where it is most of the object.
+                    // The header is skipped when it is most of the object.
                     at if at < first.start && slice_bytes == 2 => (vec![2, 1, 0], vec![]),
                     at if at < first.start => both_refused.clone(),
                     at if at < first.end => (vec![0, 1, 0], vec![(0, true)]),

@@ -1,4 +1,4 @@
-//! Keeps the offsets topic bounded, by the rule of `protocol::compaction`.
+//! Compacts the offsets topic as `protocol::compaction` decides.
 
 use std::collections::VecDeque;
 
@@ -6,22 +6,22 @@ use bytes::Bytes;
 
 use super::super::env::ShardEnv;
 use super::super::shard::Context;
-use super::{Asked, Groups};
+use super::{Groups, Purpose};
 use crate::protocol::compaction::{Compaction, Step};
 use crate::record;
 use crate::types::{Offset, TopicPartition};
 
-/// Of one partition, under one leader epoch.
+/// The compaction state of one partition in one leader epoch.
 #[derive(Default)]
 pub(super) struct Compacting {
     rule: Compaction,
-    /// The batches of appends that have not ended.
-    appending: VecDeque<(Asked, Bytes)>,
+    /// Batches whose appends have not completed.
+    appending: VecDeque<(Purpose, Bytes)>,
 }
 
 impl Compacting {
-    pub(super) fn appending(&mut self, asked: Asked, batch: Bytes) {
-        self.appending.push_back((asked, batch));
+    pub(super) fn appending(&mut self, purpose: Purpose, batch: Bytes) {
+        self.appending.push_back((purpose, batch));
     }
 
     pub(super) fn committed(&mut self, base_offset: Offset, batch: &[u8]) {
@@ -35,20 +35,21 @@ fn entries(batch: &[u8]) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
 }
 
 impl Groups {
-    /// An append has ended, at `base_offset` if it is committed. Returns the partition's new log start.
-    /// One that failed counts for nothing, as for the coordinator, though the log may have it.
+    /// Handles a completed append; `base_offset` is set if it committed. Returns the new log start
+    /// offset, if any. Like the coordinator, it ignores a failed append, although the log may
+    /// contain it.
     pub(super) fn compact<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         id: TopicPartition,
-        asked: Asked,
+        purpose: Purpose,
         base_offset: Option<Offset>,
     ) -> Option<Offset> {
-        let Compacting { rule, appending } = &mut self.seats.get_mut(&id)?.compacting;
-        let index = appending.iter().position(|(known, _)| *known == asked)?;
+        let Compacting { rule, appending } = &mut self.coordinators.get_mut(&id)?.compacting;
+        let index = appending.iter().position(|(known, _)| *known == purpose)?;
         let (_, batch) = appending.remove(index)?;
         rule.committed(base_offset?, entries(&batch));
-        if appending.iter().any(|(asked, _)| *asked == Asked::Copy) {
+        if appending.iter().any(|(purpose, _)| *purpose == Purpose::Copy) {
             return None;
         }
         let keys = appending.iter().flat_map(|(_, batch)| entries(batch)).map(|(key, _)| key);
@@ -58,7 +59,7 @@ impl Groups {
             Step::Copy(records) => {
                 self.batch.start(cx.env.wall_ms());
                 records.into_iter().for_each(|(key, value)| self.batch.push(0, Some(key), value));
-                self.append_batch(cx, id, Asked::Copy);
+                self.append_batch(cx, id, Purpose::Copy);
             }
             Step::Wait => {}
         }

@@ -17,17 +17,17 @@ use crate::protocol::group::reconcile::{
 use crate::types::{ErrorCode, TopicId};
 use crate::wire::{self, RequestHead, Response};
 
-/// `group.consumer.session.timeout.ms`, of members that do not ask for another.
+/// `group.consumer.session.timeout.ms`, unless the member requests another.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(45);
 
 pub(in crate::host) fn reconcile(
     shard: &Shard,
     ids: &mut MemberIds,
     head: &RequestHead,
-    ask: ConsumerGroupHeartbeatRequest,
+    request: ConsumerGroupHeartbeatRequest,
 ) -> SplitRequest {
     let mut response = ConsumerGroupHeartbeatResponse::default();
-    let subscription = match subscription(&ask) {
+    let subscription = match subscription(&request) {
         Ok(subscription) => subscription,
         Err((error, message)) => {
             (response.error_code, response.error_message) = (error.code(), Some(message.into()));
@@ -35,61 +35,71 @@ pub(in crate::host) fn reconcile(
         }
     };
     // Partitions of deleted topics are not owned any more.
-    let owned = ask.topic_partitions.as_ref().map(|owned| {
+    let owned = request.topic_partitions.as_ref().map(|owned| {
         let known = owned.iter().filter_map(|it| {
             let topic = shard.metadata.topic(TopicId(it.topic_id.into_bytes()))?;
             Some(named(&topic.name, &it.partitions))
         });
         known.flatten().collect()
     });
-    let session_timeout = wire::session_timeout(&ask).unwrap_or(SESSION_TIMEOUT);
-    let patience = (ask.rebalance_timeout_ms >= 0)
-        .then(|| Patience { session_timeout, rebalance_timeout: millis(ask.rebalance_timeout_ms) });
-    let member = match ask.member_id.is_empty() {
+    let session_timeout = wire::session_timeout(&request).unwrap_or(SESSION_TIMEOUT);
+    let patience = (request.rebalance_timeout_ms >= 0).then(|| Patience {
+        session_timeout,
+        rebalance_timeout: millis(request.rebalance_timeout_ms),
+    });
+    let member = match request.member_id.is_empty() {
         // Version 0 lets the coordinator choose.
         true => ids.next(shard, head.client_id.as_deref().unwrap_or_default()),
-        false => MemberId(ask.member_id.as_str().into()),
+        false => MemberId(request.member_id.as_str().into()),
     };
     response.member_id = Some(member.to_string().into());
-    let heartbeat =
-        Heartbeat { member, epoch: ask.member_epoch, owned, is_full: is_full(&ask), patience };
-    let request = Request::Reconcile(Reconcile { heartbeat, partitions: None });
+    let heartbeat = Heartbeat {
+        member,
+        epoch: request.member_epoch,
+        owned,
+        is_full: is_full(&request),
+        patience,
+    };
+    let input = Request::Reconcile(Reconcile { heartbeat, partitions: None });
     let details = Details { subscription: Some(subscription), ..Details::default() };
     let response = Response::ConsumerGroupHeartbeat(response);
-    split_detailed(shard, head.version, response, [(ask.group_id, request, details)])
+    split_detailed(shard, head.version, response, [(request.group_id, input, details)])
 }
 
-fn is_full(ask: &ConsumerGroupHeartbeatRequest) -> bool {
-    let subscribes = ask.subscribed_topic_names.is_some() || ask.subscribed_topic_regex.is_some();
-    subscribes && ask.rebalance_timeout_ms >= 0
+fn is_full(request: &ConsumerGroupHeartbeatRequest) -> bool {
+    let subscribes =
+        request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
+    subscribes && request.rebalance_timeout_ms >= 0
 }
 
-fn problem(ask: &ConsumerGroupHeartbeatRequest) -> Option<&'static str> {
-    Some(match (ask.member_epoch, ask.instance_id.as_deref()) {
-        _ if ask.group_id.is_empty() => "the group id must not be empty",
+fn problem(request: &ConsumerGroupHeartbeatRequest) -> Option<&'static str> {
+    Some(match (request.member_epoch, request.instance_id.as_deref()) {
+        _ if request.group_id.is_empty() => "the group id must not be empty",
         (_, Some("")) => "the instance id must be null or not empty",
-        (JOINS, _) if !is_full(ask) => "joining needs a subscription and a rebalance timeout",
+        (JOINS, _) if !is_full(request) => "joining needs a subscription and a rebalance timeout",
         (LEAVES_TEMPORARILY, None) => "member epoch -2 needs an instance id",
         (..LEAVES_TEMPORARILY, _) => "the member epoch must be -2 or more",
         _ => return None,
     })
 }
 
-fn subscription(ask: &ConsumerGroupHeartbeatRequest) -> Result<Subscription, (ErrorCode, String)> {
-    if let Some(problem) = problem(ask) {
+fn subscription(
+    request: &ConsumerGroupHeartbeatRequest,
+) -> Result<Subscription, (ErrorCode, String)> {
+    if let Some(problem) = problem(request) {
         return Err((ErrorCode::InvalidRequest, problem.to_owned()));
     }
-    let assignor = ask.server_assignor.as_deref().map(|name| {
+    let assignor = request.server_assignor.as_deref().map(|name| {
         let message = || format!("assignor {name:?}: must be uniform or range");
         Assignor::named(name).ok_or_else(|| (ErrorCode::UNSUPPORTED_ASSIGNOR, message()))
     });
     let text = |text: &StrBytes| Arc::<str>::from(text.as_str());
-    let names = ask.subscribed_topic_names.as_ref();
+    let names = request.subscribed_topic_names.as_ref();
     let subscription = Subscription {
         names: names.map(|names| names.iter().map(|name| text(&name.0)).collect()),
-        pattern: ask.subscribed_topic_regex.as_ref().map(text),
+        pattern: request.subscribed_topic_regex.as_ref().map(text),
         assignor: assignor.transpose()?,
-        instance: ask.instance_id.as_ref().map(text),
+        instance: request.instance_id.as_ref().map(text),
     };
     match subscription.regex() {
         Ok(_) => Ok(subscription),

@@ -1,7 +1,8 @@
-//! Reading a partition of the offsets topic when this broker has come to lead it.
+//! Loads a partition of the offsets topic when this broker becomes its leader.
 //!
-//! It is read as a consumer reads, so nothing is read that is not committed: the end is reached once the
-//! high watermark has reached the log end offset as of the beginning (spec/rebalancing.md 4.3 item 2).
+//! It fetches like a consumer, so it reads only committed records. Loading ends once the high
+//! watermark reaches the log end offset at the time of the election (spec/rebalancing.md 4.3 item
+//! 2).
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use bytes::Bytes;
 use super::super::env::ShardEnv;
 use super::super::message::{FetchPart, Fetched, PartitionRequest};
 use super::super::shard::Context;
-use super::{Asked, Groups};
+use super::{Groups, Purpose};
 use crate::protocol::group::coordinator::Input;
 use crate::protocol::partition::{Fetch, Fetcher, Partition};
 use crate::record;
@@ -21,7 +22,7 @@ const BYTES_MAX: usize = 8 << 20;
 /// How long one fetch waits for the high watermark before the next is sent.
 const WAIT: Duration = Duration::from_millis(500);
 
-/// How far a partition is read.
+/// The progress of a load.
 pub(super) struct Load {
     start: Offset,
     next: Offset,
@@ -37,21 +38,25 @@ impl Load {
 }
 
 impl Groups {
-    /// Reads what comes next, or lets the coordinator serve.
-    pub(super) fn read_on<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, id: TopicPartition) {
-        let Some(seat) = self.seats.get_mut(&id) else { return };
-        let (Some(epoch), Some(load)) = (seat.epoch, &seat.load) else { return };
+    /// Sends the next fetch, or ends the load so that the coordinator serves requests.
+    pub(super) fn continue_load<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        id: TopicPartition,
+    ) {
+        let Some(hosted) = self.coordinators.get_mut(&id) else { return };
+        let (Some(epoch), Some(load)) = (hosted.epoch, &hosted.load) else { return };
         let now = cx.io.now();
         if load.next >= load.end {
             let (records, took) = (load.end.0 - load.start.0, now.since(load.began));
             if records > 0 {
                 cx.env.tell(format_args!(
-                    "groups of offsets partition {}: {records} records read in {} ms",
+                    "offsets partition {}: loaded {records} records in {} ms",
                     id.partition,
                     took.as_millis()
                 ));
             }
-            seat.load = None;
+            hosted.load = None;
             return self.step(cx, id, Input::EndLoad);
         }
         let fetch = Fetch {
@@ -63,7 +68,7 @@ impl Groups {
             wants_records: true,
         };
         let fetch = FetchPart::internal(id, fetch, BYTES_MAX, now, now.plus(WAIT));
-        self.ask_replica(cx, id, Asked::Records, PartitionRequest::Fetch(fetch));
+        self.send_to_replica(cx, id, Purpose::Load, PartitionRequest::Fetch(fetch));
     }
 
     pub(super) fn take_records<P: ShardEnv>(
@@ -73,35 +78,37 @@ impl Groups {
         fetched: Fetched,
     ) {
         if fetched.answer.error != ErrorCode::None {
-            // Leadership is on its way to another broker, or the disk has failed: either is followed.
+            // Leadership is moving or the disk has failed. Either ends this load elsewhere.
             return;
         }
         for chunk in &fetched.records {
             for batch in record::batches(chunk) {
                 let Ok((header, range)) = batch else { break };
-                if let Some(load) = self.seats.get_mut(&id).and_then(|seat| seat.load.as_mut()) {
+                if let Some(load) =
+                    self.coordinators.get_mut(&id).and_then(|hosted| hosted.load.as_mut())
+                {
                     load.next = header.end_offset();
                 }
                 if !header.is_control() {
-                    if let Some(seat) = self.seats.get_mut(&id) {
-                        seat.compacting.committed(header.base_offset, &chunk[range.clone()]);
+                    if let Some(hosted) = self.coordinators.get_mut(&id) {
+                        hosted.compacting.committed(header.base_offset, &chunk[range.clone()]);
                     }
                     self.replay(cx, id, &chunk.slice(range));
                 }
             }
         }
-        self.read_on(cx, id);
+        self.continue_load(cx, id);
     }
 
     fn replay<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, id: TopicPartition, batch: &Bytes) {
-        let Some(seat) = self.seats.get_mut(&id) else { return };
+        let Some(hosted) = self.coordinators.get_mut(&id) else { return };
         for entry in record::records(batch).into_iter().flatten().flatten() {
             let key = batch.slice_ref(entry.key.unwrap_or_default());
             let value = entry.value.map(|value| batch.slice_ref(value));
             match wire::decode_annotated_record(&key, value.as_ref()) {
-                Ok((record, annotation)) => seat.machine.replay(record, annotation),
+                Ok((record, annotation)) => hosted.machine.replay(record, annotation),
                 Err(error) => cx.env.tell(format_args!(
-                    "offsets partition {}: a record is passed over: {error}",
+                    "offsets partition {}: skipping an unreadable record: {error}",
                     id.partition
                 )),
             }
@@ -118,9 +125,9 @@ mod tests {
         ServeFollowers,
     };
 
-    /// What lies behind the high watermark may have been answered by the last coordinator.
+    /// The previous coordinator may have acknowledged records above this high watermark.
     #[test]
-    fn a_load_ends_at_the_log_s_end_and_not_where_it_is_committed() {
+    fn a_load_ends_at_the_log_end_offset_not_the_high_watermark() {
         let settings = Settings {
             min_isr: 2,
             hwm_gate: HwmGate::Kip966,

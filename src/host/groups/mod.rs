@@ -1,28 +1,28 @@
-//! The coordinators of groups: one for each partition of the offsets topic that this shard owns.
+//! Group coordinators: one for each partition of the offsets topic that this shard owns.
 //!
-//! Their rules are `protocol::group::coordinator`'s. Here is what lies around them: a partition's log is
-//! read when this broker comes to lead it (`loading`), what a coordinator appends is a produce like a
-//! client's, and answers go to the shards that asked. `requests` and `answers` translate; `topic` says
-//! who coordinates what, and has the offsets topic created when it is first needed.
+//! The rules are in `protocol::group::coordinator`. This module loads a partition on becoming its
+//! leader (`loading`), appends a coordinator's records as an `acks=all` produce, and routes results
+//! to the requesting shards. `requests` and `responses` convert wire types; `topic` handles
+//! FindCoordinator and creates the offsets topic on first use.
 
-mod answers;
 mod compacting;
 mod consumer_heartbeat;
 mod loading;
 mod requests;
+mod responses;
 mod topic;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) use self::answers::GroupResponse;
 use self::compacting::Compacting;
 pub(super) use self::consumer_heartbeat::reconcile;
 use self::loading::Load;
 pub(super) use self::requests::{
     MemberIds, commit, delete, delete_offsets, describe, fetch, heartbeat, join, leave, list, sync,
 };
+pub(super) use self::responses::GroupResponse;
 pub(super) use self::topic::OffsetsTopic;
 use self::topic::offsets_topic;
 use super::env::ShardEnv;
@@ -38,57 +38,56 @@ use crate::record::BatchBuilder;
 use crate::types::{Acks, ErrorCode, LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 use crate::wire;
 
-/// `offsets.commit.timeout.ms`: whoever waits for an append that is not committed by then is told so.
+/// `offsets.commit.timeout.ms`.
 const APPEND_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The coordinator of one partition.
-struct Seat {
+struct Hosted {
     machine: Coordinator,
-    /// The leader epoch under which it coordinates; `None` while another broker does.
+    /// The leader epoch; `None` while another broker leads the partition.
     epoch: Option<LeaderEpoch>,
     load: Option<Load>,
     compacting: Compacting,
 }
 
-/// What a coordinator asked of its partition's replica.
+/// The purpose of a coordinator's request to its partition's replica.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Asked {
+enum Purpose {
     Append(AppendId),
     /// An append of old records, for compaction.
     Copy,
-    /// More of its log.
-    Records,
+    /// A fetch for loading.
+    Load,
 }
 
-/// See the module.
+/// The group coordinators of one shard.
 #[derive(Default)]
 pub(super) struct Groups {
-    seats: BTreeMap<TopicPartition, Seat>,
-    /// Whose question it was, and under which leader epoch.
-    asked: BTreeMap<RequestId, (TopicPartition, LeaderEpoch, Asked)>,
-    /// As the coordinators know them.
+    coordinators: BTreeMap<TopicPartition, Hosted>,
+    /// Outstanding requests to replicas, with the leader epoch in which each was sent.
+    in_flight: BTreeMap<RequestId, (TopicPartition, LeaderEpoch, Purpose)>,
+    /// The topic metadata last given to the coordinators.
     topics: Arc<Topics>,
     tickets: u64,
     batch: BatchBuilder,
 }
 
 impl Groups {
-    /// When some coordinator wants to be looked at again.
+    /// The earliest deadline of any coordinator.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
-        self.seats.values().filter_map(|seat| seat.machine.deadline()).min()
+        self.coordinators.values().filter_map(|hosted| hosted.machine.deadline()).min()
     }
 
     pub(super) fn tick<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         let now = cx.io.now();
-        let is_due = |seat: &Seat| seat.machine.deadline().is_some_and(|due| due <= now);
-        let due = self.seats.iter().filter(|(_, seat)| is_due(seat)).map(|(id, _)| *id);
+        let is_due = |hosted: &Hosted| hosted.machine.deadline().is_some_and(|due| due <= now);
+        let due = self.coordinators.iter().filter(|(_, hosted)| is_due(hosted)).map(|(id, _)| *id);
         for id in due.collect::<Vec<_>>() {
             self.step(cx, id, Input::Tick);
         }
     }
 
-    /// Roles may have changed: takes over the partitions that this broker leads now, lets go of the
-    /// others.
+    /// Loads the partitions that this broker now leads and unloads the others.
     pub(super) fn follow_roles<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -98,7 +97,8 @@ impl Groups {
             topic.partitions.keys().map(|&partition| TopicPartition { topic: topic.id, partition })
         });
         let owned = partitions.filter(|id| cx.shard.owner_of(*id) == cx.shard.id);
-        let all: BTreeSet<TopicPartition> = self.seats.keys().copied().chain(owned).collect();
+        let all: BTreeSet<TopicPartition> =
+            self.coordinators.keys().copied().chain(owned).collect();
         if !all.is_empty() && !self.topics.is_current(&cx.shard.metadata) {
             self.topics = Arc::new(Topics::of(&cx.shard.metadata));
             all.iter().for_each(|&id| self.pass_topics(cx, id));
@@ -109,7 +109,7 @@ impl Groups {
             let led = machine.and_then(|machine| {
                 Some((machine.leader_epoch()?, Load::of(machine, cx.io.now())))
             });
-            self.take_seat(cx, id, led);
+            self.set_role(cx, id, led);
         }
     }
 
@@ -118,39 +118,39 @@ impl Groups {
         self.drive(cx, id, |machine, now, out| machine.set_topics(now, &topics, out));
     }
 
-    fn take_seat<P: ShardEnv>(
+    fn set_role<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         id: TopicPartition,
         led: Option<(LeaderEpoch, Load)>,
     ) {
         let settings = settings(cx.shard);
-        let seat = self.seats.entry(id).or_insert_with(|| Seat {
+        let hosted = self.coordinators.entry(id).or_insert_with(|| Hosted {
             machine: Coordinator::new(settings),
             epoch: None,
             load: None,
             compacting: Compacting::default(),
         });
         let (epoch, load) = led.unzip();
-        if seat.epoch == epoch {
+        if hosted.epoch == epoch {
             return;
         }
-        let was_leading = std::mem::replace(&mut seat.epoch, epoch).is_some();
-        seat.load = load;
-        seat.compacting = Compacting::default();
+        let was_leading = std::mem::replace(&mut hosted.epoch, epoch).is_some();
+        hosted.load = load;
+        hosted.compacting = Compacting::default();
         if was_leading {
             self.step(cx, id, Input::Unload);
         }
         if epoch.is_some() {
             self.pass_topics(cx, id);
             self.step(cx, id, Input::BeginLoad);
-            self.read_on(cx, id);
+            self.continue_load(cx, id);
         }
     }
 
-    // --- questions -------------------------------------------------------------------------------
+    // --- client requests -------------------------------------------------------------------------
 
-    /// A part of a request, for a group of this partition.
+    /// Handles a request for one group of partition `id`.
     pub(super) fn ask<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -158,30 +158,30 @@ impl Groups {
         id: TopicPartition,
         (group, request, details): (String, Request, Details),
     ) {
-        if !self.seats.contains_key(&id) {
-            return answer(cx.shard, part, request.refused(ErrorCode::NotCoordinator));
+        if !self.coordinators.contains_key(&id) {
+            return respond(cx.shard, part, request.refused(ErrorCode::NotCoordinator));
         }
         self.drive(cx, id, |machine, now, out| {
             machine.ask(now, part.into(), group, request, details, out);
         });
     }
 
-    /// A part of a request for all groups.
+    /// Handles ListGroups for partition `id`.
     pub(super) fn list<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         part: Part,
         id: TopicPartition,
     ) {
-        if !self.seats.contains_key(&id) {
-            return answer(cx.shard, part, Answer::List(Err(ErrorCode::NotCoordinator)));
+        if !self.coordinators.contains_key(&id) {
+            return respond(cx.shard, part, Answer::List(Err(ErrorCode::NotCoordinator)));
         }
         self.step(cx, id, Input::List(part.into()));
     }
 
-    /// The client is gone whose JoinGroup this was.
+    /// Cancels a JoinGroup whose client has disconnected.
     pub(super) fn abandoned<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, part: Part) {
-        for id in self.seats.keys().copied().collect::<Vec<_>>() {
+        for id in self.coordinators.keys().copied().collect::<Vec<_>>() {
             self.step(cx, id, Input::Abandoned(part.into()));
         }
     }
@@ -190,19 +190,19 @@ impl Groups {
         self.drive(cx, id, |machine, now, out| machine.step(now, input, out));
     }
 
-    /// Calls a coordinator and carries out what it outputs.
+    /// Calls a coordinator and executes its outputs.
     fn drive<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         id: TopicPartition,
         call: impl FnOnce(&mut Coordinator, MonotonicTime, &mut Vec<Output>),
     ) {
-        let Some(seat) = self.seats.get_mut(&id) else { return };
+        let Some(hosted) = self.coordinators.get_mut(&id) else { return };
         let mut outputs = Vec::new();
-        call(&mut seat.machine, cx.io.now(), &mut outputs);
+        call(&mut hosted.machine, cx.io.now(), &mut outputs);
         for output in outputs {
             match output {
-                Output::Answer(request, told) => answer(cx.shard, request.into(), told),
+                Output::Answer(request, result) => respond(cx.shard, request.into(), result),
                 Output::Append(append, records) => self.append(cx, id, append, &records),
             }
         }
@@ -218,14 +218,14 @@ impl Groups {
         records: &[Record],
     ) {
         let wall_ms = cx.env.wall_ms();
-        let Some(seat) = self.seats.get(&id) else { return };
+        let Some(hosted) = self.coordinators.get(&id) else { return };
         self.batch.start(wall_ms);
         for record in records {
-            let annotation = seat.machine.annotation(record);
+            let annotation = hosted.machine.annotation(record);
             let (key, value) = wire::encode_annotated_record(record, &annotation, wall_ms);
             self.batch.push_nullable(0, Some(&key), value.as_deref());
         }
-        self.append_batch(cx, id, Asked::Append(append));
+        self.append_batch(cx, id, Purpose::Append(append));
     }
 
     /// Appends the batch that is being built.
@@ -233,11 +233,11 @@ impl Groups {
         &mut self,
         cx: &mut Context<'_, P>,
         id: TopicPartition,
-        asked: Asked,
+        purpose: Purpose,
     ) {
         let (now, records) = (cx.io.now(), self.batch.finish());
-        if let Some(seat) = self.seats.get_mut(&id) {
-            seat.compacting.appending(asked, records.clone());
+        if let Some(hosted) = self.coordinators.get_mut(&id) {
+            hosted.compacting.appending(purpose, records.clone());
         }
         let produce = ProducePart {
             partition: id,
@@ -247,51 +247,53 @@ impl Groups {
             received: now,
             wants_stamps: false,
         };
-        self.ask_replica(cx, id, asked, PartitionRequest::Produce(produce));
+        self.send_to_replica(cx, id, purpose, PartitionRequest::Produce(produce));
     }
 
-    fn ask_replica<P: ShardEnv>(
+    fn send_to_replica<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         id: TopicPartition,
-        asked: Asked,
-        question: PartitionRequest,
+        purpose: Purpose,
+        request: PartitionRequest,
     ) {
-        let Some(epoch) = self.seats.get(&id).and_then(|seat| seat.epoch) else { return };
+        let Some(epoch) = self.coordinators.get(&id).and_then(|hosted| hosted.epoch) else {
+            return;
+        };
         self.tickets += 1;
         let part = Part::of_coordinator(cx.shard.id, self.tickets);
-        self.asked.insert(part.into(), (id, epoch, asked));
-        cx.shard.post(cx.shard.id, Message::Ask(part, question));
+        self.in_flight.insert(part.into(), (id, epoch, purpose));
+        cx.shard.post(cx.shard.id, Message::Ask(part, request));
     }
 
-    /// A replica has answered. What was asked under another leader epoch concerns nobody any more.
-    /// Returns the new log start of a partition that compaction has moved.
+    /// Handles a replica's response, ignoring those from an earlier leader epoch. Returns the new
+    /// log start offset if compaction has advanced it.
     pub(super) fn answered<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         part: Part,
-        answered: PartitionResponse,
+        response: PartitionResponse,
     ) -> Option<(TopicPartition, Offset)> {
-        let (id, epoch, asked) = self.asked.remove(&part.into())?;
-        self.seats.get(&id).filter(|seat| seat.epoch == Some(epoch))?;
-        match (asked, answered) {
-            (Asked::Append(_) | Asked::Copy, PartitionResponse::Produced(result, _)) => {
-                if let Asked::Append(append) = asked {
+        let (id, epoch, purpose) = self.in_flight.remove(&part.into())?;
+        self.coordinators.get(&id).filter(|hosted| hosted.epoch == Some(epoch))?;
+        match (purpose, response) {
+            (Purpose::Append(_) | Purpose::Copy, PartitionResponse::Produced(result, _)) => {
+                if let Purpose::Append(append) = purpose {
                     self.step(cx, id, Input::Appended(append, result.map(|_| ())));
                 }
-                return Some((id, self.compact(cx, id, asked, result.ok())?));
+                return Some((id, self.compact(cx, id, purpose, result.ok())?));
             }
-            (Asked::Records, PartitionResponse::Fetched(fetched)) => {
+            (Purpose::Load, PartitionResponse::Fetched(fetched)) => {
                 self.take_records(cx, id, fetched)
             }
-            // A question is answered by what it asks for.
-            (_, answered) => debug_assert!(false, "{answered:?}"),
+            // A response always has the type of its request.
+            (_, response) => debug_assert!(false, "{response:?}"),
         }
         None
     }
 }
 
-fn answer(shard: &mut Shard, part: Part, answer: Answer) {
+fn respond(shard: &mut Shard, part: Part, answer: Answer) {
     shard.post(part.origin, Message::Answer(part, PartitionResponse::Group(answer)));
 }
 

@@ -1,4 +1,4 @@
-//! The offsets topic: who coordinates which group, and its creation when somebody first asks.
+//! FindCoordinator, and the creation of the offsets topic on first use.
 
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
@@ -16,14 +16,14 @@ use crate::protocol::metadata::{ClusterMetadata, TopicMetadata};
 use crate::types::{ErrorCode, TopicPartition};
 use crate::wire::{Request, Response};
 
-/// FindCoordinator's number of a group.
+/// FindCoordinator's key type for groups.
 const GROUP: i8 = 0;
-/// First version of FindCoordinator that asks for several groups.
+/// First version of FindCoordinator with several keys.
 const SEVERAL_FROM: i16 = 4;
 const CREATE_TOPICS_VERSION: i16 = 7;
 const CREATION_WAIT_MAX_MS: i32 = 5_000;
 
-/// `None` until somebody has needed it.
+/// `None` until the first FindCoordinator has created it.
 pub(super) fn offsets_topic(metadata: &ClusterMetadata) -> Option<&TopicMetadata> {
     metadata.topic(metadata.topic_id(OFFSETS_TOPIC)?)
 }
@@ -35,14 +35,14 @@ pub(super) fn partition(metadata: &ClusterMetadata, group: &str) -> Option<Topic
     Some(TopicPartition { topic: topic.id, partition })
 }
 
-/// Its creation, as far as this shard has asked for it.
+/// Tracks this shard's request to create the offsets topic.
 #[derive(Default)]
 pub(in crate::host) struct OffsetsTopic {
     is_being_created: bool,
 }
 
 impl OffsetsTopic {
-    /// Who coordinates the groups asked for. Without an offsets topic nobody does yet.
+    /// Returns COORDINATOR_NOT_AVAILABLE, and starts creating the offsets topic, if it is missing.
     pub(in crate::host) fn find_coordinator<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -88,7 +88,8 @@ impl OffsetsTopic {
         cx.shard.post(ShardId::FIRST, Message::ToController(forward));
     }
 
-    /// The controller has answered, or could not be asked: the next who needs the topic asks again.
+    /// Handles the CreateTopics response, or its absence. After a failure, the next FindCoordinator
+    /// tries again.
     pub(in crate::host) fn created<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -116,10 +117,10 @@ fn find(shard: &Shard, key_type: i8, key: &StrBytes) -> Coordinator {
             .with_error_message(Some(StrBytes::from_static_str(why)))
     };
     if key_type != GROUP {
-        return refused(ErrorCode::InvalidRequest, "only groups have coordinators here");
+        return refused(ErrorCode::InvalidRequest, "only group coordinators are supported");
     }
     if key.is_empty() {
-        return refused(ErrorCode::InvalidGroupId, "a group needs a name");
+        return refused(ErrorCode::InvalidGroupId, "the group id must not be empty");
     }
     let partition = partition(&shard.metadata, key);
     let leader = partition.and_then(|id| shard.metadata.partition(id)?.leader);

@@ -1,4 +1,4 @@
-//! A real machine under watch, through the ISR's life.
+//! The events of a real partition state machine as its ISR changes.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ fn at(ms: u64) -> MonotonicTime {
 }
 
 impl Scene {
-    /// Broker 1 leads itself and broker 2 from 10 ms on; min ISR is 2.
+    /// Broker 1 leads from 10 ms on, with broker 2 as follower; min ISR is 2.
     fn new(isr: &[i32]) -> Scene {
         let settings = Settings {
             min_isr: 2,
@@ -102,7 +102,7 @@ impl Scene {
         self.step(ms, Input::Fetch { request, fetch, deadline: at(ms + 1_000) });
     }
 
-    /// The controller commits what was proposed; the request had left at `sent_ms`.
+    /// The controller commits the proposal, whose request was sent at `sent_ms`.
     fn commit(&mut self, ms: u64, sent_ms: u64, partition_epoch: i32) {
         let proposal = self.out.iter().rev().find_map(|output| match output {
             Output::ProposeIsr(proposal) => Some(proposal.clone()),
@@ -140,7 +140,7 @@ fn ns(ms: u64) -> u64 {
 }
 
 #[test]
-fn a_new_leader_is_told_once_its_high_watermark_has_moved() {
+fn a_new_leader_is_reported_once_its_high_watermark_has_moved() {
     let mut scene = Scene::new(&[1, 2]);
     scene.append(20, 4);
     assert_eq!(scene.told(), []);
@@ -166,7 +166,7 @@ fn a_new_leader_is_told_once_its_high_watermark_has_moved() {
 
 /// Broker 2 stops at 50 ms and comes back at 300 ms, behind by 3 records, then by one.
 #[test]
-fn an_isr_that_falls_below_min_isr_and_recovers_tells_every_instant() {
+fn falling_below_min_isr_and_recovering_records_every_timestamp() {
     let mut scene = Scene::new(&[1, 2]);
     scene.append(20, 4);
     scene.fetch(50, 4);
@@ -216,9 +216,9 @@ fn an_isr_that_falls_below_min_isr_and_recovers_tells_every_instant() {
     assert_eq!(scene.told(), [under, stall, expand]);
 }
 
-/// The metadata record of a change often comes before the answer to the request that asked for it.
+/// A change's metadata record often arrives before its AlterPartition response.
 #[test]
-fn a_change_that_metadata_settles_waits_for_its_answer() {
+fn a_change_that_metadata_settles_waits_for_its_response() {
     let mut scene = Scene::new(&[1]);
     scene.append(20, 1);
     scene.fetch(30, 1);
@@ -238,7 +238,7 @@ fn a_change_that_metadata_settles_waits_for_its_answer() {
 }
 
 #[test]
-fn what_is_open_when_leadership_ends_is_told_as_open() {
+fn unfinished_events_are_emitted_as_open_when_leadership_ends() {
     let mut scene = Scene::new(&[1]);
     scene.append(20, 1);
     scene.fetch(30, 1);

@@ -1,5 +1,5 @@
-//! What a leader copies from its log into the store, beside what it appends: `protocol::remote_wal` says
-//! what, piece by piece.
+//! Copies existing records from a leader's log to the store: for republishing and to the slow tier.
+//! `protocol::remote_wal` chooses the ranges.
 
 use std::io;
 
@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use super::RemoteWal;
 use super::replies::TIER_PUT;
 use super::republishing::batches;
-use super::storing::heard;
+use super::storing::index_entry;
 use crate::engine::OperationId;
 use crate::host::env::{Log, LogRead, ReadRange, ShardEnv};
 use crate::host::replicas::{Replica, Replicas};
@@ -25,24 +25,24 @@ pub(super) struct Copying<L: Log> {
     copy: Copy,
     read: Vec<Bytes>,
     reached: Offset,
-    /// The disk's turn.
+    /// The disk read in flight.
     from_disk: Option<(OperationId, L::DiskRead)>,
 }
 
-/// The PUT to the slow tier that is under way, and how the last one ended.
+/// The slow tier's PUT in flight, and whether the last one failed.
 #[derive(Default)]
 pub(super) struct Tiering {
-    under_way: Option<(Copy, Tiered)>,
+    in_flight: Option<(Copy, Tiered)>,
     has_failed: bool,
 }
 
-/// The replica of a partition, if it leads.
+/// The partition's replica, if it is the leader.
 fn led<L: Log>(replicas: &Replicas<L>, id: TopicPartition) -> Option<&Replica<L>> {
     replicas.find(id).filter(|replica| replica.machine.is_leader())
 }
 
 impl<L: Log> RemoteWal<L> {
-    /// Begins the next copy, if it is time.
+    /// Starts the next copy that is due.
     pub(super) fn copy_next<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -57,17 +57,17 @@ impl<L: Log> RemoteWal<L> {
         let (read, reached) = (Vec::new(), copy.offsets.start);
         let start = replicas.find(copy.partition).map_or(reached, |it| it.log.log_start_offset());
         if reached < start {
-            // Retention has overtaken it.
+            // Retention has deleted the start of the range.
             return copies.ended(&copy, start);
         }
         self.read_copy(cx, replicas, Copying { copy, read, reached, from_disk: None });
     }
 
-    /// Looks what there is to copy of all that is led here.
+    /// Looks for ranges to copy in all partitions that this shard leads.
     fn find_copies<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, replicas: &Replicas<L>) {
         let (now, config) = (cx.io.now(), &cx.shard.config);
-        let hears = config.replication == Replication::RemoteWalTopic;
-        if !hears || !self.uploads.catalogue.copies.is_due(now) {
+        let announces = config.replication == Replication::RemoteWalTopic;
+        if !announces || !self.uploads.catalogue.copies.is_due(now) {
             return;
         }
         let zone = config.rack.clone();
@@ -108,7 +108,7 @@ impl<L: Log> RemoteWal<L> {
         self.probe_predecessors(cx);
     }
 
-    /// Reads on until there is enough for an object.
+    /// Reads until there is enough for an object, or a disk read has to be awaited.
     fn read_copy<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -125,7 +125,7 @@ impl<L: Log> RemoteWal<L> {
         {
             let full = cx.shard.config.upload_bytes_max;
             let bytes_max = full.saturating_sub(read.iter().map(Bytes::len).sum());
-            // One batch comes in any case: what is half full is enough.
+            // A read returns at least one batch, which could overfill the object, so stop at half.
             if bytes_max <= full / 2 {
                 break;
             }
@@ -146,10 +146,10 @@ impl<L: Log> RemoteWal<L> {
     /// Whether a disk read is for a copy.
     pub(in crate::host) fn is_reading(&self, operation: OperationId) -> bool {
         let read = self.copying.as_ref().and_then(|copying| copying.from_disk.as_ref());
-        read.is_some_and(|(asked, _)| *asked == operation)
+        read.is_some_and(|(pending, _)| *pending == operation)
     }
 
-    /// The disk read for a copy is done.
+    /// Continues a copy after its disk read.
     pub(in crate::host) fn read_done<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -164,13 +164,13 @@ impl<L: Log> RemoteWal<L> {
             copying.reached = end.unwrap_or(before);
         }
         if copying.reached == before {
-            // What cannot be read is not copied.
+            // The read failed, so the copy ends here.
             copying.copy.offsets.end = before;
         }
         self.read_copy(cx, replicas, copying);
     }
 
-    /// Stores what was read for a copy, unless another broker leads meanwhile.
+    /// Stores the batches read for a copy, unless leadership was lost meanwhile.
     fn store_copy<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -188,7 +188,7 @@ impl<L: Log> RemoteWal<L> {
                 let is_taken = self.upload_again(cx.io.now(), copy.partition, batches);
                 let reached = if is_taken { slice.offsets.end } else { copy.offsets.start };
                 self.uploads.catalogue.copies.ended(&copy, reached);
-                self.ask(cx);
+                self.start_requests(cx);
             }
             Purpose::Tier => self.store_in_tier(cx, copy, read, slice),
         }
@@ -215,24 +215,24 @@ impl<L: Log> RemoteWal<L> {
             crc32c,
             epochs,
         };
-        self.tiering.under_way = Some((copy, Tiered { key: key.clone(), slice }));
+        self.tiering.in_flight = Some((copy, Tiered { key: key.clone(), slice }));
         let (number, zone) = (TIER_PUT, Some(TIER.to_owned()));
         cx.env.ask_store(Request::Put { number, zone, key, object: read });
     }
 
-    /// A PUT to the slow tier has ended.
+    /// Handles the result of a PUT to the slow tier.
     pub(super) fn tiered<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         result: &Result<(), StoreError>,
     ) {
-        let Some((copy, tiered)) = self.tiering.under_way.take() else { return };
+        let Some((copy, tiered)) = self.tiering.in_flight.take() else { return };
         let had_failed = std::mem::replace(&mut self.tiering.has_failed, result.is_err());
         match result {
             Err(error) if !had_failed => {
-                cx.env.tell(format_args!("slow tier: {error}: it is tried again each second"));
+                cx.env.tell(format_args!("slow tier: {error}: retrying every second"));
             }
-            Ok(()) if had_failed => cx.env.tell(format_args!("slow tier: well again")),
+            Ok(()) if had_failed => cx.env.tell(format_args!("slow tier: recovered")),
             _ => {}
         }
         let catalogue = &mut self.uploads.catalogue;
@@ -241,7 +241,7 @@ impl<L: Log> RemoteWal<L> {
         catalogue.copies.ended(&copy, reached);
         if is_stored {
             let zone = Some(TIER.to_owned());
-            let (slice, location) = heard(&tiered.slice, zone.clone(), &tiered.key);
+            let (slice, location) = index_entry(&tiered.slice, zone.clone(), &tiered.key);
             catalogue.add(cx.io.now(), slice, (Owner::Tier, zone, location));
             self.object_events.add(vec![Notice::Tiered(tiered)]);
         }

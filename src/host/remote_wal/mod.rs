@@ -1,9 +1,11 @@
-//! The leader's side of replication through an object store. The rules are `protocol::remote_wal`'s.
+//! The leader's side of replication through an object store. The rules are in
+//! `protocol::remote_wal`.
 //!
 //! Replicas post a [`StoreEvent`] for each append, and for each follower fetch that objects may
-//! serve. In reading order: `replies` (responses by the request they belong to), `storing` (uploads,
-//! and their locations for followers), `object_events` (the topic that announces objects), `republishing`
-//! (what a new leader uploads again), `copying` (copies from the log, also to the slow tier), `outage`.
+//! serve. In reading order: `replies` (routes the store's responses), `storing` (uploads, and their
+//! locations for followers), `object_events` (the topic that announces objects), `republishing`
+//! (what a new leader uploads again), `copying` (copies from the log, also to the slow tier),
+//! `outage`.
 
 mod copying;
 pub(super) mod object_events;
@@ -40,8 +42,8 @@ const IN_FLIGHT_MAX: usize = 8;
 const UNSENT_BYTES_MAX: usize = 64 << 20;
 /// `recover.successes`.
 const RECOVER_SUCCESSES: u32 = 5;
-/// A follower waits for an object for so many intervals, and at least so long, before it gets the
-/// batches themselves: `direct.after`.
+/// `direct.after`: a follower waits this many upload intervals for an object, and at least
+/// `DIRECT_AFTER_MIN`, before the leader sends it the records directly.
 const DIRECT_AFTER_INTERVALS: u32 = 4;
 const DIRECT_AFTER_MIN: Duration = Duration::from_millis(100);
 
@@ -56,19 +58,19 @@ pub enum StoreEvent {
     Appended(TopicPartition, Batch<Bytes>),
     /// A follower may read these records, and accepts their locations instead.
     Locate(TopicPartition, RequestId, FetchAnswer),
-    /// A request has ended.
+    /// A request to the store, or an announcement, has completed.
     Replied(Reply),
-    /// Other brokers announce their objects.
+    /// Announcements from other brokers.
     Heard(Arc<Vec<Event>>),
-    /// To shard 0: a shard sends followers to the store again, or not any more, and why.
+    /// To shard 0: a shard's store has recovered (`Ok`), or has failed for this reason.
     Health(ShardId, Result<(), String>),
-    /// Time has passed.
+    /// A deadline may have passed.
     Tick,
     /// There are no more events for now.
     Idle,
 }
 
-/// See the module. One for each shard.
+/// The remote WAL of one shard.
 pub(super) struct RemoteWal<L: Log> {
     uploads: Uploads<Bytes, Location>,
     /// Whether other zones' buckets can be read.
@@ -76,17 +78,17 @@ pub(super) struct RemoteWal<L: Log> {
     object_events: ObjectEvents,
     tiering: Tiering,
     copying: Option<Copying<L>>,
-    /// Up to when the running republishing has been counted.
+    /// The time up to which the current republishing has been counted.
     republishing_since: Option<MonotonicTime>,
-    /// As all shards meet it; shard 0's alone.
+    /// The store's health across all shards. Used only on shard 0.
     outage: Outage,
-    /// Where the slices of objects under way will lie.
+    /// The slice locations of uploads in flight, by sequence number.
     laid_out: BTreeMap<u64, Vec<Location>>,
-    /// Fetches for what is on its way to the store, and until when they wait.
+    /// Fetches that wait for an upload, with their deadlines.
     waiting: BTreeMap<RequestId, (Slot, MonotonicTime)>,
     direct_after: Duration,
-    /// Somebody else has this shard's keys: it stores nothing more, and deletes nothing.
-    is_over: bool,
+    /// Another writer has used one of this shard's keys, so it must neither upload nor delete.
+    is_fenced: bool,
 }
 
 impl<L: Log> RemoteWal<L> {
@@ -115,7 +117,7 @@ impl<L: Log> RemoteWal<L> {
             laid_out: BTreeMap::new(),
             waiting: BTreeMap::new(),
             direct_after: (DIRECT_AFTER_INTERVALS * interval).max(DIRECT_AFTER_MIN),
-            is_over: false,
+            is_fenced: false,
         })
     }
 
@@ -135,25 +137,26 @@ impl<L: Log> RemoteWal<L> {
         event: StoreEvent,
     ) {
         let now = cx.io.now();
-        let is_news = matches!(&event, StoreEvent::Replied(reply) if reply.concerns_fetches());
+        let affects_fetches =
+            matches!(&event, StoreEvent::Replied(reply) if reply.concerns_fetches());
         let is_idle = matches!(event, StoreEvent::Idle);
-        let was_well = self.uploads.is_well();
-        let mut trouble = None;
+        let was_healthy = self.uploads.is_well();
+        let mut failure = None;
         match event {
             StoreEvent::Appended(id, batch) => return self.appended(cx, id, batch),
             StoreEvent::RoleChanged(id) => return self.role_changed(cx, id),
             StoreEvent::Locate(id, request, answer) => {
                 return self.serve(cx, replicas, id, request, answer);
             }
-            // One shard sweeps for all.
+            // Shard 0 deletes the objects of earlier broker epochs for all shards.
             StoreEvent::Registered if cx.shard.is_first() => {
                 self.uploads.catalogue.collector.discard(now, Waste::EarlierLives);
             }
             StoreEvent::Registered => {}
-            StoreEvent::Replied(reply) => trouble = self.replied(cx, reply),
+            StoreEvent::Replied(reply) => failure = self.replied(cx, reply),
             StoreEvent::Tick => self.tick(now, cx.shard, replicas),
             StoreEvent::Health(shard, health) => {
-                if let Some(news) = self.outage.hear(shard, health) {
+                if let Some(line) = self.outage.update(shard, health) {
                     cx.env.tell(format_args!("{news}"));
                 }
             }
@@ -165,24 +168,26 @@ impl<L: Log> RemoteWal<L> {
                     broker.is_some_and(|broker| broker.epoch > added.broker_epoch)
                 };
                 for event in events.iter().filter(|event| !is_outdated(event)) {
-                    storing::hear(&mut self.uploads, now, event, |id| replicas.slot(id).is_some());
+                    storing::apply_announcement(&mut self.uploads, now, event, |id| {
+                        replicas.slot(id).is_some()
+                    });
                 }
             }
             StoreEvent::Idle => self.uploads.idle(),
         }
-        let health = match (was_well, self.uploads.is_well()) {
+        let health = match (was_healthy, self.uploads.is_well()) {
             (false, true) => Some(Ok(())),
-            (true, false) => trouble.map(Err),
+            (true, false) => failure.map(Err),
             _ => None,
         };
         if let Some(health) = health {
             let health = StoreEvent::Health(cx.shard.id, health);
             cx.shard.post(ShardId::FIRST, Message::Objects(health));
         }
-        self.ask(cx);
-        // The leader may know more by now, or be another.
+        self.start_requests(cx);
+        // Retry the waiting fetches: their objects may be stored, or the leader may have changed.
         self.waiting.retain(|&request, &mut (slot, until)| {
-            let is_concerned = is_news || until <= now;
+            let is_concerned = affects_fetches || until <= now;
             !is_concerned || replicas.repeat_fetch(cx, slot, request)
         });
         if !is_idle {
@@ -209,7 +214,7 @@ impl<L: Log> RemoteWal<L> {
         replicas.serve(cx, slot, request, answer, located);
     }
 
-    /// Returns the failure, if it is one that can take the store out of service.
+    /// Returns the reason to log if this reply makes the store unhealthy.
     fn replied<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, reply: Reply) -> Option<String> {
         let now = cx.io.now();
         match reply {
@@ -218,8 +223,8 @@ impl<L: Log> RemoteWal<L> {
                 return result.err().map(|error| error.to_string());
             }
             Reply::Announced { is_committed } => {
-                self.object_events.told(cx, is_committed, &mut self.uploads);
-                return Some(format!("{METADATA_TOPIC} takes no record"));
+                self.object_events.on_append(cx, is_committed, &mut self.uploads);
+                return Some(format!("an append to {METADATA_TOPIC} failed"));
             }
             Reply::Tiered(result) => self.tiered(cx, &result),
             Reply::Probed { number, is_readable } => self.probed(now, number, is_readable),
@@ -231,7 +236,7 @@ impl<L: Log> RemoteWal<L> {
 
     fn tick(&mut self, now: MonotonicTime, shard: &Shard, replicas: &Replicas<L>) {
         self.uploads.tick(now);
-        let tells = shard.config.replication == Replication::RemoteWalTopic;
+        let announces = shard.config.replication == Replication::RemoteWalTopic;
         let role = |id| {
             let Some(replica) = replicas.find(id) else { return Role::Nothing };
             let (machine, contents) = (&replica.machine, replica.log.contents());
@@ -239,13 +244,13 @@ impl<L: Log> RemoteWal<L> {
                 Some((held, epoch)) => {
                     Role::Leads(epoch, held..contents.log_end_offset, &contents.epochs)
                 }
-                None if tells => Role::Follows(&contents.epochs),
+                None if announces => Role::Follows(&contents.epochs),
                 None => Role::Nothing,
             }
         };
         let is_over = |id, epoch| shard.metadata.broker(id).is_some_and(|it| it.epoch > epoch);
         let notices = self.uploads.catalogue.look(now, role, is_over);
-        if tells {
+        if announces {
             self.object_events.add(notices);
         }
     }

@@ -1,6 +1,6 @@
-//! Every broker hears of every stored object, from a topic that has a replica on each. What is told is
-//! appended here to a partition that this broker leads; what others tell is read as their records are
-//! taken in. The topic itself is replicated directly.
+//! Announces stored objects to all brokers, through a topic with a replica on each. A broker
+//! appends its events to a partition that it leads, and reads the others' events as it replicates
+//! them. The topic itself is replicated directly.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -28,26 +28,26 @@ use crate::types::{
 };
 use crate::wire::{self, ElectLeadersRequest, ElectLeadersTopic, Request};
 
-/// Whoever waits for an append that is not committed by then is told so.
+/// Timeout for an append to commit.
 const APPEND_WAIT_MAX: Duration = Duration::from_secs(2);
-/// After nobody could be told.
+/// Backoff after a failed announcement.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// The topic takes no record that fewer replicas have, where there are as many.
+/// The topic's min ISR, or the number of brokers if that is lower.
 const MIN_ISR: usize = 2;
 const CREATE_TOPICS_VERSION: i16 = 7;
 const DELETE_TOPICS_VERSION: i16 = 6;
 const ELECT_LEADERS_VERSION: i16 = 2;
 const PREFERRED: i8 = 0;
 
-/// What a record has beside its value, at most.
+/// Upper bound of a record's size without its value.
 const FRAMING_BYTES_MAX: usize = 32;
 
-/// See the module.
+/// One shard's writer of the topic.
 #[derive(Default)]
 pub(super) struct ObjectEvents {
-    /// Beside objects.
+    /// Pending announcements other than new objects.
     notices: Vec<Notice>,
-    under_way: Option<UnderWay>,
+    in_flight: Option<Announcement>,
     retry_at: Option<MonotonicTime>,
     /// When [`ObjectEvents::create_topic`] last sent a request.
     creation_sent: Option<MonotonicTime>,
@@ -55,16 +55,16 @@ pub(super) struct ObjectEvents {
     batch: BatchBuilder,
 }
 
-/// What is being told, in as many appends as it takes.
-struct UnderWay {
-    /// Records for the appends after the one at hand.
+/// An announcement in progress, which may take several appends.
+struct Announcement {
+    /// Records not appended yet.
     left: VecDeque<Bytes>,
-    /// How many of the notices are told then.
+    /// How many of the pending notices it includes.
     notices: usize,
 }
 
 impl ObjectEvents {
-    /// When to try again.
+    /// When the backoff ends.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         self.retry_at
     }
@@ -80,12 +80,12 @@ impl ObjectEvents {
         let is_pending = self.creation_sent.is_some_and(|sent| now < sent.plus(RETRY_PAUSE));
         if !is_pending && cx.shard.metadata.topic_id(METADATA_TOPIC).is_none() {
             self.creation_sent = Some(now);
-            ask_for_partition(cx);
+            acquire_partition(cx);
         }
     }
 
-    /// Tells what there is to tell, unless that is under way. `epoch` is this broker's.
-    pub(super) fn tell<P: ShardEnv>(
+    /// Announces pending objects and notices, unless an announcement is in flight or backing off.
+    pub(super) fn announce<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         epoch: BrokerEpoch,
@@ -94,7 +94,7 @@ impl ObjectEvents {
         let now = cx.io.now();
         let is_over = |retry_at: &mut MonotonicTime| *retry_at <= now;
         let waits = self.retry_at.take_if(is_over).is_none() && self.retry_at.is_some();
-        if self.under_way.is_some() || waits {
+        if self.in_flight.is_some() || waits {
             return;
         }
         let (broker, event_ms) = (cx.shard.config.node_id, cx.env.wall_ms());
@@ -115,24 +115,24 @@ impl ObjectEvents {
             encode(event, bytes_max, &mut left);
         }
         let is_nothing = left.is_empty();
-        self.under_way = Some(UnderWay { left, notices: self.notices.len() });
-        if is_nothing { self.told(cx, true, uploads) } else { self.append(cx, uploads) }
+        self.in_flight = Some(Announcement { left, notices: self.notices.len() });
+        if is_nothing { self.on_append(cx, true, uploads) } else { self.append(cx, uploads) }
     }
 
-    /// Appends what one batch may hold.
+    /// Appends the next batch of the announcement.
     fn append<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         uploads: &mut Uploads<Bytes, Location>,
     ) {
-        let Some(under_way) = &mut self.under_way else { return };
+        let Some(in_flight) = &mut self.in_flight else { return };
         let Some(partition) = led(cx.shard) else {
-            ask_for_partition(cx);
-            return self.told(cx, false, uploads);
+            acquire_partition(cx);
+            return self.on_append(cx, false, uploads);
         };
         let now = cx.io.now();
         self.batch.start(cx.env.wall_ms());
-        fill(&mut self.batch, &mut under_way.left, cx.shard.config.log.message_bytes_max);
+        fill(&mut self.batch, &mut in_flight.left, cx.shard.config.log.message_bytes_max);
         let produce = ProducePart {
             partition,
             acks: Acks::All,
@@ -147,37 +147,37 @@ impl ObjectEvents {
         cx.shard.post(owner, Message::Ask(part, PartitionRequest::Produce(produce)));
     }
 
-    /// An append has ended.
-    pub(super) fn told<P: ShardEnv>(
+    /// Handles a completed append: continues the announcement, or finishes it.
+    pub(super) fn on_append<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
-        is_told: bool,
+        is_committed: bool,
         uploads: &mut Uploads<Bytes, Location>,
     ) {
-        if is_told && self.under_way.as_ref().is_some_and(|it| !it.left.is_empty()) {
+        if is_committed && self.in_flight.as_ref().is_some_and(|it| !it.left.is_empty()) {
             return self.append(cx, uploads);
         }
-        let (under_way, now) = (self.under_way.take(), cx.io.now());
-        match is_told {
-            true => drop(self.notices.drain(..under_way.map_or(0, |it| it.notices))),
+        let (in_flight, now) = (self.in_flight.take(), cx.io.now());
+        match is_committed {
+            true => drop(self.notices.drain(..in_flight.map_or(0, |it| it.notices))),
             false => self.retry_at = Some(now.plus(RETRY_PAUSE)),
         }
-        uploads.told(now, is_told);
+        uploads.told(now, is_committed);
     }
 }
 
-/// Adds the event as records, none of which is too large for a batch.
+/// Encodes the event, splitting it until each record fits in a batch.
 fn encode(event: &Event, batch_bytes_max: usize, records: &mut VecDeque<Bytes>) {
     let record = wire::encode_object_event(event);
     if record::HEADER_BYTES + record.len() + FRAMING_BYTES_MAX <= batch_bytes_max {
         return records.push_back(record);
     }
-    // One slice of more leader epochs than have room is left out: the next leader's followers fetch it.
+    // A single slice with too many leader epochs is dropped; followers then fetch it directly.
     let halves = event.halves().into_iter().flatten();
     halves.for_each(|half| encode(&half, batch_bytes_max, records));
 }
 
-/// Moves records into a batch, as many as it may hold.
+/// Moves as many records into the batch as fit.
 fn fill(batch: &mut BatchBuilder, records: &mut VecDeque<Bytes>, batch_bytes_max: usize) {
     let fits = |batch: &BatchBuilder, record: &Bytes| {
         batch.size_bytes() + record.len() + FRAMING_BYTES_MAX <= batch_bytes_max
@@ -218,7 +218,7 @@ fn added(
     })
 }
 
-/// One event for each kind.
+/// One event per kind of notice.
 fn notices(notices: &[Notice], broker: BrokerId, event_ms: i64) -> Vec<Event> {
     fn all<T>(
         (broker, event_ms): (BrokerId, i64),
@@ -235,10 +235,10 @@ fn notices(notices: &[Notice], broker: BrokerId, event_ms: i64) -> Vec<Event> {
             Notice::Tiered(it) => tiered.push(it.clone()),
         }
     }
-    let said = (broker, event_ms);
-    let voided = all(said, voided, Event::DeleteRange);
-    let released = all(said, released, Event::Released);
-    voided.into_iter().chain(released).chain(all(said, tiered, Event::TierAdd)).collect()
+    let origin = (broker, event_ms);
+    let voided = all(origin, voided, Event::DeleteRange);
+    let released = all(origin, released, Event::Released);
+    voided.into_iter().chain(released).chain(all(origin, tiered, Event::TierAdd)).collect()
 }
 
 /// A partition of the topic that this broker leads.
@@ -252,7 +252,7 @@ fn led(shard: &Shard) -> Option<TopicPartition> {
 /// Gets this broker a partition to lead: creates the topic, or requests a preferred election for its own
 /// partition. A broker that joined later has none, and deletes the topic, whose events have all been read,
 /// so that it is created again for all brokers.
-fn ask_for_partition<P: ShardEnv>(cx: &mut Context<'_, P>) {
+fn acquire_partition<P: ShardEnv>(cx: &mut Context<'_, P>) {
     let (metadata, own) = (&cx.shard.metadata, cx.shard.config.node_id);
     let topic = metadata.topic_id(METADATA_TOPIC).and_then(|id| metadata.topic(id));
     let (version, request) = match topic {
@@ -271,7 +271,7 @@ fn ask_for_partition<P: ShardEnv>(cx: &mut Context<'_, P>) {
                     (ELECT_LEADERS_VERSION, Request::ElectLeaders(elect))
                 }
                 None => {
-                    // By its id: another broker may have made it anew already.
+                    // By id, since another broker may already have created it again.
                     let topic =
                         DeleteTopicState::default().with_topic_id(Uuid::from_bytes(topic.id.0));
                     let delete = DeleteTopicsRequest::default().with_topics(vec![topic]);
@@ -280,14 +280,14 @@ fn ask_for_partition<P: ShardEnv>(cx: &mut Context<'_, P>) {
             }
         }
     };
-    // Whatever the answer: the next attempt looks at the metadata.
+    // The response is ignored: the next attempt checks the metadata.
     let part = Part::of_store(cx.shard.id, 0);
     let forward = ToController::Forward(part, version, Box::new(request));
     cx.shard.post(ShardId::FIRST, Message::ToController(forward));
 }
 
-/// A partition for each broker that is known, away or not, which leads it first; a replica of each on
-/// every broker.
+/// One partition per registered broker, fenced or not, with that broker as preferred leader and a
+/// replica on every broker.
 fn creation(shard: &Shard) -> CreateTopicsRequest {
     let brokers: Vec<_> = shard.metadata.brokers().map(|broker| broker.id.0.into()).collect();
     let assignment = |partition: usize| {
@@ -309,13 +309,13 @@ fn creation(shard: &Shard) -> CreateTopicsRequest {
     CreateTopicsRequest::default().with_topics(vec![topic])
 }
 
-/// Whether a partition is the topic's own.
+/// Whether the partition belongs to the announcement topic.
 pub(in crate::host) fn is_of_topic(shard: &Shard, id: TopicPartition) -> bool {
     shard.config.replication == Replication::RemoteWalTopic
         && shard.metadata.topic_id(METADATA_TOPIC) == Some(id.topic)
 }
 
-/// Another broker's records were taken in: all shards hear what they say.
+/// Decodes replicated announcements and posts them to all shards.
 pub(in crate::host) fn hear<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     partition: PartitionId,
@@ -328,7 +328,7 @@ pub(in crate::host) fn hear<P: ShardEnv>(
             match wire::decode_object_event(&value) {
                 Ok(event) => events.push(event),
                 Err(error) => cx.env.tell(format_args!(
-                    "{METADATA_TOPIC}-{partition}: a record is passed over: {error}"
+                    "{METADATA_TOPIC}-{partition}: skipping an unreadable record: {error}"
                 )),
             }
         }
@@ -342,7 +342,7 @@ mod tests {
     use super::*;
     use crate::types::{LeaderEpoch, Offset, TopicId};
 
-    /// Of an object with this many partitions.
+    /// The event of an object with `slices` partitions.
     fn event(slices: i32, epochs: i32) -> Event {
         let slice = |partition| AddedSlice {
             partition: TopicPartition {
@@ -371,8 +371,8 @@ mod tests {
         })
     }
 
-    /// The partitions that hear of their slices, by batch.
-    fn told(events: &[Event], batch_bytes_max: usize) -> Vec<Vec<i32>> {
+    /// The partitions announced in each batch.
+    fn announced(events: &[Event], batch_bytes_max: usize) -> Vec<Vec<i32>> {
         let (mut left, mut batches) = (VecDeque::new(), Vec::new());
         events.iter().for_each(|event| encode(event, batch_bytes_max, &mut left));
         let mut builder = BatchBuilder::default();
@@ -395,14 +395,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_larger_than_a_batch_may_be_is_told_in_several() {
+    fn an_event_larger_than_a_batch_is_split() {
         let all = |count| (0..count).collect::<Vec<_>>();
-        assert_eq!(told(&[event(2, 1), event(1, 1)], 1 << 20), [[0, 1, 0]]);
-        let batches = told(&[event(100, 1)], 1 << 10);
+        assert_eq!(announced(&[event(2, 1), event(1, 1)], 1 << 20), [[0, 1, 0]]);
+        let batches = announced(&[event(100, 1)], 1 << 10);
         assert!(batches.len() > 5, "{batches:?}");
         assert_eq!(batches.concat(), all(100));
         assert_eq!(
-            told(&[event(1, 100), event(2, 1)], 1 << 10),
+            announced(&[event(1, 100), event(2, 1)], 1 << 10),
             [[0, 1]],
             "no batch can hold the first"
         );

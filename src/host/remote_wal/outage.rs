@@ -1,26 +1,27 @@
-//! An outage of the object store is told once, however many shards meet it.
+//! Logs an outage of the object store once, however many shards observe it.
 
 use std::collections::BTreeSet;
 
 use crate::host::message::ShardId;
 
-/// Shards that do not send followers to the store.
+/// The shards whose store is unhealthy.
 #[derive(Default)]
 pub(super) struct Outage(BTreeSet<ShardId>);
 
 impl Outage {
-    /// A shard does so again, or says why it does not any more. Gives what is news to people.
-    pub(super) fn hear(&mut self, shard: ShardId, health: Result<(), String>) -> Option<String> {
-        let was_well = self.0.is_empty();
+    /// Updates a shard's health. Returns a log line when the first shard fails or the last
+    /// recovers.
+    pub(super) fn update(&mut self, shard: ShardId, health: Result<(), String>) -> Option<String> {
+        let was_healthy = self.0.is_empty();
         match health {
             Ok(()) => {
                 self.0.remove(&shard);
-                (!was_well && self.0.is_empty()).then(|| "object store: well again".to_owned())
+                (!was_healthy && self.0.is_empty()).then(|| "object store: well again".to_owned())
             }
             Err(why) => {
                 self.0.insert(shard);
                 let remedy = "followers fetch from the leader until it is well again";
-                was_well.then(|| format!("object store: {why}: {remedy}"))
+                was_healthy.then(|| format!("object store: {why}: {remedy}"))
             }
         }
     }
@@ -31,15 +32,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_shard_s_trouble_and_the_last_one_s_recovery_are_told() {
+    fn only_the_first_failure_and_the_last_recovery_are_logged() {
         let mut outage = Outage::default();
         let down = || Err("it is down".to_owned());
-        let first = outage.hear(ShardId(1), down()).expect("it is news");
+        let first = outage.update(ShardId(1), down()).expect("it is news");
         assert!(first.starts_with("object store: it is down: "), "{first}");
-        assert_eq!(outage.hear(ShardId(0), down()), None);
-        assert_eq!(outage.hear(ShardId(1), Ok(())), None);
-        assert_eq!(outage.hear(ShardId(0), Ok(())).as_deref(), Some("object store: well again"));
-        assert_eq!(outage.hear(ShardId(0), Ok(())), None);
-        assert!(outage.hear(ShardId(0), down()).is_some());
+        assert_eq!(outage.update(ShardId(0), down()), None);
+        assert_eq!(outage.update(ShardId(1), Ok(())), None);
+        assert_eq!(outage.update(ShardId(0), Ok(())).as_deref(), Some("object store: well again"));
+        assert_eq!(outage.update(ShardId(0), Ok(())), None);
+        assert!(outage.update(ShardId(0), down()).is_some());
     }
 }

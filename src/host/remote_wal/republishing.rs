@@ -1,5 +1,5 @@
-//! What a new leader stores again, and whether it may count on other zones' buckets: the rules are
-//! `protocol::remote_wal`'s.
+//! Uploads earlier leaders' records again, and probes whether other zones' buckets are readable.
+//! The rules are in `protocol::remote_wal`.
 
 use std::collections::BTreeMap;
 
@@ -106,8 +106,8 @@ impl<L: Log> RemoteWal<L> {
         }
     }
 
-    /// A follower lacks the records from `from` on, and no bucket has them: those that earlier leaders
-    /// appended are stored again, as far as memory has them.
+    /// Called when a follower needs records from `from` on that no bucket has. Uploads those of
+    /// earlier leaders again, if they are in memory.
     pub(super) fn republish<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -127,7 +127,7 @@ impl<L: Log> RemoteWal<L> {
             log: replica.log.log_start_offset()..end,
             epochs: &contents.epochs,
             tier_end: Offset::ZERO,
-            // Its log was found to be the beginning of this one. Others are seen to as they ask.
+            // This follower's log is a prefix of the leader's. Others are handled when they fetch.
             lowest_follower: from,
         };
         let republish = cx.shard.metadata.topic_config(&topic.name).republish.for_a_follower();
@@ -140,7 +140,7 @@ impl<L: Log> RemoteWal<L> {
             return;
         }
         self.upload_again(now, replica.id, batches(&runs, epoch));
-        self.ask(cx);
+        self.start_requests(cx);
     }
 
     /// Queues and counts batches to republish; returns whether there was space for them.
@@ -167,7 +167,7 @@ impl<L: Log> RemoteWal<L> {
     }
 }
 
-/// The batches in what was read of a log, for the leader of `publisher_epoch` to store.
+/// Splits log bytes into batches for upload by the leader of `publisher_epoch`.
 pub(super) fn batches(runs: &[Bytes], publisher_epoch: LeaderEpoch) -> Vec<Batch<Bytes>> {
     let batches = runs.iter().flat_map(|run| {
         record::batches(run).map_while(Result::ok).map(|(header, range)| Batch {

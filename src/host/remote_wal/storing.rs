@@ -1,5 +1,5 @@
-//! Replication through an object store, the leader's side: what it appends is stored, and followers
-//! are told where. What they are told is `protocol::remote_wal`'s to say.
+//! Uploads a leader's appends and gives followers their locations, as `protocol::remote_wal`
+//! decides.
 
 use bytes::Bytes;
 
@@ -21,9 +21,9 @@ use crate::protocol::remote_wal::{
 use crate::types::{BrokerEpoch, MonotonicTime, TopicPartition};
 
 impl<L: Log> RemoteWal<L> {
-    /// Starts the PUTs and deletions that may start, and tells other brokers what there is to tell.
-    pub(super) fn ask<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
-        // Without an epoch nobody leads.
+    /// Starts the PUTs, announcements and deletions that are ready.
+    pub(super) fn start_requests<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
+        // An unregistered broker leads no partition.
         let Some(epoch) = cx.shard.epoch else { return };
         while let Some(object) = self.uploads.next_put() {
             let sequence = object.sequence;
@@ -32,9 +32,9 @@ impl<L: Log> RemoteWal<L> {
             let (number, zone) = (sequence, cx.shard.config.rack.clone());
             cx.env.ask_store(Request::Put { number, zone, key, object: pieces });
         }
-        self.object_events.tell(cx, epoch, &mut self.uploads);
+        self.object_events.announce(cx, epoch, &mut self.uploads);
         while let Some(waste) = self.uploads.catalogue.collector.next_due(cx.io.now()) {
-            if self.is_over {
+            if self.is_fenced {
                 continue;
             }
             let cluster = &cx.shard.config.cluster_id;
@@ -59,14 +59,15 @@ impl<L: Log> RemoteWal<L> {
         id: TopicPartition,
         batch: Batch<Bytes>,
     ) {
-        if self.is_over || is_of_topic(cx.shard, id) {
+        if self.is_fenced || is_of_topic(cx.shard, id) {
             return;
         }
         self.uploads.appended(cx.io.now(), id, batch);
-        self.ask(cx);
+        self.start_requests(cx);
     }
 
-    /// What a follower gets that fetches what `answer` lets it from the replica at `slot`.
+    /// Decides whether a follower's fetch of the range in `answer` gets object locations, gets the
+    /// records directly, or waits for an upload.
     pub(super) fn locate<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -105,7 +106,7 @@ impl<L: Log> RemoteWal<L> {
         if matches!(located, Located::Wait) { Located::Records } else { located }
     }
 
-    /// The PUT of an object has ended.
+    /// Handles the result of an object's PUT.
     pub(super) fn ended(
         &mut self,
         now: MonotonicTime,
@@ -114,12 +115,12 @@ impl<L: Log> RemoteWal<L> {
     ) {
         let locations = self.laid_out.remove(&sequence);
         self.uploads.ended(now, sequence, locations.filter(|_| result.is_ok()));
-        self.is_over |= matches!(result, Err(StoreError::Taken(_)));
+        self.is_fenced |= matches!(result, Err(StoreError::Taken(_)));
     }
 }
 
-/// What another broker tells, of the partitions that `is_own` says are here.
-pub(super) fn hear(
+/// Applies another broker's announcement to the partitions for which `is_own` holds.
+pub(super) fn apply_announcement(
     uploads: &mut Uploads<Bytes, Location>,
     now: MonotonicTime,
     event: &Event,
@@ -130,7 +131,7 @@ pub(super) fn hear(
         Event::Add(Added { broker, broker_epoch, zone, key, slices, .. }) => {
             let zone = (!zone.is_empty()).then(|| zone.clone());
             for slice in slices.iter().filter(|slice| is_own(slice.partition)) {
-                let (slice, location) = heard(slice, zone.clone(), key);
+                let (slice, location) = index_entry(slice, zone.clone(), key);
                 let owner = Owner::Other(*broker, *broker_epoch);
                 catalogue.add(now, slice, (owner, zone.clone(), location));
             }
@@ -139,7 +140,7 @@ pub(super) fn hear(
             let zone = Some(TIER.to_owned());
             for Tiered { key, slice } in &tiered.ranges {
                 if is_own(slice.partition) {
-                    let (slice, location) = heard(slice, zone.clone(), key);
+                    let (slice, location) = index_entry(slice, zone.clone(), key);
                     catalogue.add(now, slice, (Owner::Tier, zone.clone(), location));
                 }
             }
@@ -155,8 +156,8 @@ pub(super) fn hear(
     }
 }
 
-/// What was told of a slice in the bucket of `zone`, and what leads a follower to it.
-pub(super) fn heard(
+/// Converts an announced slice in the bucket of `zone` to its index entry and location.
+pub(super) fn index_entry(
     slice: &AddedSlice,
     zone: Option<String>,
     key: &str,

@@ -1,4 +1,4 @@
-//! What coordinators answer, as responses.
+//! Builds Kafka responses from the group coordinators' results.
 
 use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -30,7 +30,7 @@ use crate::protocol::metadata::ClusterMetadata;
 use crate::types::ErrorCode;
 use crate::wire::{self, Response};
 
-/// First versions with a field of their own.
+/// First versions that have the named field.
 const JOIN_PROTOCOL_TYPE_FROM: i16 = 7;
 const JOIN_INSTANCE_FROM: i16 = 5;
 const SYNC_PROTOCOL_FROM: i16 = 5;
@@ -42,22 +42,22 @@ const DESCRIBE_INSTANCE_FROM: i16 = 4;
 const DESCRIBE_NOT_FOUND_FROM: i16 = 6;
 const LIST_STATE_FROM: i16 = 4;
 const LIST_TYPE_FROM: i16 = 5;
-/// Kafka's names for groups whose members assign among themselves, and for those that are told.
+/// Kafka's group types: client-side assignment, and server-side assignment (KIP-848).
 const CLASSIC: &str = "classic";
 const CONSUMER: &str = "consumer";
 /// `group.consumer.heartbeat.interval.ms`.
 const RECONCILED_HEARTBEAT_INTERVAL_MS: i32 = 5_000;
 
-/// A response being put together.
+/// A response that is filled in as the coordinators' results arrive.
 pub(in crate::host) struct GroupResponse {
     version: i16,
     response: Response,
-    /// Of a ListGroups request.
+    /// The filters, if the request is ListGroups.
     filter: ListGroupsRequest,
 }
 
 impl GroupResponse {
-    /// `response` has a place for each group that is asked for.
+    /// `response` must have an entry for each requested group.
     pub(super) fn new(version: i16, response: Response) -> GroupResponse {
         GroupResponse { version, response, filter: ListGroupsRequest::default() }
     }
@@ -69,7 +69,6 @@ impl GroupResponse {
         }
     }
 
-    /// Whether it answers a JoinGroup.
     pub(in crate::host) fn is_join(&self) -> bool {
         matches!(self.response, Response::JoinGroup(_))
     }
@@ -78,7 +77,7 @@ impl GroupResponse {
         self.response
     }
 
-    /// `metadata` knows the ids of topics.
+    /// Inserts one group's result. `metadata` maps topic names to ids.
     pub(in crate::host) fn fill(
         &mut self,
         metadata: &ClusterMetadata,
@@ -94,8 +93,8 @@ impl GroupResponse {
                 *response = sync(version, result);
             }
             (Response::Heartbeat(response), Answer::Heartbeat { error, is_joined }) => {
-                let told = HeartbeatResponse::default().with_error_code(error.code());
-                *response = if is_joined { wire::with_joined(told, version) } else { told };
+                let plain = HeartbeatResponse::default().with_error_code(error.code());
+                *response = if is_joined { wire::with_joined(plain, version) } else { plain };
             }
             (Response::ConsumerGroupHeartbeat(response), Answer::Reconcile(result)) => {
                 reconcile(metadata, response, result);
@@ -121,7 +120,7 @@ impl GroupResponse {
             (Response::ListGroups(response), Answer::List(result)) => {
                 list(version, response, &self.filter, result);
             }
-            // A question is answered by what it asks for.
+            // A result always has the type of its request.
             (_, answer) => debug_assert!(false, "{answer:?}"),
         }
     }
@@ -179,32 +178,32 @@ fn sync(version: i16, result: Result<Synced, ErrorCode>) -> SyncGroupResponse {
         .with_assignment(synced.assignment)
 }
 
-/// Its member stands in the response already.
+/// `response` already contains the member id.
 fn reconcile(
     metadata: &ClusterMetadata,
     response: &mut ConsumerGroupHeartbeatResponse,
     result: Result<Told, ErrorCode>,
 ) {
-    // This shard may not have read of a topic that the coordinator's shard has assigned. The member
+    // This shard's metadata may lack a topic that the coordinator's shard has assigned. The member
     // retries with a full heartbeat.
     let is_known = |one: &GroupPartition| metadata.topic_id(&one.topic).is_some();
-    let result = result.and_then(|told| match told.assignment.iter().flatten().all(is_known) {
-        true => Ok(told),
+    let result = result.and_then(|update| match update.assignment.iter().flatten().all(is_known) {
+        true => Ok(update),
         false => Err(ErrorCode::CoordinatorLoadInProgress),
     });
-    let told = match result {
-        Ok(told) => told,
+    let update = match result {
+        Ok(update) => update,
         Err(error) => {
             response.error_code = error.code();
             response.member_id = None;
             return;
         }
     };
-    response.member_epoch = told.epoch;
-    if told.epoch >= 0 {
+    response.member_epoch = update.epoch;
+    if update.epoch >= 0 {
         response.heartbeat_interval_ms = RECONCILED_HEARTBEAT_INTERVAL_MS;
     }
-    response.assignment = told.assignment.map(|assigned| {
+    response.assignment = update.assignment.map(|assigned| {
         let topics =
             assigned.chunk_by(|one, other| one.topic == other.topic).filter_map(|partitions| {
                 let id = metadata.topic_id(&partitions[0].topic)?;
@@ -237,16 +236,16 @@ fn leave(
     response.with_members(members.collect())
 }
 
-/// The coordinator was asked for the partitions without an error, in order.
+/// `errors` has an entry, in order, for each partition that has no error in `response` yet.
 fn commit(response: &mut OffsetCommitResponse, errors: ByPartition) {
-    let places = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
-    let asked = places.filter(|place| place.error_code == ErrorCode::None.code());
-    for (place, (_, error)) in asked.zip(errors) {
-        place.error_code = error.code();
+    let entries = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+    let forwarded = entries.filter(|entry| entry.error_code == ErrorCode::None.code());
+    for (entry, (_, error)) in forwarded.zip(errors) {
+        entry.error_code = error.code();
     }
 }
 
-/// Partitions in the order asked for, those in a row of one topic together.
+/// Groups consecutive partitions by topic, keeping the request's order.
 fn by_topic<T>(partitions: Vec<(GroupPartition, T)>) -> Vec<(TopicName, Vec<(i32, T)>)> {
     let mut topics: Vec<(TopicName, Vec<(i32, T)>)> = Vec::new();
     for (GroupPartition { topic, partition }, value) in partitions {
@@ -258,7 +257,7 @@ fn by_topic<T>(partitions: Vec<(GroupPartition, T)>) -> Vec<(TopicName, Vec<(i32
     topics
 }
 
-/// "Nothing is committed".
+/// The wire's value for a partition without a committed offset.
 fn no_offset() -> CommittedOffset {
     CommittedOffset { offset: crate::types::Offset(-1), leader_epoch: -1, metadata: String::new() }
 }
@@ -347,27 +346,27 @@ fn delete_offsets(result: Result<ByPartition, ErrorCode>) -> OffsetDeleteRespons
 
 fn describe(
     version: i16,
-    place: &mut DescribedGroup,
+    entry: &mut DescribedGroup,
     result: Result<Option<Description>, ErrorCode>,
 ) {
     let described = match result {
         Ok(Some(described)) => described,
         Ok(None) => {
-            place.group_state = StrBytes::from_static_str("Dead");
+            entry.group_state = StrBytes::from_static_str("Dead");
             if version >= DESCRIBE_NOT_FOUND_FROM {
-                place.error_code = ErrorCode::GroupIdNotFound.code();
-                place.error_message = Some(text(format!("there is no group {}", place.group_id.0)));
+                entry.error_code = ErrorCode::GroupIdNotFound.code();
+                entry.error_message = Some(text(format!("there is no group {}", entry.group_id.0)));
             }
             return;
         }
         Err(error) => {
-            place.error_code = error.code();
+            entry.error_code = error.code();
             return;
         }
     };
-    place.group_state = StrBytes::from_static_str(described.state);
-    place.protocol_type = text(described.protocol_type);
-    place.protocol_data = text(described.protocol);
+    entry.group_state = StrBytes::from_static_str(described.state);
+    entry.protocol_type = text(described.protocol_type);
+    entry.protocol_data = text(described.protocol);
     let members = described.members.into_iter().map(|member| {
         let instance = instance(&member.identity).filter(|_| version >= DESCRIBE_INSTANCE_FROM);
         DescribedGroupMember::default()
@@ -378,11 +377,11 @@ fn describe(
             .with_member_metadata(member.subscription)
             .with_member_assignment(member.assignment)
     });
-    place.members = members.collect();
+    entry.members = members.collect();
 }
 
-/// The groups of one partition. One that is being read is an error of the whole answer, which then lacks
-/// groups.
+/// Adds the groups of one offsets partition. If it is still loading, the whole response gets the
+/// error, since its list is incomplete.
 fn list(
     version: i16,
     response: &mut ListGroupsResponse,
