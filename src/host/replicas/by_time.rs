@@ -135,7 +135,7 @@ impl<L: Log> Replicas<L> {
 }
 
 /// Probes batches until the search ends or waits for the disk.
-fn go_on<L: Log, P: ShardEnv<Log = L>>(
+fn run_search<L: Log, P: ShardEnv<Log = L>>(
     replicas: &mut Replicas<L>,
     cx: &mut Context<'_, P>,
     mut search: Search,
