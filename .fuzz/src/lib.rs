@@ -1,5 +1,5 @@
 //! The ways in for bytes that somebody else made, each a function of the bytes: what the fuzz targets
-//! run, and what `tests/strangers.rs` replays and mutates.
+//! run, and what `tests/fuzz_corpus.rs` replays and mutates.
 //!
 //! Each says what it understood, or in words what is wrong. None may panic, or take memory out of
 //! proportion to the bytes.

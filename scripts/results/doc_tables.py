@@ -41,7 +41,7 @@ TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
     "engines": ("experiments/engines", rows.engines),
     "scale": ("experiments/scale", rows.latency),
     "isr-gate": ("experiments/isr-gate experiments/isr-gate-3-voters", rows.isr_gate),
-    "zone-rtt": ("experiments/zone-rtt*", rows.latency),
+    "zone-rtt": ("experiments/zone-rtt*", rows.distances),
     "last-replica-standing": ("experiments/last-replica-standing-*", rows.last_replica_standing),
     "unclean-recovery": ("experiments/unclean-recovery-*", rows.unclean_recovery),
     "leader-failover": ("experiments/failover experiments/failover-elr", rows.failovers),

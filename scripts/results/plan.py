@@ -31,6 +31,7 @@ LATENCIES: dict[str, Json] = {
     "vs-kafka/linger": {},
     "vs-kafka/throughput": {},
 }
+DISTANCES = "experiments/zone-rtt*"
 # These count lost records, and keep the repeats of their files.
 LOSSES = ("experiments/last-replica-standing-*", "experiments/unclean-recovery-*")
 # The rows of `make bench-storage`, with their minutes.
@@ -120,6 +121,7 @@ def steps() -> list[Step]:
             workload_step(WORKLOADS / f"{name}.toml", matrix, REPEATS_MIN)
             for name, matrix in LATENCIES.items()
         ),
+        *(workload_step(file, repeats_min=REPEATS_MIN) for file in files(DISTANCES)),
         *storage_steps(STORAGE_ROWS),
     ]
 

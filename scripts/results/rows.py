@@ -19,10 +19,14 @@ CAVEATS = {
 OUTAGE = ("rate", "consumer", "followers")
 
 
-def label(result: Json, cell: Json) -> str:
+def distinctive_words(result: Json, cell: Json) -> list[str]:
     """The words of a cell's name that tell it from the others."""
     shared = set.intersection(*(set(other["name"].split()) for other in result["cells"]))
-    words = [word for word in cell["name"].split() if word not in shared]
+    return [word for word in cell["name"].split() if word not in shared]
+
+
+def label(result: Json, cell: Json) -> str:
+    words = distinctive_words(result, cell)
     return f"`{' '.join(words) or result['workload']['name']}`{caveat(cell)}"
 
 
@@ -144,6 +148,26 @@ def isr_gate(result: Json) -> Rows:
             "Ack": ack(cell, "p50"),
             "Consumed": consumed(cell, "p50"),
         }
+
+
+def distances(result: Json) -> Rows:
+    """One row per setting, one column per round trip between zones."""
+    table: dict[str, dict[str, object]] = {}
+    variant = result["workload"]["name"].removeprefix("zone-rtt").removeprefix("-")
+    for cell in result["cells"]:
+        if variant.startswith("controller"):
+            (commit,) = (it for it in cell["isr"]["intervals"] if it["name"] == "alter_commit")
+            figure, value = "AlterPartition", time(commit["latency"]["percentiles_ns"].get("p50"))
+        elif cell["factors"]["load_mode"] == "max":
+            figure, value = "records/s", f"{cell['rate']['achieved_per_s']:,.0f}"
+        else:
+            figure, value = "ack", ack(cell, "p50")
+        words = (it for it in distinctive_words(result, cell) if "rtt=" not in it)
+        name = " ".join([variant, *words]).strip()
+        row = table.setdefault(name, {"Cell": f"`{name}`", "Figure": figure})
+        rtt = cell["factors"].get("zone_rtt", "0s")
+        row[rtt] = value + caveat(cell, OUTAGE if result["workload"].get("fault") else ())
+    yield from table.values()
 
 
 def failovers(result: Json) -> Rows:

@@ -7,7 +7,7 @@
 //! `disk`, or the real ones of `stored`), an event loop (`io`), a network (`agenda`).
 //!
 //! In reading order: `options`, `world`, `agenda`, `cluster`, `broker`, `controller`, `io`,
-//! `log`, `disk`, `faults`, `operator`, `clients`, `witness`, `history`, `invariants`, `overheard`.
+//! `log`, `disk`, `faults`, `operator`, `clients`, `witness`, `history`, `invariants`, `message_checks`.
 //! [`lone`] is a broker without a cluster, for bytes that nobody meant.
 //!
 //! Everything in a run follows from its seed and its [`Profile`]: the same two give the same trace,
@@ -26,9 +26,9 @@ pub mod invariants;
 mod io;
 mod log;
 pub mod lone;
+mod message_checks;
 mod operator;
 mod options;
-mod overheard;
 mod queue;
 mod random;
 mod replica_log;

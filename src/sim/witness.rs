@@ -15,7 +15,7 @@ use super::invariants::{
     self, Cause, MachineView, Present, Promises, ReplicaView, View, Violation, expect,
 };
 use super::io::Action;
-use super::overheard::Overheard;
+use super::message_checks::MessageChecks;
 use super::scenarios;
 use super::stats::Stats;
 use crate::engine::ConnectionId;
@@ -32,7 +32,7 @@ pub struct Witness<'t> {
     /// The present of each partition as it was compared last, and whether that was done twice.
     seen: BTreeMap<TopicPartition, (Sight, bool)>,
     /// What brokers have said.
-    pub overheard: Overheard,
+    pub message_checks: MessageChecks,
     /// How far each log was looked at for new batches of a leader's.
     seen_ends: BTreeMap<(BrokerId, TopicPartition), Offset>,
     /// Leader epochs that began with an unclean election.
@@ -79,7 +79,7 @@ impl<'t> Witness<'t> {
             only,
             histories: partitions.map(|id| (id, History::default())).collect(),
             seen: BTreeMap::new(),
-            overheard: Overheard::default(),
+            message_checks: MessageChecks::default(),
             seen_ends: BTreeMap::new(),
             unclean_epochs: BTreeSet::new(),
             forgot_producers: BTreeSet::new(),
@@ -94,7 +94,7 @@ impl<'t> Witness<'t> {
     pub fn start_over(&mut self, partitions: impl Iterator<Item = TopicPartition>) -> Stats {
         let old = std::mem::replace(self, Witness::new(partitions, self.promises, self.only));
         let stats = old.stats();
-        self.overheard = old.overheard;
+        self.message_checks = old.message_checks;
         stats
     }
 
@@ -193,7 +193,7 @@ impl<'t> Witness<'t> {
         agenda: &Agenda,
     ) -> Result<(), Violation> {
         if self.only.is_none() {
-            self.overheard.listen(broker, agenda, actions)?;
+            self.message_checks.listen(broker, agenda, actions)?;
         }
         self.look_at_logs(broker)
     }

@@ -281,7 +281,7 @@ fn read_reconciled(value: &mut Reader<'_>) -> Result<reconcile::StoredGroup, Pro
             member: MemberId(value.string()?.as_str().into()),
             epoch: value.i32()?,
             previous_epoch: value.i32()?,
-            patience: reconcile::Patience {
+            patience: reconcile::GroupTimeouts {
                 session_timeout: duration(value.i32()?),
                 rebalance_timeout: duration(value.i32()?),
             },

@@ -12,7 +12,7 @@ use crate::host::shard::Shard;
 use crate::protocol::group::MemberId;
 use crate::protocol::group::coordinator::{Details, Reconcile, Request};
 use crate::protocol::group::reconcile::{
-    Assignor, Heartbeat, JOINS, LEAVES_TEMPORARILY, Patience, Subscription,
+    Assignor, GroupTimeouts, Heartbeat, JOINS, LEAVES_TEMPORARILY, Subscription,
 };
 use crate::types::{ErrorCode, TopicId};
 use crate::wire::{self, RequestHead, Response};
@@ -43,7 +43,7 @@ pub(in crate::host) fn reconcile(
         known.flatten().collect()
     });
     let session_timeout = wire::session_timeout(&request).unwrap_or(SESSION_TIMEOUT);
-    let patience = (request.rebalance_timeout_ms >= 0).then(|| Patience {
+    let patience = (request.rebalance_timeout_ms >= 0).then(|| GroupTimeouts {
         session_timeout,
         rebalance_timeout: millis(request.rebalance_timeout_ms),
     });

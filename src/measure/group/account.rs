@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::observed::{Exchange, GroupApi, Observed, Sight, Trouble};
 use super::reading::Reading;
-use super::window::{Felt, Window, stopped_world_ns};
+use super::window::{PartitionPause, Window, stopped_world_ns};
 
 /// How long after the last change of the group its effects are looked for.
 const SETTLED_NS: u64 = 1_000_000_000;
@@ -29,7 +29,7 @@ pub struct Cost {
     /// The time it is looked for.
     pub window: Window,
     /// What each partition felt, by index.
-    pub felt: Vec<Felt>,
+    pub felt: Vec<PartitionPause>,
     /// The same measure for a time of the same length before it, if nothing happened then.
     pub quiet_ns: Vec<u64>,
     /// Generations that were put into force.

@@ -1,4 +1,4 @@
-//! One event, and what each partition felt of it.
+//! The time window of one group event, and the pauses of each partition in it.
 
 use super::PAUSE_NOTED_NS;
 use super::reading::{Gap, Reading};
@@ -17,7 +17,7 @@ pub enum Class {
 }
 
 impl Class {
-    /// By their weight.
+    /// In order of severity.
     pub const ALL: [Class; 4] =
         [Class::Untouched, Class::Returned, Class::Transferred, Class::Lost];
 
@@ -37,29 +37,32 @@ impl Class {
 pub struct Window {
     /// The event.
     pub from_ns: u64,
-    /// When all was as it should be again, and a while longer.
+    /// A little after the group had settled.
     pub until_ns: u64,
 }
 
-/// What one partition felt.
+/// The pauses of one partition in a window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Felt {
+pub struct PartitionPause {
     /// What became of it.
     pub class: Class,
     /// Its longest pause.
     pub pause_ns: u64,
     /// All its pauses above [`PAUSE_NOTED_NS`].
     pub lost_ns: u64,
-    /// Without an owner.
+    /// The time without an owner.
     pub unowned_ns: u64,
 }
 
+#[doc(hidden)]
+pub use self::PartitionPause as Felt;
+
 impl Window {
-    /// What the partition of `reading` felt.
-    pub fn felt(&self, reading: &Reading) -> Felt {
+    /// The pauses of the partition that `reading` describes.
+    pub fn felt(&self, reading: &Reading) -> PartitionPause {
         let gaps = || reading.gaps.iter().filter(|gap| gap.until_ns > self.from_ns);
         let gaps = || gaps().map(|gap| gap.within_ns(self.from_ns, self.until_ns));
-        Felt {
+        PartitionPause {
             class: self.class(reading),
             pause_ns: gaps().max().unwrap_or(0),
             lost_ns: gaps().filter(|length_ns| *length_ns > PAUSE_NOTED_NS).sum(),

@@ -30,12 +30,15 @@ pub(crate) const LEAVES_TEMPORARILY: i32 = -2;
 
 /// A member's timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Patience {
+pub struct GroupTimeouts {
     /// The member is removed after this long without a heartbeat.
     pub session_timeout: Duration,
     /// The member is removed if a revocation takes longer than this.
     pub rebalance_timeout: Duration,
 }
+
+#[doc(hidden)]
+pub use self::GroupTimeouts as Patience;
 
 /// ConsumerGroupHeartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +52,7 @@ pub struct Heartbeat {
     /// A full heartbeat: all fields are set, and the response must include the assignment.
     pub is_full: bool,
     /// Its timeouts; `None` if unchanged.
-    pub patience: Option<Patience>,
+    pub patience: Option<GroupTimeouts>,
 }
 
 /// A ConsumerGroupHeartbeat response.
@@ -78,7 +81,7 @@ struct Member {
     /// Still accepted, because the response with the new epoch may have been lost.
     previous_epoch: i32,
     state: State,
-    patience: Patience,
+    patience: GroupTimeouts,
     expires_at: MonotonicTime,
     subscriber: Subscriber,
 }

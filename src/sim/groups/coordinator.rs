@@ -22,11 +22,11 @@ use super::host::partitions;
 /// The name of the one group.
 pub(super) const GROUP: &str = "group";
 
-/// Who waits for an answer.
+/// Where the response to a request goes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Asker {
+pub(super) struct RequestContext {
     pub(super) host: usize,
-    /// Of the connections by which it asked.
+    /// The epoch of the host's connections when it sent the request.
     pub(super) epoch: u64,
     pub(super) request: RequestId,
     pub(super) connection: Connection,
@@ -43,7 +43,7 @@ pub(super) struct Broker {
     /// What is appended and not decided, in order.
     pub(super) appending: BTreeMap<AppendId, Vec<Record>>,
     /// By number of the request.
-    pub(super) askers: BTreeMap<u64, Asker>,
+    pub(super) contexts: BTreeMap<u64, RequestContext>,
     /// Offsets that are being committed, by number of the request.
     pub(super) committing: BTreeMap<u64, Vec<(GroupPartition, Offset)>>,
     pub(super) next_request: u64,
@@ -56,7 +56,7 @@ impl Broker {
             life: 0,
             log: Vec::new(),
             appending: BTreeMap::new(),
-            askers: BTreeMap::new(),
+            contexts: BTreeMap::new(),
             committing: BTreeMap::new(),
             next_request: 0,
         }

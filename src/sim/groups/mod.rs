@@ -14,7 +14,7 @@ mod options;
 mod truth;
 mod world;
 
-use coordinator::Asker;
+use coordinator::RequestContext;
 use options::Options;
 use world::World;
 
@@ -30,9 +30,9 @@ use crate::types::ErrorCode;
 #[derive(Clone, Debug)]
 enum Event {
     /// A member's request arrives at the coordinator.
-    Ask(Asker, Box<Request>),
+    Ask(RequestContext, Box<Request>),
     /// An answer arrives at the member.
-    Answer(Asker, Box<Answer>),
+    Answer(RequestContext, Box<Answer>),
     /// The member has found its coordinator, or that there is none.
     Found(usize, u64),
     /// The member learns that its connections are broken.
@@ -59,7 +59,7 @@ impl Event {
     /// Where it happens, if at a member.
     fn host(&self) -> Option<usize> {
         match self {
-            Event::Answer(asker, _) => Some(asker.host),
+            Event::Answer(context, _) => Some(context.host),
             Event::Found(host, _)
             | Event::Broken(host, _)
             | Event::WakeMember(host)

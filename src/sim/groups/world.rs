@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::coordinator::{self, Asker, Broker, GROUP};
+use super::coordinator::{self, Broker, GROUP, RequestContext};
 use super::host::{Host, Running, partitions, take_hold};
 use super::truth::Truth;
 use super::{Event, Options};
@@ -97,11 +97,11 @@ impl World<'_> {
             }
         }
         match event {
-            Event::Ask(asker, asked) => {
-                if self.broker.machine.is_some() && self.is_connected(asker.host, asker.epoch) {
+            Event::Ask(context, asked) => {
+                if self.broker.machine.is_some() && self.is_connected(context.host, context.epoch) {
                     self.broker.next_request += 1;
                     let number = self.broker.next_request;
-                    self.broker.askers.insert(number, asker);
+                    self.broker.contexts.insert(number, context);
                     if let Request::Commit(commit) = &*asked {
                         let offsets = commit.offsets.iter();
                         let offsets = offsets.map(|(name, told)| (name.clone(), told.offset));
@@ -112,12 +112,12 @@ impl World<'_> {
                 }
                 Ok(())
             }
-            Event::Answer(asker, told) => {
-                if !self.is_connected(asker.host, asker.epoch) {
+            Event::Answer(context, told) => {
+                if !self.is_connected(context.host, context.epoch) {
                     return Ok(());
                 }
                 let Some(answer) = coordinator::answered(*told) else { return Ok(()) };
-                self.tell(asker.host, Input::Answered(asker.request, answer))
+                self.tell(context.host, Input::Answered(context.request, answer))
             }
             Event::Found(host, epoch) => {
                 let is_current = self.is_connected(host, epoch);
@@ -263,16 +263,16 @@ impl World<'_> {
 
     fn send(&mut self, host: usize, request: RequestId, asked: &member::Request) {
         let epoch = self.hosts[host].epoch;
-        let asker = Asker { host, epoch, request, connection: asked.connection() };
+        let context = RequestContext { host, epoch, request, connection: asked.connection() };
         let new_id = format!("member-{host}-{}", request.0);
         let asked = Box::new(coordinator::asked(asked, new_id, self.options.partition_count));
-        let arrives = self.arrives(asker, true);
-        self.queue.add_at(arrives, Event::Ask(asker, asked));
+        let arrives = self.arrives(context, true);
+        self.queue.add_at(arrives, Event::Ask(context, asked));
     }
 
-    fn arrives(&mut self, asker: Asker, is_request: bool) -> MonotonicTime {
+    fn arrives(&mut self, context: RequestContext, is_request: bool) -> MonotonicTime {
         let at = self.queue.now().plus(self.delay());
-        let last = self.arrivals.entry((asker.host, asker.connection, is_request));
+        let last = self.arrivals.entry((context.host, context.connection, is_request));
         let last = last.or_insert(at);
         *last = at.max(*last);
         *last
@@ -313,9 +313,9 @@ impl World<'_> {
             match act {
                 Act::Answer(request, told) => {
                     self.look_at(request.0, &told)?;
-                    let Some(asker) = self.broker.askers.remove(&request.0) else { continue };
-                    let arrives = self.arrives(asker, false);
-                    self.queue.add_at(arrives, Event::Answer(asker, Box::new(told)));
+                    let Some(context) = self.broker.contexts.remove(&request.0) else { continue };
+                    let arrives = self.arrives(context, false);
+                    self.queue.add_at(arrives, Event::Answer(context, Box::new(told)));
                 }
                 Act::Append(append, records) => {
                     self.broker.appending.insert(append, records);
@@ -361,7 +361,7 @@ impl World<'_> {
         self.broker.log.extend(appending.into_values().take(survive).flatten());
         self.broker.machine = None;
         self.broker.life += 1;
-        self.broker.askers.clear();
+        self.broker.contexts.clear();
         for host in 0..self.hosts.len() {
             let delay = self.delay();
             self.queue.add(delay, Event::Broken(host, self.hosts[host].epoch));

@@ -44,12 +44,12 @@ impl World<'_> {
             }
             Packet::Accept => (self.agenda.node(end), NodeEvent::Connected { connection: end }),
             Packet::Frame(frame) => {
-                self.witness.overheard.answered(end);
+                self.witness.message_checks.answered(end);
                 let (frame, received) = (BytesMut::from(&frame[..]), self.agenda.now());
                 (self.agenda.node(end), NodeEvent::Frame { connection: end, frame, received })
             }
             Packet::Close => {
-                self.witness.overheard.closed(end);
+                self.witness.message_checks.closed(end);
                 let reason = CloseReason::Orderly;
                 (self.agenda.close(end), NodeEvent::Closed { connection: end, reason })
             }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::protocol::group::coordinator::{Change, Record, partition_of};
 use crate::protocol::group::reconcile::{
-    self, Patience, StoredGroup, StoredMember, StoredPartition,
+    self, GroupTimeouts, StoredGroup, StoredMember, StoredPartition,
 };
 use crate::protocol::group::{GroupPartition, MemberId};
 use crate::types::PartitionId;
@@ -144,7 +144,7 @@ fn a_group_without_rounds_is_read_as_it_was_written() {
         member: MemberId("m".into()),
         epoch: 7,
         previous_epoch: 5,
-        patience: Patience {
+        patience: GroupTimeouts {
             session_timeout: Duration::from_millis(1_500),
             rebalance_timeout: Duration::from_secs(60),
         },

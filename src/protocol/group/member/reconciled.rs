@@ -2,7 +2,7 @@
 //! assignment. Source: spec/rebalancing.md 8.
 
 use super::{Member, Output, Reconcile, Request, RequestId, Settings};
-use crate::protocol::group::reconcile::{self, Heartbeat, Patience, Told};
+use crate::protocol::group::reconcile::{self, GroupTimeouts, Heartbeat, Told};
 use crate::protocol::group::{Generation, GroupPartition, MemberId};
 use crate::types::{ErrorCode, MonotonicTime};
 
@@ -102,7 +102,7 @@ impl Reconciled {
         epoch: i32,
         owned: Option<Vec<GroupPartition>>,
     ) -> Heartbeat {
-        let patience = Patience {
+        let patience = GroupTimeouts {
             session_timeout: settings.session_timeout,
             rebalance_timeout: settings.rebalance_timeout,
         };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Group, Member, PartitionState, Patience, State, Subscriber};
+use super::{Group, GroupTimeouts, Member, PartitionState, State, Subscriber};
 use crate::protocol::group::{GroupPartition, MemberId};
 use crate::types::MonotonicTime;
 
@@ -27,7 +27,7 @@ pub struct StoredMember {
     /// The previous member epoch.
     pub previous_epoch: i32,
     /// Its timeouts.
-    pub patience: Patience,
+    pub patience: GroupTimeouts,
 }
 
 /// A partition of a [`StoredGroup`]. Members are indexes into [`StoredGroup::members`].

@@ -18,7 +18,7 @@ fn run(vector: &Value) -> Result<(), String> {
     let config = &vector["config"];
     refuse_unknown(config, &["session_timeout", "rebalance_timeout"]);
     let millis = |value| Duration::from_millis(int(value).expect("a time").unsigned_abs());
-    let patience = Patience {
+    let patience = GroupTimeouts {
         session_timeout: millis(&config["session_timeout"]),
         rebalance_timeout: millis(&config["rebalance_timeout"]),
     };
@@ -58,7 +58,7 @@ fn expire(group: &mut Group, now_ms: i64) -> Vec<Value> {
     expired
 }
 
-fn beat(group: &mut Group, now_ms: i64, patience: Patience, step: &Value) -> Value {
+fn beat(group: &mut Group, now_ms: i64, patience: GroupTimeouts, step: &Value) -> Value {
     let heartbeat = Heartbeat {
         member: member(step["member"].as_str().expect("a member")),
         epoch: int32(&step["member_epoch"]).expect("an epoch"),
@@ -120,8 +120,10 @@ fn at_ms(ms: i64) -> MonotonicTime {
     MonotonicTime(ms.unsigned_abs() * 1_000_000)
 }
 
-const TIMEOUTS: Patience =
-    Patience { session_timeout: Duration::from_secs(1), rebalance_timeout: Duration::from_secs(3) };
+const TIMEOUTS: GroupTimeouts = GroupTimeouts {
+    session_timeout: Duration::from_secs(1),
+    rebalance_timeout: Duration::from_secs(3),
+};
 
 /// An empty group.
 fn group(partitions: &[GroupPartition]) -> Group {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::protocol::group::coordinator::*;
-use crate::protocol::group::reconcile::{Heartbeat, Patience};
+use crate::protocol::group::reconcile::{GroupTimeouts, Heartbeat};
 use crate::protocol::group::{Generation, GroupPartition, MemberId};
 use crate::protocol::partition::RequestId;
 use crate::types::{ErrorCode, MonotonicTime, Offset, PartitionId};
@@ -92,7 +92,7 @@ fn heartbeat(member: &str, generation: i32) -> Request {
 /// A KIP-848 heartbeat for a topic with one partition.
 fn beat(member: &str, epoch: i32) -> Request {
     let second = Duration::from_secs(1);
-    let patience = Patience { session_timeout: second, rebalance_timeout: second };
+    let patience = GroupTimeouts { session_timeout: second, rebalance_timeout: second };
     let heartbeat = Heartbeat {
         member: id(member),
         epoch,

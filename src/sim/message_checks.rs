@@ -1,6 +1,6 @@
-//! What brokers say to each other and to the controllers, looked at as it leaves: whoever hears it
-//! acts on it, so it must be so. These are properties of the shell, which carries what the machines
-//! decide; where a lie would do harm only after a rare fault, it is caught here without one.
+//! Checks each message of a broker as it is sent, since its receiver acts on it. These are properties
+//! of `host`, which executes the state machines' outputs. A false claim that would do harm only after
+//! a rare fault is caught here without one.
 //!
 //! | property | what must hold | source |
 //! |---|---|---|
@@ -28,19 +28,19 @@ use crate::protocol::partition::Partition;
 use crate::types::{BrokerId, Offset, PartitionId, TopicId, TopicPartition};
 use crate::wire::{self, FetchRequest, Listener, Request};
 
-/// See the module.
+/// Checks the messages that brokers send.
 #[derive(Debug, Default)]
-pub struct Overheard {
-    /// Unanswered requests of brokers, by their end of the connection: whether each is a fetch that
-    /// waits for records.
+pub struct MessageChecks {
+    /// Brokers' outstanding requests by connection end: whether each is a fetch that waits for
+    /// records.
     unanswered: BTreeMap<ConnectionId, VecDeque<bool>>,
 }
 
-impl Overheard {
-    /// A broker is about to do this.
+impl MessageChecks {
+    /// Checks the actions that a broker is about to take.
     ///
     /// # Errors
-    /// What it says is not so.
+    /// A message violates a property.
     pub fn listen(
         &mut self,
         broker: &Broker,
@@ -48,7 +48,7 @@ impl Overheard {
         actions: &[Action],
     ) -> Result<(), Violation> {
         for action in actions {
-            // The end of whoever began a connection is even.
+            // The initiator's end of a connection is even.
             if let Action::Send(end, frame) = action
                 && end.0 & 1 == 0
                 && agenda.node(*end).is_some()
@@ -57,7 +57,7 @@ impl Overheard {
                 self.asked(broker, (*end, to), frame)?;
             }
         }
-        // It says that every log is closed.
+        // The marker claims that every log is closed.
         let is_early = broker.is_marked_too_early();
         expect(!is_early, "clean_mark_comes_last", || format!("broker {}", broker.id()))
     }
@@ -97,33 +97,33 @@ impl Overheard {
         }
     }
 
-    /// An answer arrives at a broker's `end`.
+    /// A response arrives at a broker's `end`.
     pub fn answered(&mut self, end: ConnectionId) {
         if let Some(unanswered) = self.unanswered.get_mut(&end) {
             unanswered.pop_front();
         }
     }
 
-    /// That connection is no more.
+    /// The connection was closed.
     pub fn closed(&mut self, end: ConnectionId) {
         self.unanswered.remove(&end);
     }
 }
 
-/// An acknowledgement beside a fetch asks for none.
+/// A fetch that only acknowledges requests no records.
 fn wants_records(fetch: &FetchRequest) -> bool {
     let mut partitions = fetch.topics.iter().flat_map(|topic| &topic.partitions);
     fetch.topics.is_empty() || partitions.any(|partition| partition.partition_max_bytes > 0)
 }
 
-/// A member that its leader has not heard of yet has no epoch there; whoever joins has fetched.
+/// The leader knows no epoch for a member that has not fetched yet, but a joining one has.
 fn check_joiners(broker: &Broker, request: &AlterPartitionRequest) -> Result<(), Violation> {
     for topic in &request.topics {
         for proposed in &topic.partitions {
             let (topic, partition) =
                 (TopicId(topic.topic_id.into_bytes()), PartitionId(proposed.partition_index));
             let id = TopicPartition { topic, partition };
-            // A proposal may have waited for the link: its leader has moved on then.
+            // The proposal may have been queued while disconnected, and be outdated by now.
             let is_current = |machine: &&Partition| {
                 let pending = machine.pending_isr();
                 pending.is_some_and(|it| it.partition_epoch.0 == proposed.partition_epoch)
@@ -154,7 +154,7 @@ fn check_fetch(broker: &Broker, to: Address, fetch: &FetchRequest) -> Result<(),
     for topic in &fetch.topics {
         for asked in &topic.partitions {
             let id = TopicPartition { topic: topic.topic.id, partition: asked.partition };
-            // A replica that is gone was closed after the fetch was sent.
+            // A missing replica was closed after the fetch was sent.
             if let Some((machine, _)) = broker.replica(id) {
                 let role = (machine.leader().map(Address::Broker), machine.leader_epoch());
                 let is_so = role == (Some(to), asked.current_leader_epoch);
