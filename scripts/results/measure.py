@@ -25,7 +25,17 @@ import doc_tables
 import plan
 import seaweedfs
 from plan import Step
-from stored import OUTPUT, PICTURE, PUBLISHED, RESULT, ROOT, Json, figure_lines, load, program
+from stored import (
+    OUTPUT,
+    PICTURE,
+    PUBLISHED,
+    RESULT,
+    ROOT,
+    Json,
+    figure_lines,
+    load,
+    program,
+)
 
 STATUS = "exit-status"
 INTERRUPTED = 130

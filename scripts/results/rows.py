@@ -214,7 +214,7 @@ def comparison(result: Json, report: str) -> Rows:
         pair = (it for key, it in cells.items() if re.sub(" (ackmark|kafka)", "", key) == name)
         title = f"`{name}`" + " (partial)" * any(it["status"] != "complete" for it in pair)
         for figure, ours, theirs, ratio, remark in lines:
-            if not re.fullmatch(r"ack p(50|99)|records.*", figure) and not kafka_wins(figure, ratio):
+            if not (re.fullmatch(r"ack p(50|99)|records.*", figure) or kafka_wins(figure, ratio)):
                 continue
             shown = remark.removeprefix("no ratio: ").split(":")[0]
             yield {

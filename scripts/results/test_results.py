@@ -95,7 +95,8 @@ class Results(unittest.TestCase):
                     self.assertRegex((folder / OUTPUT).read_text(), r"^ackmark \S+ \([0-9a-f]+\)")
 
     def test_a_comparison_keeps_kafkas_wins_and_shows_only_fair_ratios(self) -> None:
-        cells = [{"name": f"acks=all {it} 5/s", "status": "complete"} for it in ("ackmark", "kafka")]
+        systems = ("ackmark", "kafka")
+        cells = [{"name": f"acks=all {it} 5/s", "status": "complete"} for it in systems]
         report = (
             "acks=all 5/s  ack p50       1 ms  2 ms  2.00  1.5 to 2.5\n"
             "              ack p99       1 ms  9 ms     -  no ratio: Kafka saturated\n"
