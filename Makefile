@@ -14,7 +14,7 @@ SEED ?= 1
 CHROMIUM ?= chromium
 # What `make experiments` runs, each alone by `make experiment-NAME`; QUICK=1 runs each shortly.
 EXPERIMENTS ?= durability isr-gate heartbeat-partition failover last-replica-standing unclean-recovery \
-	premature-expansion fetch-pipeline rolling-restart remote-wal scale model idempotence
+	premature-expansion fetch-pipeline zone-rtt rolling-restart remote-wal scale model idempotence
 # Those on consumer groups, each alone by `make experiment-NAME` too; `rebalance` is the one to begin with.
 GROUP_EXPERIMENTS ?= rebalance group-bounce group-defaults group-scale group-drain group-leader \
 	group-coordinator group-durability group-heartbeat group-size group-policies group-upgrade
@@ -158,7 +158,7 @@ doc-tables: build
 	ACKMARK=$(ACKMARK) scripts/results/doc_tables.py --write
 
 ## Component benchmarks
-.PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-engines soak-driver
+.PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-request bench-instructions bench-engines soak-driver
 
 # time the hot code alone: batch and CRC, append, high watermark, fetch from memory
 bench:
@@ -188,6 +188,14 @@ bench-controller: build
 # measure the driver's CPU time per record against a sink that only acknowledges
 bench-driver: build
 	$(ACKMARK) bench-driver
+
+# compare a request's CPU time and latency with a bare relay; under three minutes
+bench-request: build
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_request.py
+
+# count the brokers' instructions per request on simulated I/O; needs valgrind
+bench-instructions: build
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_request.py --instructions target/request.callgrind
 
 # compare the uring and glommio engines
 bench-engines: build
@@ -245,7 +253,7 @@ clean:
 	$(CARGO) clean
 
 ## Long tests
-.PHONY: sim model torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits survey-answers history-calibration gate-calibration
+.PHONY: sim model zone-check torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits survey-answers history-calibration gate-calibration
 
 # simulate clusters under seeded faults and check the replication rules: SEEDS=10000 make sim
 sim: build
@@ -258,6 +266,10 @@ sim: build
 # search the exhaustive model in wider bounds than `make test` has time for
 model:
 	MODEL=wide $(CARGO) test --release --test model exhaustive::kip966
+
+# check emulated distance: precision, round trips per path and CPU cost (three minutes)
+zone-check: build
+	scripts/zone_check.py --ackmark $(ACKMARK) --data "$(DATA)" --kafka "$(KAFKA)"
 
 # random faults for ten minutes: nothing acknowledged may be lost; SEED=n
 torture: build
