@@ -136,7 +136,6 @@ def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
     if not is_storage:
         # The environment does not override a Makefile's variables.
         command += [f"{name}={value}" for name, value in variables.items()]
-        command += ["QUICK=1"] * options.quick
     elif options.quick:
         command += ["--rounds=1", "--seconds=8"]
     ended = subprocess.run(

@@ -90,7 +90,8 @@ pub fn run(arguments: &RunArguments) -> Result<Exit, Failure> {
     let hosts = arguments.hosts.as_deref().map(HostFile::from_file).transpose();
     let hosts = hosts.map_err(|error| Failure::usage(&error))?;
     if let Some(file) = &hosts {
-        workload.cluster.zones = file.zones();
+        let distances = workload.cluster.zones.distances().clone();
+        workload.cluster.zones = file.zones().with_distances(distances);
     }
     arguments.live.check(workload.cluster.brokers + workload.cluster.controllers)?;
     folder::prepare(&arguments.out, &workload.name).map_err(|error| Failure::usage(&error))?;
