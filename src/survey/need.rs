@@ -68,7 +68,8 @@ impl Outcome {
 pub(super) struct Finding {
     pub(super) outcome: Outcome,
     pub(super) p99_ms: Option<Estimate>,
-    pub(super) achieved_share: Option<Estimate>,
+    /// The share of the load that was acknowledged, if that decided the outcome.
+    pub(super) shortfall: Option<f64>,
 }
 
 impl Need {
@@ -115,7 +116,9 @@ impl Need {
             Some(_) => Outcome::of(p99_ms, |ms| self.allows(ms)),
             None => Outcome::Holds,
         };
-        Finding { outcome: rate.max(latency), p99_ms, achieved_share }
+        let decides = rate != Outcome::Holds && rate >= latency;
+        let shortfall = achieved_share.map(|it| it.median).filter(|it| decides && !keeps_up(*it));
+        Finding { outcome: rate.max(latency), p99_ms, shortfall }
     }
 
     fn rate(&self, rung: i32) -> u64 {

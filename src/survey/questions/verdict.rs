@@ -3,7 +3,6 @@
 use super::throughput::Burst;
 use super::{find, mode_label};
 use crate::measure::histogram::LatencyHistogram;
-use crate::results::observed::keeps_up;
 use crate::results::schema::Cell;
 use crate::survey::need::{Finding, Ladder, Need, Outcome, Rung, SLICES_MIN};
 use crate::survey::slices::Slice;
@@ -93,11 +92,8 @@ fn mode(survey: &Survey, need: &Need, cell: &Cell) -> ModeVerdict {
 }
 
 fn reason(need: &Need, finding: &Finding, slices: usize) -> String {
-    let share = finding.achieved_share;
-    if let Some(share) =
-        share.filter(|it| finding.outcome != Outcome::Holds && !keeps_up(it.median))
-    {
-        return format!("it acknowledged {} % of the load", number(100.0 * share.median));
+    if let Some(share) = finding.shortfall {
+        return format!("it acknowledged {} % of the load", number(100.0 * share));
     }
     match (finding.outcome, finding.p99_ms.and_then(|it| it.range).zip(need.p99_ms)) {
         (Outcome::Holds, Some(((_, high), _))) => format!("its p99 is at most {} ms", number(high)),

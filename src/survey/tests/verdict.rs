@@ -82,6 +82,14 @@ fn a_noisy_rate_holds_only_with_throughput_to_spare() {
 }
 
 #[test]
+fn a_failure_by_latency_is_not_blamed_on_the_rate() {
+    let late = [0.4; 8].map(|share| Some(slice(1e4, share, 500)));
+    let findings = [1.1e4, 2e4].map(|peak| need(10.0).judge(&late, peak));
+    assert_eq!(findings.map(|it| it.outcome), [Outcome::Fails; 2]);
+    assert_eq!(findings.map(|it| it.shortfall.is_some()), [true, false]);
+}
+
+#[test]
 fn a_need_does_not_hold_on_the_calm_few_of_its_slices() {
     let mostly_late = |index| match index {
         0..5 => slice(1e4, 1.0, 0),
