@@ -66,6 +66,16 @@ impl Estimate {
         Estimate { median, range, rounds: self.rounds.min(other.rounds) }
     }
 
+    /// With an independent error of ±`half_width`, a natural logarithm, in its range.
+    pub(super) fn widened(self, half_width: f64) -> Estimate {
+        let factor = |bound: f64| (bound / self.median).ln().hypot(half_width).exp();
+        let widen = |(low, high)| (self.median / factor(low), self.median * factor(high));
+        match half_width > 0.0 && self.median > 0.0 {
+            true => Estimate { range: self.range.map(widen), ..self },
+            false => self,
+        }
+    }
+
     pub(super) fn is_too_noisy(&self) -> bool {
         self.range.is_some_and(|(low, high)| high > SPAN_MAX * low)
     }

@@ -15,6 +15,9 @@ const SHARD_BYTES_PER_S: f64 = 1e9;
 /// as long as the cell.
 const WRITE_BACK_FACTOR: f64 = 4.0;
 const LIGHT_PER_S: u32 = 2_000;
+/// A record that three replicas sync can cost 0.7 ms of CPU time. At a higher rate requests queue for
+/// a CPU, and the load is no longer light.
+const LIGHT_PER_CPU_S: f64 = 250.0;
 /// Segments that each log is to fill in a burst.
 const SEGMENTS_PER_BURST: f64 = 4.0;
 const SEGMENT_MIB_MAX: u16 = 64;
@@ -61,12 +64,19 @@ pub(crate) struct Plan {
     pub(super) segment_mib: u16,
     /// The most that is offered to the page cache; `None` for full windows.
     pub(super) page_cache_per_s: Option<u32>,
+    /// The most that light load may be.
+    #[serde(default = "light_per_s_max")]
+    pub(super) light_per_s_max: u32,
     /// Half the throughput of the slowest mode, once that is measured.
     pub(super) half_per_s: Option<u32>,
 }
 
 fn slice_ms_min() -> u16 {
     SLICE_MS_MIN
+}
+
+fn light_per_s_max() -> u32 {
+    LIGHT_PER_S
 }
 
 fn segment_mib_max() -> u16 {
@@ -114,6 +124,7 @@ impl Plan {
             segment_mib: 1 << segment_mib.min(SEGMENT_MIB_MAX.into()).ilog2(),
             page_cache_per_s: (host.absorbed(shards) > bearable)
                 .then(|| two_digits(bearable / RECORD_BYTES)),
+            light_per_s_max: two_digits(LIGHT_PER_CPU_S * host.cpus.max(2.0)).min(LIGHT_PER_S),
             half_per_s: None,
         }
     }
@@ -138,12 +149,12 @@ impl Plan {
     }
 
     pub(super) fn light_rate(&self) -> u32 {
-        (self.half_rate() / 5).clamp(1, LIGHT_PER_S)
+        (self.half_rate() / 5).clamp(1, self.light_per_s_max.max(1))
     }
 
     /// Nearly every record is a batch of its own there.
     pub(super) fn partitions_rate(&self) -> u32 {
-        self.light_rate() * u32::from(self.shards)
+        (self.half_rate() / 5).clamp(1, LIGHT_PER_S) * u32::from(self.shards)
     }
 }
 

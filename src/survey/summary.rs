@@ -121,6 +121,16 @@ impl Entry {
         }
     }
 
+    /// See [`Estimate::widened`].
+    pub(super) fn widened(self, half_width: f64) -> Entry {
+        match self {
+            Entry::Figure(it) => {
+                Entry::from(Some(it.estimate.widened(half_width))).marked_if(it.marked)
+            }
+            other => other,
+        }
+    }
+
     pub(super) fn is_marked(&self) -> bool {
         matches!(self, Entry::Figure(figure) if figure.marked)
     }

@@ -21,7 +21,7 @@ use super::workloads::{MODES, Part, Site};
 use super::{page, questions, render};
 use crate::config::workload::Workload;
 use crate::results::folder;
-use crate::results::schema::{Cell, ErrorCount};
+use crate::results::schema::{Cell, ErrorCount, Repeat};
 
 const BUDGET: Duration = Duration::from_secs(180);
 
@@ -54,6 +54,11 @@ fn the_plan_follows_cores_quota_memory_disk_and_flags() {
     assert_eq!(plan(&host(64, 1e8), BUDGET).page_cache_per_s, Some(390_000));
     assert_eq!(plan(&Host { free_bytes: 1 << 30, ..large }, LARGE_BUDGET).cell_ms, 300);
     assert_eq!(plan(&host(2, 2e8), BUDGET).segment_mib, 8);
+    let light_rate = |cores| {
+        let plan = Plan { half_per_s: Some(80_000), ..plan(&host(cores, 2e8), BUDGET) };
+        plan.light_rate()
+    };
+    assert_eq!([1, 2, 4, 64].map(light_rate), [500, 500, 1_000, 2_000]);
 }
 
 #[test]
@@ -292,10 +297,14 @@ fn the_page_caches_throughput_includes_its_write_back() {
 }
 
 /// Twelve slices of each cell; `change` gets the number of each.
-fn sliced(change: impl Fn(usize, &mut crate::results::schema::Repeat)) -> Survey {
+fn sliced(change: impl Fn(usize, &mut Repeat)) -> Survey {
+    sliced_into(12, change)
+}
+
+fn sliced_into(count: usize, change: impl Fn(usize, &mut Repeat)) -> Survey {
     survey(Part::Light, |cells| {
         for cell in cells {
-            cell.repeats = vec![cell.repeats[0].clone(); 12];
+            cell.repeats = vec![cell.repeats[0].clone(); count];
             for (index, repeat) in cell.repeats.iter_mut().enumerate() {
                 repeat.contamination = json!({});
                 change(index, repeat);
@@ -304,7 +313,7 @@ fn sliced(change: impl Fn(usize, &mut crate::results::schema::Repeat)) -> Survey
     })
 }
 
-fn slow_down(repeat: &mut crate::results::schema::Repeat, factor: u64) {
+fn slow_down(repeat: &mut Repeat, factor: u64) {
     repeat.acknowledged.percentiles_ns.values_mut().for_each(|ns| *ns *= factor);
 }
 
@@ -333,6 +342,24 @@ fn a_range_wider_than_three_reads_too_noisy() {
         &survey,
         &["p50 is too noisy with O_DIRECT", "wider than 3x, because the slices differ"],
     );
+}
+
+#[test]
+fn drift_widens_latencies_but_not_ratios() {
+    // The same slices, alternating or in two halves.
+    let spans = |is_slow: fn(usize) -> bool| {
+        let survey = sliced_into(40, |index, it| slow_down(it, 10 + 2 * u64::from(is_slow(index))));
+        let summary = questions::answer(&survey);
+        ["p50_ms", "p50_ratio"].map(|id| {
+            let table = summary.sections[0].tables.iter().find(|it| it.id == id).expect("a table");
+            let figure = table.rows.last().and_then(|row| row.entries[0].estimate());
+            figure.and_then(|it| it.range).map(|(low, high)| high / low).expect("a range")
+        })
+    };
+    let [latency, ratio] = spans(|index| index % 2 == 0);
+    assert!(latency < ratio && ratio < 1.2, "{latency} {ratio}");
+    let [latency, ratio] = spans(|index| index >= 20);
+    assert!(latency > 1.4 && ratio < 1.4, "{latency} {ratio}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! What fsync and O_DIRECT add to an acknowledgement, and how much of it a bare writer pays too.
 
-use super::{Rounds, counted, find, is_marked, mode_label, rate_text};
+use super::{Rounds, counted, drift, find, is_marked, mode_label, rate_text};
 use crate::survey::estimate::Estimate;
 use crate::survey::pool::Pool;
 use crate::survey::slices::{Slice, undisturbed};
@@ -22,7 +22,7 @@ const BY_ACKS: [(&str, Part, Writer); 4] = [
 const METHOD: &str = "Latency runs from the time a record was due to its acknowledgement. acks=1 \
     waits for the leader, acks=all for every in-sync replica. The page cache does not survive a \
     power loss; fsync and O_DIRECT (mode direct-dsync) wait for the device. Light load runs on one \
-    shard, a request for each record. Half and heavy load are a half and three quarters of what the \
+    shard, a request for each record, at a rate that leaves the CPUs mostly idle. Half and heavy load are a half and three quarters of what the \
     slowest mode carried when the rates were chosen; their batches linger for 1 ms, which is part \
     of every latency. The bare writer is a thread for each replica and shard that appends and syncs \
     whatever is due, at the same pace and linger, with no broker or network; a record counts once \
@@ -83,11 +83,8 @@ pub(super) type Percentile = fn(&Series) -> Option<Estimate>;
 
 pub(super) fn section(survey: &Survey) -> Section {
     let series = |part, mode: &str, writer| Series::of(survey, part, mode, writer);
-    let ratio = |part, mode: &str, writer, figure: Percentile| {
-        let [own, cached] = [mode, MODES[0]].map(|mode| series(part, mode, writer));
-        let ratio = figure(&own).zip(figure(&cached)).map(|(own, cached)| own.over(cached));
-        Entry::from(ratio).marked_if(own.is_marked || cached.is_marked)
-    };
+    let ratio = |part, mode: &str, writer, figure| ratio(survey, part, mode, writer, figure);
+    let drift = drift::of(survey);
     let answer = |(name, part): (&str, Part)| {
         let clauses = |figure: Percentile| {
             let clause = |mode: &&str| {
@@ -114,7 +111,7 @@ pub(super) fn section(survey: &Survey) -> Section {
         answers: LOADS.into_iter().filter_map(answer).chain(share(survey)).collect(),
         tables: vec![
             by_acks("p50_ms", "Median latency in ms", &MODES, &|part, mode, writer| {
-                series(part, mode, writer).entry(Series::p50)
+                series(part, mode, writer).entry(Series::p50).widened(drift)
             }),
             by_acks(
                 "p50_ratio",
@@ -123,12 +120,25 @@ pub(super) fn section(survey: &Survey) -> Section {
                 &|part, mode, writer| ratio(part, mode, writer, Series::p50),
             ),
             by_acks("p99_ms", "99th percentile in ms", &MODES, &|part, mode, writer| {
-                series(part, mode, writer).entry(Series::p99)
+                series(part, mode, writer).entry(Series::p99).widened(drift)
             }),
-            latencies(survey),
+            latencies(survey, drift),
         ],
         method: METHOD.to_owned(),
     }
+}
+
+/// To the page cache's figure.
+pub(super) fn ratio(
+    survey: &Survey,
+    part: Part,
+    mode: &str,
+    writer: Writer,
+    figure: Percentile,
+) -> Entry {
+    let [own, cached] = [mode, MODES[0]].map(|mode| Series::of(survey, part, mode, writer));
+    let ratio = figure(&own).zip(figure(&cached)).map(|(own, cached)| own.over(cached));
+    Entry::from(ratio).marked_if(own.is_marked || cached.is_marked)
 }
 
 /// Whose latency it is.
@@ -151,11 +161,11 @@ fn share(survey: &Survey) -> Option<String> {
     })
 }
 
-fn latencies(survey: &Survey) -> Table {
+fn latencies(survey: &Survey, drift: f64) -> Table {
     let row = |mode: &str, writer: Writer| {
         let entries = LOADS.into_iter().flat_map(|(_, part)| {
             let series = Series::of(survey, part, mode, writer);
-            [series.entry(Series::p50), series.entry(Series::p99)]
+            [series.entry(Series::p50).widened(drift), series.entry(Series::p99).widened(drift)]
         });
         let label = match writer {
             Writer::Acks(acks) => format!("{}, acks={acks}", mode_label(mode)),

@@ -1,6 +1,6 @@
 //! What the min-ISR gate and the wait for the controller cost while followers leave and return.
 
-use super::{Rounds, counted_repeats, find, mode_label, rate_text, rounds};
+use super::{Rounds, counted_repeats, drift, find, mode_label, rate_text, rounds};
 use crate::measure::isr::{IsrEvent, IsrEventKind, IsrInterval, StallReason};
 use crate::results::schema::{Cell, Factors, Repeat};
 use crate::survey::estimate::Estimate;
@@ -26,12 +26,11 @@ struct Rejoin {
 
 type OfRejoin = fn(Rejoin) -> f64;
 
-/// Heading, figure and the most that it can be.
-const REJOIN: [(&str, OfRejoin, f64); 4] = [
-    ("acks=1 visible", |it| it.visible_ms, f64::MAX),
-    ("acks=all accepted", |it| it.accepted_ms, f64::MAX),
-    ("controller commit", |it| it.commit_ms, f64::MAX),
-    ("its share, %", |it| 100.0 * it.commit_ms / it.visible_ms, 100.0),
+/// Heading and figure.
+const REJOIN: [(&str, OfRejoin); 3] = [
+    ("acks=1 visible", |it| it.visible_ms),
+    ("acks=all accepted", |it| it.accepted_ms),
+    ("controller commit", |it| it.commit_ms),
 ];
 
 /// One figure of a round.
@@ -60,20 +59,20 @@ const MEANWHILE: &str = "While both followers are away, acks=all writes are refu
 
 pub(super) fn section(survey: &Survey) -> Section {
     let Outage { lag_ms, away_ms, period_ms } = survey.record.outage();
-    let rejoins = MODES[..2].iter().map(|mode| Row {
-        label: mode_label(mode).to_owned(),
-        entries: REJOIN
-            .map(|(_, figure, most)| {
-                Estimate::of(&rejoins(survey, mode, figure))
-                    .map(|it| it.map(|it| it.min(most)))
-                    .into()
-            })
-            .into(),
+    let rejoins = MODES[..2].iter().map(|mode| {
+        let of = |figure| Estimate::of(&rejoins(survey, Part::Gate, mode, figure));
+        let times = REJOIN.map(|(_, figure)| Entry::from(of(figure)).widened(drift::of(survey)));
+        let share = of(|it| 100.0 * it.commit_ms / it.visible_ms);
+        let share = Entry::from(share.map(|it| it.map(|it| it.min(100.0))));
+        Row {
+            label: mode_label(mode).to_owned(),
+            entries: times.into_iter().chain([share]).collect(),
+        }
     });
     let rejoin = Table {
         id: "rejoin_ms",
         title: "From the fetch with which a follower has caught up, in ms".to_owned(),
-        columns: REJOIN.map(|(name, ..)| name).into(),
+        columns: REJOIN.iter().map(|it| it.0).chain(["its share, %"]).collect(),
         rows: rejoins.collect(),
         on_screen: true,
     };
@@ -119,8 +118,8 @@ pub(super) fn section(survey: &Survey) -> Section {
 }
 
 /// One value for each outage under KIP-966's rules.
-fn rejoins(survey: &Survey, mode: &str, figure: OfRejoin) -> Rounds {
-    let cells = survey.cells(Part::Gate).iter();
+fn rejoins(survey: &Survey, part: Part, mode: &str, figure: OfRejoin) -> Rounds {
+    let cells = survey.cells(part).iter();
     let cells = cells.filter(|it| it.factors.durability == mode && it.factors.hwm_gate == KIP.1);
     let repeats = cells.flat_map(|cell| counted_repeats(cell).map(move |(_, it)| (cell, it)));
     let mut events = Vec::from_iter(repeats.filter_map(|(cell, it)| events(cell, it)).flatten());

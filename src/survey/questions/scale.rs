@@ -1,7 +1,7 @@
 //! Many partitions under both log layouts, and throughput over a long run.
 
 use super::durability::{Percentile, Series};
-use super::{Rounds, find, is_marked, rate_text};
+use super::{Rounds, drift, find, is_marked, rate_text};
 use crate::results::schema::Interval;
 use crate::survey::estimate::Estimate;
 use crate::survey::plan::REPLICAS;
@@ -30,7 +30,7 @@ pub(super) fn section(survey: &Survey) -> Section {
         let cell = find(survey, Part::Partitions, |it| {
             it.partitions == partitions && it.log_layout == layout
         });
-        Series::new(&Slice::all(cell), is_marked(cell)).entry(percentile)
+        Series::new(&Slice::all(cell), is_marked(cell)).entry(percentile).widened(drift::of(survey))
     };
     let figures: [(&str, Percentile); 4] = [
         ("segments", Series::p50),

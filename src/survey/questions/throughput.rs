@@ -1,6 +1,6 @@
 //! What each mode carries in a burst, against the disk alone, and what limits it.
 
-use super::{Rounds, counted, counted_repeats, find, mode_label, rounds};
+use super::{Rounds, counted, counted_repeats, drift, find, mode_label, rounds};
 use crate::results::schema::{Cell, Repeat, Status};
 use crate::survey::estimate::{Estimate, paired};
 use crate::survey::limit::{Evidence, Limit, tally};
@@ -76,8 +76,9 @@ pub(super) fn section(survey: &Survey) -> Section {
     let cells = survey.cells(Part::PeakCached).iter().chain(survey.cells(Part::PeakSynced));
     let bursts = Vec::from_iter(cells.filter_map(|it| Burst::of(survey, &it.factors.durability)));
     let disk: Rounds = survey.record.disk_bytes_per_s.iter().map(|it| Some(it / 1e6)).collect();
+    let drift = drift::of(survey);
     let mut answers = Vec::from_iter(Estimate::of(&disk).map(|each| {
-        let each = quantity(&each, " MB/s");
+        let each = quantity(&each.widened(drift), " MB/s");
         match survey.record.devices {
             1 => format!("Three replicas share the disk. Its own speed, for each: {each}."),
             2 => format!("Two replicas share a disk. The disks' own speed per replica: {each}."),
@@ -85,7 +86,7 @@ pub(super) fn section(survey: &Survey) -> Section {
         }
     }));
     let carried = Vec::from_iter(bursts.iter().filter_map(|it| {
-        let rate = it.megabytes_per_s.filter(|it| !it.is_too_noisy())?.median;
+        let rate = it.megabytes_per_s.filter(|it| !it.widened(drift).is_too_noisy())?.median;
         Some(format!("{} {} MB/s", mode_label(&it.cell.factors.durability), number(rate)))
     }));
     answers.extend(
@@ -95,6 +96,7 @@ pub(super) fn section(survey: &Survey) -> Section {
     answers.extend(bursts.first().map(|_| BURST.to_owned()));
     let rows = |entries: fn(&Burst<'_>) -> Vec<Entry>| {
         let label = |it: &Burst<'_>| mode_label(&it.cell.factors.durability).to_owned();
+        let entries = |it| entries(it).into_iter().map(|it| it.widened(drift)).collect();
         bursts.iter().map(|it| Row { label: label(it), entries: entries(it) }).collect()
     };
     let tables = vec![
@@ -151,7 +153,7 @@ fn intake(survey: &Survey, burst: &Burst<'_>) -> Option<String> {
         return Some("The page cache's figure does not include its write-back.".to_owned());
     }
     let intake = rounds(Some(burst.cell), |_, it| Some(record.megabytes(it.achieved_per_s)));
-    let intake = Estimate::of(&intake)?;
+    let intake = Estimate::of(&intake)?.widened(drift::of(survey));
     let offered = record.plan.page_cache_per_s.map(|it| f64::from(it) * RECORD_BYTES / 1e6);
     let offered = offered.map(|it| format!(" of {} MB/s offered", number(it))).unwrap_or_default();
     (intake.median > INTAKE_NOTED * burst.megabytes_per_s?.median).then(|| {
