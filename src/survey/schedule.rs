@@ -22,6 +22,7 @@ pub(crate) enum Step {
     Half,
     Heavy,
     Isr,
+    Distance,
     Partitions,
     Steady,
     /// Part of `isr`.
@@ -50,7 +51,7 @@ impl Cost {
 
 impl Step {
     /// The turns of a round.
-    const ORDER: [Step; 10] = [
+    const ORDER: [Step; 11] = [
         Step::Throughput,
         Step::Need,
         Step::Search,
@@ -60,6 +61,7 @@ impl Step {
         Step::Half,
         Step::Isr,
         Step::IsrControls,
+        Step::Distance,
         Step::Light,
     ];
 
@@ -69,7 +71,8 @@ impl Step {
 
     /// The steps of a survey that names none.
     pub(crate) fn within(budget: Duration) -> Vec<Step> {
-        let mut steps = vec![Step::Throughput, Step::Heavy, Step::Half, Step::Isr, Step::Light];
+        let mut steps =
+            vec![Step::Throughput, Step::Heavy, Step::Half, Step::Isr, Step::Distance, Step::Light];
         if budget >= LARGE_BUDGET {
             steps.extend([Step::Partitions, Step::Steady]);
         }
@@ -87,6 +90,7 @@ impl Step {
             Step::Half => &[Part::Half],
             Step::Isr => &[Part::Gate],
             Step::IsrControls => &[Part::NoGate, Part::NoWait],
+            Step::Distance => &[Part::DistantGate, Part::Distant],
             Step::Light => &[Part::Light],
             Step::Steady => &[Part::Steady],
         }
@@ -103,6 +107,7 @@ impl Step {
             Step::Half => "latency at half load",
             Step::Isr => "followers leaving and returning",
             Step::IsrControls => "the same without the gate, and without the wait",
+            Step::Distance => "emulated distance between zones",
             Step::Light => "latency at light load",
             Step::Steady => "steady state",
         }
@@ -123,6 +128,7 @@ impl Step {
             Step::Partitions => (14.0, 1),
             Step::Heavy => (5.0, 0),
             Step::Half | Step::Light => (30.0, 1),
+            Step::Distance => (8.0, 0),
             Step::Isr => (10.0, 1),
             Step::IsrControls => (5.0, 0),
             Step::Steady => (0.0, 0),

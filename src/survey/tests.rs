@@ -83,8 +83,15 @@ fn every_plan_gives_valid_workloads_and_keeps_its_first_rates() {
                 let workload = workload.unwrap_or_else(|error| panic!("{error}\n{text}"));
                 assert_eq!((workload.cluster.replication_factor, workload.cluster.min_isr), (3, 2));
                 assert_eq!(workload.matrix.commit_delays, [Duration::from_millis(5)]);
-                let is_light =
-                    matches!(part, Part::Light | Part::Gate | Part::NoGate | Part::NoWait);
+                let is_light = matches!(
+                    part,
+                    Part::Light
+                        | Part::Gate
+                        | Part::NoGate
+                        | Part::NoWait
+                        | Part::Distant
+                        | Part::DistantGate
+                );
                 let shards = if is_light { 1 } else { plan.shards.into() };
                 assert_eq!(workload.matrix.shards, [shards], "{text}");
             }
@@ -114,7 +121,7 @@ fn rounds_fill_the_budget_and_a_larger_one_gives_more_of_every_step() {
         };
         let [(short, spent), (long, _)] = [180.0, 420.0].map(run);
         assert!(180.0 - spent.seconds < seconds);
-        assert_eq!(short.len(), 6, "{short:?}");
+        assert_eq!(short.len(), 7, "{short:?}");
         assert!(short[&Step::Light].abs_diff(short[&Step::Half]) <= 2, "{short:?}");
         assert!(short.iter().all(|(step, count)| long[step] > *count), "{short:?} {long:?}");
     }
@@ -404,6 +411,18 @@ fn with_outages(mut cell: Cell, gate: &str, stall_ms: u64) -> Cell {
         .errors
         .insert("NOT_ENOUGH_REPLICAS".to_owned(), ErrorCount { batches: 74, records: 148 });
     cell
+}
+
+#[test]
+fn figures_across_zones_are_labelled_as_emulated() {
+    let mut both = survey(Part::Distant, |_| {});
+    let gate = survey(Part::DistantGate, |cells| {
+        *cells = vec![with_outages(cells[0].clone(), "kip966", 200)]
+    });
+    both.results.extend(gate.results);
+    let line = "With 1 ms between zones (emulated), acks=all's p50 at light load is 2.6x (?) with \
+        O_DIRECT; the controller's commit takes 3.0 ms (?).";
+    assert_says(&both, &[line]);
 }
 
 #[test]

@@ -34,6 +34,8 @@ pub(crate) const SETTABLE: [&str; 10] = [
     "serve_followers",
 ];
 pub(super) const MANY_PARTITIONS: u32 = 300;
+/// The round trip between zones where distance is emulated.
+pub(super) const ZONE_RTT_MS: u8 = 1;
 /// Above light load. Without it, requests of one record would use up the CPUs.
 pub(super) const LINGER: Duration = Duration::from_millis(1);
 
@@ -48,6 +50,9 @@ pub(super) enum Part {
     Gate,
     NoGate,
     NoWait,
+    /// As `Light` and `Gate`, across zones.
+    Distant,
+    DistantGate,
     Partitions,
     Steady,
     Need,
@@ -76,6 +81,8 @@ impl Part {
             Part::Gate => "survey-gate",
             Part::NoGate => "survey-no-gate",
             Part::NoWait => "survey-no-wait",
+            Part::Distant => "survey-distant",
+            Part::DistantGate => "survey-distant-gate",
             Part::Partitions => "survey-partitions",
             Part::Steady => "survey-steady",
             Part::Need => "survey-need",
@@ -88,7 +95,7 @@ impl Part {
         Method {
             keeps_clusters: matches!(
                 self,
-                Part::Light | Part::Half | Part::Heavy | Part::Need | Part::Search
+                Part::Light | Part::Half | Part::Heavy | Part::Distant | Part::Need | Part::Search
             ),
             samples_threads: matches!(self, Part::PeakSynced | Part::PeakCached),
             writes_back: self == Part::PeakCached,
@@ -107,6 +114,15 @@ impl Part {
             (Part::Gate, _) => file.outages(record, "hwm_gate = [\"kip966\"]", 2),
             (Part::NoGate, _) => file.outages(record, "hwm_gate = [\"legacy\"]", 1),
             (Part::NoWait, _) => file.outages(record, "isr_wait = [\"none\"]", 1),
+            (Part::Distant, _) => {
+                file.light(plan, modes, "\"all\"");
+                file.across_zones();
+            }
+            (Part::DistantGate, _) => {
+                file.light(plan, &MODES[..1], "1");
+                file.pause_followers(record, 2);
+                file.across_zones();
+            }
             (Part::Partitions, _) => file.many_partitions(plan),
             (Part::Steady, _) => file.steady(plan, site),
             (Part::Need | Part::Search, Some(need)) => file.need(record, need, modes),
@@ -212,18 +228,29 @@ impl<'a> File<'a> {
         self.lasts(plan.slice_ms * 2 / 5, plan.slice_ms);
     }
 
+    /// Every path crosses a zone, so that no figure depends on which broker leads.
+    fn across_zones(&mut self) {
+        self.set("zone_rtt", format!("{ZONE_RTT_MS}ms"));
+        self.set("controller_rtt", format!("{ZONE_RTT_MS}ms"));
+        self.set("driver_zone", "own");
+    }
+
+    fn outages(&mut self, record: &Record, rule: &str, count: u16) {
+        self.light(&record.plan, &MODES[..2], "[1, \"all\"]");
+        self.pause_followers(record, count);
+        self.matrix += &format!("{rule}\n");
+    }
+
     /// Both followers of one partition are paused, which closes the gate. A cut link would route
     /// all traffic through the relay.
-    fn outages(&mut self, record: &Record, rule: &str, count: u16) {
+    fn pause_followers(&mut self, record: &Record, count: u16) {
         let Outage { lag_ms, away_ms, period_ms } = record.outage();
-        self.light(&record.plan, &MODES[..2], "[1, \"all\"]");
         self.partitions = vec![1];
         self.lasts(40, count * period_ms);
         self.set("replica_lag_time_max", format!("{lag_ms}ms"));
         self.set("replica_fetch_wait_max", "20ms");
         self.set("replica_fetch_backoff", "20ms");
         self.load += "retry = \"until-acknowledged\"\n";
-        self.matrix += &format!("{rule}\n");
         self.faults = format!(
             "\n[[fault]]\nkind = \"pause\"\ntarget = \"follower\"\nat = \"{LEAD_MS}ms\"\n\
              every = \"{period_ms}ms\"\nfor = \"{away_ms}ms\"\n"

@@ -117,6 +117,11 @@ pub(super) fn section(survey: &Survey) -> Section {
     }
 }
 
+/// The controller's commit of an expansion, in the page cache.
+pub(super) fn commit_ms(survey: &Survey, part: Part) -> Entry {
+    Entry::of(&rejoins(survey, part, MODES[0], |it| it.commit_ms)).widened(drift::of(survey))
+}
+
 /// One value for each outage under KIP-966's rules.
 fn rejoins(survey: &Survey, part: Part, mode: &str, figure: OfRejoin) -> Rounds {
     let cells = survey.cells(part).iter();

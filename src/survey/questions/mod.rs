@@ -1,6 +1,7 @@
 //! Answers a survey's questions from stored results alone.
 
 mod cautions;
+mod distance;
 mod drift;
 pub(super) mod durability;
 mod isr;

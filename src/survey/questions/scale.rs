@@ -1,7 +1,7 @@
-//! Many partitions under both log layouts, and throughput over a long run.
+//! What changes with distance, many partitions under both log layouts, and throughput over a long run.
 
 use super::durability::{Percentile, Series};
-use super::{Rounds, drift, find, is_marked, rate_text};
+use super::{Rounds, distance, drift, find, is_marked, rate_text};
 use crate::results::schema::Interval;
 use crate::survey::estimate::Estimate;
 use crate::survey::plan::REPLICAS;
@@ -11,19 +11,30 @@ use crate::survey::stored::Survey;
 use crate::survey::summary::{Row, Section, Table, number, quantity};
 use crate::survey::workloads::{MANY_PARTITIONS, Part};
 
-const QUESTION: &str = "What changes with many partitions, and in steady state?";
+const QUESTION: &str = "What changes with distance, with many partitions, and in steady state?";
 const METHOD: &str = "With segments, each partition syncs its own file, as in Kafka. With a \
     journal, one sync covers all partitions of a shard. The long run goes flat out, with retention, \
     until throughput is steady by SNIA's criterion or its share of the budget is spent. It runs \
     once: its range comes from the last five tenths of that run.";
 
 pub(super) fn section(survey: &Survey) -> Section {
+    let mut section = long_runs(survey);
+    if let Some((sentence, table)) = distance::answer(survey) {
+        section.answers.insert(0, sentence);
+        section.tables.insert(0, table);
+        section.method = format!("{} {}", distance::METHOD, section.method);
+    }
+    section
+}
+
+fn long_runs(survey: &Survey) -> Section {
     let plan = &survey.record.plan;
     let steady = steady(survey);
     if steady.is_none() && survey.cells(Part::Partitions).is_empty() {
         let minutes = LARGE_BUDGET.as_secs() / 60;
-        let answer =
-            format!("Not measured: needs --budget {minutes}m, or --only partitions,steady.");
+        let answer = format!(
+            "Partitions and steady state need --budget {minutes}m, or --only partitions,steady."
+        );
         return Section { question: QUESTION, answers: vec![answer], ..Section::default() };
     }
     let entry = |partitions: u32, (layout, percentile): (&str, Percentile)| {
