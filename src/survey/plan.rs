@@ -17,7 +17,7 @@ const WRITE_BACK_FACTOR: f64 = 4.0;
 const LIGHT_PER_S: u32 = 2_000;
 /// A record that three replicas sync can cost 0.7 ms of CPU time. At a higher rate requests queue for
 /// a CPU, and the load is no longer light.
-const LIGHT_PER_CPU_S: f64 = 250.0;
+const LIGHT_PER_CPU_S: f64 = 500.0;
 /// Segments that each log is to fill in a burst.
 const SEGMENTS_PER_BURST: f64 = 4.0;
 const SEGMENT_MIB_MAX: u16 = 64;
@@ -124,7 +124,7 @@ impl Plan {
             segment_mib: 1 << segment_mib.min(SEGMENT_MIB_MAX.into()).ilog2(),
             page_cache_per_s: (host.absorbed(shards) > bearable)
                 .then(|| two_digits(bearable / RECORD_BYTES)),
-            light_per_s_max: two_digits(LIGHT_PER_CPU_S * host.cpus.max(2.0)).min(LIGHT_PER_S),
+            light_per_s_max: two_digits(LIGHT_PER_CPU_S * host.cpus.max(1.0)).min(LIGHT_PER_S),
             half_per_s: None,
         }
     }

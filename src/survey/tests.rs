@@ -58,7 +58,7 @@ fn the_plan_follows_cores_quota_memory_disk_and_flags() {
         let plan = Plan { half_per_s: Some(80_000), ..plan(&host(cores, 2e8), BUDGET) };
         plan.light_rate()
     };
-    assert_eq!([1, 2, 4, 64].map(light_rate), [500, 500, 1_000, 2_000]);
+    assert_eq!([1, 2, 4, 64].map(light_rate), [500, 1_000, 2_000, 2_000]);
 }
 
 #[test]
