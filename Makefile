@@ -10,11 +10,11 @@ BUDGET ?= 3m
 
 # Of everything random in `make torture`.
 SEED ?= 1
-# The browser that `make report-check` starts.
+# The browser that `make report-check` and `make results` start.
 CHROMIUM ?= chromium
 # What `make experiments` runs, each alone by `make experiment-NAME`; QUICK=1 runs each shortly.
 EXPERIMENTS ?= durability isr-gate heartbeat-partition failover last-replica-standing unclean-recovery \
-	premature-expansion fetch-pipeline rolling-restart remote-wal scale model idempotence
+	premature-expansion fetch-pipeline zone-rtt rolling-restart remote-wal scale model idempotence
 # Those on consumer groups, each alone by `make experiment-NAME` too; `rebalance` is the one to begin with.
 GROUP_EXPERIMENTS ?= rebalance group-bounce group-defaults group-scale group-drain group-leader \
 	group-coordinator group-durability group-heartbeat group-size group-policies group-upgrade
@@ -26,7 +26,7 @@ successors = $(foreach name,$1,$(or \
 	$(name)))
 QUICK ?=
 # Which of fixtures/workloads/vs-kafka `make compare-kafka` runs.
-COMPARE ?= latency throughput failover
+COMPARE ?= latency linger throughput
 # How many seeds `make sim` runs of each profile.
 SEEDS ?= 10000
 
@@ -42,7 +42,7 @@ CARGO ?= cargo
 ACKMARK = target/release/ackmark
 API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
 WEED = target/seaweedfs/bin/weed
-MEASURE = ACKMARK=$(ACKMARK) scripts/results/measure.py --data "$(DATA)" --kafka "$(KAFKA)" --weed "$(WEED)" $(if $(QUICK),--quick)
+MEASURE = ACKMARK=$(ACKMARK) scripts/results/measure.py --data "$(DATA)" --kafka "$(KAFKA)" --weed "$(WEED)" --chromium "$(CHROMIUM)" $(if $(QUICK),--quick)
 # Read by src/main.rs. Sources unpacked inside another repository must not take its commit.
 STAMP = ACKMARK_GIT_DESCRIBE="$$(test -e .git && git describe --always --dirty --exclude='*' --abbrev=12)"
 # Test filters for the modules with uncommitted changes. Without any, all unit tests run.
@@ -133,7 +133,7 @@ group-experiments: build
 experiment-%: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$*)
 
-# run the remote WAL on SeaweedFS, an S3 server started on loopback; needs micromamba
+# measure and publish the remote WAL on SeaweedFS, an S3 server on loopback; needs micromamba
 experiment-s3: build $(WEED)
 	$(MEASURE) s3
 
@@ -145,7 +145,7 @@ target/seaweedfs/bin/weed:
 model-check: experiment-model
 	$(ACKMARK) model $(if $(QUICK),target/quick-experiments,results/experiments)/model --at rate=1M/s --at partitions=100000
 
-# measure and publish the experiments in about two hours; resumes; ONLY="NAME..." or storage, QUICK=1
+# measure and replace all published figures, in 90 minutes; resumes; ONLY="NAME...", QUICK=1
 results: build kafka $(WEED)
 	$(MEASURE) $(ONLY)
 
@@ -158,7 +158,7 @@ doc-tables: build
 	ACKMARK=$(ACKMARK) scripts/results/doc_tables.py --write
 
 ## Component benchmarks
-.PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-engines soak-driver
+.PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-request bench-instructions bench-engines soak-driver
 
 # time the hot code alone: batch and CRC, append, high watermark, fetch from memory
 bench:
@@ -188,6 +188,14 @@ bench-controller: build
 # measure the driver's CPU time per record against a sink that only acknowledges
 bench-driver: build
 	$(ACKMARK) bench-driver
+
+# compare a request's CPU time and latency with a bare relay; under three minutes
+bench-request: build
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_request.py
+
+# count the brokers' instructions per request on simulated I/O; needs valgrind
+bench-instructions: build
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_request.py --instructions target/request.callgrind
 
 # compare the uring and glommio engines
 bench-engines: build
@@ -245,7 +253,7 @@ clean:
 	$(CARGO) clean
 
 ## Long tests
-.PHONY: sim model torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits survey-answers history-calibration gate-calibration
+.PHONY: sim model zone-check torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits survey-answers history-calibration gate-calibration
 
 # simulate clusters under seeded faults and check the replication rules: SEEDS=10000 make sim
 sim: build
@@ -258,6 +266,10 @@ sim: build
 # search the exhaustive model in wider bounds than `make test` has time for
 model:
 	MODEL=wide $(CARGO) test --release --test model exhaustive::kip966
+
+# check emulated distance: precision, round trips per path and CPU cost (three minutes)
+zone-check: build
+	scripts/zone_check.py --ackmark $(ACKMARK) --data "$(DATA)" --kafka "$(KAFKA)"
 
 # random faults for ten minutes: nothing acknowledged may be lost; SEED=n
 torture: build
@@ -300,6 +312,11 @@ survey-limits: build
 # check a survey's disk figure, noise report and verdicts under known conditions; needs root
 survey-answers: build
 	scripts/survey/answers.py --ackmark $(ACKMARK) --data "$(DATA)"
+
+.PHONY: survey-hosts
+# survey three hosts in network namespaces, and check zone_rtt against delayed links; needs root
+survey-hosts: build
+	scripts/survey/hosts.py --ackmark $(ACKMARK) --data "$(DATA)"
 
 # show how often the gate is wrong: 40 pairs of equals, 20 with one side slowed down (20 minutes)
 gate-calibration: build

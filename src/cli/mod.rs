@@ -8,16 +8,19 @@ mod bench_controller;
 mod bench_driver;
 mod bench_floor;
 mod bench_journal;
+mod bench_request;
 mod cluster;
 mod compare;
 mod completions;
 mod drive;
 mod examples;
 mod exit;
+mod fetch_kafka;
 mod gate;
 mod help;
 mod input;
 mod keep;
+mod link_delay;
 mod links;
 mod live;
 mod man;
@@ -93,6 +96,7 @@ Start a cluster or a node:
   ackmark cluster demo
   ackmark controller --config demo/controller-100.toml
   ackmark broker --config demo/broker-1.toml
+  ackmark fetch-kafka
   ackmark peer --kafka target/kafka
 
 Administer a cluster:
@@ -146,10 +150,15 @@ enum Command {
     #[command(hide = true)]
     BenchJournal(bench_journal::BenchJournalArguments),
     #[command(hide = true)]
+    BenchRelay(bench_request::BenchRelayArguments),
+    #[command(hide = true)]
+    BenchShard(bench_request::BenchShardArguments),
+    #[command(hide = true)]
     BenchDriver(bench_driver::BenchDriverArguments),
     BenchFloor(bench_floor::BenchFloorArguments),
     Cluster(cluster::ClusterArguments),
     Peer(peer::PeerArguments),
+    FetchKafka(fetch_kafka::FetchKafkaArguments),
     Topics(admin::TopicsArguments),
     ElectLeaders(admin::ElectLeadersArguments),
     ReassignPartitions(admin::ReassignPartitionsArguments),
@@ -213,9 +222,12 @@ pub fn main() -> ExitCode {
         Command::ReadLog(arguments) => read_log::run(&arguments),
         Command::Cluster(arguments) => cluster::run(&arguments),
         Command::Peer(arguments) => peer::run(&arguments),
+        Command::FetchKafka(arguments) => fetch_kafka::run(&arguments),
         Command::BenchFloor(arguments) => bench_floor::run(&arguments),
         Command::BenchDriver(arguments) => bench_driver::run(&arguments),
         Command::BenchJournal(arguments) => bench_journal::run(&arguments),
+        Command::BenchRelay(arguments) => bench_request::run_relay(&arguments),
+        Command::BenchShard(arguments) => bench_request::run_shard(&arguments),
         Command::Topics(arguments) => admin::run_topics(&arguments),
         Command::ElectLeaders(arguments) => admin::run_elect_leaders(&arguments),
         Command::ReassignPartitions(arguments) => admin::run_reassign_partitions(&arguments),

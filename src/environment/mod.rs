@@ -5,6 +5,7 @@
 //! [`Floors`] (lower bounds for latencies), [`probe`](mod@probe) and [`fio`] (disk benchmarks).
 
 mod aligned_bytes;
+pub(crate) mod bare_relay;
 pub(crate) mod bare_writer;
 pub mod contamination;
 pub mod cpu;
@@ -14,7 +15,9 @@ pub mod direct_io;
 pub mod filesystem;
 pub mod fio;
 pub mod floor;
+pub(crate) mod flushers;
 pub mod flushes;
+pub(crate) mod host_facts;
 pub(crate) mod interference;
 pub mod kernel;
 pub mod limits;

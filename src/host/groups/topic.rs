@@ -1,4 +1,4 @@
-//! The offsets topic: who coordinates which group, and its creation when somebody first asks.
+//! FindCoordinator, and the creation of the offsets topic on first use.
 
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
@@ -16,14 +16,14 @@ use crate::protocol::metadata::{ClusterMetadata, TopicMetadata};
 use crate::types::{ErrorCode, TopicPartition};
 use crate::wire::{Request, Response};
 
-/// FindCoordinator's number of a group.
+/// FindCoordinator's key type for groups.
 const GROUP: i8 = 0;
-/// First version of FindCoordinator that asks for several groups.
+/// First version of FindCoordinator with several keys.
 const SEVERAL_FROM: i16 = 4;
 const CREATE_TOPICS_VERSION: i16 = 7;
 const CREATION_WAIT_MAX_MS: i32 = 5_000;
 
-/// `None` until somebody has needed it.
+/// `None` until the first FindCoordinator has created it.
 pub(super) fn offsets_topic(metadata: &ClusterMetadata) -> Option<&TopicMetadata> {
     metadata.topic(metadata.topic_id(OFFSETS_TOPIC)?)
 }
@@ -35,24 +35,24 @@ pub(super) fn partition(metadata: &ClusterMetadata, group: &str) -> Option<Topic
     Some(TopicPartition { topic: topic.id, partition })
 }
 
-/// Its creation, as far as this shard has asked for it.
+/// Tracks this shard's request to create the offsets topic.
 #[derive(Default)]
 pub(in crate::host) struct OffsetsTopic {
     is_being_created: bool,
 }
 
 impl OffsetsTopic {
-    /// Who coordinates the groups asked for. Without an offsets topic nobody does yet.
+    /// Returns COORDINATOR_NOT_AVAILABLE, and starts creating the offsets topic, if it is missing.
     pub(in crate::host) fn find_coordinator<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         version: i16,
         request: &FindCoordinatorRequest,
     ) -> FindCoordinatorResponse {
-        if offsets_topic(&at.shard.metadata).is_none() && request.key_type == GROUP {
-            self.create(at);
+        if offsets_topic(&cx.shard.metadata).is_none() && request.key_type == GROUP {
+            self.create(cx);
         }
-        let found = |key: &StrBytes| find(at.shard, request.key_type, key);
+        let found = |key: &StrBytes| find(cx.shard, request.key_type, key);
         if version >= SEVERAL_FROM {
             let coordinators = request.coordinator_keys.iter().map(found).collect();
             return FindCoordinatorResponse::default().with_coordinators(coordinators);
@@ -66,11 +66,11 @@ impl OffsetsTopic {
         if version >= 1 { response.with_error_message(found.error_message) } else { response }
     }
 
-    fn create<P: ShardEnv>(&mut self, at: &mut Context<'_, P>) {
+    fn create<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         if std::mem::replace(&mut self.is_being_created, true) {
             return;
         }
-        let topic = &at.shard.config.offsets_topic;
+        let topic = &cx.shard.config.offsets_topic;
         let min_isr = CreatableTopicConfig::default()
             .with_name(StrBytes::from_static_str("min.insync.replicas"))
             .with_value(Some(StrBytes::from_string(topic.min_isr.to_string())));
@@ -82,16 +82,17 @@ impl OffsetsTopic {
         let request = CreateTopicsRequest::default()
             .with_topics(vec![topic])
             .with_timeout_ms(CREATION_WAIT_MAX_MS);
-        let part = Part::of_coordinators(at.shard.id, 0);
+        let part = Part::of_coordinator(cx.shard.id, 0);
         let request = Box::new(Request::CreateTopics(request));
         let forward = ToController::Forward(part, CREATE_TOPICS_VERSION, request);
-        at.shard.post(ShardId::FIRST, Message::ToController(forward));
+        cx.shard.post(ShardId::FIRST, Message::ToController(forward));
     }
 
-    /// The controller has answered, or could not be asked: the next who needs the topic asks again.
+    /// Handles the CreateTopics response, or its absence. After a failure, the next FindCoordinator
+    /// tries again.
     pub(in crate::host) fn created<P: ShardEnv>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         response: Option<&Response>,
     ) {
         self.is_being_created = false;
@@ -100,7 +101,7 @@ impl OffsetsTopic {
             let error = ErrorCode::from_code(topic.error_code);
             if ![ErrorCode::None, ErrorCode::TopicAlreadyExists].contains(&error) {
                 let why = topic.error_message.as_deref().unwrap_or_default();
-                at.env.tell(format_args!("{OFFSETS_TOPIC} cannot be created: {error}: {why}"));
+                cx.env.tell(format_args!("{OFFSETS_TOPIC} cannot be created: {error}: {why}"));
             }
         }
     }
@@ -116,10 +117,10 @@ fn find(shard: &Shard, key_type: i8, key: &StrBytes) -> Coordinator {
             .with_error_message(Some(StrBytes::from_static_str(why)))
     };
     if key_type != GROUP {
-        return refused(ErrorCode::InvalidRequest, "only groups have coordinators here");
+        return refused(ErrorCode::InvalidRequest, "only group coordinators are supported");
     }
     if key.is_empty() {
-        return refused(ErrorCode::InvalidGroupId, "a group needs a name");
+        return refused(ErrorCode::InvalidGroupId, "the group id must not be empty");
     }
     let partition = partition(&shard.metadata, key);
     let leader = partition.and_then(|id| shard.metadata.partition(id)?.leader);

@@ -1,7 +1,7 @@
 //! ListOffsets by time: the first record that is not older than a time, or the newest record.
 //!
-//! Timestamps are taken to grow along the log, so that a few batches tell: half of what is left is
-//! skipped with each. In a compressed batch the first record stands for all.
+//! Timestamps are taken to grow along the log, so the search is binary.
+//! In a compressed batch the first record stands for all.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -11,8 +11,8 @@ use bytes::{Bytes, BytesMut};
 
 use super::{Replicas, check};
 use crate::engine::OperationId;
-use crate::host::env::{Log, Reading, ShardEnv, Wanted};
-use crate::host::message::{Answered, Message, Moment, OffsetFound, Part};
+use crate::host::env::{Log, LogRead, ReadRange, ShardEnv};
+use crate::host::message::{Moment, OffsetFound, Part, PartitionResponse};
 use crate::host::shard::Context;
 use crate::host::slots::Slot;
 use crate::record::{self, BatchHeader};
@@ -39,7 +39,7 @@ struct Search {
 }
 
 impl Search {
-    /// An offset whose batch says more; `None` once all is known.
+    /// The offset to probe next; `None` once the search has ended.
     fn next(&self) -> Option<Offset> {
         (self.low < self.high).then(|| match self.moment {
             Moment::Since(_) => Offset(self.low.0 + (self.high.0 - self.low.0) / 2),
@@ -47,7 +47,7 @@ impl Search {
         })
     }
 
-    /// Takes in the batch that holds the offset asked for; whether it is one.
+    /// Narrows the search by the probed batch. Returns whether the batch is valid.
     fn take(&mut self, batch: &[u8]) -> bool {
         let Ok(mut header) = record::parse_batch(batch) else { return false };
         header.max_timestamp_ms = record::largest_timestamp_ms(batch, &header);
@@ -86,10 +86,10 @@ fn timestamps(
 }
 
 impl<L: Log> Replicas<L> {
-    /// Looks for a record of a partition that is led here; the answer follows.
+    /// Starts a search in a partition that this broker leads.
     pub(super) fn find_moment<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         part: Part,
         id: TopicPartition,
         moment: Moment,
@@ -104,19 +104,18 @@ impl<L: Log> Replicas<L> {
         match bounds {
             Ok((slot, high)) => {
                 let low = self.get(slot).map_or(high, |replica| replica.machine.log_start_offset());
-                go_on(self, at, Search { part, slot, moment, low, high, found: None });
+                run_search(self, cx, Search { part, slot, moment, low, high, found: None });
             }
             Err(error) => {
-                let answer = Message::Answer(part, Answered::Offset(Err(error)));
-                at.shard.post(part.origin, answer);
+                cx.shard.respond(part, PartitionResponse::Offset(Err(error)));
             }
         }
     }
 
-    /// A disk read is done, of a search if it was one.
+    /// Continues the search that waited for this disk read, if any.
     pub(super) fn continue_search<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         operation: OperationId,
         result: io::Result<BytesMut>,
     ) {
@@ -124,21 +123,21 @@ impl<L: Log> Replicas<L> {
         let mut batches = Vec::new();
         let is_read = self
             .get(search.slot)
-            .is_some_and(|replica| replica.finish_read(at, &read, result, &mut batches).is_some());
-        match is_read && takes(&mut search, &batches) {
-            true => go_on(self, at, search),
+            .is_some_and(|replica| replica.finish_read(cx, &read, result, &mut batches).is_some());
+        match is_read && probe(&mut search, &batches) {
+            true => run_search(self, cx, search),
             false => {
-                let failed = Answered::Offset(Err(ErrorCode::NotLeaderOrFollower));
-                at.shard.post(search.part.origin, Message::Answer(search.part, failed));
+                let failed = PartitionResponse::Offset(Err(ErrorCode::NotLeaderOrFollower));
+                cx.shard.respond(search.part, failed);
             }
         }
     }
 }
 
-/// Reads batch after batch until all is known, or the disk has to be waited for.
-fn go_on<L: Log, P: ShardEnv<Log = L>>(
+/// Probes batches until the search ends or waits for the disk.
+fn run_search<L: Log, P: ShardEnv<Log = L>>(
     replicas: &mut Replicas<L>,
-    at: &mut Context<'_, P>,
+    cx: &mut Context<'_, P>,
     mut search: Search,
 ) {
     // Retention goes on while the disk is read.
@@ -149,16 +148,16 @@ fn go_on<L: Log, P: ShardEnv<Log = L>>(
         let operation = replicas.serving.next_read();
         let Some(replica) = replicas.get(search.slot) else { break };
         let mut batches = Vec::new();
-        let wanted = Wanted { from, until: search.high, bytes_max: 1 };
-        let read = replica.log.read(at.io, operation, wanted, &mut batches);
-        match check(at.shard, read) {
+        let wanted = ReadRange { from, until: search.high, bytes_max: 1 };
+        let read = replica.log.read(cx.io, operation, wanted, &mut batches);
+        match check(cx.shard, read) {
             None => return,
-            Some(Reading::Started(read)) => {
+            Some(LogRead::Started(read)) => {
                 replicas.serving.searches.0.insert(operation, (search, read));
                 return;
             }
-            Some(Reading::Done(_)) if takes(&mut search, &batches) => {}
-            Some(Reading::Done(_)) => break,
+            Some(LogRead::Done(_)) if probe(&mut search, &batches) => {}
+            Some(LogRead::Done(_)) => break,
         }
     }
     let epochs = replicas.get(search.slot).map(|it| it.machine.leader_epochs());
@@ -169,10 +168,9 @@ fn go_on<L: Log, P: ShardEnv<Log = L>>(
         }
         None => OffsetFound { offset: Offset(-1), leader_epoch: None, timestamp_ms: None },
     };
-    let answer = Message::Answer(search.part, Answered::Offset(Ok(found)));
-    at.shard.post(search.part.origin, answer);
+    cx.shard.respond(search.part, PartitionResponse::Offset(Ok(found)));
 }
 
-fn takes(search: &mut Search, batches: &[Bytes]) -> bool {
+fn probe(search: &mut Search, batches: &[Bytes]) -> bool {
     batches.first().is_some_and(|batch| search.take(batch))
 }

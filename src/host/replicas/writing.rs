@@ -1,17 +1,27 @@
-//! Logs and the disk: what was appended is written once a batch of events, and what a write made
-//! durable is told to the machine.
+//! Writes what was appended, once per batch of events, and reports what is durable to the state
+//! machines.
 
 use super::followed::Followed;
 use super::overview::Overview;
 use super::stepping::InputData;
-use super::{OPERATION_BITS, Replicas, check, object_events};
+use super::{OPERATION_BITS, Replica, Replicas, check, object_events};
 use crate::engine::OperationId;
 use crate::host::env::{Log, ShardEnv};
-use crate::host::shard::Context;
+use crate::host::shard::{Context, Shard};
 use crate::host::slots::Slot;
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::partition::{BatchSpan, Input};
 use crate::types::{ErrorCode, FollowerStamps, MonotonicTime, Offset, TopicPartition};
+
+impl<L: Log> Replica<L> {
+    /// Creates the log's files if it has none. If a limit prevents that, only this partition fails.
+    pub(in crate::host) fn require_files(&mut self, shard: &mut Shard) -> Result<(), ErrorCode> {
+        match check(shard, self.log.make_files()) {
+            Some(true) => Ok(()),
+            Some(false) | None => Err(ErrorCode::KafkaStorageError),
+        }
+    }
+}
 
 impl<L: Log> Replicas<L> {
     pub(super) fn mark_dirty(&mut self, slot: Slot) {
@@ -23,25 +33,11 @@ impl<L: Log> Replicas<L> {
         }
     }
 
-    /// Whether the log of a replica can take records: an error of its own if a limit is in the way, since
-    /// everything else goes on.
-    pub(in crate::host) fn require_files<P: ShardEnv<Log = L>>(
-        &mut self,
-        at: &mut Context<'_, P>,
-        slot: Slot,
-    ) -> Result<(), ErrorCode> {
-        let Some(replica) = self.get_mut(slot) else { return Ok(()) };
-        match check(at.shard, replica.log.make_files()) {
-            Some(true) => Ok(()),
-            Some(false) | None => Err(ErrorCode::KafkaStorageError),
-        }
-    }
-
-    /// Starts what the last batch of events made possible.
-    pub(in crate::host) fn start_writes<P: ShardEnv<Log = L>>(&mut self, at: &mut Context<'_, P>) {
+    /// Starts the writes for this batch of events.
+    pub(in crate::host) fn start_writes<P: ShardEnv<Log = L>>(&mut self, cx: &mut Context<'_, P>) {
         loop {
-            self.queue_writes(at);
-            check(at.shard, at.env.commit(at.io, &mut self.ready));
+            self.queue_writes(cx);
+            check(cx.shard, cx.env.commit(cx.io, &mut self.ready));
             while let Some(id) = self.ready.pop() {
                 self.slot(id).into_iter().for_each(|slot| self.mark_dirty(slot));
             }
@@ -49,31 +45,31 @@ impl<L: Log> Replicas<L> {
                 break;
             }
         }
-        self.overview.limit_memory(&mut self.slots, at.shard.config.memory_bytes_max);
+        self.overview.limit_memory(&mut self.slots, cx.shard.config.memory_bytes_max);
     }
 
-    fn queue_writes<P: ShardEnv<Log = L>>(&mut self, at: &mut Context<'_, P>) {
+    fn queue_writes<P: ShardEnv<Log = L>>(&mut self, cx: &mut Context<'_, P>) {
         while let Some(slot) = self.dirty.pop() {
             let Some(replica) = self.slots.get_mut(slot) else { continue };
             replica.is_dirty = false;
-            let started = at.env.start_writes(
+            let started = cx.env.start_writes(
                 replica.id,
                 &mut replica.log,
-                at.io,
+                cx.io,
                 &mut replica.next_operation,
             );
-            self.overview.update(slot, self.slots.get_mut(slot));
-            if let Some(Some(offset)) = check(at.shard, started) {
-                let now = at.io.now();
-                self.durable(at, slot, offset, now);
+            self.overview.touch(slot, replica);
+            if let Some(Some(offset)) = check(cx.shard, started) {
+                let now = cx.read_clock();
+                self.durable(cx, slot, offset, now);
             }
         }
     }
 
-    /// A write or sync is done.
+    /// Handles the completion of a write or sync.
     pub(in crate::host) fn written<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         operation: OperationId,
         result: std::io::Result<()>,
         completed: MonotonicTime,
@@ -83,12 +79,12 @@ impl<L: Log> Replicas<L> {
         let Some(replica) = self.slots.get_mut(slot) else { return };
         let written = replica.log.written(operation, result);
         let is_doomed = replica.is_doomed;
-        self.overview.update(slot, self.slots.get_mut(slot));
+        self.overview.touch(slot, replica);
         if is_doomed {
-            return self.bury(at, slot);
+            return self.remove_if_idle(cx, slot);
         }
-        if let Some(Some(offset)) = check(at.shard, written) {
-            self.durable(at, slot, offset, completed);
+        if let Some(Some(offset)) = check(cx.shard, written) {
+            self.durable(cx, slot, offset, completed);
         }
         // More may have been appended while this group was in flight.
         self.mark_dirty(slot);
@@ -96,7 +92,7 @@ impl<L: Log> Replicas<L> {
 
     fn durable<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         slot: Slot,
         offset: Offset,
         when: MonotonicTime,
@@ -107,17 +103,21 @@ impl<L: Log> Replicas<L> {
         } else {
             replica.follower_trace.durable(offset, when);
         }
-        self.step(at, slot, Input::Durable(offset));
+        self.step_with(cx, slot, Input::Durable(offset), &InputData::Nothing);
     }
 
     pub(super) fn append_fetched<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         slot: Slot,
         count: usize,
         input_data: &InputData<'_>,
     ) {
-        let InputData::Fetched { batches, received } = input_data else { return };
+        let InputData::Fetched { batches, received } = input_data else {
+            return cx
+                .shard
+                .fail_invariant("a follower was to append batches that it has not fetched");
+        };
         let Some(replica) = self.get_mut(slot) else { return };
         if count > 0 {
             replica.roll_if_old(*received);
@@ -128,15 +128,15 @@ impl<L: Log> Replicas<L> {
         });
         let (id, end) = (replica.id, replica.log.contents().log_end_offset);
         let stamps = FollowerStamps {
-            clock: at.shard.clock,
+            clock: cx.shard.clock,
             received: *received,
-            appended: at.io.now(),
+            appended: cx.read_clock(),
             durable: MonotonicTime::ZERO,
         };
         replica.follower_trace.appended(end, stamps);
-        check(at.shard, appended);
-        if object_events::is_of_topic(at.shard, id) {
-            object_events::hear(at, id.partition, &batches[..count]);
+        check(cx.shard, appended);
+        if object_events::is_of_topic(cx.shard, id) {
+            object_events::hear(cx, id.partition, &batches[..count]);
         }
         self.mark_dirty(slot);
     }
@@ -144,42 +144,42 @@ impl<L: Log> Replicas<L> {
     /// Deletes a replica with its log, once nothing is in flight for it.
     pub(in crate::host) fn delete<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
         id: TopicPartition,
     ) {
         let Some(slot) = self.by_partition.remove(&id) else { return };
         self.follow(slot, None);
         if let Some(replica) = self.slots.get_mut(slot) {
             replica.is_doomed = true;
-            check(at.shard, at.env.begin_delete(id, &mut replica.log, at.io));
-            replica.isr_watch.end(at.env.events());
+            check(cx.shard, cx.env.begin_delete(id, &mut replica.log, cx.io));
+            replica.isr_watch.end(cx.env.events());
         }
-        self.bury(at, slot);
+        self.remove_if_idle(cx, slot);
     }
 
-    fn bury<P: ShardEnv<Log = L>>(&mut self, at: &mut Context<'_, P>, slot: Slot) {
+    fn remove_if_idle<P: ShardEnv<Log = L>>(&mut self, cx: &mut Context<'_, P>, slot: Slot) {
         let is_idle = self.slots.get(slot).is_some_and(|replica| replica.log.in_flight() == 0);
         if is_idle && let Some(replica) = self.slots.remove(slot) {
-            self.overview.forget(slot, &replica);
-            check(at.shard, replica.log.delete(at.io));
+            self.overview.remove(slot, &replica);
+            check(cx.shard, replica.log.delete(cx.io));
         }
     }
 
-    /// Closes every log with a checkpoint, so that the next start scans nothing; gives what may be
-    /// vouched for.
+    /// Closes every log with a checkpoint, so that the next start scans nothing; returns their
+    /// clean-shutdown entries.
     pub(in crate::host) fn close<P: ShardEnv<Log = L>>(
         &mut self,
-        at: &mut Context<'_, P>,
+        cx: &mut Context<'_, P>,
     ) -> Vec<VouchedLog> {
         let mut logs = Vec::new();
         for mut replica in std::mem::take(&mut self.slots).into_values() {
-            replica.isr_watch.end(at.env.events());
+            replica.isr_watch.end(cx.env.events());
             logs.push((replica.id, replica.log));
         }
         self.by_partition.clear();
         self.overview = Overview::default();
         self.followed = Followed::default();
-        let closed = at.env.close_logs(logs, at.io);
-        closed.into_iter().filter_map(|closed| check(at.shard, closed)).collect()
+        let closed = cx.env.close_logs(logs, cx.io);
+        closed.into_iter().filter_map(|closed| check(cx.shard, closed)).collect()
     }
 }

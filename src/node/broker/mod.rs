@@ -5,13 +5,12 @@
 //! (between shards), `room` (what the broker can hold), `events` and `gauges` (for results and scrapers),
 //! `fault_control` and `slow_disk` (faults on demand).
 
+pub(crate) mod bench;
 mod events;
 mod fault_control;
 mod gauges;
-mod log;
 mod mailbox;
 mod process;
-mod room;
 mod shard;
 mod slow_disk;
 #[cfg(test)]
@@ -33,13 +32,13 @@ use self::fault_control::Switches;
 use self::gauges::{Exchanged, Gauges, Publisher};
 use self::mailbox::Mailbox;
 use self::process::Process;
-use self::room::OpenReplicas;
 use self::shard::Shard;
 use self::slow_disk::SlowDisk;
 use super::tell;
 use crate::config::node::BrokerConfig;
 use crate::engine::{self, EngineError, Limits, Manner};
 use crate::host::{ControllerLink, Host, HostError, Message, ShardId, registration};
+use crate::log_manager::OpenReplicas;
 use crate::measure::traffic::Traffic;
 use crate::measure::{clock, threads};
 use crate::node::clean_shutdown::{self, LastStop, LastStopError};
@@ -177,7 +176,8 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
         };
         let sink = events.as_ref().map_or_else(EventSink::nowhere, EventWriter::sink);
         let (config, open) = (config.clone(), open_replicas.clone());
-        let process = Process::new(config.clone(), mailboxes.clone(), storage, open)
+        let peers: Vec<Mailbox> = mailboxes.iter().map(Mailbox::batching).collect();
+        let process = Process::new(config.clone(), peers.clone(), storage, open)
             .with_metrics(metrics)
             .with_traffic(traffic.clone())
             .with_store(store.clone(), mailboxes[index].clone())
@@ -189,6 +189,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
         let run = move || {
             let host = Host::new(id, config.clone(), clock::clock_id(), process, link);
             let mut shard = Shard::new(host, mailbox, inbox);
+            shard.peers = peers;
             shard.publisher = publisher;
             shard.slow_disk = disk_faults.map(SlowDisk::new);
             // The other end is gone only when another shard has already failed the process.
@@ -240,8 +241,8 @@ fn run_shard(shard: Shard, config: &BrokerConfig, cpu: Option<usize>) -> Result<
     };
     let manner = Manner { cpu, idle: config.idle };
     let shard = match config.engine {
-        EngineKind::Uring => engine::uring::run(shard, limits, manner)?,
-        EngineKind::Glommio => engine::glommio::run(shard, limits, manner)?,
+        EngineKind::Uring => engine::delayed::run_uring(shard, limits, manner)?,
+        EngineKind::Glommio => engine::delayed::run_glommio(shard, limits, manner)?,
     };
     Ok(shard.into_result()?)
 }

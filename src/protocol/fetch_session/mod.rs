@@ -1,21 +1,28 @@
 //! Incremental fetch sessions (KIP-227): requests and responses omit unchanged partitions.
 //!
-//! `cache` holds a broker's sessions and checks session ids and epochs. `reading` is the leader's
-//! state of one session, and `asking` the fetcher's (a follower or the driver).
+//! `cache` holds a broker's sessions and checks session ids and epochs. `session` is the leader's
+//! state of one session, and `handler` the fetcher's (a follower or the driver).
 //!
 //! Unlike in Kafka, a session ends with its connection, and a follower lists a partition again
 //! after each response with records or an error for it (docs/design.md, "Fetch sessions").
 
-mod asking;
 mod cache;
-mod reading;
+mod deprecated;
+mod handler;
+mod session;
 #[cfg(test)]
 mod tests;
 
-pub use asking::{Ask, Asking};
-pub use cache::{Cache, Claim};
-pub use reading::{Found, Question, Reading, Told};
+pub use cache::{FetchKind, FetchSessionCache};
+pub use handler::{FetchSessionHandler, SessionRequest};
+pub use session::{FetchSession, PartitionRead, PartitionResult, ReadOutcome};
 
+#[doc(hidden)]
+pub use self::{
+    FetchKind as Claim, FetchSession as Reading, FetchSessionCache as Cache,
+    FetchSessionHandler as Asking, LogOffsets as Marks, PartitionRead as Question,
+    PartitionResult as Told, ReadOutcome as Found, SessionRequest as Ask,
+};
 use crate::types::Offset;
 
 /// The session id of a fetch without a session.
@@ -27,7 +34,7 @@ const INITIAL_EPOCH: i32 = 0;
 
 /// The high watermark and log start offset of a partition in a fetch response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Marks {
+pub struct LogOffsets {
     /// The high watermark.
     pub high_watermark: Offset,
     /// The log start offset.

@@ -18,7 +18,7 @@ const STAGE_SHARE_MIN: f64 = 0.04;
 const MEDIANS_OFF_PERCENT: f64 = 5.0;
 
 /// The symbols of floor formulas and their meanings.
-const FLOOR_SYMBOLS: [(&str, &str); 7] = [
+const FLOOR_SYMBOLS: [(&str, &str); 8] = [
     ("R", "loopback round trip"),
     ("R(n)", "loopback round trip to n peers in parallel"),
     ("W", "page-cache write"),
@@ -26,6 +26,7 @@ const FLOOR_SYMBOLS: [(&str, &str); 7] = [
     ("I", "upload interval"),
     ("P", "object PUT"),
     ("G", "object GET"),
+    ("Z", "emulated round trip between zones"),
 ];
 
 /// The workload and the host.
@@ -73,19 +74,23 @@ pub(super) fn marks(result: &RunResult) -> String {
     titled("?: did not run as labelled; the causes are under \"warnings\"", lines)
 }
 
-/// Sockets, CPU placement and use of the store, where a cell asks for more than the default.
+/// Sockets, CPU placement, use of the store and distance, where a cell asks for more than the default.
 pub(super) fn observed(result: &RunResult) -> String {
     let line = |cell: &Cell| {
-        let details: Vec<&str> =
-            [("connections", "1"), ("pin", "false"), ("replication", "direct")]
-                .into_iter()
-                .filter_map(|(factor, default)| {
-                    cell.observation(factor).filter(|it| {
-                        it.asked != default && it.observed.is_some() && !it.is_marked()
-                    })
-                })
-                .map(|observation| observation.detail.as_str())
-                .collect();
+        let details: Vec<&str> = [
+            ("connections", "1"),
+            ("pin", "false"),
+            ("replication", "direct"),
+            ("zone_rtt", "0s"),
+            ("controller_rtt", "0s"),
+        ]
+        .into_iter()
+        .filter_map(|(factor, default)| {
+            cell.observation(factor)
+                .filter(|it| it.asked != default && it.observed.is_some() && !it.is_marked())
+        })
+        .map(|observation| observation.detail.as_str())
+        .collect();
         details.join("; ")
     };
     titled("observed", lines_by_cell(result, line))

@@ -1,0 +1,81 @@
+//! A connection's requests are processed concurrently, but their responses are sent in request order
+//! (spec/kafka-wire.md 1.4 item 6).
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+/// A request's position in its connection's order.
+#[derive(Debug)]
+pub(super) struct Turn(u64);
+
+/// One entry for each request whose response has not been sent.
+#[derive(Debug, Default)]
+pub(super) struct ResponseQueue {
+    first: u64,
+    /// Head and payload of the responses that wait for an earlier one.
+    entries: VecDeque<Option<(Bytes, Vec<Bytes>)>>,
+}
+
+impl ResponseQueue {
+    pub(super) fn push_request(&mut self) -> Turn {
+        self.entries.push_back(None);
+        Turn(self.first + self.entries.len() as u64 - 1)
+    }
+
+    /// Completes a request with the pieces of its frame, or none for `acks=0`. Calls `send` with
+    /// head and payload of each response that can be sent now.
+    pub(super) fn complete(
+        &mut self,
+        turn: Turn,
+        pieces: &mut [Bytes],
+        mut send: impl FnMut(Bytes, &[Bytes]),
+    ) {
+        let head = pieces.first_mut().map(std::mem::take).unwrap_or_default();
+        let payload = pieces.get(1..).unwrap_or_default();
+        if turn.0 > self.first {
+            self.entries[(turn.0 - self.first) as usize] = Some((head, payload.to_vec()));
+            return;
+        }
+        self.pop(head, payload, &mut send);
+        while let Some((head, payload)) = self.entries.front_mut().and_then(Option::take) {
+            self.pop(head, &payload, &mut send);
+        }
+    }
+
+    fn pop(&mut self, head: Bytes, payload: &[Bytes], send: &mut impl FnMut(Bytes, &[Bytes])) {
+        self.first += 1;
+        self.entries.pop_front();
+        if !head.is_empty() {
+            send(head, payload);
+        }
+    }
+
+    pub(super) fn in_flight(&self) -> usize {
+        self.entries.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn complete(queue: &mut ResponseQueue, turn: Turn, pieces: &[&'static str]) -> Vec<Vec<u8>> {
+        let mut pieces: Vec<Bytes> = pieces.iter().map(|&piece| piece.into()).collect();
+        let mut sent = Vec::new();
+        queue.complete(turn, &mut pieces, |head, payload| {
+            sent.push([head.to_vec(), payload.concat()].concat());
+        });
+        sent
+    }
+
+    #[test]
+    fn responses_are_sent_in_request_order() {
+        let mut queue = ResponseQueue::default();
+        let [first, second, third, _fourth] = [(); 4].map(|()| queue.push_request());
+        assert!(complete(&mut queue, third, &["th", "ird"]).is_empty());
+        assert!(complete(&mut queue, second, &[]).is_empty());
+        assert_eq!(complete(&mut queue, first, &["fir", "st"]), [b"first", b"third"]);
+        assert_eq!(queue.in_flight(), 1);
+    }
+}

@@ -1,0 +1,172 @@
+//! Logs in the data directory that are not open: found at start, and deleted or set aside when
+//! their topic or replica is gone.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::io::ErrorKind::{QuotaExceeded, StorageFull};
+use std::path::{Path, PathBuf};
+
+use super::Warn;
+use crate::host::HostError;
+use crate::storage::{self, StorageError};
+use crate::types::{PartitionId, TopicPartition};
+
+/// Holds the logs of topics that the controllers do not know, by topic id and partition.
+const STRAY_DIRECTORY: &str = "stray";
+
+/// One shard's list of them.
+pub(super) struct StoredLogs {
+    data_dir: PathBuf,
+    directories: BTreeMap<TopicPartition, PathBuf>,
+    /// Directories of unknown topics that a full disk kept from being set aside.
+    postponed: BTreeMap<PathBuf, TopicPartition>,
+    has_strays: bool,
+    warn: Warn,
+}
+
+impl StoredLogs {
+    pub(super) fn new(data_dir: &Path, warn: Warn) -> StoredLogs {
+        let has_strays = data_dir.join(STRAY_DIRECTORY).is_dir();
+        let (directories, postponed) = (BTreeMap::new(), BTreeMap::new());
+        StoredLogs { data_dir: data_dir.to_owned(), directories, postponed, has_strays, warn }
+    }
+
+    /// Lists the data directory.
+    pub(super) fn scan(
+        &mut self,
+        is_own: &dyn Fn(&str, TopicPartition) -> bool,
+    ) -> Result<Vec<TopicPartition>, HostError> {
+        for entry in fs::read_dir(&self.data_dir).map_err(failed("list", &self.data_dir))? {
+            let directory = entry.map_err(failed("list", &self.data_dir))?.path();
+            if let Some((name, id)) = identify(&directory)
+                && is_own(name, id)
+            {
+                self.directories.insert(id, directory);
+            }
+        }
+        Ok(self.directories.keys().copied().collect())
+    }
+
+    /// The log is about to be opened in `directory`. One that was set aside is moved back there:
+    /// the controllers know its topic again.
+    pub(super) fn claim(
+        &mut self,
+        id: TopicPartition,
+        directory: &Path,
+    ) -> Result<(), StorageError> {
+        self.directories.remove(&id);
+        if let Some(&other) = self.postponed.get(directory).filter(|other| **other != id) {
+            self.move_aside(other, directory).map_err(not_set_aside(directory))?;
+        }
+        self.postponed.remove(directory);
+        let path = self.stray_path(id);
+        if self.has_strays && path.is_dir() && !directory.exists() {
+            (self.warn)(format_args!("{}: restoring from {}", directory.display(), path.display()));
+            let moved = storage::move_log(&path, directory);
+            moved.map_err(|source| StorageError::Io { action: "restore the log", path, source })?;
+        }
+        Ok(())
+    }
+
+    /// The log could not be opened after all.
+    pub(super) fn release(&mut self, id: TopicPartition, directory: &Path) {
+        if directory.is_dir() && !self.postponed.contains_key(directory) {
+            self.directories.insert(id, directory.to_owned());
+        }
+    }
+
+    pub(super) fn delete(&mut self, id: TopicPartition) -> Result<(), HostError> {
+        let Some(directory) = self.directories.remove(&id) else { return Ok(()) };
+        self.postponed.remove(&directory);
+        storage::remove_log(&directory)?;
+        (self.warn)(format_args!(
+            "{}: removed, as topic {} was deleted or the replica was reassigned",
+            directory.display(),
+            id.topic
+        ));
+        Ok(())
+    }
+
+    pub(super) fn set_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {
+        let Some(directory) = self.directories.get(&id).cloned() else { return Ok(()) };
+        match self.move_aside(id, &directory) {
+            Err(error) if matches!(error.kind(), StorageFull | QuotaExceeded) => self.postpone(id),
+            moved => moved.map_err(failed("set aside", &directory))?,
+        }
+        Ok(())
+    }
+
+    /// Sets the log aside later, at the latest when another needs its directory.
+    pub(super) fn postpone(&mut self, id: TopicPartition) {
+        let Some(directory) = self.directories.get(&id) else { return };
+        (self.warn)(format_args!(
+            "{}: the controllers do not know topic {}, and the disk is full; the directory can be \
+             removed if the topic was deleted",
+            directory.display(),
+            id.topic
+        ));
+        self.postponed.insert(directory.clone(), id);
+    }
+
+    pub(super) fn has_postponed(&self) -> bool {
+        !self.postponed.is_empty()
+    }
+
+    pub(super) fn set_postponed_aside(&mut self) -> Result<(), StorageError> {
+        for (directory, id) in self.postponed.clone() {
+            self.move_aside(id, &directory).map_err(not_set_aside(&directory))?;
+            self.postponed.remove(&directory);
+        }
+        Ok(())
+    }
+
+    fn move_aside(&mut self, id: TopicPartition, directory: &Path) -> io::Result<()> {
+        let stray = self.stray_path(id);
+        // An operator may have removed it.
+        if !directory.exists() {
+            return Ok(());
+        }
+        fs::create_dir_all(self.data_dir.join(STRAY_DIRECTORY))?;
+        storage::move_log(directory, &stray)?;
+        self.directories.remove(&id);
+        (self.warn)(format_args!(
+            "{}: the controllers do not know topic {}; moved to {}, which can be removed if the \
+             topic was deleted",
+            directory.display(),
+            id.topic,
+            stray.display()
+        ));
+        Ok(())
+    }
+
+    fn stray_path(&self, id: TopicPartition) -> PathBuf {
+        self.data_dir.join(STRAY_DIRECTORY).join(unique_name(id))
+    }
+}
+
+fn unique_name(id: TopicPartition) -> String {
+    format!("{}-{}", uuid::Uuid::from_bytes(id.topic.0).simple(), id.partition)
+}
+
+fn split_name(name: &str) -> Option<(&str, PartitionId)> {
+    let (topic, index) = name.rsplit_once('-')?;
+    Some((topic, PartitionId(index.parse().ok()?)))
+}
+
+fn identify(directory: &Path) -> Option<(&str, TopicPartition)> {
+    let (name, partition) = split_name(directory.file_name()?.to_str()?)?;
+    Some((name, TopicPartition { topic: storage::topic_of(directory)?, partition }))
+}
+
+fn not_set_aside(directory: &Path) -> impl FnOnce(io::Error) -> StorageError {
+    move |source| StorageError::Io {
+        action: "set the log aside",
+        path: directory.to_owned(),
+        source,
+    }
+}
+
+fn failed(action: &str, path: &Path) -> impl FnOnce(io::Error) -> HostError {
+    move |source| HostError::Place { what: format!("{}: cannot {action}", path.display()), source }
+}
