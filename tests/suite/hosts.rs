@@ -169,6 +169,7 @@ impl Lab {
     fn result(&self, workload: &str, status: i32) -> RunResult {
         let output = run(&mut self.driving(workload));
         assert_eq!(output.status.code(), Some(status), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("stored in"), "{output:?}");
         folder::load(&self.stored("t")).unwrap()
     }
 
