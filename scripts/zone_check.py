@@ -28,7 +28,8 @@ LIGHT_LOADS = [
     ([2000, 5000], "50/s", "1500ms"),
     ([20000], "10/s", "2500ms"),
 ]
-CONTROLLER_RTT_US = 5000
+# Long beside the variation of the controller's sync, and as in zone-rtt-controller-distant.
+CONTROLLER_RTT_US = 10_000
 CPU_RATIO_MAX = 1.25
 
 
@@ -77,12 +78,9 @@ def compare(cells: list[Json], round_trips_us: list[int]) -> Iterator[Verdict]:
         name = f"{cell['factors']['system']} acks={cell['factors']['acks']}"
         achieved = next(it for it in cell["observed"] if it["factor"] == "zone_rtt")
         yield near(f"{name}, achieved", achieved.get("observed_ns", 0) / 1e3, 1, asked)
-        gains = {
-            kind: p50_us(cell["latency"][kind]) - p50_us(base["latency"][kind])
-            for kind in ("acknowledged_service", "consumed")
-        }
-        yield near(f"{name}, acknowledgement", gains["acknowledged_service"], count, asked)
-        yield near(f"{name}, consumer", gains["consumed"], 2, asked)
+        for kind, round_trips in (("acknowledged_service", count), ("consumed", 2)):
+            before, after = (p50_us(it["latency"][kind]) for it in (base, cell))
+            yield near(f"{name}, {kind} above {before:.0f} us", after - before, round_trips, asked)
 
 
 def paths(bench: Bench) -> Iterator[Verdict]:
@@ -105,7 +103,7 @@ def controller(bench: Bench) -> Iterator[Verdict]:
     base, one = commits_us("zone-rtt-controller", both)
     yield near("AlterPartition, one voter", one - base, 1, asked)
     (distant,) = commits_us("zone-rtt-controller-distant", distances(0))
-    yield near("AlterPartition, distant controller", distant - base, 1, 10_000)
+    yield near("AlterPartition, distant controller", distant - base, 1, asked)
     base, three = commits_us("zone-rtt-controller-3-voters", both)
     yield near("AlterPartition, three voters", three - base, 2, asked)
 
