@@ -1,8 +1,8 @@
 //! A broker's process: shards that share nothing, one thread each, and their start and stop. What a
 //! shard does is in [`crate::host`].
 //!
-//! In reading order: `shard` (the loop), `process` and `log` (what it gives to the host), `mailbox`
-//! (between shards), `room` (what the broker can hold), `events` and `gauges` (for results and scrapers),
+//! In reading order: `shard` (the loop), `process` (what it gives to the host), `mailbox`
+//! (between shards), `events` and `gauges` (for results and scrapers),
 //! `fault_control` and `slow_disk` (faults on demand).
 
 pub(crate) mod bench;
