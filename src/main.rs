@@ -2,7 +2,7 @@
 
 use ackmark::types::commit::Head;
 
-/// A broker takes and gives back memory some forty times a record.
+/// The driver allocates several times per request.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

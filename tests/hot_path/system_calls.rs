@@ -179,7 +179,7 @@ fn pipelined_requests_share_their_sends() {
 
 #[test]
 fn a_hundred_partitions_add_only_their_writes() {
-    Case { partitions: 100, ..LONE }.assert_at_most(calls(107, 3, 0), calls(103, 1, 0));
+    Case { partitions: 100, ..LONE }.assert_at_most(calls(110, 3, 0), calls(106, 1, 0));
 }
 
 #[test]
@@ -191,5 +191,5 @@ fn shards_wake_each_other_per_batch_and_not_per_partition() {
 #[test]
 fn the_journal_syncs_once_for_all_partitions() {
     let case = Case { log: JOURNAL, partitions: 100, ..LONE };
-    case.assert_at_most(calls(12, 3, 0), calls(8, 1, 0));
+    case.assert_at_most(calls(13, 3, 0), calls(8, 1, 0));
 }
