@@ -171,6 +171,9 @@ impl Journal {
     }
 
     /// Copies `entry` into a group; gives the group's sequence number.
+    ///
+    /// A vectored write cannot replace the copy: O_DIRECT wants each piece aligned to 512 bytes or
+    /// more, and a batch follows its entry's header at any byte.
     pub(super) fn append(&mut self, entry: &Entry<'_>) -> Result<u64, StorageError> {
         let bytes = entry.encoded_bytes();
         if self.waiting.back().is_none_or(|group| group.capacity() - group.filled() < bytes) {
