@@ -392,7 +392,7 @@ fn no_bound_is_given_under_faults_without_a_twin_or_from_one_repeat() {
 fn systems_stand_side_by_side_with_the_ratio_of_their_figures() {
     let mut both = twins(&STEADY, &STEADY);
     let [own, kafka] = &mut both.cells[..] else { panic!("two cells") };
-    (own.factors.hwm_gate, own.factors.load_mode) = ("kip966".to_owned(), "max".to_owned());
+    (own.factors.hwm_gate, own.factors.load_mode) = ("kip966".to_owned(), "closed".to_owned());
     kafka.factors = own.factors.clone();
     kafka.factors.system = "kafka".to_owned();
     set_levels(kafka, &scaled(&STEADY, 5.0), 2_000);
