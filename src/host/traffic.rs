@@ -88,6 +88,7 @@ impl<P: ShardEnv> Context<'_, P> {
             ("idle", config.idle.name().to_owned()),
         ];
         entries.extend(self.env.traffic().store.status());
+        entries.push(crate::measure::delay::status());
         status::attach(response, &entries)
     }
 
