@@ -1,5 +1,6 @@
 //! Fetch sessions as fetchers see them, frame by frame, on logs that count how often they are looked at.
 
+mod batching;
 mod cold_reads;
 mod kafka_parity;
 mod snapshots;
@@ -365,22 +366,7 @@ impl Leader {
     }
 
     fn produce_with(&mut self, acks: i16, partition: i32) {
-        let mut batch = BatchBuilder::default();
-        batch.start(0);
-        batch.push(0, None, b"value");
-        let (partition, records) = (PartitionId(partition), batch.finish());
-        let request = ProduceRequest {
-            transactional_id: None,
-            acks,
-            timeout_ms: 1000,
-            topics: vec![ProduceTopic {
-                name: "t".into(),
-                partitions: vec![ProducePartition { partition, records }],
-            }],
-            wants_stamps: false,
-        };
-        let frame = wire::encode_produce_request(0, "producer", 12, &request).concat();
-        self.frame(PRODUCER, &frame);
+        self.frame(PRODUCER, &produce_frame(acks, partition));
     }
 
     /// Sends a fetch; gives the answers since this was asked last.
@@ -411,6 +397,25 @@ impl Leader {
         assert!(answer.session_id > 0);
         answer.session_id
     }
+}
+
+/// A request with one record.
+fn produce_frame(acks: i16, partition: i32) -> Vec<u8> {
+    let mut batch = BatchBuilder::default();
+    batch.start(0);
+    batch.push(0, None, b"value");
+    let (partition, records) = (PartitionId(partition), batch.finish());
+    let request = ProduceRequest {
+        transactional_id: None,
+        acks,
+        timeout_ms: 1000,
+        topics: vec![ProduceTopic {
+            name: "t".into(),
+            partitions: vec![ProducePartition { partition, records }],
+        }],
+        wants_stamps: false,
+    };
+    wire::encode_produce_request(0, "producer", 12, &request).concat()
 }
 
 fn registration(broker: BrokerId) -> Record {
@@ -519,7 +524,7 @@ fn an_idle_partition_costs_nothing() {
     assert_eq!(looks(1_001), alone);
 }
 
-/// Whoever was written to long ago gives memory back too.
+/// Partitions that were written to long ago are evicted too.
 #[test]
 fn all_partitions_together_take_no_more_memory_than_they_may() {
     let mut leader = Leader::with("memory_bytes_max = \"4MiB\"\n", 3);
@@ -532,7 +537,7 @@ fn all_partitions_together_take_no_more_memory_than_they_may() {
 
 /// As Kafka's clients expect it (KIP-227).
 #[test]
-fn a_client_is_told_of_what_has_news_until_it_says_otherwise() {
+fn a_session_repeats_its_reads_until_the_client_updates_or_forgets_them() {
     let mut leader = Leader::of(3);
     let follower = leader.open(REPLICA, 3);
     leader.fetch(REPLICA, &request(REPLICA, (follower, 1), &[]));
@@ -569,9 +574,9 @@ fn a_client_is_told_of_what_has_news_until_it_says_otherwise() {
     );
 }
 
-/// One batch fits: whoever had no room is the first next time.
+/// One batch fits: a partition that got nothing comes first next time.
 #[test]
-fn an_answer_is_filled_partition_by_partition_in_turn() {
+fn partitions_take_turns_when_the_response_is_full() {
     let mut leader = Leader::of(3);
     let session = leader.open(REPLICA, 3);
     (0..3).for_each(|partition| leader.produce(partition));
@@ -589,10 +594,10 @@ fn an_answer_is_filled_partition_by_partition_in_turn() {
     assert_eq!(read, [(0, 1), (1, 1), (2, 1)]);
 }
 
-/// What a pipelined follower acknowledges beside its fetch outlives that fetch's being asked anew; and
+/// What a pipelined follower acknowledges beside its fetch outlives the repetition of that read; and
 /// as long as it fetches, it counts as caught up.
 #[test]
-fn a_standing_fetch_takes_back_no_acknowledgement() {
+fn a_repeated_read_takes_back_no_acknowledgement() {
     let mut leader = Leader::of(1);
     let session = leader.open(REPLICA, 1);
     leader.produce(0);
@@ -622,9 +627,9 @@ fn a_standing_fetch_takes_back_no_acknowledgement() {
     assert!(!machine.is_isr_pending(), "it was there a moment ago");
 }
 
-/// Kafka's ten minutes. Who waits for an answer is not idle, nor is who asked lately.
+/// Kafka's ten minutes. A connection with a request in flight is not idle.
 #[test]
-fn a_client_that_is_silent_for_too_long_is_hung_up_on() {
+fn idle_connections_are_closed() {
     let mut leader = Leader::of(1);
     let session = leader.open(REPLICA, 1);
     leader.wait(Duration::from_secs(400));
@@ -643,9 +648,9 @@ fn a_client_that_is_silent_for_too_long_is_hung_up_on() {
     assert_eq!(closed_after(&mut leader, 1), (true, vec![PRODUCER]), "the other one waits");
 }
 
-/// A follower does not wait for a producer that has had its answer for long.
+/// A follower does not wait for a producer that got its response in an earlier batch.
 #[test]
-fn only_producers_just_answered_run_before_followers_are_served() {
+fn the_cpu_is_yielded_only_after_a_produce_response() {
     let mut leader = Leader::of(1);
     let session = leader.open(REPLICA, 1);
     leader.fetch(REPLICA, &request(REPLICA, (session, 1), &[]));
@@ -660,7 +665,7 @@ fn only_producers_just_answered_run_before_followers_are_served() {
     assert_eq!(leader.host.place().let_run, 1);
 }
 
-/// The store never answers here. The shard must not go on asking itself whether it has.
+/// The store never responds here. The shard must not keep polling for it.
 #[test]
 fn a_fetch_that_waits_for_an_object_ends_with_its_topic() {
     let settings = "replication = \"remote-wal\"\nremote_wal.buckets = \"b\"\n";
