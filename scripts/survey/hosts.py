@@ -31,7 +31,7 @@ WORKLOAD = """name = "{name}"
 {cluster}
 [load]
 warmup = "500ms"
-duration = "4s"
+duration = "2s"
 repeats = 3
 [matrix]
 acks = ["all"]

@@ -108,6 +108,9 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
     if hosts.is_some() && !directories.is_empty() {
         say("DIR is not measured: with --hosts, the disks are those under `data` in its file.");
     }
+    let mut steps = Step::within(*budget);
+    // The distance between hosts is real.
+    steps.retain(|step| hosts.is_none() || *step != Step::Distance);
     Ok(Request {
         directories: match hosts {
             Some(_) => vec![directories.first().cloned().unwrap_or_else(std::env::temp_dir)],
@@ -116,7 +119,7 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
         budget: *budget,
         steps: match (&need, only.is_empty()) {
             (Some(_), _) => Step::OF_NEED.into(),
-            (None, true) => Step::within(*budget),
+            (None, true) => steps,
             (None, false) => only.clone(),
         },
         earlier: earlier.transpose().map_err(|error| Failure::usage(&error))?,

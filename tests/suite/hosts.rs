@@ -326,8 +326,8 @@ fn a_lost_connection_is_named_and_costs_only_its_repeat() {
     let command = r#"eval "$SSH_ORIGINAL_COMMAND""#;
     let cut = format!(
         "case $SSH_ORIGINAL_COMMAND in\n\
-         *repeat-0-block-0.broker-2*) sed -u 2q | {command}; exit;;\n\
-         *monitor*'disk 3'*) mkdir '{}' && {{ sed -u 6q | {command}; exit; }};;\n\
+         *repeat-0-block-0.broker-2*) trap - EXIT; sed -u 2q | {command}; exit;;\n\
+         *monitor*'disk 3'*) mkdir '{}' && {{ trap - EXIT; sed -u 6q | {command}; exit; }};;\n\
          esac; {command}",
         lab.path("once").display()
     );
