@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Context, Observation, Verdict};
-use crate::config::units::{duration_from_str, show_duration};
+use crate::config::units::duration_from_str;
 use crate::measure::delay::Holds;
 
 /// An achieved round trip may be off by the larger of this and a tenth.
@@ -37,7 +37,10 @@ pub(super) fn round_trip(context: &Context<'_>) -> Observation {
         return Observation { verdict, ..found };
     };
     let holds = achieved.abs_diff(asked) <= TOLERANCE_MIN.max(asked / 10);
-    let shown = show_duration(Duration::from_micros(achieved.as_micros() as u64));
+    let shown = match achieved.as_micros() {
+        micros @ ..1_000 => format!("{micros} us"),
+        micros => format!("{:.1} ms", micros as f64 / 1e3),
+    };
     let detail = match holds {
         true => format!("median emulated round trip {shown} in {name}"),
         false => format!(
