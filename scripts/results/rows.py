@@ -128,16 +128,19 @@ def engines(result: Json) -> Rows:
     yield from table.values()
 
 
+def isr_medians(cell: Json) -> Json:
+    """By interval; empty if the ISR never changed."""
+    intervals = cell.get("isr", {}).get("intervals", [])
+    return {it["name"]: it["latency"]["percentiles_ns"].get("p50") for it in intervals}
+
+
 def isr_gate(result: Json) -> Rows:
     for cell in (it for it in result["cells"] if it["factors"]["acks"] == "1"):
         gate, wait, delay = (cell["factors"][it] for it in ("hwm_gate", "isr_wait", "commit_delay"))
         # Without the gate, or without the wait, one commit delay stands for all.
         if delay != "0s" and (gate, wait) != ("kip966", "controller"):
             continue
-        p50 = {
-            it["name"]: it["latency"]["percentiles_ns"].get("p50")
-            for it in cell["isr"]["intervals"]
-        }
+        p50 = isr_medians(cell)
         yield {
             "Gate": f"`{gate}`{caveat(cell)}",
             "Wait": f"`{wait}`",
@@ -156,8 +159,7 @@ def distances(result: Json) -> Rows:
     variant = result["workload"]["name"].removeprefix("zone-rtt").removeprefix("-")
     for cell in result["cells"]:
         if variant.startswith("controller"):
-            (commit,) = (it for it in cell["isr"]["intervals"] if it["name"] == "alter_commit")
-            figure, value = "AlterPartition", time(commit["latency"]["percentiles_ns"].get("p50"))
+            figure, value = "AlterPartition", time(isr_medians(cell).get("alter_commit"))
         elif cell["factors"]["load_mode"] == "max":
             figure, value = "records/s", f"{cell['rate']['achieved_per_s']:,.0f}"
         else:
