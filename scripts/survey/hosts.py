@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Check --hosts on three network namespaces, and zone_rtt against a delay that is not ackmark's.
 
-`survey`: a survey and a verdict over the hosts give figures, and leave nothing behind.
+`survey`: a survey over the hosts gives figures, and leaves nothing behind.
+`verdict`: they carry an easy load.
 `delay`: over delayed links, the median of acks=all is within 15 % of a local run's whose zone_rtt is
 the measured round trip. The delay is netem's or, on a kernel without it, wirefilter's.
 
@@ -169,16 +170,19 @@ def check_survey(lab: Lab, budget: str) -> bool:
         return False
     summary = json.loads((max(Path("full/survey").iterdir()) / "survey.json").read_text())["summary"]
     answered = sum(bool(section["tables"]) for section in summary["sections"])
-    need = ["--need", "1MB/s", "--p99", "2s", "--budget", budget]
-    status = lab.drive("survey", "--hosts", "hosts.toml", *need, "--out", "need")
     return all(
         [
             report(summary["host"].startswith("3 hosts of"), f"it describes {summary['host']}"),
             report(answered >= 3, f"it answers {answered} questions"),
-            report(status == 0, f"the verdict on an easy load has status {status}"),
             report(not any(Path().glob("disk*/*")), "nothing is left on the hosts"),
         ]
     )
+
+
+def check_verdict(lab: Lab, budget: str) -> bool:
+    need = ["--need", "1MB/s", "--p99", "2s", "--budget", budget]
+    status = lab.drive("survey", "--hosts", "hosts.toml", *need, "--out", "need")
+    return report(status == 0, f"the verdict on an easy load has status {status}")
 
 
 def check_delay(lab: Lab, milliseconds: int) -> bool:
@@ -200,7 +204,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--ackmark", type=Path, default=Path("target/release/ackmark"))
     parser.add_argument("--data", type=Path, default=Path())
-    parser.add_argument("--only", choices=["survey", "delay"])
+    parser.add_argument("--only", choices=["survey", "verdict", "delay"])
     parser.add_argument("--budget", default="70s", help="of the survey, and again of the verdict")
     parser.add_argument("--delay-ms", type=int, default=1, help="a round trip has four of them")
     parser.add_argument("--echo", action="store_true", help=argparse.SUPPRESS)
@@ -221,8 +225,13 @@ def main() -> int:
             command = [*namespaces, sys.executable, __file__, *sys.argv[1:], *own]
             return subprocess.run(command, cwd=folder, check=False).returncode
     lab = Lab(options.ackmark)
-    passed = options.only == "delay" or check_survey(lab, options.budget)
-    passed &= options.only == "survey" or check_delay(lab, options.delay_ms)
+    passed = True
+    if options.only in (None, "survey"):
+        passed &= check_survey(lab, options.budget)
+    if options.only in (None, "verdict"):
+        passed &= check_verdict(lab, options.budget)
+    if options.only in (None, "delay"):
+        passed &= check_delay(lab, options.delay_ms)
     return 0 if passed else 1
 
 
