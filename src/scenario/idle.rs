@@ -44,7 +44,20 @@ impl Cells<'_, '_> {
                 .with_name(TopicName(topic.clone().into()))
                 .with_num_partitions(partitions as i32)
                 .with_replication_factor(replicas);
-            match client.create_topics(vec![described]) {
+            let deadline = Instant::now() + TIMEOUT;
+            let outcome = loop {
+                match client.create_topics(vec![described.clone()]) {
+                    // A broker lists itself before a distant controller has unfenced it.
+                    Err(ClientError::Refused {
+                        error: ErrorCode::InvalidReplicationFactor,
+                        ..
+                    }) if self.system.seen().is_some() && Instant::now() < deadline => {
+                        thread::sleep(ASK_AGAIN)
+                    }
+                    outcome => break outcome,
+                }
+            };
+            match outcome {
                 // An earlier cell's: the cluster has outlived its block.
                 Err(ClientError::Refused { error: ErrorCode::TopicAlreadyExists, .. }) => {}
                 outcome => outcome?,

@@ -98,7 +98,8 @@ fn distance_delays_each_path_and_is_recorded() {
 fn an_isr_change_crosses_to_the_controller_and_between_its_voters() {
     let run = Run::of(
         "name = 't'\n[cluster]\ncontrollers = 3\nsegment_bytes = '2MiB'\nzone_rtt = '10ms'\n\
-         controller_rtt = '20ms'\nreplica_lag_time_max = '300ms'\nreplica_fetch_wait_max = '50ms'\n\
+         controller_rtt = '20ms'\nidle_partitions = 1\n\
+         replica_lag_time_max = '300ms'\nreplica_fetch_wait_max = '50ms'\n\
          [load]\nwarmup = '100ms'\nduration = '3s'\nrepeats = 1\n\
          [matrix]\nacks = [1]\nrate = ['200/s']\n\
          [[fault]]\nkind = 'cut'\ntarget = 'follower -> leader'\nat = '100ms'\nfor = '2s'",
