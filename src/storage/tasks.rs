@@ -244,6 +244,9 @@ impl LogFiles {
         fs::create_dir_all(directory).map_err(StorageError::io("make the directory", directory))?;
         let trailers = spec.trailer_key.map(|key| Trailers { key, from: Some(segment) });
         checkpoint::store_metadata(directory, topic_id, trailers)?;
+        if !syncs_names {
+            device::sync_directory(directory)?;
+        }
         spec.create(&self.path(segment), spec.allocation(0), || Ok(()))?;
         // A journaled log leaves its names, like its records, to the checkpoints' syncs.
         if spec.defers_syncs && syncs_names {

@@ -288,3 +288,26 @@ fn retention_of_the_direct_mode_does_not_flush_the_device_and_leaves_no_hole() {
         assert!([0, 6, 14, 26].contains(&start), "{start}");
     }
 }
+
+/// A later topic of the same name would take such records for its own.
+#[test]
+fn no_power_loss_leaves_records_without_their_topic_id() {
+    let mode = DurabilityMode::PageCache;
+    let root = directory(mode).unwrap();
+    let images = power::simulate(Some(root.path()), 0, || {
+        let mut rig = Rig::start(root.path(), &Settings::small(mode, LogLayout::Segments));
+        fill(&mut rig, 1);
+        (0..200).flat_map(|_| power::take_images()).collect::<Vec<_>>()
+    });
+    let mut with_records = 0;
+    for image in images {
+        let root = directory(mode).unwrap();
+        image.write_to(root.path());
+        let log = root.path().join("topic-0");
+        if crate::storage::StoredBatches::open(&log).unwrap().count() > 0 {
+            assert!(crate::storage::topic_of(&log).is_some());
+            with_records += 1;
+        }
+    }
+    assert!(with_records > 0);
+}
