@@ -21,7 +21,7 @@ use super::workloads::{MODES, Part, Site};
 use super::{page, questions, render};
 use crate::config::workload::Workload;
 use crate::results::folder;
-use crate::results::schema::{Cell, ErrorCount};
+use crate::results::schema::{Cell, ErrorCount, Repeat};
 
 const BUDGET: Duration = Duration::from_secs(180);
 
@@ -54,6 +54,11 @@ fn the_plan_follows_cores_quota_memory_disk_and_flags() {
     assert_eq!(plan(&host(64, 1e8), BUDGET).page_cache_per_s, Some(390_000));
     assert_eq!(plan(&Host { free_bytes: 1 << 30, ..large }, LARGE_BUDGET).cell_ms, 300);
     assert_eq!(plan(&host(2, 2e8), BUDGET).segment_mib, 8);
+    let light_rate = |cores| {
+        let plan = Plan { half_per_s: Some(80_000), ..plan(&host(cores, 2e8), BUDGET) };
+        plan.light_rate()
+    };
+    assert_eq!([1, 2, 4, 64].map(light_rate), [500, 1_000, 2_000, 2_000]);
 }
 
 #[test]
@@ -78,8 +83,15 @@ fn every_plan_gives_valid_workloads_and_keeps_its_first_rates() {
                 let workload = workload.unwrap_or_else(|error| panic!("{error}\n{text}"));
                 assert_eq!((workload.cluster.replication_factor, workload.cluster.min_isr), (3, 2));
                 assert_eq!(workload.matrix.commit_delays, [Duration::from_millis(5)]);
-                let is_light =
-                    matches!(part, Part::Light | Part::Gate | Part::NoGate | Part::NoWait);
+                let is_light = matches!(
+                    part,
+                    Part::Light
+                        | Part::Gate
+                        | Part::NoGate
+                        | Part::NoWait
+                        | Part::Distant
+                        | Part::DistantGate
+                );
                 let shards = if is_light { 1 } else { plan.shards.into() };
                 assert_eq!(workload.matrix.shards, [shards], "{text}");
             }
@@ -109,7 +121,7 @@ fn rounds_fill_the_budget_and_a_larger_one_gives_more_of_every_step() {
         };
         let [(short, spent), (long, _)] = [180.0, 420.0].map(run);
         assert!(180.0 - spent.seconds < seconds);
-        assert_eq!(short.len(), 6, "{short:?}");
+        assert_eq!(short.len(), 7, "{short:?}");
         assert!(short[&Step::Light].abs_diff(short[&Step::Half]) <= 2, "{short:?}");
         assert!(short.iter().all(|(step, count)| long[step] > *count), "{short:?} {long:?}");
     }
@@ -296,10 +308,14 @@ fn the_page_caches_throughput_includes_its_write_back() {
 }
 
 /// Twelve slices of each cell; `change` gets the number of each.
-fn sliced(change: impl Fn(usize, &mut crate::results::schema::Repeat)) -> Survey {
+fn sliced(change: impl Fn(usize, &mut Repeat)) -> Survey {
+    sliced_into(12, change)
+}
+
+fn sliced_into(count: usize, change: impl Fn(usize, &mut Repeat)) -> Survey {
     survey(Part::Light, |cells| {
         for cell in cells {
-            cell.repeats = vec![cell.repeats[0].clone(); 12];
+            cell.repeats = vec![cell.repeats[0].clone(); count];
             for (index, repeat) in cell.repeats.iter_mut().enumerate() {
                 repeat.contamination = json!({});
                 change(index, repeat);
@@ -308,7 +324,7 @@ fn sliced(change: impl Fn(usize, &mut crate::results::schema::Repeat)) -> Survey
     })
 }
 
-fn slow_down(repeat: &mut crate::results::schema::Repeat, factor: u64) {
+fn slow_down(repeat: &mut Repeat, factor: u64) {
     repeat.acknowledged.percentiles_ns.values_mut().for_each(|ns| *ns *= factor);
 }
 
@@ -337,6 +353,24 @@ fn a_range_wider_than_three_reads_too_noisy() {
         &survey,
         &["p50 is too noisy with O_DIRECT", "wider than 3x, because the slices differ"],
     );
+}
+
+#[test]
+fn drift_widens_latencies_but_not_ratios() {
+    // The same slices, alternating or in two halves.
+    let spans = |is_slow: fn(usize) -> bool| {
+        let survey = sliced_into(40, |index, it| slow_down(it, 10 + 2 * u64::from(is_slow(index))));
+        let summary = questions::answer(&survey);
+        ["p50_ms", "p50_ratio"].map(|id| {
+            let table = summary.sections[0].tables.iter().find(|it| it.id == id).expect("a table");
+            let figure = table.rows.last().and_then(|row| row.entries[0].estimate());
+            figure.and_then(|it| it.range).map(|(low, high)| high / low).expect("a range")
+        })
+    };
+    let [latency, ratio] = spans(|index| index % 2 == 0);
+    assert!(latency < ratio && ratio < 1.2, "{latency} {ratio}");
+    let [latency, ratio] = spans(|index| index >= 20);
+    assert!(latency > 1.4 && ratio < 1.4, "{latency} {ratio}");
 }
 
 #[test]
@@ -381,6 +415,18 @@ fn with_outages(mut cell: Cell, gate: &str, stall_ms: u64) -> Cell {
         .errors
         .insert("NOT_ENOUGH_REPLICAS".to_owned(), ErrorCount { batches: 74, records: 148 });
     cell
+}
+
+#[test]
+fn figures_across_zones_are_labelled_as_emulated() {
+    let mut both = survey(Part::Distant, |_| {});
+    let gate = survey(Part::DistantGate, |cells| {
+        *cells = vec![with_outages(cells[0].clone(), "kip966", 200)]
+    });
+    both.results.extend(gate.results);
+    let line = "With 1 ms between zones (emulated), acks=all's p50 at light load is 2.6x (?) with \
+        O_DIRECT; the controller's commit takes 3.0 ms (?).";
+    assert_says(&both, &[line]);
 }
 
 #[test]
