@@ -1,6 +1,5 @@
 //! Allocations of real brokers' event loops per produced batch, with the fetches of two followers and a
-//! consumer. The nodes are threads of this
-//! process, so that its allocator sees them.
+//! consumer. The nodes are threads of this process, so that its allocator sees them.
 
 use std::cell::Cell;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -55,7 +54,8 @@ pub fn count() {
 
 /// Starts a controller and the brokers, which end with the process. Returns a broker's address.
 fn start_cluster(folder: &Path, shards: usize, settings: &str) -> SocketAddr {
-    let addresses = free_addresses(Ipv4Addr::new(127, 0, 0, 102), 1 + BROKERS).unwrap();
+    let addresses =
+        free_addresses(Ipv4Addr::new(127, 0, 0, 102), 1 + BROKERS).expect("a working cluster");
     let config = ControllerConfig {
         node_id: BrokerId(100),
         cluster_id: "c".to_owned(),
@@ -70,7 +70,8 @@ fn start_cluster(folder: &Path, shards: usize, settings: &str) -> SocketAddr {
              data_dir = '{id}'\nshards = {shards}\n{settings}",
             addresses[0]
         );
-        let config = BrokerConfig::from_text(&folder.join("broker.toml"), &text).unwrap();
+        let config =
+            BrokerConfig::from_text(&folder.join("broker.toml"), &text).expect("a working cluster");
         thread::spawn(|| broker::run(config, false));
     }
     let deadline = Instant::now() + Duration::from_secs(60);
@@ -87,7 +88,7 @@ fn start_cluster(folder: &Path, shards: usize, settings: &str) -> SocketAddr {
 /// growing logs allocate now and then.
 fn allocations(shards: usize, partitions: u64, settings: &str) -> Vec<u64> {
     let _alone = CLUSTER.lock().unwrap_or_else(PoisonError::into_inner);
-    let folder = tempfile::tempdir().unwrap();
+    let folder = tempfile::tempdir().expect("a working cluster");
     let first_shard = SHARDS.load(Ordering::Relaxed);
     let address = start_cluster(folder.path(), shards, settings);
     let counters = &COUNTS[first_shard..][..BROKERS * shards];
@@ -98,8 +99,8 @@ fn allocations(shards: usize, partitions: u64, settings: &str) -> Vec<u64> {
         "name = 't'\n[load]\nmode = 'closed'\nbatch_bytes = '1200'\nwarmup = '100ms'\n\
          duration = '2m'\n[matrix]\npartitions = [{partitions}]"
     );
-    let workload = Workload::from_text(Path::new("t.toml"), &text).unwrap();
-    let spec = cell::spec(&workload, &workload.cells()[0], 0).unwrap();
+    let workload = Workload::from_text(Path::new("t.toml"), &text).expect("a working cluster");
+    let spec = cell::spec(&workload, &workload.cells()[0], 0).expect("a working cluster");
     let (warm_up, batches) = (70 * partitions, 1_000.max(50 * partitions));
     let (stop, mut samples) = (AtomicBool::new(false), Vec::<(u64, Vec<u64>)>::new());
     let mut sample = |now: Progress<'_>| {
@@ -111,14 +112,14 @@ fn allocations(shards: usize, partitions: u64, settings: &str) -> Vec<u64> {
             stop.store(now.records_acknowledged >= samples[0].0 + batches, Ordering::Relaxed);
         }
     };
-    let counts = run_cell(address, &spec, &stop, &mut sample).unwrap().counts;
+    let counts = run_cell(address, &spec, &stop, &mut sample).expect("a working cluster").counts;
     assert_eq!(counts.batches_acknowledged, counts.records_acknowledged);
 
     let ((first, before), (last, after)) = (&samples[0], &samples[samples.len() - 1]);
     let per_batch = |(after, before): (&u64, &u64)| (after - before) as f64 / (last - first) as f64;
     let mut each: Vec<f64> = after.iter().zip(before).map(per_batch).collect();
     each.sort_by(f64::total_cmp);
-    println!("allocations per batch: {each:.3?}");
+    eprintln!("allocations per batch: {each:.3?}");
     each.into_iter().map(|count| count.round() as u64).collect()
 }
 

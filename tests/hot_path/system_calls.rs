@@ -138,7 +138,7 @@ impl Case {
 
         let tracer = match Tracer::attach(&brokers.each_ref().map(|(broker, _)| broker.pid())) {
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-                return println!("SKIPPED: counting system calls needs ptrace(2): {error}");
+                return eprintln!("SKIPPED: counting system calls needs ptrace(2): {error}");
             }
             tracer => tracer.expect("a tracer"),
         };
@@ -146,7 +146,7 @@ impl Case {
         let counts = tracer.counts();
         for (counts, most) in counts.iter().zip([leader_most, follower_most, follower_most]) {
             let calls = Calls::of(counts);
-            println!("{calls:?} per round; in all, by number: {counts:?}");
+            eprintln!("{calls:?} per round; in all, by number: {counts:?}");
             assert!(calls.sends > 0 && calls.is_within(most), "{calls:?}, allowed {most:?}");
         }
     }
