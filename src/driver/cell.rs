@@ -427,8 +427,8 @@ impl App for CellRun<'_> {
             return [Some(times.began), metadata].into_iter().flatten().min();
         }
         let fetchers = self.fetchers.as_ref().and_then(Fetchers::deadline);
-        let load = [self.producers.deadline(), fetchers, metadata, self.poll_at];
-        load.into_iter().flatten().chain([phase_end, self.tick_at]).min()
+        let (producers, own) = (self.producers.deadline(), Some(phase_end.min(self.tick_at)));
+        MonotonicTime::earliest([producers, fetchers, metadata, self.poll_at, own])
     }
 
     fn is_finished(&self) -> bool {

@@ -114,17 +114,14 @@ impl ControllerLink {
         let lifecycle = self.lifecycle.as_ref();
         let is_up = self.requests.up().is_some();
         let wants_feed = lifecycle.is_some_and(|lifecycle| lifecycle.epoch().is_some());
-        [
+        MonotonicTime::earliest([
             self.requests.retry_at().filter(|_| lifecycle.is_some()),
             self.feed.retry_at().filter(|_| wants_feed),
             lifecycle.and_then(Lifecycle::deadline).filter(|_| is_up),
             self.proposals.deadline().filter(|_| is_up),
             self.timeout_deadline(),
             self.shutdown_deadline,
-        ]
-        .into_iter()
-        .flatten()
-        .min()
+        ])
     }
 
     /// When the controller times out, if a response or a connection attempt is outstanding.

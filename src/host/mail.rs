@@ -9,14 +9,26 @@ use crate::wire::Response;
 
 impl<P: ShardEnv> Host<P> {
     /// Delivers local messages until none is left, then posts the others.
+    #[inline]
     pub(super) fn read_mail(&mut self, io: &mut dyn Io) {
+        if !self.shard.local_mail.is_empty() || !self.shard.remote_mail.is_empty() {
+            self.deliver_all(io);
+        }
+    }
+
+    #[inline(never)]
+    fn deliver_all(&mut self, io: &mut dyn Io) {
         while let Some(message) = self.shard.local_mail.pop_front() {
             self.deliver(io, message);
         }
         self.send_mail();
     }
 
+    #[inline]
     pub(super) fn send_mail(&mut self) {
+        if self.shard.remote_mail.is_empty() {
+            return;
+        }
         for (to, message) in self.shard.remote_mail.drain(..) {
             self.env.post(to, message);
         }
@@ -26,6 +38,16 @@ impl<P: ShardEnv> Host<P> {
         if self.stopping.has_closed() && !matches!(message, Message::Stopped(_)) {
             return;
         }
+        match message {
+            Message::Answer(part, response) => self.on_partition_response(io, part, response),
+            Message::Found(read, fetched) => self.fetches.sessions.complete_read(read, fetched),
+            message => self.deliver_other(io, message),
+        }
+    }
+
+    /// Kept apart, so that the code of the request path is dense.
+    #[inline(never)]
+    fn deliver_other(&mut self, io: &mut dyn Io, message: Message) {
         match message {
             Message::Listen(address) => self.listen(io, address),
             Message::Registered(epoch) => {
@@ -43,9 +65,8 @@ impl<P: ShardEnv> Host<P> {
                 self.groups.list(cx!(self, io), part, id);
             }
             Message::Ask(part, request) => self.replicas.dispatch(cx!(self, io), part, request),
-            Message::Answer(part, response) => self.on_partition_response(io, part, response),
+            Message::Answer(..) | Message::Found(..) => self.deliver(io, message),
             Message::Finish(part) => self.replicas.finish_fetch(cx!(self, io), part),
-            Message::Found(read, fetched) => self.fetches.sessions.complete_read(read, fetched),
             Message::Moved(read, offsets) => self.fetches.sessions.update_offsets(read, offsets),
             Message::Abandoned(part) => self.groups.abandoned(cx!(self, io), part),
             Message::Objects(event) => self.on_store_event(io, event),

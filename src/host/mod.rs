@@ -328,7 +328,7 @@ impl<P: ShardEnv> Host<P> {
         let link = self.link.as_ref().and_then(ControllerLink::deadline);
         let uploads = self.remote_wal.as_ref().and_then(RemoteWal::deadline);
         let has_leftover = self.replicas.needs_batch_end() || self.fetches.sessions.has_changes();
-        let deadlines = [
+        MonotonicTime::earliest([
             has_leftover.then(|| self.shard.now.plus(LEFTOVER_DELAY)),
             self.replicas.deadline(),
             self.fetches.sessions.deadline(),
@@ -337,10 +337,10 @@ impl<P: ShardEnv> Host<P> {
             self.clients.deadline(),
             link,
             uploads,
-        ];
-        deadlines.into_iter().flatten().min()
+        ])
     }
 
+    #[cold]
     fn listen(&mut self, io: &mut dyn Io, address: SocketAddr) {
         match io.listen(address) {
             Ok(bound) if self.shard.is_first() => {
@@ -357,6 +357,7 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
+    #[cold]
     fn connected(&mut self, io: &mut dyn Io, connection: ConnectionId) {
         if !self.following.connected(connection)
             && let Some(link) = &mut self.link
@@ -383,6 +384,7 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
+    #[cold]
     fn closed(&mut self, io: &mut dyn Io, connection: ConnectionId) {
         self.fetches.sessions.end(&mut self.shard, connection);
         if self.clients.remove(connection) {
@@ -402,6 +404,7 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
+    #[inline(never)]
     fn tick(&mut self, io: &mut dyn Io) {
         self.replicas.tick(cx!(self, io));
         self.on_store_event(io, StoreEvent::Tick);

@@ -105,6 +105,7 @@ impl Shard {
     }
 
     /// Queues a message for this shard or another.
+    #[inline]
     pub(super) fn post(&mut self, to: ShardId, message: Message) {
         if to == self.id {
             self.local_mail.push_back(message);
@@ -157,6 +158,7 @@ impl Shard {
     }
 
     /// Ends the broker; the first cause is the one reported.
+    #[cold]
     pub(super) fn fail(&mut self, error: HostError) {
         self.failure.get_or_insert(error);
     }

@@ -26,13 +26,16 @@ pub(super) struct Background {
     held: VecDeque<(Gate, Task)>,
     /// Unfinished tasks that the event loop's writes must not overtake.
     barriers: usize,
+    /// Tasks in the queue whose results were not taken, or more. At zero, polling need not touch
+    /// the queue's memory.
+    queued: usize,
     /// A deleted log's directory of the same name has not been removed yet.
     pub(super) awaits_directory: bool,
 }
 
 impl Background {
     pub(super) fn new(queue: Arc<Queue<LogFiles>>) -> Background {
-        Background { queue, held: VecDeque::new(), barriers: 0, awaits_directory: false }
+        Background { queue, held: VecDeque::new(), barriers: 0, queued: 0, awaits_directory: false }
     }
 
     /// A log outside a shard's storage has nobody to wake it, so it waits for its barriers.
@@ -77,8 +80,14 @@ impl Background {
             && self.held.front().is_some_and(|(gate, _)| *gate == Gate::Open || is_open(*gate))
             && let Some((_, task)) = self.held.pop_front()
         {
-            self.queue.push(task);
+            self.push_ahead(task);
         }
+    }
+
+    /// Queues a task ahead of the held ones.
+    pub(super) fn push_ahead(&mut self, task: Task) {
+        self.queued += 1;
+        self.queue.push(task);
     }
 
     pub(super) fn forget_held(&mut self) {
@@ -89,7 +98,17 @@ impl Background {
 impl PartitionLog {
     /// Releases the tasks that may run and applies the results of finished ones. A failed task
     /// means that acknowledged records may be lost, so the log goes offline.
+    #[inline]
     pub(super) fn poll_background(&mut self) -> Result<(), StorageError> {
+        let background = &self.segments.background;
+        if background.queued == 0 && !background.holds_tasks() {
+            return Ok(());
+        }
+        self.advance_background()
+    }
+
+    #[inline(never)]
+    fn advance_background(&mut self) -> Result<(), StorageError> {
         let is_idle = self.writes.in_flight() == 0;
         let background = &mut self.segments.background;
         background.release(|gate| gate == Gate::Writes && is_idle);
@@ -97,6 +116,7 @@ impl PartitionLog {
             drop(background.queue.drain());
         }
         while let Some(result) = self.segments.background.queue.take_result() {
+            self.segments.background.queued -= 1;
             match result.map_err(|error| self.health.fail(error))? {
                 Done::Nothing => {}
                 Done::Unblocked => self.segments.background.barriers -= 1,

@@ -49,6 +49,9 @@ impl Commits {
         end_offset: Offset,
         payload_bytes: usize,
     ) -> Progress {
+        if waits_for.is_none() && self.groups.is_empty() {
+            return Progress { durable_offset: Some(end_offset), payload_bytes };
+        }
         self.in_flight += usize::from(waits_for.is_some());
         self.groups.push_back(Group { waits_for, end_offset, payload_bytes });
         self.advance()

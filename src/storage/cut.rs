@@ -3,8 +3,6 @@
 //! What readers see changes at once. The files follow in the background, once the writes in flight
 //! are done or the journal holds the change, and no later batch reaches them before that.
 
-use std::sync::Arc;
-
 use super::background::Gate;
 use super::contents::Contents;
 use super::journal::Change;
@@ -67,7 +65,7 @@ impl PartitionLog {
             active.sealing = Sealing::Locating(to);
             active.end_position = active.index.ceiling(to).unwrap_or(active.end_position);
         }
-        Arc::make_mut(&mut active.index).truncate(place.offset);
+        active.truncate_index(place.offset);
         segments.seals.retain(|seal| seal.end_offset <= base_offset);
         let kept = segments.seal_of_active(&self.contents);
         if found.is_none() {

@@ -70,9 +70,9 @@ impl Index {
         }
     }
 
-    /// Whether [`Index::note`] would keep a batch at `position`: spares the caller the write.
-    pub(super) fn wants(&self, position: u64) -> bool {
-        self.entries.last().is_none_or(|last| position >= u64::from(last.position) + INTERVAL_BYTES)
+    /// The lowest position at which [`Index::note`] keeps a batch.
+    pub(super) fn next_position(&self) -> u64 {
+        self.entries.last().map_or(0, |last| u64::from(last.position) + INTERVAL_BYTES)
     }
 
     /// The last known batch start at or before `offset`; the segment's start if none is known.

@@ -157,7 +157,7 @@ impl PartitionLog {
         self.write_behind();
         if let Some(log) = &mut self.journaled {
             log.is_syncing = true;
-            self.segments.background.queue.push(Task::Sync { shared_device });
+            self.segments.background.push_ahead(Task::Sync { shared_device });
         }
     }
 }

@@ -233,6 +233,7 @@ impl PartitionLog {
     }
 
     /// Begins a new segment, unless the active one is empty.
+    #[cold]
     pub(crate) fn roll(&mut self) {
         let end = self.contents.log_end_offset;
         if self.segments.active().base_offset == end {

@@ -62,6 +62,7 @@ impl Placement {
     }
 
     /// For the header that begins `behind` bytes before `batch`.
+    #[cold]
     fn completes_header<'a>(
         self,
         batch: &[u8],

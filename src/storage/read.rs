@@ -140,6 +140,7 @@ impl PartitionLog {
 
 impl Segments {
     /// Batches that are in memory no more, of which `tail` is what is.
+    #[cold]
     fn plan_read(&self, tail: &Tail, from: Offset, until: Offset, bytes_max: usize) -> DiskRead {
         let at = self.holding(from);
         let (segment, until) = (&self.list[at], until.min(self.end_offset(at, until)));

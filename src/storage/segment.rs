@@ -44,6 +44,8 @@ pub(super) struct Segment {
     pub(super) sealing: Sealing,
     /// Shared with the background thread once nothing is appended any more.
     pub(super) index: Arc<Index>,
+    /// At most [`Index::next_position`], so that most appends need not touch the index's memory.
+    next_indexed_position: u64,
     /// Byte after the last batch appended.
     pub(super) end_position: u64,
     /// Byte after the last write issued, padding included.
@@ -62,6 +64,7 @@ impl Segment {
             handle,
             sealing: Sealing::No,
             index: Arc::new(Index::new(base_offset)),
+            next_indexed_position: 0,
             end_position: 0,
             issued_end: 0,
             allocated_bytes: 0,
@@ -100,8 +103,9 @@ impl Segment {
         header: &BatchHeader,
         written_ms: impl FnOnce() -> i64,
     ) {
-        if self.index.wants(position) {
+        if position >= self.next_indexed_position {
             Arc::make_mut(&mut self.index).note(base_offset, position);
+            self.next_indexed_position = self.index.next_position();
         }
         self.end_position = position + header.size_bytes as u64;
         let timestamp_ms = match header.max_timestamp_ms {
@@ -109,6 +113,12 @@ impl Segment {
             timestamp_ms => timestamp_ms.max(header.base_timestamp_ms),
         };
         self.largest_timestamp_ms = self.largest_timestamp_ms.max(timestamp_ms);
+    }
+
+    /// Drops the index's entries from `offset` on.
+    pub(super) fn truncate_index(&mut self, offset: Offset) {
+        Arc::make_mut(&mut self.index).truncate(offset);
+        self.next_indexed_position = self.index.next_position();
     }
 
     pub(super) fn store_index(&self, end_offset: Offset) -> Result<(), StorageError> {

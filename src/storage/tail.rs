@@ -120,6 +120,7 @@ impl Tail {
 
     /// Ends the present chunk; batches go to `place` from now on. The chunk holds at least
     /// `length` bytes.
+    #[cold]
     pub(super) fn start_chunk(&mut self, place: LogPosition, length: usize) {
         let mut chunk = self.take_chunk(length + self.trailer_bytes());
         chunk.segment = place.segment;
@@ -187,12 +188,19 @@ impl Tail {
 
     /// The batches from offset `from` on, each with its end offset.
     pub(super) fn batches_from(&self, from: Offset) -> impl Iterator<Item = (&[u8], Offset)> {
-        let first = self.chunks.partition_point(|chunk| chunk.end_offset() <= from);
-        self.chunks.range(first..).flat_map(move |chunk| {
-            let first = chunk.batches.partition_point(|batch| batch.end_offset <= from);
-            let batches = chunk.batches[first..].iter();
+        self.chunks_from(from).flat_map(move |chunk| {
+            let batches = chunk.batches_from(from).iter();
             batches.map(|it| (chunk.memory.bytes(it.start as usize..it.end()), it.end_offset))
         })
+    }
+
+    /// The chunks from the one with offset `from` on. Most readers want only the last.
+    fn chunks_from(&self, from: Offset) -> impl Iterator<Item = &TailChunk> {
+        let first = match self.active().base_offset <= from {
+            true => self.chunks.len() - 1,
+            false => self.chunks.partition_point(|chunk| chunk.end_offset() <= from),
+        };
+        self.chunks.range(first..)
     }
 
     /// Everything below was cut into commit groups.
@@ -260,12 +268,10 @@ impl Tail {
     ) -> (Offset, usize) {
         let mut end_offset = from;
         let mut total = 0;
-        let first = self.chunks.partition_point(|chunk| chunk.end_offset() <= from);
-        for chunk in self.chunks.range(first..) {
-            let first = chunk.batches.partition_point(|batch| batch.end_offset <= from);
+        for chunk in self.chunks_from(from) {
             let mut run = 0..0;
             let mut is_full = false;
-            for batch in &chunk.batches[first..] {
+            for batch in chunk.batches_from(from) {
                 let length = batch.length as usize;
                 is_full = batch.end_offset > until || (total > 0 && total + length > bytes_max);
                 if is_full {

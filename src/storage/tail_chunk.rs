@@ -72,6 +72,17 @@ impl TailChunk {
         end
     }
 
+    /// The batches from the one with offset `from` on. Searches from the end, which most readers
+    /// want and which is in the CPU cache.
+    pub(super) fn batches_from(&self, from: Offset) -> &[Batch] {
+        let (batches, mut newest) = (&self.batches[..], 1);
+        while newest < batches.len() && batches[batches.len() - newest].base_offset > from {
+            newest *= 2;
+        }
+        let newest = &batches[batches.len().saturating_sub(newest)..];
+        &newest[newest.partition_point(|batch| batch.end_offset <= from)..]
+    }
+
     /// The batches that end after `byte`, newest first.
     pub(super) fn batches_after(&self, byte: usize) -> impl Iterator<Item = &Batch> {
         self.batches.iter().rev().take_while(move |batch| batch.end() > byte)

@@ -34,10 +34,13 @@ impl PartitionLog {
     /// [`PartitionLog::open`] blocks for a few syncs.
     ///
     /// Errors: [`StorageError::Io`]. The log is as it was, and may be asked again.
+    #[inline]
     pub fn make_files(&mut self) -> Result<(), StorageError> {
-        if self.has_files {
-            return Ok(());
-        }
+        if self.has_files { Ok(()) } else { self.create_files() }
+    }
+
+    #[cold]
+    fn create_files(&mut self) -> Result<(), StorageError> {
         let segments = &mut self.segments;
         let task = Task::Create {
             topic_id: self.topic_id,

@@ -12,12 +12,25 @@ impl MonotonicTime {
     pub const ZERO: MonotonicTime = MonotonicTime(0);
 
     /// This time plus `duration`, saturating.
+    #[inline]
     pub fn plus(self, duration: Duration) -> MonotonicTime {
         MonotonicTime(self.0.saturating_add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)))
     }
 
     /// Time passed since `earlier`; zero if `earlier` is later.
+    #[inline]
     pub fn since(self, earlier: MonotonicTime) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
+    }
+
+    /// The earliest of `times`. Unlike an iterator's `min`, this compiles without branches.
+    #[inline(always)]
+    pub(crate) fn earliest<const N: usize>(times: [Option<Self>; N]) -> Option<Self> {
+        let (mut earliest, mut is_any) = (u64::MAX, false);
+        for time in &times {
+            earliest = earliest.min(time.map_or(u64::MAX, |time| time.0));
+            is_any |= time.is_some();
+        }
+        is_any.then_some(MonotonicTime(earliest))
     }
 }

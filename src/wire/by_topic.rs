@@ -66,8 +66,13 @@ impl<T, P> ByTopic<T, P> {
         self.topics.clear();
         self.partitions.clear();
         if self.topics.capacity().max(self.partitions.capacity()) > KEPT_ELEMENTS_MAX {
-            *self = ByTopic::default();
+            self.free();
         }
+    }
+
+    #[cold]
+    fn free(&mut self) {
+        *self = ByTopic::default();
     }
 }
 

@@ -98,15 +98,18 @@ impl<'a> Reader<'a> {
         self.uuid().map(TopicId)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn unsigned_varint(&mut self) -> Read<u32> {
         // Nearly all are counts and tags of one byte.
-        if let Some(&byte) = self.frame[self.at..self.end].first()
-            && byte < 0x80
-        {
+        if let Some(byte @ ..0x80) = self.peek() {
             self.at += 1;
             return Ok(u32::from(byte));
         }
+        self.long_varint()
+    }
+
+    #[inline(never)]
+    fn long_varint(&mut self) -> Read<u32> {
         let (value, used) = varint::read_u32(&self.frame[self.at..self.end])?;
         self.at += used;
         Ok(value)
@@ -212,13 +215,26 @@ impl<'a> Reader<'a> {
     /// Reads the tagged fields at the end of a struct, if the version has them. `field` gets each
     /// tag with a reader of exactly its bytes, and says whether it knew the tag: a known one must
     /// have been read to its end, any other is skipped by its size.
+    #[inline(always)]
     pub(super) fn tags(
         &mut self,
-        mut field: impl FnMut(u32, &mut Reader<'a>) -> Read<bool>,
+        field: impl FnMut(u32, &mut Reader<'a>) -> Read<bool>,
     ) -> Read<()> {
         if !self.flexible {
             return Ok(());
         }
+        if self.peek() == Some(0) {
+            self.at += 1;
+            return Ok(());
+        }
+        self.tagged_fields(field)
+    }
+
+    #[inline(never)]
+    fn tagged_fields(
+        &mut self,
+        mut field: impl FnMut(u32, &mut Reader<'a>) -> Read<bool>,
+    ) -> Read<()> {
         for _ in 0..self.unsigned_varint()? {
             self.spend(1)?;
             let tag = self.unsigned_varint()?;
@@ -238,6 +254,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
+    #[inline]
     pub(super) fn skip_tags(&mut self) -> Read<()> {
         self.tags(|_, _| Ok(false))
     }
@@ -251,11 +268,16 @@ impl<'a> Reader<'a> {
     }
 
     /// A length: compact in flexible versions, else of the given width. `None` is null.
-    #[inline]
+    #[inline(always)]
     fn length(&mut self, width: Width) -> Read<Option<usize>> {
         if self.flexible {
             return Ok((self.unsigned_varint()? as usize).checked_sub(1));
         }
+        self.fixed_length(width)
+    }
+
+    #[inline(never)]
+    fn fixed_length(&mut self, width: Width) -> Read<Option<usize>> {
         let length = match width {
             Width::Two => i32::from(self.i16()?),
             Width::Four => self.i32()?,
@@ -267,6 +289,11 @@ impl<'a> Reader<'a> {
         }
     }
 
+    #[inline(always)]
+    fn peek(&self) -> Option<u8> {
+        self.frame.get(self.at).copied().filter(|_| self.at < self.end)
+    }
+
     fn take(&mut self, count: usize) -> Read<Bytes> {
         self.check(count)?;
         let bytes = self.frame.slice(self.at..self.at + count);
@@ -274,6 +301,7 @@ impl<'a> Reader<'a> {
         Ok(bytes)
     }
 
+    #[inline]
     fn array<const N: usize>(&mut self) -> Read<[u8; N]> {
         self.check(N)?;
         let mut array = [0; N];

@@ -142,6 +142,7 @@ impl Writer {
     }
 
     /// The head of a section of tagged fields; nothing in versions that have none.
+    #[inline]
     pub(super) fn tag_count(&mut self, count: usize) {
         if self.flexible {
             self.varint(count as u64);

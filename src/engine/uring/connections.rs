@@ -124,6 +124,7 @@ impl Uring {
         self.ring.push(accept, key);
     }
 
+    #[cold]
     pub(super) fn accepted(&mut self, listener: RawFd, result: i32, now: MonotonicTime) {
         if result >= 0 {
             // SAFETY: a non-negative accept result is a new descriptor nobody else owns.
@@ -215,6 +216,7 @@ impl Uring {
         self.connection(id).filter(|connection| !connection.is_closed)
     }
 
+    #[cold]
     pub(super) fn connected(&mut self, id: ConnectionId, result: i32, now: MonotonicTime) {
         let Some(connection) = self.connection(id) else { return };
         connection.poll_in_flight = false;
@@ -358,6 +360,7 @@ impl Uring {
         }
     }
 
+    #[inline(never)]
     fn wait_until_writable(&mut self, id: ConnectionId) {
         let Some(connection) = self.open_connection(id) else { return };
         connection.poll_in_flight = true;
@@ -380,6 +383,7 @@ impl Uring {
     }
 
     /// Tells the app and lets go of the socket as soon as nothing in flight uses it.
+    #[cold]
     pub(super) fn finish_connection(&mut self, id: ConnectionId, reason: CloseReason) {
         let Some(connection) = self.open_connection(id) else { return };
         connection.is_closed = true;
@@ -399,6 +403,7 @@ impl Uring {
     }
 
     /// Ends connections stuck in the middle of a frame, or closing towards a peer that does not read.
+    #[cold]
     pub(super) fn close_idle(&mut self, now: MonotonicTime) {
         for slot in 0..self.connections.len() {
             let Some(connection) = &self.connections[slot] else { continue };

@@ -217,6 +217,7 @@ impl Uring {
         self.events.push_back(Event::Written { operation, result, completed: now });
     }
 
+    #[inline(never)]
     fn woken(&mut self) {
         let mut done = std::mem::take(&mut self.helper_completions);
         if let Some(helper) = &mut self.helper {
@@ -230,6 +231,7 @@ impl Uring {
         self.events.push_back(Event::Woken);
     }
 
+    #[inline(never)]
     fn write_async(&mut self, fd: RawFd, write: Write) {
         let Write { operation, file, position, data, sync, .. } = write;
         let fsync = || opcode::Fsync::new(types::Fd(fd)).flags(types::FsyncFlags::DATASYNC).build();

@@ -68,13 +68,12 @@ impl Overview {
             if !std::mem::replace(&mut share.is_untallied, true) {
                 self.untallied.push(slot);
             }
-            let deadlines = [
+            let deadline = MonotonicTime::earliest([
                 replica.machine.deadline(),
                 replica.log.deadline(),
                 replica.sends_offsets_at,
                 replica.retention.deadline(),
-            ];
-            let deadline = deadlines.into_iter().flatten().min();
+            ]);
             if let Some(deadline) = deadline.filter(|_| !replica.is_doomed) {
                 self.timers.set(slot, &mut share.timer, deadline);
             }

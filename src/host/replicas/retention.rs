@@ -102,6 +102,11 @@ impl<L: Log> Replica<L> {
         if !self.retention.schedule.observe(now, progress) && !has_grown {
             return false;
         }
+        self.apply_retention(now, env)
+    }
+
+    #[cold]
+    fn apply_retention(&mut self, now: MonotonicTime, env: &impl ShardEnv) -> bool {
         let segments = self.segments();
         let decision = self.retention.schedule.check(now, env.wall_ms(), &segments);
         if let Some(start) = decision.delete_before {
@@ -115,6 +120,7 @@ impl<L: Log> Replica<L> {
         decision.rolls
     }
 
+    #[cold]
     fn complete_deletions(&mut self, now: MonotonicTime, shard: &mut Shard) {
         self.retention.deletions.retain(|&Deletion { part, before, deadline }| {
             let result = match self.machine.low_watermark() {
@@ -183,7 +189,9 @@ impl<L: Log> Replicas<L> {
             check(cx.shard, replica.log.advance_log_start(cx.io, start));
             replica.send_offsets_soon(now);
         }
-        replica.complete_deletions(now, cx.shard);
+        if !replica.retention.deletions.is_empty() {
+            replica.complete_deletions(now, cx.shard);
+        }
         if has_rolled || has_moved {
             self.mark_dirty(slot);
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{Replicas, check};
+use super::{Replica, Replicas, check};
 use crate::host::env::{Log, LogRead, ReadRange, ShardEnv};
 use crate::host::error::HostError;
 use crate::host::isr_watch::IsrEvents;
@@ -16,7 +16,7 @@ use crate::protocol::partition::{
     BatchSpan, Fetched, FollowerFetch, Input, Output, PartitionMetadata,
 };
 use crate::protocol::remote_wal::Batch;
-use crate::types::{BrokerId, MonotonicTime, TopicPartition};
+use crate::types::{BrokerId, MonotonicTime, Offset, TopicPartition};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -85,10 +85,11 @@ impl<L: Log> Replicas<L> {
         mut may_change_isr: bool,
     ) {
         let mut outputs = std::mem::take(&mut self.outputs);
-        for output in outputs.drain(..) {
+        for output in &outputs {
             may_change_isr |= matches!(output, Output::ProposeIsr(_));
             self.carry_out(cx, slot, output, input_data);
         }
+        outputs.clear();
         self.outputs = outputs;
         let now = cx.shard.now;
         // An append changes nothing that retention acts on until it is durable.
@@ -109,13 +110,13 @@ impl<L: Log> Replicas<L> {
         &mut self,
         cx: &mut Context<'_, P>,
         slot: Slot,
-        output: Output,
+        output: &Output,
         input_data: &InputData<'_>,
     ) {
         let Some(replica) = self.get_mut(slot) else {
             return cx.shard.fail_invariant("a replica was deleted during its step");
         };
-        match output {
+        match *output {
             Output::AnswerFetch { request, answer } => self.defer_read(cx, slot, request, answer),
             Output::FetchFromLeader(fetch) => self.want_fetch(slot, fetch),
             Output::Acknowledge(fetch) => self.want_acknowledgement(slot, fetch),
@@ -149,35 +150,16 @@ impl<L: Log> Replicas<L> {
                     }
                 }
             }
-            Output::ProposeIsr(proposal) => {
-                let propose = ToController::Propose(replica.id, proposal);
+            Output::ProposeIsr(ref proposal) => {
+                let propose = ToController::Propose(replica.id, proposal.clone());
                 cx.shard.post(ShardId::FIRST, Message::ToController(propose));
             }
             Output::Truncate { to } => {
-                replica.follower_trace.clear();
-                cx.env.tell(format_args!(
-                    "{}: cut from log end offset {} to {to}, where the leader's log differs",
-                    replica.log.name(),
-                    replica.log.contents().log_end_offset,
-                ));
-                let truncated = replica.log.truncate(cx.io, to);
-                if let Some(end) = check(cx.shard, truncated)
-                    && end != to
-                {
-                    cx.shard.fail(HostError::TruncatedInsideBatch { to, end });
-                }
+                replica.truncate(cx, to);
                 self.mark_dirty(slot);
             }
             Output::Restart { at: offset } => {
-                replica.follower_trace.clear();
-                cx.env.tell(format_args!(
-                    "{}: the leader's log does not continue this one, which ends at offset {}: \
-                     restarting at {offset}",
-                    replica.log.name(),
-                    replica.log.contents().log_end_offset,
-                ));
-                let restarted = replica.log.restart(cx.io, offset);
-                check(cx.shard, restarted);
+                replica.restart(cx, offset);
                 self.mark_dirty(slot);
             }
             Output::AskLeaderOffsets => {
@@ -191,6 +173,7 @@ impl<L: Log> Replicas<L> {
     }
 
     /// Hands the batch that a leader just appended to the remote WAL, as the log has stamped it.
+    #[inline(never)]
     fn upload<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -291,6 +274,38 @@ impl<L: Log> Replicas<L> {
             replica.next_acknowledgement = None;
             replica.wants_leader_offsets = false;
         }
+    }
+}
+
+impl<L: Log> Replica<L> {
+    #[cold]
+    fn truncate<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, to: Offset) {
+        self.follower_trace.clear();
+        cx.env.tell(format_args!(
+            "{}: cut from log end offset {} to {to}, where the leader's log differs",
+            self.log.name(),
+            self.log.contents().log_end_offset,
+        ));
+        let truncated = self.log.truncate(cx.io, to);
+        if let Some(end) = check(cx.shard, truncated)
+            && end != to
+        {
+            cx.shard.fail(HostError::TruncatedInsideBatch { to, end });
+        }
+    }
+
+    /// Empties the log, which then starts at `offset`.
+    #[cold]
+    fn restart<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, offset: Offset) {
+        self.follower_trace.clear();
+        cx.env.tell(format_args!(
+            "{}: the leader's log does not continue this one, which ends at offset {}: \
+             restarting at {offset}",
+            self.log.name(),
+            self.log.contents().log_end_offset,
+        ));
+        let restarted = self.log.restart(cx.io, offset);
+        check(cx.shard, restarted);
     }
 }
 

@@ -117,7 +117,7 @@ impl App for Shard {
         let publisher = self.publisher.as_ref().map(Publisher::due);
         let slow_disk = self.slow_disk.as_ref().and_then(SlowDisk::deadline);
         let storage = self.host.place().storage.deadline();
-        [self.host.deadline(), storage, publisher, slow_disk].into_iter().flatten().min()
+        MonotonicTime::earliest([self.host.deadline(), storage, publisher, slow_disk])
     }
 
     fn is_finished(&self) -> bool {

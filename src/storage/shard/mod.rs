@@ -258,7 +258,9 @@ impl ShardStorage {
         ready: &mut Vec<TopicPartition>,
     ) -> Result<(), StorageError> {
         self.failure.take().map_or(Ok(()), Err)?;
-        ready.extend(self.notified.try_iter());
+        if !self.notified.is_empty() {
+            ready.extend(self.notified.try_iter());
+        }
         let Some(journal) = &mut self.journal else {
             return self.deletions.as_mut().map_or(Ok(()), |it| it.advance(0, ready));
         };
