@@ -1,18 +1,16 @@
-//! The driver's produce and fetch requests, and what it wants of the answers.
+//! The API versions that the driver speaks, and its fetch requests and responses.
 //!
 //! Leaves the bytes to `wire`.
 
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use kafka_protocol::protocol::StrBytes;
 
 use crate::measure::evidence::Throttle;
 use crate::protocol::fetch_session::Ask;
-use crate::types::{Acks, ErrorCode, Offset, PartitionId};
+use crate::types::{ErrorCode, Offset, PartitionId};
 use crate::wire::{
-    self, ApiKey, FetchPartition, FetchRequest, FetchResponse, FetchTopic, ProducePartition,
-    ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopic, Response, TopicRef,
+    self, ApiKey, FetchPartition, FetchRequest, FetchResponse, FetchTopic, Response, TopicRef,
     VersionRange,
 };
 
@@ -43,41 +41,6 @@ const FETCH_BYTES_MAX: i32 = 32 << 20;
 /// An answer that is none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
-
-/// The frame of a produce request with a batch for each of these partitions: its head, then the rest.
-pub fn produce<'a>(
-    correlation_id: i32,
-    version: i16,
-    topic: &StrBytes,
-    acks: Acks,
-    timeout_ms: i32,
-    batches: impl Iterator<Item = (PartitionId, &'a Bytes)>,
-) -> Vec<Bytes> {
-    let part =
-        |(partition, batch): (_, &Bytes)| ProducePartition { partition, records: batch.clone() };
-    let request = ProduceRequest {
-        transactional_id: None,
-        acks: acks.to_wire(),
-        timeout_ms,
-        topics: vec![ProduceTopic { name: topic.clone(), partitions: batches.map(part).collect() }],
-        wants_stamps: acks != Acks::None,
-    };
-    wire::encode_produce_request(correlation_id, CLIENT_ID, version, &request)
-}
-
-/// Reads the answer to a [`produce`] request of this `version`: its correlation id, and what became of each
-/// partition's batch.
-pub fn read_produce(
-    version: i16,
-    frame: BytesMut,
-    throttle: &mut Throttle,
-) -> Result<(i32, Vec<ProducePartitionResponse>), Malformed> {
-    let (correlation_id, response, throttle_time_ms) =
-        ProduceResponse::parse(version, &frame.freeze()).ok_or(Malformed)?;
-    throttle.record(throttle_time_ms);
-    let topic = response.topics.into_iter().next().ok_or(Malformed)?;
-    Ok((correlation_id, topic.partitions))
-}
 
 /// The frame of a consumer's fetch request, with the high watermark's trace. The answer may wait for
 /// `max_wait`, unless it is to open a session.

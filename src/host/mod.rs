@@ -45,7 +45,6 @@ mod roles;
 mod scatter;
 mod shard;
 mod slots;
-mod spares;
 mod stopping;
 #[cfg(test)]
 mod tests;

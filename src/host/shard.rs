@@ -10,12 +10,12 @@ use bytes::Bytes;
 use super::env::ShardEnv;
 use super::error::HostError;
 use super::message::{Message, Part, PartitionResponse, ShardId};
-use super::spares::Spares;
 use crate::config::node::BrokerConfig;
 use crate::engine::Io;
 use crate::protocol::broker::DamagedLogs;
 use crate::protocol::metadata::ClusterMetadata;
 use crate::protocol::partition::DeletedTopics;
+use crate::types::Spares;
 use crate::types::{
     BrokerEpoch, BrokerId, ClockId, ErrorCode, HighWatermarkStep, MonotonicTime, PartitionId,
     TopicPartition,

@@ -19,6 +19,7 @@ pub(crate) mod median;
 mod producer;
 mod recovery;
 mod replication;
+mod spares;
 mod stamps;
 mod store;
 mod stored_file;
@@ -41,6 +42,7 @@ pub use recovery::{Compat, UncleanRecovery};
 pub use replication::{
     FetchPipeline, HwmGate, IsrExpand, IsrWait, ProduceUnderMinIsr, ServeFollowers,
 };
+pub(crate) use spares::Spares;
 pub use stamps::{BrokerStamps, ClockId, FollowerStamps, HighWatermarkStep};
 pub use store::{Replication, Republish, StoreProfile};
 pub use stored_file::StoredFile;

@@ -1,4 +1,4 @@
-//! Produce and Fetch without allocation, for brokers. The codecs are those of the owned messages,
+//! Produce and Fetch without allocation. The codecs are those of the owned messages,
 //! but topics and partitions go into reused lists, and frames are cut from a reused buffer.
 
 use bytes::Bytes;

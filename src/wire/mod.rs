@@ -50,7 +50,8 @@ pub use apis::{
 };
 pub(crate) use apis::{
     FetchParams, FetchResponseTopics, FetchTopics, FetchedTopics, FlatFetch, FlatProduce,
-    decode_fetch_response, storage_report, storage_request, with_storage_report,
+    ProduceParams, ProduceResults, decode_fetch_response, decode_produce_response, storage_report,
+    storage_request, with_storage_report,
 };
 pub(crate) use by_topic::ByTopic;
 pub(crate) use embedded_protocol::subscribed_topics;

@@ -1,4 +1,4 @@
-//! Writes protocol primitives into one buffer, and lets payload through uncopied.
+//! Writes protocol primitives into one buffer, and lets large payload through uncopied.
 
 use bytes::{Bytes, BytesMut};
 
@@ -7,6 +7,9 @@ use crate::record::varint;
 /// Bounds for the buffer of a writer that is used for many frames.
 const REUSED_BYTES_MIN: usize = 1 << 10;
 const REUSED_BYTES_MAX: usize = 128 << 10;
+
+/// Such a writer copies payload of up to this size, which costs less than a piece of its own.
+const COPIED_BYTES_MAX: usize = 2 << 10;
 
 /// A message under construction.
 #[derive(Debug)]
@@ -136,8 +139,14 @@ impl Writer {
     pub(super) fn payload<'b>(&mut self, chunks: impl Iterator<Item = &'b Bytes> + Clone) {
         self.length(Some(chunks.clone().map(Bytes::len).sum()));
         for chunk in chunks.filter(|chunk| !chunk.is_empty()) {
-            self.cut();
-            self.pieces.push(chunk.clone());
+            let is_reused = self.reused_bytes > 0;
+            let is_full = self.cut_bytes + self.buffer.len() > REUSED_BYTES_MAX / 4;
+            if is_reused && chunk.len() <= COPIED_BYTES_MAX && !is_full {
+                self.put(chunk);
+            } else {
+                self.cut();
+                self.pieces.push(chunk.clone());
+            }
         }
     }
 

@@ -18,7 +18,7 @@ use super::{Producer, Producers, Sequence, Turns};
 impl Producers {
     /// Assigns the partitions to connections to their leaders, opening those that are missing.
     pub fn apply(&mut self, io: &mut dyn Io, view: &View) {
-        self.rules.version = view.versions.produce;
+        self.rules.request.version = view.versions.produce;
         for producer in &mut self.producers {
             producer.has_partitions = false;
             producer.turns.clear();

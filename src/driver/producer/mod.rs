@@ -4,8 +4,8 @@
 //! idempotent producer's state, `turns` orders the partitions of a connection, and `connections`
 //! assigns partitions to connections. `load` decides when a batch closes, and `batcher` encodes it.
 //!
-//! Hot path: no allocation per record; one buffer per batch and one header per request. Partitions
-//! with nothing to send are not visited.
+//! Hot path: requests and responses reuse their memory. Partitions with nothing to send are not
+//! visited.
 
 mod connections;
 mod requests;
@@ -22,6 +22,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::client::link::Link;
 use crate::config::workload::LingerScope;
+use crate::driver::CLIENT_ID;
 use crate::driver::batcher::Batcher;
 use crate::driver::error::DriverError;
 use crate::driver::load::{Batching, LoadMode, PartitionLoad};
@@ -32,8 +33,8 @@ use crate::driver::spec::{CellSpec, Retry};
 use crate::driver::trackers::Trackers;
 use crate::engine::{ConnectionId, Io};
 use crate::measure::evidence::ProducerEvidence;
-use crate::types::{Acks, BrokerId, MonotonicTime, PartitionId};
-use crate::wire;
+use crate::types::{Acks, BrokerId, MonotonicTime, PartitionId, Spares};
+use crate::wire::{self, FrameEncoder, ProduceParams, ProduceResults};
 
 pub use self::sequence::Sequence;
 use self::turns::{Turn, Turns};
@@ -124,9 +125,7 @@ struct Producer {
 
 #[derive(Debug)]
 struct Rules {
-    topic: StrBytes,
-    /// Of Produce.
-    version: i16,
+    request: ProduceParams,
     acks: Acks,
     retry: Retry,
     linger_scope: LingerScope,
@@ -138,7 +137,6 @@ struct Rules {
     /// Unanswered batches of a partition with several connections: bounds memory under overload.
     spread_batches_max: usize,
     request_timeout: Duration,
-    timeout_ms: i32,
     /// Unanswered requests per connection.
     window: usize,
     /// Unanswered batches over all connections.
@@ -168,6 +166,11 @@ pub struct Producers {
     denied: Option<DriverError>,
     evidence: ProducerEvidence,
     pumped_at: MonotonicTime,
+    /// Memory that requests and responses reuse.
+    encoder: FrameEncoder,
+    taken: Vec<(BatchFacts, Bytes)>,
+    spare_batches: Spares<InFlight>,
+    results: ProduceResults,
 }
 
 impl Producers {
@@ -201,8 +204,14 @@ impl Producers {
         let lingers = matches!(spec.load, LoadMode::OpenLoop { .. }) && !spec.linger.is_zero();
         Producers {
             rules: Rules {
-                topic: StrBytes::from_string(spec.topic.clone()),
-                version: PRODUCE.max,
+                request: ProduceParams {
+                    client_id: CLIENT_ID,
+                    version: PRODUCE.max,
+                    topic: StrBytes::from_string(spec.topic.clone()),
+                    acks: spec.acks.to_wire(),
+                    timeout_ms: wire::millis(spec.request_timeout),
+                    wants_stamps: spec.acks != Acks::None,
+                },
                 acks: spec.acks,
                 retry: spec.retry,
                 linger_scope,
@@ -214,7 +223,6 @@ impl Producers {
                     .in_flight_max
                     .max(requests::UNANSWERED_BYTES_MAX / batch_bytes),
                 request_timeout: spec.request_timeout,
-                timeout_ms: wire::millis(spec.request_timeout),
                 window: window_total.unwrap_or(spec.in_flight_max),
                 window_total: window_total.unwrap_or(usize::MAX),
                 unsent_bytes_max: (spec.in_flight_max.saturating_mul(spec.batch_bytes))
@@ -232,6 +240,10 @@ impl Producers {
             denied: None,
             evidence: ProducerEvidence::default(),
             pumped_at: MonotonicTime::ZERO,
+            encoder: FrameEncoder::default(),
+            taken: Vec::new(),
+            spare_batches: Spares::default(),
+            results: ProduceResults::default(),
         }
     }
 

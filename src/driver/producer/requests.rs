@@ -8,7 +8,6 @@ use bytes::Bytes;
 
 use crate::config::workload::LingerScope;
 use crate::driver::batcher::Batcher;
-use crate::driver::messages;
 use crate::driver::recorder::BatchFacts;
 use crate::driver::spec::Retry;
 use crate::driver::trackers::Produced;
@@ -16,7 +15,7 @@ use crate::engine::ConnectionId;
 use crate::types::{Acks, MonotonicTime, PartitionId};
 
 use super::turns::Turn;
-use super::{InFlight, Partition, Producers, Request, Round, Rules, index_of};
+use super::{InFlight, Partition, Producers, Request, Round, index_of};
 
 /// Bytes of batches after which a request is full: Kafka's `max.request.size`.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
@@ -56,7 +55,7 @@ impl Producers {
             LingerScope::Partition => (batches_max, usize::MAX),
         };
         let bytes_max = (UNANSWERED_BYTES_MAX / self.rules.window).clamp(1, REQUEST_BYTES_MAX);
-        let (mut batches, mut bytes, mut last_bytes) = (Vec::new(), 0, 0);
+        let (mut batches, mut bytes, mut last_bytes) = (std::mem::take(&mut self.taken), 0, 0);
         let (mut ready, mut visited) = (self.pumped_at, None);
         // A batch is encoded only when it is taken, so the previous one stands for its size.
         while batches.len() < batches_max && bytes < bytes_max && bytes + last_bytes <= size_max {
@@ -73,8 +72,10 @@ impl Producers {
         }
         let count = batches.len();
         if count > 0 {
-            self.send(round, index, connection, batches, self.rules.shared_linger.map(|_| ready));
+            let ready = self.rules.shared_linger.map(|_| ready);
+            self.send(round, index, connection, &mut batches, ready);
         }
+        self.taken = batches;
         count
     }
 
@@ -140,42 +141,45 @@ impl Producers {
         round: &mut Round<'_>,
         index: usize,
         connection: ConnectionId,
-        batches: Vec<(BatchFacts, Bytes)>,
+        batches: &mut Vec<(BatchFacts, Bytes)>,
         ready: Option<MonotonicTime>,
     ) {
         let producer = &mut self.producers[index];
         let correlation_id = producer.link.correlation_id();
-        let Rules { topic, version, acks, timeout_ms, .. } = &self.rules;
+        let is_answered = self.rules.acks != Acks::None;
         let parts = batches.iter().map(|(facts, batch)| (facts.partition, batch));
-        let frame = messages::produce(correlation_id, *version, topic, *acks, *timeout_ms, parts);
-        let Some((head, payload)) = frame.split_first() else { return };
+        self.encoder.produce_request(correlation_id, &self.rules.request, parts);
         let sent = round.io.now();
         for (facts, _) in batches.iter().filter(|(facts, _)| facts.attempts == 0) {
             let (first_sequence, dues) = (facts.first_sequence, facts.dues.clone());
             let produced = Produced::Sent { first_sequence, dues, at: sent };
             round.trackers.announce(index_of(facts.partition), produced);
         }
-        round.io.send(connection, head.clone(), payload);
+        self.encoder.finish(|pieces| {
+            if let [head, payload @ ..] = pieces {
+                round.io.send(connection, std::mem::take(head), payload);
+            }
+        });
         // Unless another request follows, the bookkeeping below must not delay this one.
         if producer.turns.next().is_none_or(|next| next > self.pumped_at) {
             round.io.submit_now();
         }
-        let batches = batches.into_iter().map(|(mut facts, batch)| {
+        let outstanding = batches.drain(..).map(|(mut facts, batch)| {
             facts.attempts += 1;
             facts.sent = sent;
             if facts.attempts == 1 {
                 facts.first_sent = sent;
             }
             round.recorder_for(&facts, ready).sent(&facts, batch.len());
-            if *acks != Acks::None
+            if is_answered
                 && let Some(sequence) = &mut self.partitions[index_of(facts.partition)].sequence
             {
                 sequence.sent();
             }
             InFlight { facts, batch: (self.rules.retry != Retry::Never).then_some(batch) }
         });
-        let batches: Vec<InFlight> = batches.collect();
-        let is_answered = *acks != Acks::None;
+        let mut batches = self.spare_batches.take();
+        batches.extend(outstanding);
         // A partition with several connections shares none of them.
         let partition = index_of(batches[0].facts.partition);
         if is_answered {
@@ -184,6 +188,8 @@ impl Producers {
                 self.partitions[index_of(out.facts.partition)].in_flight += 1;
             }
             producer.in_flight.push_back(Request { correlation_id, sent, ready, batches });
+        } else {
+            self.spare_batches.put(batches);
         }
         if !self.rules.keeps_order {
             self.rotate(partition);

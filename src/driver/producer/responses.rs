@@ -6,16 +6,15 @@ use std::time::Duration;
 use bytes::BytesMut;
 
 use crate::driver::error::{self, DriverError};
-use crate::driver::messages;
 use crate::driver::outcome::Failure;
 use crate::driver::recorder::{BatchFacts, Recorder};
 use crate::driver::spec::Retry;
 use crate::driver::trackers::Produced;
 use crate::engine::ConnectionId;
 use crate::types::{ErrorCode, MonotonicTime};
-use crate::wire::{ApiKey, ProducePartitionResponse};
+use crate::wire::{self, ApiKey, ProducePartitionResponse};
 
-use super::{InFlight, Producers, Round, index_of};
+use super::{InFlight, Producers, Request, Round, index_of};
 
 /// Pause before a failed batch is sent again: an election or a restart takes longer, and a refusal
 /// would only be repeated.
@@ -47,25 +46,43 @@ impl Producers {
         received: MonotonicTime,
     ) {
         let Some(index) = self.position(connection) else { return };
-        let response =
-            messages::read_produce(self.rules.version, frame, &mut self.evidence.throttle);
+        let (version, mut results) =
+            (self.rules.request.version, std::mem::take(&mut self.results));
+        let response = wire::decode_produce_response(version, &frame.freeze(), &mut results);
         let producer = &mut self.producers[index];
         // Responses arrive in request order, so this finds the first entry.
-        let position = response.as_ref().ok().and_then(|(correlation_id, _)| {
-            producer.in_flight.iter().position(|out| out.correlation_id == *correlation_id)
+        let position = response.and_then(|(correlation_id, throttle_time_ms)| {
+            self.evidence.throttle.record(throttle_time_ms);
+            producer.in_flight.iter().position(|out| out.correlation_id == correlation_id)
         });
-        let (Ok((_, mut results)), Some(position)) = (response, position) else {
+        let Some(position) = position.filter(|_| results.iter().len() > 0) else {
             producer.link.give_up(round.io, received);
             self.activate(index);
             self.fail_all(round, index, Failure::Malformed, received);
             return;
         };
         let Some(request) = producer.in_flight.remove(position) else { return };
+        self.complete(round, index, connection, request, results.partitions_mut(), received);
+        results.clear();
+        self.results = results;
+    }
+
+    /// Ends the batches of a request on connection `index` with their `results`.
+    fn complete(
+        &mut self,
+        round: &mut Round<'_>,
+        index: usize,
+        connection: ConnectionId,
+        mut request: Request,
+        results: &mut [ProducePartitionResponse],
+        received: MonotonicTime,
+    ) {
+        let producer = &self.producers[index];
         let (broker, address) = (producer.broker, producer.link.address());
         self.in_flight -= request.batches.len();
         // Kafka lists the partitions in no particular order.
         results.sort_unstable_by_key(|result| result.partition.0);
-        for out in request.batches {
+        for out in request.batches.drain(..) {
             let partition = out.facts.partition;
             let found = results.binary_search_by_key(&partition.0, |result| result.partition.0);
             let Ok(result) = found.map(|position| &results[position]) else {
@@ -78,12 +95,14 @@ impl Producers {
                     leaders.answered(connection.0, broker, received);
                 }
             } else if !self.has_acknowledgement && error::is_unauthorized(result.error) {
-                let (topic, peer) = (&self.rules.topic, format!("broker {broker} at {address}"));
+                let (topic, peer) =
+                    (&self.rules.request.topic, format!("broker {broker} at {address}"));
                 self.denied =
                     Some(DriverError::refused(topic, ApiKey::Produce, result.error, &peer));
             }
             self.on_result(round, out, result, request.ready, received);
         }
+        self.spare_batches.put(request.batches);
     }
 
     fn on_result(

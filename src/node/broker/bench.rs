@@ -24,7 +24,7 @@ use crate::storage::Preparer;
 use crate::types::{
     BrokerEpoch, BrokerId, ClockId, MonotonicTime, Offset, PartitionId, TopicId, TopicPartition,
 };
-use crate::wire::{self, ProducePartition, ProduceRequest, ProduceResponse, ProduceTopic};
+use crate::wire::{self, ProducePartition, ProduceRequest, ProduceResults, ProduceTopic};
 
 /// The first one leads.
 const BROKERS: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
@@ -78,8 +78,9 @@ pub(crate) fn run(directory: &Path, requests: u64) -> Result<(), Failure> {
     (0..WARM_UP_REQUESTS).try_for_each(|_| cluster.produce())?;
     counted_requests(&mut cluster, requests)?;
     let frame = cluster.response.take().unwrap_or_default().freeze();
-    let (_, response, _) = ProduceResponse::parse(PRODUCE_VERSION, &frame).ok_or("no response")?;
-    let last = response.topics.iter().flat_map(|topic| &topic.partitions).next();
+    let mut results = ProduceResults::default();
+    wire::decode_produce_response(PRODUCE_VERSION, &frame, &mut results).ok_or("no response")?;
+    let last = results.partitions().first();
     let expected = Offset((WARM_UP_REQUESTS + requests - 1) as i64);
     if last.and_then(|last| last.base_offset) != Some(expected) {
         return Err(format!("the last record is not at offset {expected}: {last:?}").into());

@@ -66,7 +66,7 @@ pub use fetch::{
 pub use get_replica_log_info::{ReplicaLogInfo, ReplicaLogInfoRequest, ReplicaLogInfoResponse};
 pub use heartbeat::{is_joined, with_joined};
 pub use list_offsets::latest_offset_request;
-pub(crate) use produce::FlatProduce;
+pub(crate) use produce::{FlatProduce, ProduceParams, ProduceResults, decode_produce_response};
 pub use produce::{
     ProducePartition, ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopic,
     ProduceTopicResponse, encode_produce_request, encode_produce_response,

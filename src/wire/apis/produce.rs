@@ -133,16 +133,25 @@ fn write_request(writer: &mut Writer, request: &ProduceRequest) {
     writer.i32(request.timeout_ms);
     writer.count(request.topics.len());
     for topic in &request.topics {
-        writer.string(&topic.name);
-        writer.count(topic.partitions.len());
-        for partition in &topic.partitions {
-            writer.i32(partition.partition.0);
-            writer.payload(std::iter::once(&partition.records));
-            writer.tag_count(0);
-        }
-        writer.tag_count(0);
+        let batches = topic.partitions.iter().map(|it| (it.partition, &it.records));
+        write_request_topic(writer, &topic.name, batches);
     }
     write_request_tags(writer, request.wants_stamps);
+}
+
+fn write_request_topic<'a>(
+    writer: &mut Writer,
+    name: &str,
+    batches: impl ExactSizeIterator<Item = (PartitionId, &'a Bytes)>,
+) {
+    writer.string(name);
+    writer.count(batches.len());
+    for (partition, records) in batches {
+        writer.i32(partition.0);
+        writer.payload(std::iter::once(records));
+        writer.tag_count(0);
+    }
+    writer.tag_count(0);
 }
 
 fn write_request_tags(writer: &mut Writer, wants_stamps: bool) {
@@ -218,7 +227,35 @@ pub fn encode_produce_response(head: &RequestHead, response: &ProduceResponse) -
     writer.into_bytes()
 }
 
+/// What the requests of a producer to one topic share.
+#[derive(Debug)]
+pub(crate) struct ProduceParams {
+    pub(crate) client_id: &'static str,
+    pub(crate) version: i16,
+    pub(crate) topic: StrBytes,
+    pub(crate) acks: i16,
+    pub(crate) timeout_ms: i32,
+    pub(crate) wants_stamps: bool,
+}
+
 impl FrameEncoder {
+    /// As [`encode_produce_request`], for one topic and without a transaction.
+    pub(crate) fn produce_request<'a>(
+        &mut self,
+        correlation_id: i32,
+        params: &ProduceParams,
+        batches: impl ExactSizeIterator<Item = (PartitionId, &'a Bytes)>,
+    ) {
+        let (writer, api) = (self.begin(), ApiKey::Produce);
+        head::write_request(writer, api, params.version, correlation_id, params.client_id);
+        writer.nullable_string(None);
+        writer.i16(params.acks);
+        writer.i32(params.timeout_ms);
+        writer.count(1);
+        write_request_topic(writer, &params.topic, batches);
+        write_request_tags(writer, params.wants_stamps);
+    }
+
     /// As [`encode_produce_response`].
     pub(crate) fn produce_response<'a>(
         &mut self,
@@ -282,34 +319,35 @@ fn write_response_partition(
     }
 }
 
-impl ProduceResponse {
-    /// Correlation id, response and `throttle_time_ms` of a frame; `None` if it is malformed.
-    pub(crate) fn parse(version: i16, frame: &Bytes) -> Option<(i32, ProduceResponse, i32)> {
-        let mut reader = Reader::new(frame);
-        let correlation_id = head::read_response(&mut reader, ApiKey::Produce, version).ok()?;
-        let (response, throttle_time_ms) = read_throttled(&mut reader, version).ok()?;
-        reader.finish().ok()?;
-        Some((correlation_id, response, throttle_time_ms))
-    }
+/// The partitions of a produce response, without the names of their topics.
+pub(crate) type ProduceResults = ByTopic<(), ProducePartitionResponse>;
+
+/// Decodes a response into `results`. Returns its correlation id and `throttle_time_ms`, or `None` if
+/// it is malformed.
+pub(crate) fn decode_produce_response(
+    version: i16,
+    frame: &Bytes,
+    results: &mut ProduceResults,
+) -> Option<(i32, i32)> {
+    let mut reader = Reader::new(frame);
+    let correlation_id = head::read_response(&mut reader, ApiKey::Produce, version).ok()?;
+    let partition = |reader: &mut Reader<'_>| read_response_partition(reader, version);
+    reader.by_topic(results, [2, 22], Reader::skip_string, partition).ok()?;
+    let throttle_time_ms = reader.i32().ok()?;
+    reader.skip_tags().and_then(|()| reader.finish()).ok()?;
+    Some((correlation_id, throttle_time_ms))
 }
 
 fn read_response(reader: &mut Reader<'_>, version: i16) -> Result<ProduceResponse, Problem> {
-    read_throttled(reader, version).map(|(response, _)| response)
-}
-
-fn read_throttled(
-    reader: &mut Reader<'_>,
-    version: i16,
-) -> Result<(ProduceResponse, i32), Problem> {
     let topics = reader.array_of(2, |reader| {
         let name = reader.string()?;
         let partitions = reader.array_of(22, |reader| read_response_partition(reader, version))?;
         reader.skip_tags()?;
         Ok(ProduceTopicResponse { name, partitions })
     })?;
-    let throttle_time_ms = reader.i32()?;
+    reader.i32()?; // throttle time
     reader.skip_tags()?;
-    Ok((ProduceResponse { topics }, throttle_time_ms))
+    Ok(ProduceResponse { topics })
 }
 
 fn read_response_partition(

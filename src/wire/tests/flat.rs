@@ -55,6 +55,34 @@ fn requests_and_their_truncations_decode_alike() {
 }
 
 #[test]
+fn a_produce_request_encodes_to_the_same_bytes_whether_its_batches_are_copied_or_not() {
+    let mut encoder = FrameEncoder::default();
+    for version in versions_of(ApiKey::Produce) {
+        let mut owned = produce_request(version);
+        owned.transactional_id = None;
+        owned.topics.truncate(1);
+        let batch = |(index, bytes)| wire::ProducePartition {
+            partition: crate::types::PartitionId(index),
+            records: vec![index as u8; bytes].into(),
+        };
+        let sizes = [100, 3000].into_iter().chain([2048; 40]);
+        owned.topics[0].partitions = (0..).zip(sizes).map(batch).collect();
+        let params = wire::ProduceParams {
+            client_id: "c",
+            version,
+            topic: owned.topics[0].name.clone(),
+            acks: owned.acks,
+            timeout_ms: owned.timeout_ms,
+            wants_stamps: owned.wants_stamps,
+        };
+        let batches = owned.topics[0].partitions.iter().map(|it| (it.partition, &it.records));
+        encoder.produce_request(7, &params, batches);
+        let expected = wire::encode_produce_request(7, "c", version, &owned).concat();
+        assert_eq!(finish(&mut encoder), expected);
+    }
+}
+
+#[test]
 fn a_fetch_request_encodes_to_the_same_bytes() {
     let (mut decoder, mut encoder) = (RequestDecoder::default(), FrameEncoder::default());
     for version in versions_of(ApiKey::Fetch) {

@@ -4,7 +4,8 @@ const LISTS_MAX: usize = 4096;
 const CAPACITY_MAX: usize = 256;
 
 /// A bounded stack of empty lists.
-pub(super) struct Spares<T>(Vec<Vec<T>>);
+#[derive(Debug)]
+pub(crate) struct Spares<T>(Vec<Vec<T>>);
 
 impl<T> Default for Spares<T> {
     fn default() -> Spares<T> {
@@ -13,12 +14,12 @@ impl<T> Default for Spares<T> {
 }
 
 impl<T> Spares<T> {
-    pub(super) fn take(&mut self) -> Vec<T> {
+    pub(crate) fn take(&mut self) -> Vec<T> {
         self.0.pop().unwrap_or_default()
     }
 
     /// Drops the elements of `list` and keeps its memory.
-    pub(super) fn put(&mut self, mut list: Vec<T>) {
+    pub(crate) fn put(&mut self, mut list: Vec<T>) {
         if (1..=CAPACITY_MAX).contains(&list.capacity()) && self.0.len() < LISTS_MAX {
             list.clear();
             self.0.push(list);
@@ -26,7 +27,7 @@ impl<T> Spares<T> {
     }
 
     /// Takes back the memory of `list` if it has no elements.
-    pub(super) fn reclaim_if_empty(&mut self, list: &mut Vec<T>) {
+    pub(crate) fn reclaim_if_empty(&mut self, list: &mut Vec<T>) {
         if list.is_empty() {
             self.put(std::mem::take(list));
         }
