@@ -26,7 +26,7 @@ successors = $(foreach name,$1,$(or \
 	$(name)))
 QUICK ?=
 # Which of fixtures/workloads/vs-kafka `make compare-kafka` runs.
-COMPARE ?= latency linger throughput
+COMPARE ?= latency linger throughput failover
 # How many seeds `make sim` runs of each profile.
 SEEDS ?= 10000
 

@@ -43,8 +43,8 @@ OTHER_STORAGE_ROWS = {
     "kafka": 12,
     "gate": 1,
     "torture": 21,
-    "half-hour": 61,
 }
+HALF_HOUR_MODES = ("fsync", "page-cache")
 
 
 @dataclass(frozen=True)
@@ -60,7 +60,8 @@ class Step:
     def matches(self, word: str) -> bool:
         """Whether `word` names this step, its section, or the experiment it is a variant of."""
         section, name = self.name.split("/")
-        return word in (section, name, self.name) or name.startswith(word + "-")
+        is_variant = name.startswith(word + "-") or self.name.startswith(word + "-")
+        return word in (section, name, self.name) or is_variant
 
     @property
     def uses_kafka(self) -> bool:
@@ -130,7 +131,15 @@ def unpublished_steps() -> list[Step]:
     """These run only when named, and their results stay in the staging folder."""
     published = {step.workload for step in steps()}
     others = [it for it in files("experiments/*", "vs-kafka/*") if it not in published]
-    return [*map(workload_step, others), *storage_steps(OTHER_STORAGE_ROWS)]
+    half_hours = [
+        Step(
+            f"storage/half-hour-{mode}",
+            1830,
+            command=("scripts/bench_storage.py", "half-hour", f"--mode={mode}"),
+        )
+        for mode in HALF_HOUR_MODES
+    ]
+    return [*map(workload_step, others), *storage_steps(OTHER_STORAGE_ROWS), *half_hours]
 
 
 def matching(word: str) -> list[Step]:
