@@ -74,8 +74,11 @@ fn disturbances(survey: &Survey) -> Option<String> {
         count => format!("; {count} more are disturbed but count, for lack of calm ones"),
     };
     let slices = counted(all.len(), "slice");
-    (!causes.is_empty())
-        .then(|| format!("{set_aside} of {slices} were set aside{still}: {}", causes.join("; ")))
+    let lead = match (set_aside, disturbed) {
+        (0, 0) => format!("all {slices} count, although"),
+        _ => format!("{set_aside} of {slices} were set aside{still}:"),
+    };
+    (!causes.is_empty()).then(|| format!("{lead} {}", causes.join("; ")))
 }
 
 /// `other processes used … in 12 (mostly make)`

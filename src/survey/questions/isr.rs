@@ -59,9 +59,10 @@ const MEANWHILE: &str = "While both followers are away, acks=all writes are refu
 
 pub(super) fn section(survey: &Survey) -> Section {
     let Outage { lag_ms, away_ms, period_ms } = survey.record.outage();
+    let drift = drift::of(survey);
     let rejoins = MODES[..2].iter().map(|mode| {
         let of = |figure| Estimate::of(&rejoins(survey, Part::Gate, mode, figure));
-        let times = REJOIN.map(|(_, figure)| Entry::from(of(figure)).widened(drift::of(survey)));
+        let times = REJOIN.map(|(_, figure)| Entry::from(of(figure)).widened(drift));
         let share = of(|it| 100.0 * it.commit_ms / it.visible_ms);
         let share = Entry::from(share.map(|it| it.map(|it| it.min(100.0))));
         Row {

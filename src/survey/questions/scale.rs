@@ -37,11 +37,12 @@ fn long_runs(survey: &Survey) -> Section {
         );
         return Section { question: QUESTION, answers: vec![answer], ..Section::default() };
     }
+    let drift = drift::of(survey);
     let entry = |partitions: u32, (layout, percentile): (&str, Percentile)| {
         let cell = find(survey, Part::Partitions, |it| {
             it.partitions == partitions && it.log_layout == layout
         });
-        Series::new(&Slice::all(cell), is_marked(cell)).entry(percentile).widened(drift::of(survey))
+        Series::new(&Slice::all(cell), is_marked(cell)).entry(percentile).widened(drift)
     };
     let figures: [(&str, Percentile); 4] = [
         ("segments", Series::p50),
