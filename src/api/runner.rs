@@ -10,7 +10,7 @@ use crate::config::workload::Workload;
 use crate::results::schema::RunResult;
 use crate::scenario::progress::Progress;
 use crate::scenario::run::{self, Settings};
-use crate::scenario::subject::{Premises, Subject};
+use crate::scenario::subject::{LaunchOptions, Subject};
 use crate::system::kafka::Jars;
 use crate::types::SystemKind;
 
@@ -83,7 +83,7 @@ impl Runner {
         let origin = self.origin()?;
         let mut workload = workload.clone();
         workload.cluster.more_data_dirs = self.data_dirs[1..].to_vec();
-        let subject = Subject::Embedded(Premises {
+        let subject = Subject::Embedded(LaunchOptions {
             data_dir: self.data_dirs[0].clone(),
             executable: self.executable.clone(),
             floors: self.floors,

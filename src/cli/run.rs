@@ -13,7 +13,7 @@ use crate::results::schema::RunResult;
 use crate::results::{folder, time};
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::{self, RunError, Settings};
-use crate::scenario::subject::{Premises, Subject};
+use crate::scenario::subject::{LaunchOptions, Subject};
 use crate::types::{EngineKind, SystemKind};
 
 use super::exit::{Exit, Failure};
@@ -104,7 +104,7 @@ pub fn run(arguments: &RunArguments) -> Result<Exit, Failure> {
     let live = arguments.live.start(&workload)?;
     let settings = Settings {
         workload,
-        subject: Subject::Embedded(Premises {
+        subject: Subject::Embedded(LaunchOptions {
             data_dir: arguments.data[0].clone(),
             executable: executable()?,
             floors: !arguments.no_floors,

@@ -15,7 +15,7 @@ use crate::results::schema::{Check, RunResult, Status};
 use crate::scenario::progress::Progress;
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::{self, Settings};
-use crate::scenario::subject::{Premises, Subject};
+use crate::scenario::subject::{LaunchOptions, Subject};
 use crate::types::LogLayout;
 
 use super::exit::{Exit, Failure};
@@ -120,7 +120,7 @@ pub fn run(arguments: &TortureArguments) -> Result<Exit, Failure> {
         let workload = Workload::from_text(Path::new("torture"), &text);
         let settings = Settings {
             workload: workload.map_err(|error| Failure::usage(&error))?,
-            subject: Subject::Embedded(Premises {
+            subject: Subject::Embedded(LaunchOptions {
                 data_dir: arguments.data.clone(),
                 executable: super::run::executable()?,
                 floors: false,

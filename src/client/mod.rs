@@ -2,7 +2,7 @@
 //!
 //! - Connections: [`link`] (reconnecting, on an engine), [`blocking`] (one request at a time),
 //!   [`access`] (TLS and credentials), [`sasl`] and [`logged_in`] (authentication).
-//! - Requests: [`versions`], [`describe`], [`glance`] (brokers and leaders), [`groups`],
+//! - Requests: [`versions`], [`describe`], [`cluster_view`] (brokers and leaders), [`groups`],
 //!   [`settings`], [`topics`], [`quorum`], [`traffic`] and [`clocks`].
 //! - [`metadata_log`] reads the metadata log, [`leadership`] extracts elections from it, and
 //!   [`workbench`] impersonates brokers.
@@ -10,9 +10,9 @@
 pub mod access;
 pub mod blocking;
 pub mod clocks;
+pub mod cluster_view;
 pub mod describe;
 mod each_broker;
-pub mod glance;
 pub mod groups;
 pub mod leadership;
 pub mod link;
@@ -28,3 +28,6 @@ pub mod topics;
 pub mod traffic;
 pub mod versions;
 pub mod workbench;
+
+#[doc(hidden)]
+pub use self::cluster_view as glance;

@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 
 use crate::measure::evidence::Throttle;
 use crate::protocol::fetch_session::Ask;
-use crate::types::{ErrorCode, Offset, PartitionId};
+use crate::types::{ErrorCode, Offset};
 use crate::wire::{
     self, ApiKey, FetchPartition, FetchRequest, FetchResponse, FetchTopic, Response, TopicRef,
     VersionRange,

@@ -16,7 +16,7 @@ use crate::driver::spec::CellSpec;
 use crate::driver::threads;
 use crate::driver::timeline::Exchange;
 use crate::engine::affinity::allowed_cpus;
-use crate::engine::{Limits, Manner, delayed};
+use crate::engine::{Limits, LoopOptions, delayed};
 use crate::measure::evidence::{LoadEvidence, ThreadEvidence};
 use crate::measure::{clock, pages};
 
@@ -89,11 +89,12 @@ pub(super) fn run_role(
     let cell = CellRun::new(bootstrap, spec, role, exchange, stop, &mut tick);
     // Where the kernel refuses, timers fire some 50 us late, which the schedule lag shows.
     let _ = clock::use_finest_timers();
-    let manner = Manner { cpu, ..Manner::default() };
+    let loop_options = LoopOptions { cpu, ..LoopOptions::default() };
     let cell = match &spec.access.login {
-        None => delayed::run_uring(cell, limits(spec), manner)?,
+        None => delayed::run_uring(cell, limits(spec), loop_options)?,
         Some(login) => {
-            delayed::run_uring(LoggedIn::new(cell, login.clone()), limits(spec), manner)?.into_app()
+            delayed::run_uring(LoggedIn::new(cell, login.clone()), limits(spec), loop_options)?
+                .into_app()
         }
     };
     let mut part = cell.into_result()?;

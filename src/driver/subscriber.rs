@@ -18,7 +18,7 @@ use crate::driver::payload;
 use crate::driver::run::limits;
 use crate::driver::spec::CellSpec;
 use crate::driver::tap::{Collected, Tap};
-use crate::engine::{App, ConnectionId, Event, Io, Manner, delayed};
+use crate::engine::{App, ConnectionId, Event, Io, LoopOptions, delayed};
 use crate::measure::catch_up::NEVER;
 use crate::measure::histogram::LatencyHistogram;
 use crate::measure::periods::{PERIOD, PeriodSamples};
@@ -74,10 +74,10 @@ pub(crate) fn subscribe(shared: &Shared<'_>, has_backlog: bool) -> Result<Receiv
         error: None,
     };
     let subscriber = match &spec.access.login {
-        None => delayed::run_uring(subscriber, limits(spec), Manner::default())?,
+        None => delayed::run_uring(subscriber, limits(spec), LoopOptions::default())?,
         Some(login) => {
             let app = LoggedIn::new(subscriber, login.clone());
-            delayed::run_uring(app, limits(spec), Manner::default())?.into_app()
+            delayed::run_uring(app, limits(spec), LoopOptions::default())?.into_app()
         }
     };
     shared.tap.add(Collected { periods: subscriber.periods, backlog: None });

@@ -15,8 +15,8 @@ use bytes::Bytes;
 
 use super::tls::Tls;
 use super::{
-    App, ConnectionId, EngineError, Event, FileId, Io, Limits, Manner, OperationId, Waker, Write,
-    glommio, uring,
+    App, ConnectionId, EngineError, Event, FileId, Io, Limits, LoopOptions, OperationId, Waker,
+    Write, glommio, uring,
 };
 use crate::measure::delay::{self, Hold, Link};
 use crate::types::MonotonicTime;
@@ -25,10 +25,14 @@ use crate::types::MonotonicTime;
 const WINDOW_BYTES: usize = 8 << 20;
 
 /// As [`uring::run`], behind this process's delayed links.
-pub(crate) fn run_uring<A: App>(app: A, limits: Limits, manner: Manner) -> Result<A, EngineError> {
+pub(crate) fn run_uring<A: App>(
+    app: A,
+    limits: Limits,
+    options: LoopOptions,
+) -> Result<A, EngineError> {
     match delay::is_active() {
-        true => uring::run(Delayed::new(app), limits, manner).map(|delayed| delayed.app),
-        false => uring::run(app, limits, manner),
+        true => uring::run(Delayed::new(app), limits, options).map(|delayed| delayed.app),
+        false => uring::run(app, limits, options),
     }
 }
 
@@ -36,11 +40,11 @@ pub(crate) fn run_uring<A: App>(app: A, limits: Limits, manner: Manner) -> Resul
 pub(crate) fn run_glommio<A: App>(
     app: A,
     limits: Limits,
-    manner: Manner,
+    options: LoopOptions,
 ) -> Result<A, EngineError> {
     match delay::is_active() {
-        true => glommio::run(Delayed::new(app), limits, manner).map(|delayed| delayed.app),
-        false => glommio::run(app, limits, manner),
+        true => glommio::run(Delayed::new(app), limits, options).map(|delayed| delayed.app),
+        false => glommio::run(app, limits, options),
     }
 }
 

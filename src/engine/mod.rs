@@ -167,14 +167,17 @@ pub struct Limits {
     pub half_frame_idle_max: Duration,
 }
 
-/// How an engine keeps its thread busy, or not.
+/// Where an event loop runs, and how it waits.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Manner {
+pub struct LoopOptions {
     /// The CPU that the thread is pinned to, if any.
     pub cpu: Option<usize>,
-    /// What it does once there is nothing to do.
+    /// Whether it sleeps or spins when idle.
     pub idle: Idle,
 }
+
+#[doc(hidden)]
+pub use self::LoopOptions as Manner;
 
 /// A program that lives on one shard.
 ///

@@ -2,13 +2,13 @@
 
 use std::io;
 
-use super::{App, EngineError, Limits, Manner};
+use super::{App, EngineError, Limits, LoopOptions};
 
 /// Refuses to host the app.
 ///
 /// # Errors
 /// Always.
-pub fn run<A: App>(_: A, _: Limits, _: Manner) -> Result<A, EngineError> {
+pub fn run<A: App>(_: A, _: Limits, _: LoopOptions) -> Result<A, EngineError> {
     let message = "this build lacks the Cargo feature `glommio`: use engine uring, or build with \
                    `--features glommio`";
     let source = io::Error::new(io::ErrorKind::Unsupported, message);

@@ -10,10 +10,10 @@ mod turns;
 use std::time::Duration;
 
 use self::host::Remote;
-use super::{EngineError, Limits, Manner};
+use super::{EngineError, Limits, LoopOptions};
 
 /// An engine's `run`.
-type Run = fn(Remote, Limits, Manner) -> Result<Remote, EngineError>;
+type Run = fn(Remote, Limits, LoopOptions) -> Result<Remote, EngineError>;
 
 /// No half frame of a test is ever idle for this long, unless idling is what it tests.
 const LIMITS: Limits =
@@ -54,15 +54,15 @@ mod spinning {
 
     #[test]
     fn on_uring() {
-        scenarios(|app, limits, manner| {
-            uring::run(app, limits, Manner { idle: Idle::Spin, ..manner })
+        scenarios(|app, limits, options| {
+            uring::run(app, limits, LoopOptions { idle: Idle::Spin, ..options })
         });
     }
 
     #[test]
     fn on_glommio() {
-        scenarios(|app, limits, manner| {
-            glommio::run(app, limits, Manner { idle: Idle::Spin, ..manner })
+        scenarios(|app, limits, options| {
+            glommio::run(app, limits, LoopOptions { idle: Idle::Spin, ..options })
         });
     }
 }

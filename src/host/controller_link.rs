@@ -191,7 +191,7 @@ impl ControllerLink {
             match self.lifecycle.as_ref().and_then(Lifecycle::epoch) {
                 Some(_) => {
                     let probe = metadata_feed::probe(cx.shard, self.position.end);
-                    cx.tell_controller(connection, probe);
+                    cx.send_to_controller(connection, probe);
                 }
                 None => self.open_requests(cx, connection),
             }
@@ -206,7 +206,7 @@ impl ControllerLink {
         match self.to_resend.take() {
             Some(pending) => {
                 self.in_flight.push_back(pending);
-                cx.tell_controller(connection, self.lifecycle_frame.clone());
+                cx.send_to_controller(connection, self.lifecycle_frame.clone());
             }
             // Any request produced while disconnected was not sent.
             None => self.step_lifecycle(cx, LifecycleInput::Disconnected),
@@ -218,7 +218,7 @@ impl ControllerLink {
     fn report_foreign<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         let address = self.address();
         if self.foreign.insert(address) {
-            cx.env.tell(format_args!(
+            cx.env.log(format_args!(
                 "controllers: {address} belongs to another cluster than cluster_id = {:?} and is not used",
                 cx.shard.config.cluster_id
             ));
@@ -324,7 +324,7 @@ impl ControllerLink {
     fn fetch_metadata<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         if let Some(connection) = self.feed.up() {
             let frame = metadata_feed::request(cx.shard, self.position.fetch_offset());
-            cx.tell_controller(connection, frame);
+            cx.send_to_controller(connection, frame);
         }
     }
 
@@ -339,7 +339,7 @@ impl ControllerLink {
                 true
             }
             Ok(FetchOutcome::Purged) => {
-                cx.env.tell(format_args!(
+                cx.env.log(format_args!(
                     "metadata log: offset {} is below the controller's log start; loading its snapshot",
                     self.position.fetch_offset()
                 ));

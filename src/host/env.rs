@@ -161,9 +161,19 @@ pub trait ShardEnv {
     fn events(&mut self) -> &mut Self::Events;
 
     /// Writes a line to the broker's log.
-    fn tell(&mut self, line: fmt::Arguments<'_>);
+    fn log(&mut self, line: fmt::Arguments<'_>) {
+        self.tell(line);
+    }
 
     /// Reports a protocol error, for which a connection is closed.
+    fn on_protocol_error(&mut self, what: fmt::Arguments<'_>) {
+        self.misunderstood(what);
+    }
+
+    #[doc(hidden)]
+    fn tell(&mut self, _line: fmt::Arguments<'_>) {}
+
+    #[doc(hidden)]
     fn misunderstood(&mut self, _what: fmt::Arguments<'_>) {}
 
     /// A connection beyond the `most` that this shard may have was closed at once.
@@ -226,7 +236,7 @@ pub trait Log {
         out: &mut Vec<Bytes>,
     ) -> Result<LogRead<Self::DiskRead>, StorageError>;
 
-    /// Whether a read from here on needs no disk.
+    /// Whether the records from offset `from` on are in memory.
     fn is_in_memory(&self, from: Offset) -> bool;
 
     /// Pushes the batches of a finished disk read; returns the offset after the last.

@@ -239,7 +239,7 @@ impl<P: ShardEnv> Host<P> {
             }
             Event::Closed { connection, reason } => {
                 if let CloseReason::BadFrameLength(length) = reason {
-                    self.env.misunderstood(format_args!("a frame of {length} bytes"));
+                    self.env.on_protocol_error(format_args!("a frame of {length} bytes"));
                 }
                 self.closed(io, connection);
             }

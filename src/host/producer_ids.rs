@@ -33,8 +33,8 @@ impl ProducerIds {
         Some(Response::InitProducerId(answer.with_producer_epoch(0)))
     }
 
-    /// The controller's answer to [`request`], none if it could not be reached, as one to the
-    /// producer that it was asked for.
+    /// Takes the controller's response to [`request`], `None` if it was unreachable. Returns the
+    /// response for the waiting producer.
     pub(super) fn allocated(&mut self, response: Option<&Response>) -> Response {
         if let Some(Response::AllocateProducerIds(block)) = response
             && block.error_code == ErrorCode::None.code()
@@ -42,7 +42,7 @@ impl ProducerIds {
             let start = block.producer_id_start.0;
             self.block = start..start.saturating_add(block.producer_id_len.into());
         }
-        // As Kafka's brokers: clients ask again.
+        // As in Kafka, this error makes clients retry.
         self.next().unwrap_or_else(|| refuse(ErrorCode::CoordinatorLoadInProgress))
     }
 }

@@ -31,7 +31,7 @@ impl<P: ShardEnv> Host<P> {
         let (head, body) = match self.decoder.decode(frame) {
             Ok(decoded) => decoded,
             Err(error) => {
-                cx.env.misunderstood(format_args!("{error}"));
+                cx.env.on_protocol_error(format_args!("{error}"));
                 return clients.close(cx.io, connection);
             }
         };

@@ -22,7 +22,7 @@ use crate::protocol::partition::{
 };
 use crate::types::{Offset, PartitionId, Replication, TopicId, TopicPartition};
 
-/// See the module.
+/// How far a shard has applied the metadata log to its replicas.
 #[derive(Default)]
 pub(super) struct Roles {
     /// What the metadata log touched before `has_roles`.
@@ -130,7 +130,7 @@ impl Roles {
         }
         let told = if touched.all_replicas() { replicas.slots() } else { hosted };
         for slot in told {
-            tell(cx, replicas, slot, &touched);
+            step_changed(cx, replicas, slot, &touched);
         }
     }
 
@@ -191,8 +191,8 @@ fn unassigned(shard: &Shard, id: TopicPartition) -> Option<(TopicPartition, Part
         .then(|| (id, partition.to_partition_metadata()))
 }
 
-/// Tells a replica's machine of what was touched.
-fn tell<P: ShardEnv>(
+/// Steps a replica's state machine with the metadata that has changed.
+fn step_changed<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,
     slot: Slot,
@@ -248,7 +248,7 @@ fn drop_replica<P: ShardEnv>(
     mut last: PartitionMetadata,
 ) {
     let Some(slot) = replicas.slot(id) else { return };
-    // Whoever still waits is answered by a last change of role.
+    // A last change of role fails the requests that still wait.
     last.leader = None;
     last.leader_epoch.0 += 1;
     last.partition_epoch.0 += 1;

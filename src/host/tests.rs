@@ -6,7 +6,6 @@ mod kafka_parity;
 mod snapshots;
 
 use std::cell::Cell;
-use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
@@ -297,7 +296,6 @@ impl ShardEnv for Given {
     fn events(&mut self) -> &mut () {
         &mut self.events
     }
-    fn tell(&mut self, _: fmt::Arguments<'_>) {}
 }
 
 /// A broker that leads partitions 0 to `partitions` of one topic, which broker 2 follows.

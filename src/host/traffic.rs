@@ -102,7 +102,7 @@ impl<P: ShardEnv> Context<'_, P> {
     }
 
     /// Counts and sends a frame to the controller.
-    pub(super) fn tell_controller(&mut self, connection: ConnectionId, frame: Bytes) {
+    pub(super) fn send_to_controller(&mut self, connection: ConnectionId, frame: Bytes) {
         let counted = self.env.traffic().with(None);
         counted.sent(Purpose::Controller, frame.len() + LENGTH_BYTES);
         self.io.send(connection, frame, &[]);

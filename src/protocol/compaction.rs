@@ -15,7 +15,7 @@ const STEP_BYTES: usize = 256 << 10;
 /// The maximum size of a record without its key and value.
 const FRAMING_BYTES_MAX: usize = 24;
 
-/// What to do about the records that have left the window.
+/// The next step of a compaction, for records older than the window that the log keeps.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Step<'a> {
     /// Append these keys and values again, in one batch.

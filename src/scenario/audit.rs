@@ -13,7 +13,7 @@ use crate::checker::history::History;
 use crate::checker::replica::Replica;
 use crate::checker::verdict::{self, Promise, Replicas, Verdict};
 use crate::client::blocking::Client;
-use crate::client::glance::{PartitionDescription, latest_offset};
+use crate::client::cluster_view::{PartitionDescription, latest_offset};
 use crate::config::cells::Cell;
 use crate::config::workload::{Fault, FaultKind, Workload};
 use crate::driver::inspect::Inspector;

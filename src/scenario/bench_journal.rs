@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
-use crate::engine::{self, App, Event, Io, Limits, Manner};
+use crate::engine::{self, App, Event, Io, Limits, LoopOptions};
 use crate::record::BatchBuilder;
 use crate::storage::{PartitionLog, Preparer, ShardStorage, StorageError, StorageOptions};
 use crate::types::{
@@ -71,7 +71,7 @@ fn measure(directory: &Path, concurrency: u64, duration: Duration) -> Result<f64
         outcome: None,
     };
     let limits = Limits { frame_bytes_max: 0, half_frame_idle_max: WARM_UP };
-    let writer = engine::uring::run(writer, limits, Manner::default())?;
+    let writer = engine::uring::run(writer, limits, LoopOptions::default())?;
     Ok(writer.outcome.ok_or("the event loop ended early")??)
 }
 

@@ -6,13 +6,13 @@ use crate::config::cells::Block;
 use crate::system::external::External;
 use crate::system::hosts::Hosts;
 
-use super::subject::Premises;
+use super::subject::LaunchOptions;
 
 /// See the module.
 #[derive(Clone, Copy)]
 pub(super) enum Deployment<'a> {
     /// Started in the run's folder, or from there on hosts.
-    Managed { premises: &'a Premises, folder: &'a Path, hosts: Option<&'a Hosts> },
+    Managed { launch: &'a LaunchOptions, folder: &'a Path, hosts: Option<&'a Hosts> },
     /// A running cluster that the run neither starts nor stops.
     External(&'a External),
 }
@@ -36,7 +36,7 @@ impl<'a> Deployment<'a> {
     /// Holds the data of nodes on this machine.
     pub(super) fn data_dir(&self) -> Option<&Path> {
         match self {
-            Deployment::Managed { premises, hosts: None, .. } => Some(&premises.data_dir),
+            Deployment::Managed { launch, hosts: None, .. } => Some(&launch.data_dir),
             Deployment::Managed { .. } | Deployment::External(_) => None,
         }
     }

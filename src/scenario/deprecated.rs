@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::run::RunError;
-use super::subject::Premises;
+use super::subject::LaunchOptions;
 use crate::config::workload::Workload;
 
 /// Child processes.
@@ -68,7 +68,7 @@ pub mod drive {
 /// [`RunError::Unfit`], which names what is missing.
 #[deprecated(note = "`scenario::run::run` makes these checks")]
 pub fn preflight(workload: &Workload, data_dir: &Path) -> Result<(), RunError> {
-    let premises = Premises {
+    let launch = LaunchOptions {
         data_dir: data_dir.to_owned(),
         executable: PathBuf::new(),
         floors: false,
@@ -76,5 +76,5 @@ pub fn preflight(workload: &Workload, data_dir: &Path) -> Result<(), RunError> {
         kafka: None,
         hosts: None,
     };
-    Ok(premises.check(workload)?)
+    Ok(launch.check(workload)?)
 }

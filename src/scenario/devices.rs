@@ -113,7 +113,7 @@ impl Host {
 
 /// Makes the run's folders in the further data directories and probes all of them.
 pub(super) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
-    let Deployment::Managed { premises, folder, hosts } = run.deployment else { return Ok(()) };
+    let Deployment::Managed { launch, folder, hosts } = run.deployment else { return Ok(()) };
     let workload = &run.settings.workload;
     let cluster = &workload.cluster;
     let mut devices = Devices::default();
@@ -133,7 +133,7 @@ pub(super) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
             folders.push(devices.make_folder(directory, folder)?);
         }
         let mut host = Host::new(None, Connection::Local(Monitor::new(folders)));
-        let directories = premises.data_dirs(workload);
+        let directories = launch.data_dirs(workload);
         warnings.extend(host.assign(&directories, &Vec::from_iter(&layout::slots(cluster, 1))));
         host.volumes.extend(cluster.journal_directory.iter().map(|directory| Volume {
             folder: directories.len(),
@@ -144,11 +144,11 @@ pub(super) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
         devices.hosts.push(host);
     }
     // The floors time a single local directory.
-    let speed = premises.floors && (hosts.is_some() || devices.volumes().count() > 1);
+    let speed = launch.floors && (hosts.is_some() || devices.volumes().count() > 1);
     devices.probe(workload, speed)?;
     warnings.iter().for_each(|warning| run.progress.note(warning));
     if speed && hosts.is_none() {
-        warnings.push(format!("the floors are those of {} only", premises.data_dir.display()));
+        warnings.push(format!("the floors are those of {} only", launch.data_dir.display()));
     }
     let shared: Vec<String> =
         devices.hosts.iter().flat_map(|it| it.shared(cluster.brokers)).collect();

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use kafka_protocol::protocol::StrBytes;
 
 use crate::client::blocking::{Client, ClientError};
-use crate::client::glance::PartitionDescription;
+use crate::client::cluster_view::PartitionDescription;
 use crate::client::groups::OFFSETS_TOPIC;
 use crate::config::workload::{Group, Workload};
 use crate::driver::error::DriverError;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use crate::client::glance;
+use crate::client::cluster_view;
 use crate::config::workload::event::{self, Act, Step};
 use crate::config::workload::{
     Group, GroupEvent, GroupEventKind, GroupExperiment, MemberRole, Offers,
@@ -224,7 +224,7 @@ impl<'a> GroupRun<'a> {
     }
 
     fn coordinator_memory_bytes(&self, cluster: &Cluster) -> Option<u64> {
-        let ask = |broker| glance::coordinator(broker, &self.spec.id, REQUEST_TIMEOUT);
+        let ask = |broker| cluster_view::coordinator(broker, &self.spec.id, REQUEST_TIMEOUT);
         let coordinator = cluster.brokers().iter().filter_map(Member::address).find_map(ask)?;
         ProcessUse::of(cluster.broker(coordinator)?.pid()?).peak_memory_bytes
     }
@@ -233,7 +233,7 @@ impl<'a> GroupRun<'a> {
     /// broker tells.
     fn lost_offsets(&self, cluster: &Cluster, readings: &[Reading]) -> Option<u64> {
         let GroupSpec { id, topic, .. } = &self.spec;
-        let ask = |broker| glance::committed_offsets(broker, id, topic, REQUEST_TIMEOUT);
+        let ask = |broker| cluster_view::committed_offsets(broker, id, topic, REQUEST_TIMEOUT);
         let told: BTreeMap<i32, i64> = cluster
             .brokers()
             .iter()

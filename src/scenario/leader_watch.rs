@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::client::glance::describe;
+use crate::client::cluster_view::describe;
 use crate::client::leadership::{self, Heard};
 use crate::measure::clock;
 use crate::measure::failover::{Decision, Failover, Marks, Ruling};

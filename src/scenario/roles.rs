@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::client::{glance, quorum};
+use crate::client::{cluster_view, quorum};
 use crate::config::workload::Role;
 use crate::faults::plan::{self, Step};
 use crate::system::embedded::Cluster;
@@ -47,7 +47,11 @@ impl Roles<'_> {
             }
             Role::GroupCoordinator => {
                 let ask = |member: &Member| {
-                    glance::coordinator(member.address()?, self.group.as_deref()?, REQUEST_TIMEOUT)
+                    cluster_view::coordinator(
+                        member.address()?,
+                        self.group.as_deref()?,
+                        REQUEST_TIMEOUT,
+                    )
                 };
                 cluster.brokers().iter().filter(|member| member.is_up()).find_map(ask)
             }

@@ -33,7 +33,7 @@ use super::progress::Progress;
 use super::reason::with_sources;
 use super::remote;
 use super::space;
-use super::subject::{self, Premises, RunFolder, Subject, UnfitError};
+use super::subject::{self, LaunchOptions, RunFolder, Subject, UnfitError};
 
 /// What to run on what.
 #[derive(Clone, Debug)]
@@ -137,8 +137,8 @@ pub(crate) fn run_with_topics(
     let mut book = Book::new(workload);
     let mut cluster = None;
     let (environment, floors) = match &settings.subject {
-        Subject::Embedded(premises) => {
-            on_premises(settings, (premises, hosts), stop, progress, &mut book)?
+        Subject::Embedded(launch) => {
+            on_premises(settings, (launch, hosts), stop, progress, &mut book)?
         }
         Subject::External(bootstrap, access) => {
             subject::check_external(workload, &bootstrap.to_string())?;
@@ -173,11 +173,11 @@ fn connect(
     stop: &AtomicBool,
     progress: &Progress,
 ) -> Result<Option<Hosts>, RunError> {
-    let Subject::Embedded(premises) = &settings.subject else { return Ok(None) };
-    let Some(file) = &premises.hosts else { return Ok(None) };
-    premises.check(&settings.workload)?;
+    let Subject::Embedded(launch) = &settings.subject else { return Ok(None) };
+    let Some(file) = &launch.hosts else { return Ok(None) };
+    launch.check(&settings.workload)?;
     progress.note(&format!("copying this program to {} hosts", file.hosts.len()));
-    let hosts = Hosts::prepare(file, &premises.executable, &settings.run_id)?;
+    let hosts = Hosts::prepare(file, &launch.executable, &settings.run_id)?;
     hosts.reserve(&settings.workload.cluster, stop)?;
     Ok(Some(hosts))
 }
@@ -186,7 +186,7 @@ fn connect(
 fn processes(settings: &Settings) -> usize {
     let cluster = &settings.workload.cluster;
     match &settings.subject {
-        Subject::Embedded(premises) if premises.hosts.is_none() => {
+        Subject::Embedded(launch) if launch.hosts.is_none() => {
             cluster.controllers + cluster.brokers + 1
         }
         Subject::Embedded(_) | Subject::External(..) => 1,
@@ -195,19 +195,18 @@ fn processes(settings: &Settings) -> usize {
 
 fn on_premises(
     settings: &Settings,
-    (premises, hosts): (&Premises, Option<&Hosts>),
+    (launch, hosts): (&LaunchOptions, Option<&Hosts>),
     stop: &AtomicBool,
     progress: &mut Progress,
     book: &mut Book,
 ) -> Result<(Environment, RunFloors), RunError> {
     let workload = &settings.workload;
-    let folder = RunFolder::create(&premises.data_dir, &settings.run_id).map_err(|source| {
-        RunError::DataDirectory { directory: premises.data_dir.clone(), source }
-    })?;
-    premises.check(workload)?;
+    let folder = RunFolder::create(&launch.data_dir, &settings.run_id)
+        .map_err(|source| RunError::DataDirectory { directory: launch.data_dir.clone(), source })?;
+    launch.check(workload)?;
     let _journals = space::journal_folder(settings)?;
     let objects = RunObjects::of(workload, folder.path()).map_err(UnfitError::from)?;
-    let outcome = in_folder(settings, (premises, hosts), &folder, stop, progress, book);
+    let outcome = in_folder(settings, (launch, hosts), &folder, stop, progress, book);
     let mut leftovers = objects.map(|mut objects| objects.clear()).unwrap_or_default();
     if let Err(error) = std::fs::remove_dir_all(folder.path())
         && folder.path().exists()
@@ -222,21 +221,21 @@ fn on_premises(
 
 fn in_folder(
     settings: &Settings,
-    (premises, hosts): (&Premises, Option<&Hosts>),
+    (launch, hosts): (&LaunchOptions, Option<&Hosts>),
     folder: &RunFolder,
     stop: &AtomicBool,
     progress: &mut Progress,
     book: &mut Book,
 ) -> Result<(Environment, RunFloors), RunError> {
     let workload = &settings.workload;
-    let environment = Environment::capture(&premises.data_dir);
+    let environment = Environment::capture(&launch.data_dir);
     if hosts.is_some() {
         let bytes = workload.planned_bytes();
-        space::require((premises, hosts), workload, bytes).map_err(UnfitError::from)?;
+        space::require((launch, hosts), workload, bytes).map_err(UnfitError::from)?;
     }
-    let deployment = Deployment::Managed { premises, folder: folder.path(), hosts };
+    let deployment = Deployment::Managed { launch, folder: folder.path(), hosts };
     devices::attach(&mut Run::new(settings, deployment, stop, progress, book))?;
-    let wants_floors = premises.floors && hosts.is_none();
+    let wants_floors = launch.floors && hosts.is_none();
     let before = match wants_floors {
         true => floors_before(workload, folder.path(), stop, progress)?,
         false => RunFloors::default(),

@@ -27,14 +27,14 @@ use super::reason::with_sources;
 use super::remote::{self, SharedHosts};
 use super::run::{RunError, Settings};
 use super::space;
-use super::subject::{Premises, RunFolder, Subject, UnfitError};
+use super::subject::{LaunchOptions, RunFolder, Subject, UnfitError};
 
 /// Dropping it removes its data on this machine.
 pub(crate) struct Session {
     /// First, so that its clusters end before their folders are removed.
     slices: Slices,
     settings: Settings,
-    premises: Premises,
+    launch: LaunchOptions,
     hosts: Option<Hosts>,
     folder: RunFolder,
     environment: Environment,
@@ -48,21 +48,21 @@ impl Session {
     /// Checks that `workload` can run here or on `hosts` and has room, without starting anything.
     pub(crate) fn check(
         workload: &Workload,
-        premises: &Premises,
+        launch: &LaunchOptions,
         hosts: Option<&SharedHosts>,
     ) -> Result<(), RunError> {
         let Some(SharedHosts { file, hosts, .. }) = hosts else {
-            return Ok(premises.check(workload)?);
+            return Ok(launch.check(workload)?);
         };
-        Premises { hosts: Some(file.clone()), ..premises.clone() }.check(workload)?;
+        LaunchOptions { hosts: Some(file.clone()), ..launch.clone() }.check(workload)?;
         hosts.reserve(&workload.cluster, &AtomicBool::new(false))?;
         let bytes = workload.planned_bytes();
-        Ok(space::require((premises, Some(hosts)), workload, bytes).map_err(UnfitError::from)?)
+        Ok(space::require((launch, Some(hosts)), workload, bytes).map_err(UnfitError::from)?)
     }
 
     pub(crate) fn open(
         mut workload: Workload,
-        premises: Premises,
+        launch: LaunchOptions,
         method: Method,
         hosts: Option<&SharedHosts>,
     ) -> Result<Session, RunError> {
@@ -70,17 +70,17 @@ impl Session {
             workload.cluster.zones = hosts.file.zones();
         }
         let run_id = uuid::Uuid::new_v4().to_string();
-        let directory = &premises.data_dir;
+        let directory = &launch.data_dir;
         let folder = RunFolder::create(directory, &run_id)
             .map_err(|source| RunError::DataDirectory { directory: directory.clone(), source })?;
-        Session::check(&workload, &premises, hosts)?;
+        Session::check(&workload, &launch, hosts)?;
         let mut book = Book::new(&workload);
         book.samples_threads = method.samples_threads;
         Ok(Session {
             slices: Slices { method, ..Slices::default() },
             environment: Environment::capture(directory),
-            settings: Settings { workload, subject: Subject::Embedded(premises.clone()), run_id },
-            premises,
+            settings: Settings { workload, subject: Subject::Embedded(launch.clone()), run_id },
+            launch,
             hosts: hosts.map(|it| it.hosts.clone()),
             folder,
             book,
@@ -171,7 +171,7 @@ impl Session {
     fn with_run<T>(&mut self, stop: &AtomicBool, act: impl FnOnce(&mut Run<'_>) -> T) -> T {
         let mut progress = Progress::new(crossbeam::channel::unbounded().0, false);
         let deployment = Deployment::Managed {
-            premises: &self.premises,
+            launch: &self.launch,
             folder: self.folder.path(),
             hosts: self.hosts.as_ref(),
         };
@@ -219,7 +219,7 @@ impl Session {
     pub(crate) fn folders(&self) -> impl Iterator<Item = PathBuf> {
         let name = self.folder.path().file_name().unwrap_or_default();
         let others = self.settings.workload.cluster.more_data_dirs.iter();
-        others.chain([&self.premises.data_dir]).map(move |directory| directory.join(name))
+        others.chain([&self.launch.data_dir]).map(move |directory| directory.join(name))
     }
 
     /// `None` if nothing was measured.

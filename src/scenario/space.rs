@@ -11,7 +11,7 @@ use crate::system::hosts::Hosts;
 use super::progress::Progress;
 use super::remote;
 use super::run::{RunError, Settings};
-use super::subject::{Premises, RunFolder, Subject, UnfitError};
+use super::subject::{LaunchOptions, RunFolder, Subject, UnfitError};
 
 /// What a run that chooses its own retention limit aims to stay within. It does not depend on the
 /// free space unless that is scarce, so that runs choose the same limit and can be compared.
@@ -20,11 +20,11 @@ const BUDGET_BYTES: u64 = 6_000_000_000;
 /// Checks that each broker's file system has room for its share of `bytes`, which all replicas
 /// together take. A broker holds at most one replica of everything.
 pub(super) fn require(
-    (premises, hosts): (&Premises, Option<&Hosts>),
+    (launch, hosts): (&LaunchOptions, Option<&Hosts>),
     workload: &Workload,
     bytes: u64,
 ) -> Result<(), NotEnoughSpace> {
-    let local = premises.data_dirs(workload);
+    let local = launch.data_dirs(workload);
     // A file system that does not report its space passes.
     let of_broker = |index: usize| match hosts.map(|hosts| hosts.place(index)) {
         Some(place @ (machine, folder)) => {
@@ -66,13 +66,13 @@ pub(super) fn with_retention(
 ) -> Settings {
     let mut fitted = settings.clone();
     let workload = &mut fitted.workload;
-    if let Subject::Embedded(premises) = &settings.subject
+    if let Subject::Embedded(launch) = &settings.subject
         && workload.cluster.retention_bytes.is_none()
         // Objects in local folders are not bounded by a topic's retention.
         && !workload.matrix.replications.iter().any(|replication| replication.has_store())
-        && let Err(short) = require((premises, hosts), workload, workload.required_bytes())
+        && let Err(short) = require((launch, hosts), workload, workload.required_bytes())
     {
-        let fits = |it: &Workload| require((premises, hosts), it, it.required_bytes()).is_ok();
+        let fits = |it: &Workload| require((launch, hosts), it, it.required_bytes()).is_ok();
         workload.fit_retention(BUDGET_BYTES.min(short.free_bytes / 2), fits);
         let has_room = fits(workload);
         if !has_room {
@@ -147,7 +147,7 @@ mod tests {
         let workload = Workload::from_text(Path::new("t.toml"), text).unwrap();
         let mut least = workload.clone();
         (least.cluster.segment_bytes, least.cluster.retention_bytes) = (2 << 20, Some(2 << 20));
-        let premises = Premises {
+        let launch = LaunchOptions {
             data_dir: std::env::temp_dir(),
             executable: "ackmark".into(),
             floors: false,
@@ -155,7 +155,7 @@ mod tests {
             kafka: None,
             hosts: None,
         };
-        let subject = Subject::Embedded(premises);
+        let subject = Subject::Embedded(launch);
         let settings = Settings { workload, subject, run_id: String::new() };
         let fitted = with_retention(
             &settings,

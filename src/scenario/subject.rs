@@ -24,14 +24,14 @@ use super::cell;
 #[derive(Clone, Debug)]
 pub enum Subject {
     /// Nodes that are started for it, anew for each block.
-    Embedded(Premises),
+    Embedded(LaunchOptions),
     /// The cluster at this address, which somebody else started, and how it is spoken to.
     External(SocketAddr, Access),
 }
 
 /// Where and how nodes are started.
 #[derive(Clone, Debug)]
-pub struct Premises {
+pub struct LaunchOptions {
     /// Holds the brokers' data; a folder is made in it and removed again.
     pub data_dir: PathBuf,
     /// This program, started again for each node.
@@ -116,7 +116,10 @@ pub enum UnfitError {
     },
 }
 
-impl Premises {
+#[doc(hidden)]
+pub use self::LaunchOptions as Premises;
+
+impl LaunchOptions {
     /// Checks that `workload` can run in the data directory, before anything is started.
     ///
     /// # Errors

@@ -210,9 +210,7 @@ impl ShardEnv for SimPlace {
         &mut self.events
     }
 
-    fn tell(&mut self, _: fmt::Arguments<'_>) {}
-
-    fn misunderstood(&mut self, what: fmt::Arguments<'_>) {
+    fn on_protocol_error(&mut self, what: fmt::Arguments<'_>) {
         self.misunderstood = Some(what.to_string());
     }
 }

@@ -5,7 +5,7 @@
 //! standard input, which only the parent holds open: exec(2) of a set-user-ID program or one with
 //! file capabilities clears the signal, but nothing clears the end of a pipe.
 //!
-//! `said` hears what a child says, `words` keeps its complaints, `end` says how it ended. Of a node on another
+//! `stdout` and `words` read its standard output and error, `end` explains its exit. Of a node on another
 //! host the child is an `ssh`, and `keep` is its other end: see [`Launch::kept`].
 //!
 //! The only file of this room that says `unsafe`: two system calls std does not offer.
@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 use crate::environment::{OomKills, ProcessUse};
 
 use self::keep::Line;
-use self::said::Said;
+use self::stdout::Stdout;
 use self::words::LastWords;
 
 #[doc(hidden)]
@@ -135,7 +135,7 @@ pub struct Child {
     process: Process,
     /// Its standard input, open as long as this is.
     line: Line,
-    said: Said,
+    stdout: Stdout,
     words: LastWords,
     /// Out-of-memory kills counted before it started.
     oom_kills: OomKills,
@@ -167,12 +167,12 @@ impl Child {
         let oom_kills = OomKills::counted();
         let mut process = command.spawn().map_err(failed)?;
         let ends = Line::to(process.stdin.take(), launch.kept.as_deref()).and_then(|line| {
-            let said = Said::by(process.stdout.take(), banner::is_marked(&launch.arguments))?;
-            Ok((line, said, LastWords::keep(process.stderr.take(), log)?))
+            let stdout = Stdout::read(process.stdout.take(), banner::is_marked(&launch.arguments))?;
+            Ok((line, stdout, LastWords::keep(process.stderr.take(), log)?))
         });
         match ends {
-            Ok((line, said, words)) => {
-                Ok(Child { launch, process, line, said, words, oom_kills, was_killed: false })
+            Ok((line, stdout, words)) => {
+                Ok(Child { launch, process, line, stdout, words, oom_kills, was_killed: false })
             }
             Err(source) => {
                 // Without a Child nobody else would.
@@ -202,7 +202,7 @@ impl Child {
         if self.is_here() {
             return Some(ProcessUse::of(self.pid()));
         }
-        self.said.usage(&self.line, KEEPER_TIMEOUT)
+        self.stdout.usage(&self.line, KEEPER_TIMEOUT)
     }
 
     /// Waits until it says where it listens.
@@ -210,7 +210,7 @@ impl Child {
     /// # Errors
     /// [`ChildError`] if it ends, says something else, or says nothing until `patience` is over.
     pub fn listening(&mut self, patience: Duration) -> Result<SocketAddr, ChildError> {
-        match self.said.lines.recv_timeout(patience) {
+        match self.stdout.lines.recv_timeout(patience) {
             Ok(line) => address(&line)
                 .ok_or_else(|| ChildError::Announcement { name: self.launch.name.clone(), line }),
             Err(mpsc::RecvTimeoutError::Timeout) => Err(ChildError::Silent {
@@ -232,7 +232,7 @@ impl Child {
 
     /// Where it listens, if it said so by now and [`Child::listening`] has not taken it.
     pub fn has_announced(&mut self) -> Option<SocketAddr> {
-        address(&self.said.lines.try_recv().ok()?)
+        address(&self.stdout.lines.try_recv().ok()?)
     }
 
     /// Gives it an order, one line, and waits until it says the line back: it is obeyed then.
@@ -247,7 +247,7 @@ impl Child {
             false => Err(io::ErrorKind::Unsupported.into()),
         };
         written.map_err(|source| ChildError::Order { name: name.clone(), source })?;
-        match self.said.lines.recv_timeout(patience) {
+        match self.stdout.lines.recv_timeout(patience) {
             Ok(said) if said == line => Ok(()),
             Ok(said) => Err(ChildError::Announcement { name, line: said }),
             Err(_) => Err(ChildError::Silent { name, waited: patience, said: self.said() }),
@@ -258,7 +258,7 @@ impl Child {
     /// a late response is not taken for the next one.
     pub(super) fn call(&mut self, line: &str, timeout: Duration) -> io::Result<String> {
         let response =
-            self.line.say(line).ok().and_then(|()| self.said.lines.recv_timeout(timeout).ok());
+            self.line.say(line).ok().and_then(|()| self.stdout.lines.recv_timeout(timeout).ok());
         response.ok_or_else(|| {
             self.kill();
             io::Error::other(format!("{} did not respond{}", self.name(), self.said()))
@@ -421,7 +421,7 @@ mod end;
 pub mod keep;
 pub(super) mod lease;
 pub(super) mod nat;
-mod said;
+mod stdout;
 #[cfg(test)]
 pub(in crate::system) mod tests;
 mod words;

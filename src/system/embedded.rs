@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::client::glance::{Description, describe};
+use crate::client::cluster_view::{Description, describe};
 use crate::config::node::ControllerConfig;
 use crate::config::workload::Site;
 use crate::config::{ConfigError, defaults};
@@ -72,7 +72,7 @@ pub enum ClusterError {
     #[error("the harness's TCP relay")]
     Relay(#[source] io::Error),
     /// There is no Kafka to start.
-    #[error("{} holds no Apache Kafka: `make kafka` fetches it", folder.display())]
+    #[error("{} holds no Apache Kafka: `ackmark fetch-kafka` or `make kafka` fetches it", folder.display())]
     NoKafka {
         /// Where its jars should be.
         folder: PathBuf,

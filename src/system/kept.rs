@@ -16,7 +16,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use uuid::Uuid;
 
-use crate::client::glance::unfenced;
+use crate::client::cluster_view::unfenced;
 use crate::config::ConfigError;
 use crate::config::defaults::CONTROLLER_NODE_ID;
 use crate::config::node::{BrokerConfig, ControllerConfig};

@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use ackmark::client::glance::describe;
+use ackmark::client::cluster_view::describe;
 use ackmark::config::node::{BrokerConfig, ControllerConfig};
 use ackmark::config::workload::Workload;
 use ackmark::driver::run::run_cell;

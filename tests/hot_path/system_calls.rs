@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use ackmark::client::blocking::Client;
-use ackmark::client::glance::describe;
+use ackmark::client::cluster_view::describe;
 use ackmark::measure::clock;
 use ackmark::record::BatchBuilder;
 use ackmark::system::child::{Child, Launch};

@@ -319,7 +319,7 @@ fn an_outage_of_the_store_costs_no_record_and_is_said_once() {
     assert_eq!(count(&cluster, said), 1);
     order_buckets(&mut cluster, "none");
     // A PUT that began in the outage may be given up behind it, and others end well once more.
-    wait("the store to be well", || count(&cluster, "object store: well again") > 0);
+    wait("the store to be well", || count(&cluster, "object store: available again") > 0);
     cluster.assert_nothing_lost(1, &spec, &outcome);
     wait_until_all_are_deleted(&cluster);
 }

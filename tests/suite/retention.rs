@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use ackmark::client::blocking::Client;
-use ackmark::client::glance;
+use ackmark::client::cluster_view;
 use ackmark::record::BatchBuilder;
 use ackmark::storage::StoredBatches;
 use ackmark::types::{
@@ -182,10 +182,10 @@ fn an_offset_committed_once_survives_compaction_and_a_new_coordinator() {
     let mut cluster = start(&[]);
     let coordinator = |cluster: &Cluster, asked, but| {
         wait_for("a coordinator", || {
-            let id = glance::coordinator(cluster.address(asked), "g", TIMEOUT)
+            let id = cluster_view::coordinator(cluster.address(asked), "g", TIMEOUT)
                 .filter(|id| id.0 != but)?
                 .0;
-            Some((id, glance::committed_offsets(cluster.address(id), "g", "t", TIMEOUT)?))
+            Some((id, cluster_view::committed_offsets(cluster.address(id), "g", "t", TIMEOUT)?))
         })
     };
     let (id, _) = coordinator(&cluster, 1, 0);

@@ -25,7 +25,7 @@ use crate::measure::group::observed::GroupApi;
 use crate::protocol::group::member::{
     Answer, JoinGroup, JoinRefused, Joined, Membership, Reconcile, Request, SyncGroup,
 };
-use crate::protocol::group::reconcile::{Heartbeat, Told};
+use crate::protocol::group::reconcile::{Heartbeat, HeartbeatResult};
 use crate::protocol::group::{Generation, GroupPartition, MemberId};
 use crate::types::{ErrorCode, Offset, PartitionId};
 use crate::wire::{self, ApiKey, Response, millis};
@@ -160,7 +160,7 @@ fn reconcile(names: &Names, told: &Reconcile) -> (wire::Request, usize) {
 
 fn reconciled(names: &Names, response: ConsumerGroupHeartbeatResponse) -> (Meaning, usize) {
     let result = match ErrorCode::from_code(response.error_code) {
-        ErrorCode::None => Ok(Told {
+        ErrorCode::None => Ok(HeartbeatResult {
             epoch: response.member_epoch,
             assignment: response.assignment.map(|assignment| {
                 let all = assignment.topic_partitions.into_iter().flat_map(|it| it.partitions);

@@ -16,7 +16,7 @@ use super::member_loop::{MemberLoop, Notes};
 use super::spec::GroupSpec;
 use crate::config::workload::Offers;
 use crate::driver::error::DriverError;
-use crate::engine::{Limits, Manner, Waker, delayed};
+use crate::engine::{Limits, LoopOptions, Waker, delayed};
 use crate::measure::group::observed::Observed;
 use crate::measure::{clock, threads};
 
@@ -126,5 +126,5 @@ fn run(member_loop: MemberLoop) -> Result<Vec<Observed>, DriverError> {
     let _ = clock::use_finest_timers();
     let limits =
         Limits { frame_bytes_max: FRAME_BYTES_MAX, half_frame_idle_max: HALF_FRAME_IDLE_MAX };
-    Ok(delayed::run_uring(member_loop, limits, Manner::default())?.observed)
+    Ok(delayed::run_uring(member_loop, limits, LoopOptions::default())?.observed)
 }

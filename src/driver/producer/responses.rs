@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 
 use crate::driver::error::{self, DriverError};
+use crate::driver::messages;
 use crate::driver::outcome::Failure;
 use crate::driver::recorder::{BatchFacts, Recorder};
 use crate::driver::spec::Retry;

@@ -57,7 +57,7 @@ impl App for Caller {
     }
 }
 
-fn delays_both_directions(run: fn(Caller, Limits, Manner) -> Result<Caller, EngineError>) {
+fn delays_both_directions(run: fn(Caller, Limits, LoopOptions) -> Result<Caller, EngineError>) {
     let listener = TcpListener::bind("127.0.0.104:0").unwrap();
     let address = listener.local_addr().unwrap();
     let server = thread::spawn(move || {
@@ -71,7 +71,7 @@ fn delays_both_directions(run: fn(Caller, Limits, Manner) -> Result<Caller, Engi
     });
     let installed = Installed::new(&[Route { address, delay: DELAY }]);
     let caller = Caller { address, sent: MonotonicTime::ZERO, echoes: Vec::new() };
-    let caller = run(caller, LIMITS, Manner::default()).unwrap();
+    let caller = run(caller, LIMITS, LoopOptions::default()).unwrap();
     // Each direction's timer may be set up to 0.1 ms early.
     let least = DELAY.round_trip - DELAY.jitter - Duration::from_micros(200);
     for (number, (frame, took)) in (0..).zip(&caller.echoes) {

@@ -33,7 +33,7 @@ use ::glommio::{GlommioError, LocalExecutorBuilder, Placement, ReactorErrorKind}
 
 use self::shard::Shard;
 use super::watchdog::{self, Heartbeat};
-use super::{App, EngineError, Limits, Manner, SPIN_MAX};
+use super::{App, EngineError, Limits, LoopOptions, SPIN_MAX};
 use crate::measure::threads;
 use crate::types::Idle;
 
@@ -42,25 +42,25 @@ const ENGINE: &str = "glommio";
 /// memlock limit of 8 MiB, and it then goes on without registered buffers.
 const IO_MEMORY_BYTES: usize = 1 << 20;
 
-/// Hosts `app` on the calling thread until it is finished, in this `manner`, and gives it back. What is
+/// Hosts `app` on the calling thread until it is finished, and gives it back. What is
 /// in flight on the disk is waited for; what sockets have not taken is not.
 ///
 /// # Errors
 /// io_uring is forbidden, memlock is below 512 KiB, or the program panicked.
-pub fn run<A: App>(app: A, limits: Limits, manner: Manner) -> Result<A, EngineError> {
+pub fn run<A: App>(app: A, limits: Limits, options: LoopOptions) -> Result<A, EngineError> {
     probe_io_uring()?;
-    let outcome = catch_unwind(AssertUnwindSafe(|| host(app, limits, manner)));
+    let outcome = catch_unwind(AssertUnwindSafe(|| host(app, limits, options)));
     outcome.unwrap_or_else(|panic| Err(EngineError::panicked(ENGINE, &*panic)))
 }
 
-fn host<A: App>(app: A, limits: Limits, manner: Manner) -> Result<A, EngineError> {
+fn host<A: App>(app: A, limits: Limits, options: LoopOptions) -> Result<A, EngineError> {
     // The executor starts one thread for blocking calls, and panics where the system gives none.
     let tried = threads::start("glommio blocking", || ());
     let has_ended = tried.map_err(|source| failed("starting the executor", source))?.join();
     has_ended.map_err(|panic| EngineError::panicked(ENGINE, &*panic))?;
-    let placement = manner.cpu.map_or(Placement::Unbound, Placement::Fixed);
+    let placement = options.cpu.map_or(Placement::Unbound, Placement::Fixed);
     let builder = LocalExecutorBuilder::new(placement).io_memory(IO_MEMORY_BYTES);
-    let builder = match manner.idle {
+    let builder = match options.idle {
         Idle::Sleep => builder,
         Idle::Spin => builder.spin_before_park(SPIN_MAX),
     };

@@ -4,7 +4,7 @@ use std::time::Duration;
 use ::glommio::{GlommioError, ReactorErrorKind};
 
 use super::{refused, run};
-use crate::engine::{App, EngineError, Event, Io, Limits, Manner};
+use crate::engine::{App, EngineError, Event, Io, Limits, LoopOptions};
 use crate::types::MonotonicTime;
 
 const LIMITS: Limits =
@@ -40,7 +40,7 @@ impl App for Panics {
 fn a_panic_of_the_app_is_an_error_of_the_engine() {
     // Twice: the first one must leave the thread fit for another executor.
     for _ in 0..2 {
-        let error = run(Panics, LIMITS, Manner::default()).map(drop).unwrap_err();
+        let error = run(Panics, LIMITS, LoopOptions::default()).map(drop).unwrap_err();
         let EngineError::Panicked { engine: "glommio", message } = &error else {
             panic!("{error}")
         };
@@ -50,8 +50,9 @@ fn a_panic_of_the_app_is_an_error_of_the_engine() {
 
 #[test]
 fn a_cpu_that_is_not_there_is_an_error() {
-    let error =
-        run(Panics, LIMITS, Manner { cpu: Some(4000), ..Manner::default() }).map(drop).unwrap_err();
+    let error = run(Panics, LIMITS, LoopOptions { cpu: Some(4000), ..LoopOptions::default() })
+        .map(drop)
+        .unwrap_err();
     assert!(matches!(error, EngineError::Io { engine: "glommio", .. }), "{error}");
 }
 
@@ -80,7 +81,7 @@ fn forbid_io_uring() {
 fn a_forbidden_io_uring_is_an_error_not_a_panic() {
     let outcome = thread::spawn(|| {
         forbid_io_uring();
-        run(Panics, LIMITS, Manner::default()).map(drop)
+        run(Panics, LIMITS, LoopOptions::default()).map(drop)
     });
     let error = outcome.join().unwrap().unwrap_err();
     assert!(matches!(error, EngineError::Unavailable { .. }), "{error}");

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crossbeam::channel::{Receiver, Sender, bounded, unbounded};
 
 use super::{LIMITS, Run};
-use crate::engine::{App, ConnectionId, EngineError, Event, Io, Limits, Manner, Waker};
+use crate::engine::{App, ConnectionId, EngineError, Event, Io, Limits, LoopOptions, Waker};
 use crate::types::MonotonicTime;
 
 /// Long enough for a busy machine; a test that waits this long has failed.
@@ -90,7 +90,7 @@ impl Host {
             is_finished: false,
             batch_is_open: false,
         };
-        let thread = thread::spawn(move || engine(remote, limits, Manner::default()));
+        let thread = thread::spawn(move || engine(remote, limits, LoopOptions::default()));
         let waker = wakers.recv_timeout(TIMEOUT).expect("the engine did not start its app");
         Host { commands, waker, events, seen: VecDeque::new(), thread: Some(thread) }
     }

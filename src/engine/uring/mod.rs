@@ -27,8 +27,8 @@ use super::helper;
 use super::helper_pool::HelperPool;
 use super::tls::Tls;
 use super::{
-    App, CloseReason, ConnectionId, EngineError, Event, FileId, Io, Limits, Manner, OperationId,
-    Route, Waker, Write, affinity, socket,
+    App, CloseReason, ConnectionId, EngineError, Event, FileId, Io, Limits, LoopOptions,
+    OperationId, Route, Waker, Write, affinity, socket,
 };
 use crate::measure::clock;
 use crate::types::{Idle, MonotonicTime, Sync};
@@ -36,12 +36,12 @@ use crate::types::{Idle, MonotonicTime, Sync};
 /// Which io_uring set-up was obtained, for the report.
 pub use self::ring::SetupFlags;
 
-/// Hosts `app` on the calling thread until it is finished, in this `manner`, and gives it back.
-pub fn run<A: App>(mut app: A, limits: Limits, manner: Manner) -> Result<A, EngineError> {
-    if let Some(cpu) = manner.cpu {
+/// Hosts `app` on the calling thread until it is finished, and gives it back.
+pub fn run<A: App>(mut app: A, limits: Limits, options: LoopOptions) -> Result<A, EngineError> {
+    if let Some(cpu) = options.cpu {
         affinity::pin_to(cpu).map_err(|source| failed("sched_setaffinity", source))?;
     }
-    let mut uring = Uring::new(limits, manner.idle)?;
+    let mut uring = Uring::new(limits, options.idle)?;
     match catch_unwind(AssertUnwindSafe(|| host(&mut app, &mut uring))) {
         Ok(hosted) => hosted.and_then(|()| uring.shut_down()).map(|()| app),
         Err(panic) => {

@@ -170,7 +170,7 @@ macro_rules! matrix {
 
 matrix! {
     block {
-        /// Whose nodes are started: this program's, or Apache Kafka's, which `make kafka` fetches.
+        /// The system under test: ackmark, or Apache Kafka, which `ackmark fetch-kafka` downloads.
         system in systems: SystemKind = key(SystemKind::Ackmark, choice(&SystemKind::ALL));
         /// The brokers' event loops.
         engine in engines: EngineKind = Cluster::engine();

@@ -97,7 +97,7 @@ impl ControllerLink {
                     self.timeout_start = cx.io.now();
                 }
                 self.in_flight.push_back(pending);
-                cx.tell_controller(connection, frame);
+                cx.send_to_controller(connection, frame);
             }
             Err(_) => cx.io.close(connection),
         }

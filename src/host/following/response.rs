@@ -137,7 +137,7 @@ impl Following {
         let now = cx.read_clock();
         let partitions = list.remove(index).into_answered(|id, object, why| {
             let (topic, key) = (id.topic, &object.key);
-            cx.env.tell(format_args!("{topic}-{}: object {key}: {why}", id.partition));
+            cx.env.log(format_args!("{topic}-{}: object {key}: {why}", id.partition));
             if matches!(why, Unread::Damaged(_)) {
                 let counted = cx.env.traffic().with(object.zone.as_deref());
                 counted.received(Purpose::Damaged, object.length as usize);

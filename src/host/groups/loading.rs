@@ -50,7 +50,7 @@ impl Groups {
         if load.next >= load.end {
             let (records, took) = (load.end.0 - load.start.0, now.since(load.began));
             if records > 0 {
-                cx.env.tell(format_args!(
+                cx.env.log(format_args!(
                     "offsets partition {}: loaded {records} records in {} ms",
                     id.partition,
                     took.as_millis()
@@ -107,7 +107,7 @@ impl Groups {
             let value = entry.value.map(|value| batch.slice_ref(value));
             match wire::decode_annotated_record(&key, value.as_ref()) {
                 Ok((record, annotation)) => hosted.machine.replay(record, annotation),
-                Err(error) => cx.env.tell(format_args!(
+                Err(error) => cx.env.log(format_args!(
                     "offsets partition {}: skipping an unreadable record: {error}",
                     id.partition
                 )),

@@ -24,7 +24,7 @@ use super::super::scatter::ResponseIndex;
 use crate::protocol::group::coordinator::{
     Answer, ByPartition, CommittedOffset, Description, Joined, ListedGroup, MemberIdentity, Synced,
 };
-use crate::protocol::group::reconcile::Told;
+use crate::protocol::group::reconcile::HeartbeatResult;
 use crate::protocol::group::{GroupPartition, MemberId};
 use crate::protocol::metadata::ClusterMetadata;
 use crate::types::ErrorCode;
@@ -182,7 +182,7 @@ fn sync(version: i16, result: Result<Synced, ErrorCode>) -> SyncGroupResponse {
 fn reconcile(
     metadata: &ClusterMetadata,
     response: &mut ConsumerGroupHeartbeatResponse,
-    result: Result<Told, ErrorCode>,
+    result: Result<HeartbeatResult, ErrorCode>,
 ) {
     // This shard's metadata may lack a topic that the coordinator's shard has assigned. The member
     // retries with a full heartbeat.

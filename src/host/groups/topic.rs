@@ -101,7 +101,7 @@ impl OffsetsTopic {
             let error = ErrorCode::from_code(topic.error_code);
             if ![ErrorCode::None, ErrorCode::TopicAlreadyExists].contains(&error) {
                 let why = topic.error_message.as_deref().unwrap_or_default();
-                cx.env.tell(format_args!("{OFFSETS_TOPIC} cannot be created: {error}: {why}"));
+                cx.env.log(format_args!("{OFFSETS_TOPIC} cannot be created: {error}: {why}"));
             }
         }
     }

@@ -26,7 +26,7 @@ pub struct FetchPart {
     pub(in crate::host) session: Option<InSession>,
     /// A follower's timestamps for the batches that it acknowledges.
     pub(in crate::host) follower_stamps: Option<FollowerStamps>,
-    /// The consumer wants the steps of the high watermark.
+    /// The response is to include when the high watermark passed its records.
     pub(in crate::host) wants_steps: bool,
     /// The follower accepts the locations of objects instead of records.
     pub(in crate::host) takes_objects: bool,

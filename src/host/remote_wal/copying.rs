@@ -230,9 +230,9 @@ impl<L: Log> RemoteWal<L> {
         let had_failed = std::mem::replace(&mut self.tiering.has_failed, result.is_err());
         match result {
             Err(error) if !had_failed => {
-                cx.env.tell(format_args!("slow tier: {error}: retrying every second"));
+                cx.env.log(format_args!("slow tier: {error}: retrying every second"));
             }
-            Ok(()) if had_failed => cx.env.tell(format_args!("slow tier: recovered")),
+            Ok(()) if had_failed => cx.env.log(format_args!("slow tier: recovered")),
             _ => {}
         }
         let catalogue = &mut self.uploads.catalogue;

@@ -157,7 +157,7 @@ impl<L: Log> RemoteWal<L> {
             StoreEvent::Tick => self.tick(now, cx.shard, replicas),
             StoreEvent::Health(shard, health) => {
                 if let Some(line) = self.outage.update(shard, health) {
-                    cx.env.tell(format_args!("{line}"));
+                    cx.env.log(format_args!("{line}"));
                 }
             }
             StoreEvent::Heard(events) => {

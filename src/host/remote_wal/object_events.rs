@@ -327,7 +327,7 @@ pub(in crate::host) fn hear<P: ShardEnv>(
             let value = bytes.slice_ref(entry.value.unwrap_or_default());
             match wire::decode_object_event(&value) {
                 Ok(event) => events.push(event),
-                Err(error) => cx.env.tell(format_args!(
+                Err(error) => cx.env.log(format_args!(
                     "{METADATA_TOPIC}-{partition}: skipping an unreadable record: {error}"
                 )),
             }

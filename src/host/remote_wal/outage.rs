@@ -16,11 +16,12 @@ impl Outage {
         match health {
             Ok(()) => {
                 self.0.remove(&shard);
-                (!was_healthy && self.0.is_empty()).then(|| "object store: well again".to_owned())
+                (!was_healthy && self.0.is_empty())
+                    .then(|| "object store: available again".to_owned())
             }
             Err(why) => {
                 self.0.insert(shard);
-                let remedy = "followers fetch from the leader until it is well again";
+                let remedy = "followers fetch from the leader until it is available again";
                 was_healthy.then(|| format!("object store: {why}: {remedy}"))
             }
         }
@@ -39,7 +40,10 @@ mod tests {
         assert!(first.starts_with("object store: it is down: "), "{first}");
         assert_eq!(outage.update(ShardId(0), down()), None);
         assert_eq!(outage.update(ShardId(1), Ok(())), None);
-        assert_eq!(outage.update(ShardId(0), Ok(())).as_deref(), Some("object store: well again"));
+        assert_eq!(
+            outage.update(ShardId(0), Ok(())).as_deref(),
+            Some("object store: available again")
+        );
         assert_eq!(outage.update(ShardId(0), Ok(())), None);
         assert!(outage.update(ShardId(0), down()).is_some());
     }

@@ -162,7 +162,7 @@ impl<L: Log> Replicas<L> {
         };
         replica.retention.lacks_flush = !replica.log.set_flush(flush);
         if replica.retention.lacks_flush {
-            cx.env.tell(format_args!(
+            cx.env.log(format_args!(
                 "{}: durability {} cannot follow the topic's flush.messages or flush.ms: produce \
                  requests are refused until these are removed",
                 replica.log.name(),

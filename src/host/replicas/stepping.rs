@@ -281,7 +281,7 @@ impl<L: Log> Replica<L> {
     #[cold]
     fn truncate<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, to: Offset) {
         self.follower_trace.clear();
-        cx.env.tell(format_args!(
+        cx.env.log(format_args!(
             "{}: cut from log end offset {} to {to}, where the leader's log differs",
             self.log.name(),
             self.log.contents().log_end_offset,
@@ -298,7 +298,7 @@ impl<L: Log> Replica<L> {
     #[cold]
     fn restart<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, offset: Offset) {
         self.follower_trace.clear();
-        cx.env.tell(format_args!(
+        cx.env.log(format_args!(
             "{}: the leader's log does not continue this one, which ends at offset {}: \
              restarting at {offset}",
             self.log.name(),

@@ -49,10 +49,10 @@ impl<L: Log> Replica<L> {
         is_damage: bool,
     ) {
         if !is_damage {
-            return cx.env.tell(format_args!("{}: read: {error}", self.log.name()));
+            return cx.env.log(format_args!("{}: read: {error}", self.log.name()));
         }
         if !cx.shard.damaged.contains(self.id) {
-            cx.env.tell(format_args!(
+            cx.env.log(format_args!(
                 "{}: damaged: {error}; another in-sync replica leads if there is one, and this log \
                  is rebuilt once min.insync.replicas others, at least 2, are in sync",
                 self.log.name()
@@ -85,6 +85,6 @@ pub(super) fn to_rebuild<P: ShardEnv>(
     if !cx.shard.damaged.may_rebuild(&cx.shard.metadata, id, replica.machine.leader_epoch()) {
         return None;
     }
-    cx.env.tell(format_args!("{}: rebuilding the damaged log from the leader", replica.log.name()));
+    cx.env.log(format_args!("{}: rebuilding the damaged log from the leader", replica.log.name()));
     Some((id, cx.shard.metadata.partition(id)?.to_partition_metadata()))
 }

@@ -36,7 +36,7 @@ use self::shard::Shard;
 use self::slow_disk::SlowDisk;
 use super::tell;
 use crate::config::node::BrokerConfig;
-use crate::engine::{self, EngineError, Limits, Manner};
+use crate::engine::{self, EngineError, Limits, LoopOptions};
 use crate::host::{ControllerLink, Host, HostError, Message, ShardId, registration};
 use crate::log_manager::OpenReplicas;
 use crate::measure::traffic::Traffic;
@@ -239,10 +239,10 @@ fn run_shard(shard: Shard, config: &BrokerConfig, cpu: Option<usize>) -> Result<
         frame_bytes_max: config.request_bytes_max,
         half_frame_idle_max: config.half_frame_idle_max,
     };
-    let manner = Manner { cpu, idle: config.idle };
+    let loop_options = LoopOptions { cpu, idle: config.idle };
     let shard = match config.engine {
-        EngineKind::Uring => engine::delayed::run_uring(shard, limits, manner)?,
-        EngineKind::Glommio => engine::delayed::run_glommio(shard, limits, manner)?,
+        EngineKind::Uring => engine::delayed::run_uring(shard, limits, loop_options)?,
+        EngineKind::Glommio => engine::delayed::run_glommio(shard, limits, loop_options)?,
     };
     Ok(shard.into_result()?)
 }

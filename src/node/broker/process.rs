@@ -208,7 +208,7 @@ impl ShardEnv for Process {
         &mut self.events
     }
 
-    fn tell(&mut self, line: fmt::Arguments<'_>) {
+    fn log(&mut self, line: fmt::Arguments<'_>) {
         tell(line);
     }
 
@@ -222,8 +222,8 @@ impl ShardEnv for Process {
         }
     }
 
-    /// The first are told: a stranger may go on for ever.
-    fn misunderstood(&mut self, what: fmt::Arguments<'_>) {
+    /// Only the first are logged: a client may cause them without end.
+    fn on_protocol_error(&mut self, what: fmt::Arguments<'_>) {
         if self.misunderstood < MISUNDERSTOOD_TOLD_MAX {
             self.misunderstood += 1;
             tell(format_args!("closed a connection for what it sent: {what}"));

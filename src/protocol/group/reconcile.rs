@@ -57,12 +57,15 @@ pub struct Heartbeat {
 
 /// A ConsumerGroupHeartbeat response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Told {
+pub struct HeartbeatResult {
     /// The new member epoch; -1 for a member that leaves.
     pub epoch: i32,
     /// The complete assignment, sorted; `None` if unchanged.
     pub assignment: Option<Vec<GroupPartition>>,
 }
+
+#[doc(hidden)]
+pub use self::HeartbeatResult as Told;
 
 /// A member's reconciliation state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,13 +151,17 @@ impl Group {
     /// # Errors
     /// UNKNOWN_MEMBER_ID or FENCED_MEMBER_EPOCH: the member must drop its partitions and rejoin.
     /// INVALID_REQUEST if it joins without timeouts.
-    pub fn heartbeat(&mut self, now: MonotonicTime, beat: &Heartbeat) -> Result<Told, ErrorCode> {
+    pub fn heartbeat(
+        &mut self,
+        now: MonotonicTime,
+        beat: &Heartbeat,
+    ) -> Result<HeartbeatResult, ErrorCode> {
         if self.admit(now, beat)? {
             self.retarget();
         }
         if beat.epoch == LEAVES && self.members.contains_key(&beat.member) {
             self.remove(&beat.member);
-            return Ok(Told { epoch: LEAVES, assignment: None });
+            return Ok(HeartbeatResult { epoch: LEAVES, assignment: None });
         }
         self.renew(now, beat)?;
         Ok(self.respond(now, beat))
@@ -195,7 +202,7 @@ impl Group {
         self.members.get_mut(id).ok_or(ErrorCode::UnknownMemberId)
     }
 
-    fn respond(&mut self, now: MonotonicTime, beat: &Heartbeat) -> Told {
+    fn respond(&mut self, now: MonotonicTime, beat: &Heartbeat) -> HeartbeatResult {
         let id = &beat.member;
         let before = self.assigned(id);
         let epoch = self.reconcile(now, beat, self.members[id].epoch);
@@ -203,7 +210,7 @@ impl Group {
         let member = self.members.get_mut(id);
         let is_outdated = member.is_some_and(|it| std::mem::take(&mut it.subscriber.is_outdated));
         let sends_assignment = beat.is_full || is_outdated || assigned != before;
-        Told { epoch, assignment: sends_assignment.then_some(assigned) }
+        HeartbeatResult { epoch, assignment: sends_assignment.then_some(assigned) }
     }
 
     /// Validates an offset commit and renews the member's session.

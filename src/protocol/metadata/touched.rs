@@ -56,9 +56,9 @@ impl Touched {
 
     /// The inputs for the replica of `id`, in order.
     ///
-    /// A partition's state and the settings it is led by are told in one input, as of the end of
-    /// `metadata`: with either of them ahead of the other a leader could commit what the controller
-    /// no longer asks it for. Shipped Kafka tells of partitions first, then of settings
+    /// A partition's state and its topic's settings come in one input, as of the end of `metadata`:
+    /// with either ahead of the other, a leader could commit under a min ISR that the controller
+    /// no longer assumes. Shipped Kafka applies partitions first, then settings
     /// (spec/kip966.md 1.2 item 7).
     pub fn inputs(
         &self,
@@ -71,7 +71,7 @@ impl Touched {
         let partition = partition.map(PartitionRegistration::to_partition_metadata);
         let settings = self.settings.then(settings);
         let rest = match (partition, settings) {
-            (Some(partition), Some(settings)) if tells_together(metadata, id.topic) => {
+            (Some(partition), Some(settings)) if is_applied_together(metadata, id.topic) => {
                 [Some(Input::MetadataAndSettings(partition, settings)), None]
             }
             (partition, settings) => {
@@ -104,7 +104,7 @@ impl Touched {
     }
 }
 
-fn tells_together(metadata: &ClusterMetadata, topic: TopicId) -> bool {
+fn is_applied_together(metadata: &ClusterMetadata, topic: TopicId) -> bool {
     let topic = metadata.topic(topic);
     topic.is_none_or(|topic| metadata.topic_config(&topic.name).compat != Some(Compat::Kafka42))
 }

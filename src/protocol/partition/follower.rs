@@ -299,14 +299,14 @@ impl Follower {
         let before = local.log.high_watermark;
         local.log.truncate(to);
         out.push(Output::Truncate { to });
-        tell_high_watermark(local, before, out);
+        output_high_watermark(local, before, out);
     }
 
     fn restart(&self, local: &mut Local, at: Offset, out: &mut Vec<Output>) {
         let before = local.log.high_watermark;
         local.log.restart(at);
         out.push(Output::Restart { at });
-        tell_high_watermark(local, before, out);
+        output_high_watermark(local, before, out);
     }
 
     pub(super) fn check_invariants(&self, local: &Local) {
@@ -336,10 +336,10 @@ fn follow_high_watermark(local: &mut Local, leader_high_watermark: Offset, out: 
     let log = &mut local.log;
     let before = log.high_watermark;
     log.high_watermark = leader_high_watermark.clamp(log.log_start_offset, log.log_end_offset);
-    tell_high_watermark(local, before, out);
+    output_high_watermark(local, before, out);
 }
 
-fn tell_high_watermark(local: &Local, before: Offset, out: &mut Vec<Output>) {
+fn output_high_watermark(local: &Local, before: Offset, out: &mut Vec<Output>) {
     let now = local.log.high_watermark;
     if now != before {
         out.push(Output::HighWatermark(now));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::config::node::LogConfig;
-use crate::engine::{self, App, EngineError, Event, Io, Limits, Manner};
+use crate::engine::{self, App, EngineError, Event, Io, Limits, LoopOptions};
 use crate::environment::{Samples, drop_cached};
 use crate::measure::threads;
 use crate::record::BatchBuilder;
@@ -83,8 +83,8 @@ pub(super) fn measure(job: &Job<'_>) -> Result<Side, WriterError> {
     let writer = Writer::new(job, Preparer::start()?);
     let engine = job.engine;
     let run = move || match engine {
-        EngineKind::Uring => engine::uring::run(writer, limits, Manner::default()),
-        EngineKind::Glommio => engine::glommio::run(writer, limits, Manner::default()),
+        EngineKind::Uring => engine::uring::run(writer, limits, LoopOptions::default()),
+        EngineKind::Glommio => engine::glommio::run(writer, limits, LoopOptions::default()),
     };
     let thread = threads::start("log-writer", run).map_err(WriterError::Thread)?;
     let writer = thread.join().map_err(|_| WriterError::Panicked)??;

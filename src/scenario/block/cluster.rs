@@ -14,7 +14,7 @@ use crate::results::clocks::Link;
 use crate::scenario::deployment::Deployment;
 use crate::scenario::isr_events::IsrEvents;
 use crate::scenario::run::RunError;
-use crate::scenario::subject::{Premises, UnfitError};
+use crate::scenario::subject::{LaunchOptions, UnfitError};
 use crate::scenario::{cell, links, space};
 use crate::system::System;
 use crate::system::embedded::{Cluster, Plan};
@@ -48,16 +48,16 @@ impl<'a> Run<'a> {
         index: usize,
         repeat: usize,
     ) -> Result<(), RunError> {
-        let (premises, folder) = match self.deployment {
+        let (launch, folder) = match self.deployment {
             Deployment::External(external) => {
                 let system = System::External(external.clone());
                 return Cells::new(self, system, repeat, false).run(block).1;
             }
-            Deployment::Managed { premises, folder, .. } => (premises, folder),
+            Deployment::Managed { launch, folder, .. } => (launch, folder),
         };
         let name = format!("repeat-{repeat}-block-{index}");
         self.progress.note(&format!("starting {name} ({})", describe(block)));
-        let plan = self.plan(premises, folder.join(name), block);
+        let plan = self.plan(launch, folder.join(name), block);
         // What there is not is told before each cell.
         let _ = self.make_room(2 * self.settings.workload.planned_bytes());
         let (mut standing, is_warm) = match self.take_standing(block) {
@@ -179,11 +179,11 @@ impl<'a> Run<'a> {
     /// Makes room for `bytes`. The files of stopped clusters are deleted only if they are in the
     /// way, or with the run's folder: the disk would stall over them in the next cell.
     pub(super) fn make_room(&mut self, bytes: u64) -> Result<(), UnfitError> {
-        let Deployment::Managed { premises, hosts, .. } = self.deployment else {
+        let Deployment::Managed { launch, hosts, .. } = self.deployment else {
             return Ok(());
         };
         let workload = &self.settings.workload;
-        if !self.over.is_empty() && space::require((premises, hosts), workload, bytes).is_err() {
+        if !self.over.is_empty() && space::require((launch, hosts), workload, bytes).is_err() {
             for folder in self.over.drain(..) {
                 // What stays shows as missing space.
                 let _ = hosts.map(|hosts| hosts.remove(&folder));
@@ -192,7 +192,7 @@ impl<'a> Run<'a> {
             self.book.devices.write_back();
             thread::sleep(REMOVAL_REST);
         }
-        Ok(space::require((premises, hosts), workload, bytes)?)
+        Ok(space::require((launch, hosts), workload, bytes)?)
     }
 
     /// Whether the next round goes on with the cluster of `block`: Kafka's, if nothing broke it.
@@ -203,12 +203,12 @@ impl<'a> Run<'a> {
         block.system == SystemKind::Kafka && is_reusable && !is_last
     }
 
-    fn plan(&self, premises: &'a Premises, folder: PathBuf, block: &Block) -> Plan<'a> {
+    fn plan(&self, launch: &'a LaunchOptions, folder: PathBuf, block: &Block) -> Plan<'a> {
         let workload = &self.settings.workload;
         let loses_page_cache = workload.faults.iter().any(Fault::is_page_cache_loss);
         let loop_disk_bytes = workload.planned_bytes() + LOOP_DISK_SPARE_BYTES;
         Plan {
-            executable: &premises.executable,
+            executable: &launch.executable,
             folder,
             settings: &workload.cluster,
             engine: block.engine,
@@ -218,8 +218,8 @@ impl<'a> Run<'a> {
             fault_control: workload.faults.iter().any(|fault| fault.kind.is_ordered()),
             reconciles: workload.group.as_ref().is_some_and(GroupExperiment::reconciles),
             loop_disk_bytes: loses_page_cache.then_some(loop_disk_bytes),
-            metrics: premises.metrics,
-            kafka: premises.kafka.as_ref().filter(|_| block.system == SystemKind::Kafka),
+            metrics: launch.metrics,
+            kafka: launch.kafka.as_ref().filter(|_| block.system == SystemKind::Kafka),
             hosts: self.deployment.hosts(),
         }
     }

@@ -85,8 +85,8 @@ impl Cells<'_, '_> {
         {
             let experiment = (workload, group);
             let Run { deployment, stop, progress, .. } = &*self.run;
-            if let Deployment::Managed { premises, .. } = deployment {
-                let executable = &premises.executable;
+            if let Deployment::Managed { launch, .. } = deployment {
+                let executable = &launch.executable;
                 return faulted::drive(
                     cluster,
                     (spec, &options),

@@ -46,7 +46,7 @@ pub(in crate::scenario) struct Slices {
 impl<'a> Run<'a> {
     pub(super) fn watch_hosts(&self) -> Result<Interference<'a>, RunError> {
         let directories = match self.deployment {
-            Deployment::Managed { premises, .. } => premises.data_dirs(&self.settings.workload),
+            Deployment::Managed { launch, .. } => launch.data_dirs(&self.settings.workload),
             Deployment::External(_) => Vec::new(),
         };
         Interference::start(&directories, self.deployment.hosts(), self.slices.is_some())

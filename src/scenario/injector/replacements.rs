@@ -12,7 +12,7 @@ use kafka_protocol::messages::{DeleteTopicsRequest, TopicName};
 
 use super::Missed;
 use crate::client::blocking::{Client, ClientError};
-use crate::client::glance::describe;
+use crate::client::cluster_view::describe;
 use crate::config::workload::FaultKind;
 use crate::record::BatchBuilder;
 use crate::system::embedded::Cluster;

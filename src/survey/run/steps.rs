@@ -12,7 +12,7 @@ use crate::config::workload::Workload;
 use crate::environment::bare_writer::BareLoad;
 use crate::results::measured::Measured;
 use crate::scenario::session::Session;
-use crate::scenario::subject::Premises;
+use crate::scenario::subject::LaunchOptions;
 use crate::survey::need::{Ladder, Need, Outcome};
 use crate::survey::outage::Timeline;
 use crate::survey::plan::REPLICAS;
@@ -81,8 +81,8 @@ impl<'a> Steps<'a> {
         Ok(workload)
     }
 
-    fn premises(&self) -> Premises {
-        Premises {
+    fn launch(&self) -> LaunchOptions {
+        LaunchOptions {
             data_dir: self.request.directories[0].clone(),
             executable: self.request.executable.clone(),
             floors: false,
@@ -93,9 +93,9 @@ impl<'a> Steps<'a> {
     }
 
     pub(super) fn check(&self, step: Step) -> Result<(), SurveyError> {
-        let (premises, hosts) = (self.premises(), self.disks.hosts.as_ref());
+        let (launch, hosts) = (self.launch(), self.disks.hosts.as_ref());
         let check =
-            |part: &Part| Ok(Session::check(&self.workload(*part, &self.site)?, &premises, hosts)?);
+            |part: &Part| Ok(Session::check(&self.workload(*part, &self.site)?, &launch, hosts)?);
         step.parts().iter().try_for_each(check)
     }
 
@@ -198,8 +198,8 @@ impl<'a> Steps<'a> {
             }
             if !site.modes.is_empty() {
                 let workload = self.workload(part, &site)?;
-                let (premises, hosts) = (self.premises(), self.disks.hosts.as_ref());
-                let session = Session::open(workload.clone(), premises, part.method(), hosts)?;
+                let (launch, hosts) = (self.launch(), self.disks.hosts.as_ref());
+                let session = Session::open(workload.clone(), launch, part.method(), hosts)?;
                 self.sessions.insert(part, Open { session, workload, site });
             }
         }

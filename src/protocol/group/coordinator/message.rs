@@ -265,7 +265,7 @@ pub enum Answer {
         is_joined: bool,
     },
     /// ConsumerGroupHeartbeat.
-    Reconcile(Result<reconcile::Told, ErrorCode>),
+    Reconcile(Result<reconcile::HeartbeatResult, ErrorCode>),
     /// LeaveGroup: an error code per member, or one for the group.
     Leave(Result<Vec<(MemberIdentity, ErrorCode)>, ErrorCode>),
     /// OffsetCommit.

@@ -33,7 +33,7 @@ pub(super) enum Appending {
         errors: ByPartition,
     },
     /// A KIP-848 group as of `changes`, and the response to send once it is committed.
-    Reconciled { request: RequestId, response: reconcile::Told, changes: u64 },
+    Reconciled { request: RequestId, response: reconcile::HeartbeatResult, changes: u64 },
     /// Tombstones for OffsetDelete.
     DeletedOffsets { request: RequestId, partitions: Vec<GroupPartition>, errors: ByPartition },
     /// Tombstones for the whole group.

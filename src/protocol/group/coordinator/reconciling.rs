@@ -91,7 +91,7 @@ impl Reconciling {
         cx: &Scope<'_>,
         body: &Reconcile,
         subscription: Option<reconcile::Subscription>,
-    ) -> Result<reconcile::Told, ErrorCode> {
+    ) -> Result<reconcile::HeartbeatResult, ErrorCode> {
         let (group, beat) = (&mut self.group, &body.heartbeat);
         let is_new = beat.epoch == reconcile::JOINS && group.state(&beat.member).is_none();
         let instance = subscription.as_ref().and_then(|it| group.instance(it.instance.as_ref()?));

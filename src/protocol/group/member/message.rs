@@ -120,7 +120,7 @@ pub enum Answer {
         joined: bool,
     },
     /// To [`Request::Reconcile`].
-    Reconcile(Result<reconcile::Told, ErrorCode>),
+    Reconcile(Result<reconcile::HeartbeatResult, ErrorCode>),
     /// To [`Request::LeaveGroup`].
     LeaveGroup(ErrorCode),
     /// To [`Request::OffsetCommit`], for each partition.

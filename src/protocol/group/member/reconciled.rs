@@ -2,7 +2,7 @@
 //! assignment. Source: spec/rebalancing.md 8.
 
 use super::{Member, Output, Reconcile, Request, RequestId, Settings};
-use crate::protocol::group::reconcile::{self, GroupTimeouts, Heartbeat, Told};
+use crate::protocol::group::reconcile::{self, GroupTimeouts, Heartbeat, HeartbeatResult};
 use crate::protocol::group::{Generation, GroupPartition, MemberId};
 use crate::types::{ErrorCode, MonotonicTime};
 
@@ -137,7 +137,7 @@ pub(super) fn on_response(
     member: &mut Member,
     now: MonotonicTime,
     request: RequestId,
-    answer: Result<Told, ErrorCode>,
+    answer: Result<HeartbeatResult, ErrorCode>,
     out: &mut Vec<Output>,
 ) {
     member.on_leave_response(request, out);
@@ -163,7 +163,12 @@ pub(super) fn on_response(
     }
 }
 
-fn apply(member: &mut Member, now: MonotonicTime, response: Told, out: &mut Vec<Output>) {
+fn apply(
+    member: &mut Member,
+    now: MonotonicTime,
+    response: HeartbeatResult,
+    out: &mut Vec<Output>,
+) {
     let generation = Generation(response.epoch);
     // "Unchanged" means nothing without an applied assignment.
     if response.assignment.is_none() && member.applied.is_none_or(|applied| applied == generation) {

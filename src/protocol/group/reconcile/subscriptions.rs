@@ -6,7 +6,7 @@ use std::sync::Arc;
 use regex_lite::{Regex, RegexBuilder};
 
 use super::assignor::{Assignor, Topic};
-use super::{Group, Heartbeat, JOINS, LEAVES, LEAVES_TEMPORARILY, Member, State, Told};
+use super::{Group, Heartbeat, HeartbeatResult, JOINS, LEAVES, LEAVES_TEMPORARILY, Member, State};
 use crate::protocol::group::topics::Topics;
 use crate::protocol::group::{GroupPartition, MemberId};
 use crate::types::{ErrorCode, MonotonicTime};
@@ -77,7 +77,7 @@ impl Group {
         beat: &Heartbeat,
         update: Subscription,
         topics: &Topics,
-    ) -> Result<Told, ErrorCode> {
+    ) -> Result<HeartbeatResult, ErrorCode> {
         let id = &beat.member;
         if let Some(instance) = &update.instance {
             self.claim_instance(instance, beat)?;
@@ -133,9 +133,12 @@ impl Group {
     }
 
     /// A static member leaves. It keeps its partitions until its session expires.
-    fn suspend(&mut self, id: &MemberId) -> Told {
+    fn suspend(&mut self, id: &MemberId) -> HeartbeatResult {
         self.release(&self.revoked(id));
-        Told { epoch: self.advance(id, LEAVES_TEMPORARILY, State::Unreleased), assignment: None }
+        HeartbeatResult {
+            epoch: self.advance(id, LEAVES_TEMPORARILY, State::Unreleased),
+            assignment: None,
+        }
     }
 
     /// Topics were created or deleted. Partitions of a deleted topic need no revocation.

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::protocol::group::policy::Policy;
-use crate::protocol::group::reconcile::Told;
+use crate::protocol::group::reconcile::HeartbeatResult;
 use crate::protocol::group::subscription::{Assignment, EmbeddedProtocol};
 use crate::types::PartitionId;
 
@@ -101,7 +101,10 @@ impl Scene {
         let (id, request) = self.sent.remove(self.sent.iter().position(is_beat).expect("it beats"));
         let Request::Reconcile(beat) = request else { unreachable!() };
         assert_eq!(beat.heartbeat.is_full, assignment.is_some());
-        self.step(Input::Answered(id, Answer::Reconcile(Ok(Told { epoch: 1, assignment }))));
+        self.step(Input::Answered(
+            id,
+            Answer::Reconcile(Ok(HeartbeatResult { epoch: 1, assignment })),
+        ));
     }
 
     fn answer_offset_fetch(&mut self, asked: RequestId, offset: i64) {

@@ -1,5 +1,5 @@
-//! Who leads a topic and who is there, asked once over a connection of its own: for whoever steers
-//! a cluster under load, where no answer is an answer too. Blocks.
+//! One-off blocking requests for a cluster's brokers, leaders and offsets, each on its own
+//! connection. Under faults a missing response is expected, so it is no error.
 
 use std::net::SocketAddr;
 use std::time::Duration;
