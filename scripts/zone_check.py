@@ -71,13 +71,21 @@ def near(what: str, found_us: float, count: int, round_trip_us: int) -> Verdict:
     return is_met, f"{what}: {found_us:.0f} us for {count} x {round_trip_us} us"
 
 
+def label(cell: Json) -> str:
+    return f"{cell['factors']['system']} acks={cell['factors']['acks']}"
+
+
+def achieved(cell: Json, round_trip_us: int) -> Verdict:
+    observed = next(it for it in cell["observed"] if it["factor"] == "zone_rtt")
+    return near(f"{label(cell)}, achieved", observed.get("observed_ns", 0) / 1e3, 1, round_trip_us)
+
+
 def compare(cells: list[Json], round_trips_us: list[int]) -> Iterator[Verdict]:
     """`cells` are acks=1 and acks=all without a distance, then at each round trip."""
     for index, cell in enumerate(cells[2:]):
         base, asked, count = cells[index % 2], round_trips_us[index // 2], 1 + index % 2
-        name = f"{cell['factors']['system']} acks={cell['factors']['acks']}"
-        achieved = next(it for it in cell["observed"] if it["factor"] == "zone_rtt")
-        yield near(f"{name}, achieved", achieved.get("observed_ns", 0) / 1e3, 1, asked)
+        name = label(cell)
+        yield achieved(cell, asked)
         for kind, round_trips in (("acknowledged_service", count), ("consumed", 2)):
             before, after = (p50_us(it["latency"][kind]) for it in (base, cell))
             yield near(f"{name}, {kind} above {before:.0f} us", after - before, round_trips, asked)
@@ -131,10 +139,15 @@ def kafka(bench: Bench) -> Iterator[Verdict]:
         print(f"skipped  Kafka: {bench.kafka} holds none; `make kafka` fetches it")
         return
     system = ["matrix.system=kafka", "matrix.durability=page-cache", "load.level_window=0s"]
-    load = ["load.repeats=1", "load.warmup=3s", "load.duration=3s", "matrix.rate=12/s"]
-    # The medians of two JVMs differ by more than shorter round trips allow.
+    # Each distance has its own cluster. The cells at the first rate only warm its JVMs up.
+    rates = "matrix.rate=" + json.dumps(["5k/s", "20/s"])
+    load = ["load.repeats=1", "load.warmup=3s", "load.duration=3s", rates]
     wait = "cluster.replica_fetch_wait_max=500ms"
-    yield from compare(bench.cells("zone-rtt", distances(0, 10_000), wait, *system, *load), [10_000])
+    cells = bench.cells("zone-rtt", distances(0, 200, 10_000), wait, *system, *load)
+    light = [cell for cell in cells if cell["rate"]["achieved_per_s"] < 100]
+    # The medians of two JVMs differ by more than 200 us, so paths are compared only at 10 ms.
+    yield from (achieved(cell, 200) for cell in light[2:4])
+    yield from compare(light[:2] + light[4:], [10_000])
 
 
 PARTS: dict[str, Callable[[Bench], Iterator[Verdict]]] = {

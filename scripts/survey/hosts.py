@@ -182,7 +182,11 @@ def check_survey(lab: Lab, budget: str) -> bool:
 def check_verdict(lab: Lab, budget: str) -> bool:
     need = ["--need", "1MB/s", "--p99", "2s", "--budget", budget]
     status = lab.drive("survey", "--hosts", "hosts.toml", *need, "--out", "need")
-    return report(status == 0, f"the verdict on an easy load has status {status}")
+    if not report(status == 0, f"the verdict on an easy load has status {status}"):
+        return False
+    summary = json.loads((max(Path("need/survey").iterdir()) / "survey.json").read_text())["summary"]
+    rebuilds = [mode["during_rebuild"] for mode in summary["verdict"]["modes"]]
+    return report(all(rebuilds), "it measures each mode while a replica is rebuilt")
 
 
 def check_delay(lab: Lab, milliseconds: int) -> bool:
@@ -205,7 +209,7 @@ def main() -> int:
     parser.add_argument("--ackmark", type=Path, default=Path("target/release/ackmark"))
     parser.add_argument("--data", type=Path, default=Path())
     parser.add_argument("--only", choices=["survey", "verdict", "delay"])
-    parser.add_argument("--budget", default="70s", help="of the survey, and again of the verdict")
+    parser.add_argument("--budget", default="100s", help="of the survey, and again of the verdict")
     parser.add_argument("--delay-ms", type=int, default=1, help="a round trip has four of them")
     parser.add_argument("--echo", action="store_true", help=argparse.SUPPRESS)
     parser.add_argument("--ping", help=argparse.SUPPRESS)
