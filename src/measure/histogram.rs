@@ -190,10 +190,9 @@ impl LatencyHistogram {
         if n == 0 {
             return;
         }
-        if value_ns > Self::TRACKED_MAX_NS {
+        if value_ns > Self::TRACKED_MAX_NS || self.counts.dense_mut().record_n(value_ns, n).is_err()
+        {
             self.overflow_count += n;
-        } else {
-            self.counts.record(value_ns, n);
         }
         self.min_ns = self.min_ns.min(value_ns);
         self.max_ns = self.max_ns.max(value_ns);
@@ -272,7 +271,7 @@ impl LatencyHistogram {
         }
         let mut ranks = quantiles.iter().map(|quantile| self.rank(*quantile)).peekable();
         let mut seen = 0;
-        for &(value_ns, count) in self.counts.buckets().iter() {
+        for (value_ns, count) in self.counts.iter() {
             seen += count;
             while ranks.next_if(|rank| seen >= *rank).is_some() {
                 values.push(value_ns.clamp(self.min_ns, self.max_ns));
@@ -293,7 +292,7 @@ impl LatencyHistogram {
     pub fn buckets(&self) -> Vec<(u64, u64)> {
         let above =
             (self.overflow_count > 0).then_some((Self::TRACKED_MAX_NS, self.overflow_count));
-        self.counts.buckets().iter().copied().chain(above).collect()
+        self.counts.iter().chain(above).collect()
     }
 
     /// The percentile's value, or `None` where the sample is too small for it.
@@ -329,7 +328,7 @@ impl LatencyHistogram {
 
     /// Frees the memory of the empty buckets, until the next sample.
     pub(crate) fn pack(&mut self) {
-        self.counts.pack();
+        self.counts = Counts::Packed(self.counts.iter().collect());
     }
 
     /// Forgets all samples and keeps the memory.

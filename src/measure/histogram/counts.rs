@@ -6,20 +6,8 @@ use hdrhistogram::Histogram;
 
 use super::{LatencyHistogram, SIGNIFICANT_DIGITS};
 
-/// Samples that enter their buckets together. A bucket is seldom in the CPU cache, and the misses
-/// of so many overlap.
-const PENDING_MAX: usize = 8;
-
 #[derive(Clone, Debug)]
-pub(super) struct Counts {
-    buckets: Buckets,
-    /// Value and count of the latest samples, which are in no bucket yet.
-    pending: [(u64, u64); PENDING_MAX],
-    pending_count: usize,
-}
-
-#[derive(Clone, Debug)]
-enum Buckets {
+pub(super) enum Counts {
     /// A quarter of a megabyte, whatever it holds.
     Dense(Histogram<u64>),
     /// Value and count of each bucket with samples.
@@ -28,83 +16,52 @@ enum Buckets {
 
 impl Counts {
     pub(super) fn new() -> Counts {
-        let buckets = Buckets::Dense(laid_out(&[]));
-        Counts { buckets, pending: [(0, 0); PENDING_MAX], pending_count: 0 }
-    }
-
-    /// Counts `n` samples of a value in the tracked range.
-    #[inline]
-    pub(super) fn record(&mut self, value_ns: u64, n: u64) {
-        self.pending[self.pending_count] = (value_ns, n);
-        self.pending_count += 1;
-        if self.pending_count == PENDING_MAX {
-            self.dense_mut();
-        }
+        Counts::Dense(laid_out(&[]))
     }
 
     pub(super) fn dense(&self) -> Cow<'_, Histogram<u64>> {
-        let mut dense = match &self.buckets {
-            Buckets::Dense(dense) => Cow::Borrowed(dense),
-            Buckets::Packed(buckets) => Cow::Owned(laid_out(buckets)),
-        };
-        for (value_ns, n) in self.pending() {
-            dense.to_mut().saturating_record_n(*value_ns, *n);
+        match self {
+            Counts::Dense(dense) => Cow::Borrowed(dense),
+            Counts::Packed(buckets) => Cow::Owned(laid_out(buckets)),
         }
-        dense
     }
 
-    /// The buckets, with all samples in them.
-    #[inline(never)]
+    #[inline]
     pub(super) fn dense_mut(&mut self) -> &mut Histogram<u64> {
-        if let Buckets::Packed(buckets) = &self.buckets {
-            self.buckets = Buckets::Dense(laid_out(buckets));
+        if let Counts::Packed(buckets) = self {
+            *self = Counts::Dense(laid_out(buckets));
         }
-        let Buckets::Dense(dense) = &mut self.buckets else { unreachable!("it was just unpacked") };
-        for (value_ns, n) in &self.pending[..std::mem::take(&mut self.pending_count)] {
-            dense.saturating_record_n(*value_ns, *n);
+        match self {
+            Counts::Dense(dense) => dense,
+            Counts::Packed(_) => unreachable!("it was just unpacked"),
         }
-        dense
-    }
-
-    pub(super) fn pack(&mut self) {
-        self.buckets = Buckets::Packed(self.buckets().into_owned());
-        self.pending_count = 0;
     }
 
     pub(super) fn len(&self) -> u64 {
-        let sum = |samples: &[(u64, u64)]| samples.iter().map(|(_, count)| count).sum::<u64>();
-        sum(self.pending())
-            + match &self.buckets {
-                Buckets::Dense(dense) => dense.len(),
-                Buckets::Packed(buckets) => sum(buckets),
-            }
+        match self {
+            Counts::Dense(dense) => dense.len(),
+            Counts::Packed(buckets) => buckets.iter().map(|(_, count)| count).sum(),
+        }
     }
 
     /// The largest value of each bucket with samples, ascending, and its count.
-    pub(super) fn buckets(&self) -> Cow<'_, [(u64, u64)]> {
-        if let (Buckets::Packed(buckets), []) = (&self.buckets, self.pending()) {
-            return Cow::Borrowed(buckets);
-        }
-        let dense = self.dense();
-        dense.iter_recorded().map(|it| (it.value_iterated_to(), it.count_at_value())).collect()
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, u64)> {
+        let (dense, packed) = match self {
+            Counts::Dense(dense) => (Some(dense.iter_recorded()), &[][..]),
+            Counts::Packed(buckets) => (None, &buckets[..]),
+        };
+        let dense = dense.into_iter().flatten();
+        dense.map(|it| (it.value_iterated_to(), it.count_at_value())).chain(packed.iter().copied())
     }
 
     pub(super) fn add(&mut self, other: &Counts) {
         let own = self.dense_mut();
-        let packed = match &other.buckets {
-            Buckets::Dense(dense) => {
-                own.add(dense).expect("both have the same bounds");
-                &[][..]
+        match other {
+            Counts::Dense(dense) => own.add(dense).expect("both have the same bounds"),
+            Counts::Packed(buckets) => {
+                buckets.iter().for_each(|(value_ns, n)| own.saturating_record_n(*value_ns, *n));
             }
-            Buckets::Packed(buckets) => buckets,
-        };
-        for (value_ns, n) in packed.iter().chain(other.pending()) {
-            own.saturating_record_n(*value_ns, *n);
         }
-    }
-
-    fn pending(&self) -> &[(u64, u64)] {
-        &self.pending[..self.pending_count]
     }
 }
 
