@@ -140,8 +140,9 @@ def kafka(bench: Bench) -> Iterator[Verdict]:
         return
     system = ["matrix.system=kafka", "matrix.durability=page-cache", "load.level_window=0s"]
     # Each distance has its own cluster. The cells at the first rate only warm its JVMs up.
-    rates = "matrix.rate=" + json.dumps(["5k/s", "20/s"])
+    rates = "matrix.rate=" + json.dumps(["1k/s", "20/s"])
     load = ["load.repeats=1", "load.warmup=3s", "load.duration=3s", rates]
+    load.append("load.in_flight_max=100")
     wait = "cluster.replica_fetch_wait_max=500ms"
     cells = bench.cells("zone-rtt", distances(0, 200, 10_000), wait, *system, *load)
     light = [cell for cell in cells if cell["rate"]["achieved_per_s"] < 100]

@@ -132,6 +132,18 @@ fn proactive_has_nothing_to_wait_for_once_every_log_is_known() {
 }
 
 #[test]
+fn an_elr_member_wins_a_tie_even_if_it_must_be_waited_for() {
+    let given = Given { fenced: &[2], elr: &[2], last_known_elr: &[1], ..BALANCED };
+    let mut scene = Scene::of(&given);
+    assert_eq!(scene.elect(ElectionKind::LongestLogBalanced), Ok(()));
+    scene.answer(1, Some(5), 100);
+    scene.answer(2, Some(5), 100);
+    assert_eq!(scene.leader(), None);
+    scene.heartbeat(2);
+    assert_eq!(scene.leader(), Some(2));
+}
+
+#[test]
 fn manual_waits_for_an_operator() {
     let manual = strategy("Manual");
     let mut scene = Scene::of(&Given { strategy: &manual, ..BALANCED });
