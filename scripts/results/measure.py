@@ -133,11 +133,8 @@ def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
         "KAFKA": str(options.kafka.resolve()),
     }
     command, is_storage = list(step.command), step.matches("storage")
-    if not is_storage:
-        # The environment does not override a Makefile's variables.
-        command += [f"{name}={value}" for name, value in variables.items()]
-    elif options.quick:
-        command += ["--rounds=1", "--seconds=8"]
+    if options.quick:
+        command += ["--rounds=1", "--seconds=8" if is_storage else "--milliseconds=500"]
     ended = subprocess.run(
         command, cwd=ROOT, env=environ | variables, stdout=subprocess.PIPE, text=True, check=False
     )

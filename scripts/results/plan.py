@@ -113,10 +113,9 @@ def files(*patterns: str) -> list[Path]:
 
 def steps() -> list[Step]:
     """The published measurements."""
-    request = ("make", "--silent", "--old-file=build", "bench-request")
     return [
         Step(SURVEY, SURVEY_SECONDS + 10),
-        Step("experiments/request", 240, command=request),
+        Step("experiments/request", 240, command=("scripts/bench_request.py",)),
         *(workload_step(file) for file in files(*LOSSES)),
         *(
             workload_step(WORKLOADS / f"{name}.toml", matrix, REPEATS_MIN)

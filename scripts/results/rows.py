@@ -165,7 +165,7 @@ def distances(result: Json) -> Rows:
         else:
             figure, value = "ack", ack(cell, "p50")
         words = (it for it in distinctive_words(result, cell) if "rtt=" not in it)
-        name = " ".join([variant, *words]).strip()
+        name = " ".join([variant, *words]).strip().replace("fetch.pipeline=", "")
         row = table.setdefault(name, {"Cell": f"`{name}`", "Figure": figure})
         rtt = cell["factors"].get("zone_rtt", "0s")
         row[rtt] = value + caveat(cell, OUTAGE if result["workload"].get("fault") else ())
