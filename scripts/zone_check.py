@@ -30,6 +30,8 @@ LIGHT_LOADS = [
 ]
 # Long beside the variation of the controller's sync, and as in zone-rtt-controller-distant.
 CONTROLLER_RTT_US = 10_000
+# Long beside the medians of two JVMs at light load, which differ by several milliseconds.
+KAFKA_RTT_US = 100_000
 CPU_RATIO_MAX = 1.25
 
 
@@ -139,16 +141,11 @@ def kafka(bench: Bench) -> Iterator[Verdict]:
         print(f"skipped  Kafka: {bench.kafka} holds none; `make kafka` fetches it")
         return
     system = ["matrix.system=kafka", "matrix.durability=page-cache", "load.level_window=0s"]
-    # Each distance has its own cluster. The cells at the first rate only warm its JVMs up.
-    rates = "matrix.rate=" + json.dumps(["1k/s", "20/s"])
-    load = ["load.repeats=1", "load.warmup=3s", "load.duration=3s", rates]
-    load.append("load.in_flight_max=100")
+    load = ["load.repeats=1", "load.warmup=2s", "load.duration=7s", "matrix.rate=3/s"]
     wait = "cluster.replica_fetch_wait_max=500ms"
-    cells = bench.cells("zone-rtt", distances(0, 200, 10_000), wait, *system, *load)
-    light = [cell for cell in cells if cell["rate"]["achieved_per_s"] < 100]
-    # The medians of two JVMs differ by more than 200 us, so paths are compared only at 10 ms.
-    yield from (achieved(cell, 200) for cell in light[2:4])
-    yield from compare(light[:2] + light[4:], [10_000])
+    cells = bench.cells("zone-rtt", distances(0, 200, KAFKA_RTT_US), wait, *system, *load)
+    yield from (achieved(cell, 200) for cell in cells[2:4])
+    yield from compare(cells[:2] + cells[4:], [KAFKA_RTT_US])
 
 
 PARTS: dict[str, Callable[[Bench], Iterator[Verdict]]] = {

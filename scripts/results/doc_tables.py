@@ -32,8 +32,6 @@ PAGES = [
 ]
 BLOCK = re.compile(r"^<!-- ([\w-]+) -->\n(.*?)^<!-- end -->$", re.MULTILINE | re.DOTALL)
 MISSING = "No result is published yet.\n"
-# The README's picture while no survey is published.
-REPORT_PICTURE = "![Latency by percentile and by stage in the HTML report](docs/report.png)\n"
 
 # The result folders of each table, and its rows.
 TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
@@ -127,7 +125,7 @@ def regenerated(page: Path, results: Path) -> str:
         name = match[1]
         if name not in NAMES:
             raise SystemExit(f"{page}: table {name!r}: must be one of {', '.join(NAMES)}")
-        text = render(name, results) or (REPORT_PICTURE if name == "survey" else MISSING)
+        text = render(name, results) or MISSING
         return f"<!-- {name} -->\n{text}<!-- end -->"
 
     return BLOCK.sub(block, page.read_text())

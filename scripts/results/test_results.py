@@ -21,7 +21,7 @@ import measure
 
 BASELINE = "baselines/epyc-2cpu-virtio-ext4/default"
 # Steps whose tables say that no result is published yet.
-UNMEASURED = ("survey", "request", "engines", "last-replica-standing-gate", "zone-rtt")
+UNMEASURED = ("engines",)
 
 
 class Results(unittest.TestCase):
