@@ -47,7 +47,8 @@ class Results(unittest.TestCase):
         steps = plan.selected(["vs-kafka"])
         names = " ".join(Path(step.name).name for step in steps)
         commands = subprocess.check_output(["make", "-n", "compare-kafka"], cwd=ROOT, text=True)
-        self.assertIn(f"compare_kafka.sh {names}\n", commands)
+        # The failover is run too, but has no published table.
+        self.assertIn(f"compare_kafka.sh {names} failover\n", commands)
         for step in steps:
             written = tomllib.loads((plan.WORKLOADS / f"{step.name}.toml").read_text())
             heap_bytes = load(PUBLISHED / step.name)["workload"]["cluster"]["kafka_heap_bytes"]
