@@ -129,6 +129,14 @@ impl Process {
         assert!(status.success(), "kill -s {name} {pid}");
     }
 
+    fn is_stopped(&self) -> bool {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.id())).unwrap();
+        // A thread that has exited meanwhile has no status.
+        threads
+            .filter_map(|thread| std::fs::read_to_string(thread.ok()?.path().join("status")).ok())
+            .all(|status| status.contains("State:\tT"))
+    }
+
     fn kill(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -259,9 +267,14 @@ impl Cluster {
         })
     }
 
-    /// Stops a broker where it stands (SIGSTOP), or lets it go on.
+    /// Suspends a broker with SIGSTOP, or resumes it. `kill` returns before the threads have
+    /// stopped, and until then a follower still fetches.
     pub fn pause_broker(&self, id: i32, paused: bool) {
-        self.brokers[id as usize - 1].signal(if paused { "STOP" } else { "CONT" });
+        let broker = &self.brokers[id as usize - 1];
+        broker.signal(if paused { "STOP" } else { "CONT" });
+        if paused {
+            wait("every thread of the broker to stop", || broker.is_stopped());
+        }
     }
 
     /// Runs the program with these arguments against a broker; gives its JSON.
