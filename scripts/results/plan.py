@@ -60,7 +60,7 @@ class Step:
     def matches(self, word: str) -> bool:
         """Whether `word` names this step, its section, or the experiment it is a variant of."""
         section, name = self.name.split("/")
-        is_variant = name.startswith(word + "-") or self.name.startswith(word + "-")
+        is_variant = (self.name if "/" in word else name).startswith(word + "-")
         return word in (section, name, self.name) or is_variant
 
     @property
@@ -85,7 +85,8 @@ def estimate(tables: Json) -> float:
     if any(rate.endswith("%") for rate in matrix.get("rate", [])):
         seconds += 6 * cells / len(matrix["rate"])
     if "kafka" in matrix.get("system", []):
-        seconds += 15 + (10 + repeats) * (duration(load.get("level_window", "0s")) + 1)
+        windows = len(matrix["durability"]) * len(matrix["acks"]) + 10 + repeats
+        seconds += 15 + windows * (duration(load.get("level_window", "0s")) + 1)
     return seconds
 
 
@@ -115,7 +116,7 @@ def steps() -> list[Step]:
     """The published measurements."""
     return [
         Step(SURVEY, SURVEY_SECONDS + 10),
-        Step("experiments/request", 240, command=("scripts/bench_request.py",)),
+        Step("experiments/request", 150, command=("scripts/bench_request.py",)),
         *(workload_step(file) for file in files(*LOSSES)),
         *(
             workload_step(WORKLOADS / f"{name}.toml", matrix, REPEATS_MIN)

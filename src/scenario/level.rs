@@ -23,15 +23,19 @@ const WINDOWS_MAX: usize = 16;
 const WINDOW_WARMUP: Duration = Duration::from_secs(1);
 
 impl Cells<'_, '_> {
-    /// Loads Kafka in windows until their p50 is level; in one if it was so in an earlier round. Each
-    /// record is sent once the one before is answered: the faster the brokers, the more they are asked.
+    /// Runs each kind of cell once, then closed-loop windows until their p50 is level. A cluster that
+    /// was warmed up in an earlier round gets one window.
     pub(super) fn level(&mut self, block: &Block) -> Result<(), RunError> {
-        let workload = &self.run.settings.workload;
-        let window = workload.load.level_window;
+        let window = self.run.settings.workload.load.level_window;
         if block.system == SystemKind::Ackmark || window.is_zero() {
             return Ok(());
         }
-        // Waits for a disk compile nothing.
+        if !self.is_warm {
+            for (index, cell) in code_paths(&block.cells).iter().enumerate() {
+                self.window_p50_ns(cell, format!("path-{}-{index}", self.repeat))?;
+            }
+        }
+        // The cell with the most requests per second, which drive compilation.
         let asks_most = |cell: &&Cell| (!cell.durability.is_synced(), cell.acks == Acks::All);
         let Some(cell) = block.cells.iter().max_by_key(asks_most) else { return Ok(()) };
         let pacing = match cell.pacing {
@@ -51,22 +55,45 @@ impl Cells<'_, '_> {
                 self.run.book.warnings.push(words);
                 break;
             }
-            // Each broker leads one; more would stay behind as idle ones.
-            let partitions = workload.cluster.brokers as u32;
-            let spec = cell::spec(workload, &Cell { pacing, partitions, ..*cell }, self.repeat)?;
             let topic = format!("level-{}-{}", self.repeat, medians_ns.len());
-            let spec = CellSpec { topic, warmup: WINDOW_WARMUP, duration: window, ..spec };
-            match self.drive(&self.fit(spec, cell.durability)) {
-                Ok((outcome, _)) => {
-                    let response = &outcome.acknowledged_latency.response;
-                    medians_ns.push(response.value_at_quantile(0.5));
-                }
-                Err(RunError::Driver(DriverError::Stopped)) => break,
-                Err(error) => return Err(error),
-            }
+            medians_ns.push(self.window_p50_ns(&Cell { pacing, ..*cell }, topic)?);
         }
         Ok(())
     }
+
+    /// Runs one window of `cell`'s load, which is not recorded.
+    fn window_p50_ns(&mut self, cell: &Cell, topic: String) -> Result<Option<u64>, RunError> {
+        if self.run.is_stopped() {
+            return Ok(None);
+        }
+        let workload = &self.run.settings.workload;
+        // Each broker leads one; more would stay behind as idle ones.
+        let partitions = workload.cluster.brokers as u32;
+        let spec = cell::spec(workload, &Cell { partitions, ..*cell }, self.repeat)?;
+        let duration = workload.load.level_window;
+        let spec = CellSpec { topic, warmup: WINDOW_WARMUP, duration, ..spec };
+        match self.drive(&self.fit(spec, cell.durability)) {
+            Ok((outcome, _)) => Ok(outcome.acknowledged_latency.response.value_at_quantile(0.5)),
+            Err(RunError::Driver(DriverError::Stopped)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// The first cell of each durability mode and `acks`. The JVM compiles only the paths that have run.
+fn code_paths(cells: &[Cell]) -> Vec<Cell> {
+    let mut paths: Vec<Cell> = Vec::new();
+    for cell in cells {
+        if !paths.iter().any(|it| (it.durability, it.acks) == (cell.durability, cell.acks)) {
+            // The rate of a share is not known yet.
+            let is_share = matches!(cell.pacing, Pacing::Share { .. });
+            paths.push(Cell {
+                pacing: if is_share { Pacing::Closed } else { cell.pacing },
+                ..*cell
+            });
+        }
+    }
+    paths
 }
 
 /// Whether the last windows, whose p50 these are, agree. One in which nothing was answered agrees with none.
@@ -91,7 +118,10 @@ fn not_level(medians_ns: &[Option<u64>]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
+    use crate::config::workload::Workload;
 
     #[test]
     fn a_system_is_warm_once_three_windows_agree() {
@@ -103,6 +133,21 @@ mod tests {
         assert!(!is_level(&[200, 110, 100]), "still falling");
         assert!(is_level(&[900, 110, 105, 100]));
         assert!(!is_level(&[100, 100, 100, 120]), "the last ones count");
+    }
+
+    #[test]
+    fn each_mode_and_acks_is_run_once_at_a_known_rate() {
+        let text = "name = 'w'\n[matrix]\ndurability = ['page-cache', 'fsync']\n\
+                    acks = [1, 'all']\nrate = ['50%', '100/s']\n";
+        let workload = Workload::from_text(Path::new("w.toml"), text).unwrap();
+        let paths = code_paths(&workload.cells());
+        let kinds = Vec::from_iter(paths.iter().map(|it| (it.durability.is_synced(), it.acks)));
+        assert_eq!(kinds.len(), 4);
+        for is_synced in [false, true] {
+            assert!(kinds.contains(&(is_synced, Acks::Leader)), "{kinds:?}");
+            assert!(kinds.contains(&(is_synced, Acks::All)), "{kinds:?}");
+        }
+        assert!(paths.iter().all(|it| it.pacing == Pacing::Closed));
     }
 
     #[test]
