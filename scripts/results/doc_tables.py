@@ -97,7 +97,7 @@ def verbatim(folder: Path) -> str:
     text = f"```text\n{body}\n```\n\n{origin(output)}.\n"
     if (folder / PICTURE).exists():
         link = PUBLISHED.relative_to(ROOT) / plan.SURVEY / PICTURE
-        text += f"\n![The top of the survey's page]({link})\n"
+        text += f"\n![Charts from the survey's page]({link})\n"
     return text
 
 

@@ -8,6 +8,7 @@ Exit status: 1 if an experiment left no result or its run failed, 2 for bad argu
 """
 
 import argparse
+import gzip
 import json
 import re
 import resource
@@ -37,7 +38,9 @@ from stored import (
     program,
 )
 
+# These two stay in the staging folder.
 STATUS = "exit-status"
+SURVEY_FOLDER = "survey"
 INTERRUPTED = 130
 S3 = "experiments/s3"
 BROWSER_FLAGS = (
@@ -46,8 +49,10 @@ BROWSER_FLAGS = (
     "--disable-gpu",
     "--disable-background-networking",
     "--hide-scrollbars",
-    "--window-size=1100,1400",
+    "--window-size=1100,1290",
 )
+# The README has the answers as text, so its picture shows the charts below them.
+CHARTS_ONLY = "<style>.answers{display:none}</style>"
 
 
 class NotMeasured(Exception):
@@ -148,7 +153,7 @@ def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
 
 
 def run_survey(options: argparse.Namespace, out: Path) -> int:
-    """Keeps the survey's screen and a picture of the top of its page."""
+    """Keeps the survey's screen, its results, and a picture of its first charts."""
     if not shutil.which(options.chromium):
         raise NotMeasured("its picture needs Chromium: install it, or set CHROMIUM")
     budget = f"--budget={20 if options.quick else plan.SURVEY_SECONDS}s"
@@ -160,8 +165,11 @@ def run_survey(options: argparse.Namespace, out: Path) -> int:
     pages = list(out.parent.glob("run/survey/*/survey.html"))
     if status < 0 or not pages:
         raise NotMeasured(f"ackmark ended with status {status}")
+    charts = out.parent / "charts.html"
+    charts.write_text(pages[0].read_text().replace("</head>", f"{CHARTS_ONLY}</head>", 1))
+    pages[0].parent.rename(out / SURVEY_FOLDER)
     browser = [options.chromium, *BROWSER_FLAGS, f"--user-data-dir={out.parent}/browser"]
-    browser += [f"--screenshot={out / PICTURE}", pages[0].as_uri()]
+    browser += [f"--screenshot={out / PICTURE}", charts.as_uri()]
     subprocess.run(browser, capture_output=True, check=True)
     if not (out / PICTURE).exists():
         raise NotMeasured(f"{options.chromium} wrote no picture")
@@ -205,14 +213,26 @@ def machine(result: Json) -> str:
     return f"{model}-{cpu['allowed_count']}cpu-{driver}-{filesystem['kind']}"
 
 
+def drop_stage_histograms(folder: Path) -> None:
+    """They are a third of a result, and reports read only the stages' percentiles."""
+    result = load(folder)
+    for cell in result["cells"]:
+        for stage in cell["stages"]:
+            stage["latency"].pop("histogram_v2_deflate_base64", None)
+    text = json.dumps(result, ensure_ascii=False, separators=(",", ":"))
+    (folder / RESULT).write_bytes(gzip.compress(text.encode(), mtime=0))
+
+
 def publish(steps: list[Step], stage: Path, results: Path) -> None:
     """Copies the finished `steps`, and removes the results that are no longer in the plan."""
     for step in (it for it in steps if (stage / it.name).exists()):
         name = step.name
         if step.matches("baselines"):
             name = name.replace("/", f"/{machine(load(stage / name))}/")
-        ignore = shutil.ignore_patterns(STATUS)
+        ignore = shutil.ignore_patterns(STATUS, SURVEY_FOLDER)
         shutil.copytree(stage / step.name, results / name, ignore=ignore, dirs_exist_ok=True)
+        if (results / name / RESULT).exists():
+            drop_stage_histograms(results / name)
     current = {results / step.name for step in steps}
     for section in ("experiments", "storage", "vs-kafka"):
         for folder in list(results.glob(f"{section}/*")):

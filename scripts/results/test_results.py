@@ -1,6 +1,7 @@
 """Tests of `make results` that measure nothing: stored results stand in for runs."""
 
 import argparse
+import gzip
 import re
 import runpy
 import shutil
@@ -159,6 +160,17 @@ class Results(unittest.TestCase):
         measure.publish([plan.Step(name, 1) for name in names], stage, results)
         found = [str(file.parent.relative_to(results)) for file in results.rglob(RESULT)]
         self.assertCountEqual(found, [BASELINE, other, "experiments/new"])
+
+    def test_a_report_is_the_same_without_the_stages_histograms(self) -> None:
+        folder = self.folder / "result"
+        folder.mkdir()
+        whole = ROOT / "fixtures/results/v2/paced.json"
+        (folder / RESULT).write_bytes(gzip.compress(whole.read_bytes()))
+        report = [program(), "report", str(folder)]
+        before, bytes_before = subprocess.check_output(report), (folder / RESULT).stat().st_size
+        measure.drop_stage_histograms(folder)
+        self.assertEqual(subprocess.check_output(report), before)
+        self.assertLess((folder / RESULT).stat().st_size, 0.9 * bytes_before)
 
     def test_an_experiment_that_was_not_measured_keeps_its_result(self) -> None:
         kept = self.folder / "results/experiments/kept"
