@@ -30,7 +30,7 @@ pub struct SimulateArguments {
     /// Profile from which settings and faults are drawn
     #[arg(long, default_value = "kip966", value_parser = profile_names())]
     profile: String,
-    /// Check only this property
+    /// Check only this property; needs --seed
     #[arg(long, value_name = "PROPERTY", requires = "seed", value_parser = property_names())]
     only: Option<String>,
 }
@@ -47,6 +47,9 @@ fn property_names() -> PossibleValuesParser {
 pub fn run(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     let profile = Simulation::all().find(|it| it.name() == arguments.profile);
     let profile = profile.unwrap_or(Profile::Kip966.into());
+    if arguments.only.is_some() && arguments.seed.is_none() {
+        super::say("--only applies to one --seed: checking every property");
+    }
     match arguments.seed {
         Some(seed) => replay(seed, profile, arguments.only.as_deref()),
         None => run_many(arguments.first_seed, arguments.seeds, profile),

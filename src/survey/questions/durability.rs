@@ -5,7 +5,7 @@ use crate::survey::estimate::Estimate;
 use crate::survey::pool::Pool;
 use crate::survey::slices::{Slice, undisturbed};
 use crate::survey::stored::Survey;
-use crate::survey::summary::{Entry, Row, Section, Table, number, quantity};
+use crate::survey::summary::{Entry, Row, Section, TOO_NOISY, Table, number, quantity};
 use crate::survey::workloads::{MODES, Part};
 
 pub(in crate::survey) const LOADS: [(&str, Part); 2] =
@@ -87,12 +87,20 @@ pub(super) fn section(survey: &Survey) -> Section {
     let drift = drift::of(survey);
     let answer = |(name, part): (&str, Part)| {
         let clauses = |figure: Percentile| {
-            let clause = |mode: &&str| {
+            let of_mode = |mode: &&'static str| {
                 let ratio = quantity(&ratio(part, mode, ALL, figure).estimate()?, "x");
-                Some(format!("{ratio} with {}", mode_label(mode)))
+                Some((ratio, mode_label(mode)))
             };
-            let clauses = Vec::from_iter(MODES[1..].iter().filter_map(clause));
-            (!clauses.is_empty()).then(|| clauses.join(" and "))
+            match &Vec::from_iter(MODES[1..].iter().filter_map(of_mode))[..] {
+                [] => None,
+                [(first, _), (second, _)] if [first, second] == [TOO_NOISY; 2] => {
+                    Some(format!("{TOO_NOISY} to compare"))
+                }
+                ratios => {
+                    let clauses = ratios.iter().map(|(ratio, mode)| format!("{ratio} with {mode}"));
+                    Some(Vec::from_iter(clauses).join(" and "))
+                }
+            }
         };
         let p99 = clauses(Series::p99).map(|it| format!("; its p99 is {it}")).unwrap_or_default();
         Some(format!("At {name} load, acks=all's p50 is {}{p99}.", clauses(Series::p50)?))
