@@ -424,7 +424,7 @@ impl App for CellRun<'_> {
             _ => times.drain_until,
         };
         if !self.producers.has_begun() {
-            return [Some(times.began), metadata].into_iter().flatten().min();
+            return MonotonicTime::earliest([Some(times.began), metadata]);
         }
         let fetchers = self.fetchers.as_ref().and_then(Fetchers::deadline);
         let (producers, own) = (self.producers.deadline(), Some(phase_end.min(self.tick_at)));

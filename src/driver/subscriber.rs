@@ -282,7 +282,7 @@ impl App for Subscriber<'_> {
     fn deadline(&self) -> Option<MonotonicTime> {
         let metadata = self.metadata.as_ref().and_then(MetadataClient::deadline);
         let fetch = self.fetchers.deadline().map(|at| at.max(self.fetch_at));
-        [metadata, fetch, Some(self.now.plus(TICK))].into_iter().flatten().min()
+        MonotonicTime::earliest([metadata, fetch, Some(self.now.plus(TICK))])
     }
 
     fn is_finished(&self) -> bool {

@@ -13,7 +13,7 @@ use crate::types::{Acks, BrokerStamps, ErrorCode, Offset, TopicId, TopicPartitio
 use crate::wire::{ByTopic, FlatProduce, ProducePartitionResponse};
 
 /// First version of Produce that may carry zstd.
-const ZSTD_FROM: i16 = 7;
+const ZSTD_VERSION_MIN: i16 = 7;
 
 /// The produce requests in flight: a slab whose entries keep their lists. A request's ticket is its
 /// index, which is free again once each of its parts has had its one response.
@@ -185,7 +185,7 @@ fn check(
     if is_internal(topic_name) {
         return Err(ErrorCode::InvalidTopic);
     }
-    if version < ZSTD_FROM && is_zstd(records) {
+    if version < ZSTD_VERSION_MIN && is_zstd(records) {
         return Err(ErrorCode::UnsupportedCompressionType);
     }
     Ok((acks, topic))

@@ -15,7 +15,7 @@ use crate::wire::{Request, Response};
 /// Version of AllocateProducerIds.
 pub(super) const ALLOCATE_VERSION: i16 = 0;
 
-/// What a shard has to hand out.
+/// The unused rest of this shard's block of producer ids.
 #[derive(Debug, Default)]
 pub(super) struct ProducerIds {
     block: Range<i64>,
@@ -47,13 +47,13 @@ impl ProducerIds {
     }
 }
 
-/// An answer without an id.
+/// An InitProducerId response with `error` and no producer id.
 pub(super) fn refuse(error: ErrorCode) -> Response {
-    let answer = InitProducerIdResponse::default().with_error_code(error.code());
-    Response::InitProducerId(answer.with_producer_id((-1).into()).with_producer_epoch(-1))
+    let response = InitProducerIdResponse::default().with_error_code(error.code());
+    Response::InitProducerId(response.with_producer_id((-1).into()).with_producer_epoch(-1))
 }
 
-/// Asks the controller for a block.
+/// The request to the controller for a block of producer ids.
 pub(super) fn request(shard: &Shard) -> Request {
     let epoch = shard.epoch.unwrap_or(BrokerEpoch(-1));
     Request::AllocateProducerIds(

@@ -61,7 +61,7 @@ pub struct Shard {
     pub(super) epoch: Option<BrokerEpoch>,
     pub(super) failure: Option<HostError>,
     pub(super) damaged: DamagedLogs,
-    /// Lists that reads fill and fetch responses return.
+    /// Emptied record lists of sent fetch responses, which reads reuse instead of allocating.
     pub(super) spare_records: Spares<Bytes>,
     pub(super) spare_steps: Spares<HighWatermarkStep>,
     /// Messages for this shard's components.

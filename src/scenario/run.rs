@@ -138,7 +138,7 @@ pub(crate) fn run_with_topics(
     let mut cluster = None;
     let (environment, floors) = match &settings.subject {
         Subject::Embedded(launch) => {
-            on_premises(settings, (launch, hosts), stop, progress, &mut book)?
+            run_in_folder(settings, (launch, hosts), stop, progress, &mut book)?
         }
         Subject::External(bootstrap, access) => {
             subject::check_external(workload, &bootstrap.to_string())?;
@@ -193,7 +193,7 @@ fn processes(settings: &Settings) -> usize {
     }
 }
 
-fn on_premises(
+fn run_in_folder(
     settings: &Settings,
     (launch, hosts): (&LaunchOptions, Option<&Hosts>),
     stop: &AtomicBool,

@@ -23,7 +23,7 @@ impl MonotonicTime {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 
-    /// The earliest of `times`. Unlike an iterator's `min`, this compiles without branches.
+    /// The earliest of the deadlines that are set.
     #[inline(always)]
     pub(crate) fn earliest<const N: usize>(times: [Option<Self>; N]) -> Option<Self> {
         let (mut earliest, mut is_any) = (u64::MAX, false);

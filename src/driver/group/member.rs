@@ -277,7 +277,7 @@ impl Member {
             is_busy.then_some(self.busy_until),
             drained.map(|at| if is_busy { at.max(self.busy_until) } else { at }),
         ];
-        times.into_iter().flatten().min()
+        MonotonicTime::earliest(times)
     }
 
     /// Processes what is taken, as long as its lease lasts: the clock is looked at before every

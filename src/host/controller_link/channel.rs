@@ -41,7 +41,7 @@ impl Channel {
         self.retry_at().is_some_and(|at| at <= now)
     }
 
-    /// Closes the connection, unless it is the already `closed` one, and schedules a reconnect.
+    /// Closes the connection and schedules a reconnect. `closed` is known to be closed already.
     pub(super) fn disconnect(&mut self, io: &mut dyn Io, closed: ConnectionId) {
         if let Some(connection) = self.id().filter(|&id| id != closed) {
             io.close(connection);

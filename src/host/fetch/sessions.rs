@@ -30,7 +30,7 @@ const CACHE_SLOTS: usize = 1000;
 pub(in crate::host) struct FetchSessions {
     cache: FetchSessionCache<ConnectionId, Slot>,
     sessions: Slots<Session>,
-    /// When waiting requests time out, or earlier.
+    /// The `max_wait_ms` deadlines of waiting requests. A timer may fire early.
     timers: Timers<Slot>,
     /// Sessions whose waiting request may be complete.
     changed: Vec<Slot>,

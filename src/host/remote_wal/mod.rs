@@ -78,7 +78,7 @@ pub(super) struct RemoteWal<L: Log> {
     object_events: ObjectEvents,
     tiering: Tiering,
     copying: Option<Copying<L>>,
-    /// The time up to which the current republishing has been counted.
+    /// While republishing: the instant up to which its duration is in the metrics.
     republishing_since: Option<MonotonicTime>,
     /// The store's health across all shards. Used only on shard 0.
     outage: Outage,

@@ -59,7 +59,7 @@ pub(super) struct ObjectEvents {
 struct Announcement {
     /// Records not appended yet.
     left: VecDeque<Bytes>,
-    /// How many of the pending notices it includes.
+    /// How many of the pending notices this announcement covers.
     notices: usize,
 }
 

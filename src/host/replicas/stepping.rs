@@ -282,7 +282,7 @@ impl<L: Log> Replica<L> {
     fn truncate<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, to: Offset) {
         self.follower_trace.clear();
         cx.env.log(format_args!(
-            "{}: cut from log end offset {} to {to}, where the leader's log differs",
+            "{}: truncating from log end offset {} to {to}, where the leader's log diverges",
             self.log.name(),
             self.log.contents().log_end_offset,
         ));

@@ -10,7 +10,7 @@ use crate::protocol::partition::high_watermark::{HighWatermark, Hold};
 pub struct Tally {
     /// All replicas.
     pub replicas: u64,
-    /// Leaders.
+    /// Replicas that lead their partition.
     pub leaders: u64,
     /// Leaders under min ISR.
     pub under_min_isr: u64,

@@ -59,7 +59,7 @@ impl DamagedLogs {
         Some(notice)
     }
 
-    /// Notices for the damaged replicas that can now leave their ISR.
+    /// The ISR changes that remove damaged replicas, where the ISR can now spare them.
     pub(crate) fn notices(&self, metadata: &ClusterMetadata) -> Vec<(TopicPartition, IsrProposal)> {
         let spared = self.logs.keys().filter(|&&id| can_spare(metadata, id, self.broker));
         spared.filter_map(|&id| Some((id, notice(metadata, id, self.broker)?))).collect()

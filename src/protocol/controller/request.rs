@@ -274,7 +274,7 @@ pub enum ElectionKind {
 /// ElectLeaders.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ElectLeaders {
-    /// Which kind.
+    /// The election type of ElectLeaders.
     pub kind: ElectionKind,
     /// The partitions. `None` means all, and omits those that need no election from the response.
     pub partitions: Option<Vec<PartitionName>>,

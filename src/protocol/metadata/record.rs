@@ -150,11 +150,11 @@ pub struct PartitionChange {
     pub isr: Option<Vec<BrokerId>>,
     /// The leader: outer `None` is unchanged (wire value -2), inner `None` is no leader (-1).
     pub leader: Option<Option<BrokerId>>,
-    /// Assignment.
+    /// The assigned replicas.
     pub replicas: Option<Vec<BrokerId>>,
-    /// Being removed.
+    /// The replicas that a reassignment is removing.
     pub removing: Option<Vec<BrokerId>>,
-    /// Being added.
+    /// The replicas that a reassignment is adding.
     pub adding: Option<Vec<BrokerId>>,
     /// Recovery state (wire value 0 recovered, 1 recovering, -1 unchanged).
     pub recovering: Option<bool>,

@@ -81,7 +81,7 @@ pub enum ConfigError {
         /// What is allowed, in words.
         allowed: &'static str,
     },
-    /// The key must keep a value.
+    /// The cluster-wide value of the key cannot be deleted.
     #[error("{key}: the cluster's value cannot be removed while eligible leader replicas are on")]
     Required {
         /// The key.

@@ -25,8 +25,8 @@ const ENTRIES_MAX: usize = 10_000;
 const ENTRIES_MAX_OF_ALL: usize = 200_000;
 /// `gc.max.hold`: objects older than this are no longer offered.
 const HOLD_MAX: Duration = Duration::from_secs(15 * 60);
-/// `gc.interval`: how often to check what all replicas have.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// `gc.interval`: how often to check which objects all replicas have fetched.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The released offset before any leader has announced one.
 const NOTHING: (LeaderEpoch, Offset) = (LeaderEpoch(-1), Offset::ZERO);
@@ -51,7 +51,7 @@ pub enum Owner {
     Own(u64),
     /// Another broker, with this broker epoch.
     Other(BrokerId, BrokerEpoch),
-    /// The slow tier, whose objects are kept.
+    /// Tiered storage, whose objects outlive their replication.
     Tier,
 }
 
@@ -333,7 +333,7 @@ impl<T> Catalogue<T> {
     /// When to call [`Catalogue::look`] or [`Collector::next_due`].
     pub fn deadline(&self) -> Option<MonotonicTime> {
         let look_at = (!self.partitions.is_empty()).then_some(self.look_at);
-        [look_at, self.collector.deadline()].into_iter().flatten().min()
+        MonotonicTime::earliest([look_at, self.collector.deadline()])
     }
 
     /// The periodic check: drops entries that no follower needs and returns the events to announce.
@@ -347,7 +347,7 @@ impl<T> Catalogue<T> {
         if now < self.look_at {
             return Vec::new();
         }
-        self.look_at = now.plus(LOOK_EVERY);
+        self.look_at = now.plus(CHECK_INTERVAL);
         let (mut notices, mut forgotten, share) = (Vec::new(), Vec::new(), self.share());
         self.partitions.retain(|&id, partition| {
             let role = role(id);

@@ -9,7 +9,7 @@ use super::index::Epochs;
 use crate::types::{LeaderEpoch, MonotonicTime, Offset, Republish, TopicPartition};
 
 /// Interval between scans for ranges to copy.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 const NOTHING: Range<Offset> = Offset::ZERO..Offset::ZERO;
 
@@ -79,7 +79,7 @@ impl Copies {
     pub fn is_due(&mut self, now: MonotonicTime) -> bool {
         let is_due = self.look_at.is_none_or(|at| at <= now);
         if is_due {
-            self.look_at = Some(now.plus(LOOK_EVERY));
+            self.look_at = Some(now.plus(CHECK_INTERVAL));
             for wanted in self.wanted.values_mut().filter(|wanted| !is_empty(&wanted.later)) {
                 wanted.again = std::mem::replace(&mut wanted.later, NOTHING);
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::types::MonotonicTime;
 
 /// How long a probe's result is cached.
-const HOLDS: Duration = Duration::from_secs(10);
+const PROBE_TTL: Duration = Duration::from_secs(10);
 
 /// The state of a bucket's probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ impl Reach {
 
     /// The cached state; `None` if the bucket must be probed.
     pub fn of(&self, now: MonotonicTime, zone: &str) -> Option<Known> {
-        let (_, known) = self.0.get(zone).filter(|(since, _)| since.plus(HOLDS) > now)?;
+        let (_, known) = self.0.get(zone).filter(|(since, _)| since.plus(PROBE_TTL) > now)?;
         Some(*known)
     }
 }

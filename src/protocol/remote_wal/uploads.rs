@@ -192,7 +192,7 @@ impl<D, T> Uploads<D, T> {
 
     /// When to call [`Uploads::tick`] or service the catalogue.
     pub fn deadline(&self) -> Option<MonotonicTime> {
-        [self.batcher.deadline(), self.catalogue.deadline()].into_iter().flatten().min()
+        MonotonicTime::earliest([self.batcher.deadline(), self.catalogue.deadline()])
     }
 
     /// Closes the open object if its interval has expired.

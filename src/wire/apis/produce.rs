@@ -322,6 +322,10 @@ fn write_response_partition(
 /// The partitions of a produce response, without the names of their topics.
 pub(crate) type ProduceResults = ByTopic<(), ProducePartitionResponse>;
 
+/// The smallest encodings in any version. They bound an array's length before it is allocated.
+const RESPONSE_TOPIC_BYTES_MIN: usize = 2;
+const RESPONSE_PARTITION_BYTES_MIN: usize = 22;
+
 /// Decodes a response into `results`. Returns its correlation id and `throttle_time_ms`, or `None` if
 /// it is malformed.
 pub(crate) fn decode_produce_response(
@@ -332,16 +336,19 @@ pub(crate) fn decode_produce_response(
     let mut reader = Reader::new(frame);
     let correlation_id = head::read_response(&mut reader, ApiKey::Produce, version).ok()?;
     let partition = |reader: &mut Reader<'_>| read_response_partition(reader, version);
-    reader.by_topic(results, [2, 22], Reader::skip_string, partition).ok()?;
+    let bytes_min = [RESPONSE_TOPIC_BYTES_MIN, RESPONSE_PARTITION_BYTES_MIN];
+    reader.by_topic(results, bytes_min, Reader::skip_string, partition).ok()?;
     let throttle_time_ms = reader.i32().ok()?;
     reader.skip_tags().and_then(|()| reader.finish()).ok()?;
     Some((correlation_id, throttle_time_ms))
 }
 
 fn read_response(reader: &mut Reader<'_>, version: i16) -> Result<ProduceResponse, Problem> {
-    let topics = reader.array_of(2, |reader| {
+    let topics = reader.array_of(RESPONSE_TOPIC_BYTES_MIN, |reader| {
         let name = reader.string()?;
-        let partitions = reader.array_of(22, |reader| read_response_partition(reader, version))?;
+        let partitions = reader.array_of(RESPONSE_PARTITION_BYTES_MIN, |reader| {
+            read_response_partition(reader, version)
+        })?;
         reader.skip_tags()?;
         Ok(ProduceTopicResponse { name, partitions })
     })?;

@@ -96,7 +96,7 @@ impl Member {
         let barrier = newcomer.map(|sent| sent.plus(session + self.settings.rebalance_timeout));
         let beat = self.reconciled.as_ref().and_then(Reconciled::waits_since);
         let beat = beat.map(|sent| sent.plus(session));
-        [heartbeat, barrier, beat].into_iter().flatten().min()
+        MonotonicTime::earliest([heartbeat, barrier, beat])
     }
 
     pub(super) fn check_coordinator_timeout(&mut self, now: MonotonicTime) {

@@ -253,7 +253,7 @@ impl Member {
             Coordinator::Discovering => None,
             Coordinator::Unknown { retry_at } => Some(retry_at),
         };
-        [lapse, leave, requests].into_iter().flatten().min()
+        MonotonicTime::earliest([lapse, leave, requests])
     }
 
     /// Handles one input at `now` and appends the resulting actions to `out`.

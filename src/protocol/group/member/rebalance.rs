@@ -151,7 +151,7 @@ impl Member {
         let is_classic = self.reconciled.is_none();
         let ready =
             is_classic && self.rebalance.is_idle() && self.rebalance.planning.can_begin() && !waits;
-        let wants = [self.rebalance.join_at, self.rebalance.timer].into_iter().flatten().min();
+        let wants = MonotonicTime::earliest([self.rebalance.join_at, self.rebalance.timer]);
         wants.filter(|_| ready && self.leaving.is_none())
     }
 

@@ -38,7 +38,7 @@ pub(super) struct Memory {
 /// The inputs of one rebalance.
 pub(super) struct Inputs<'a> {
     pub(super) now: MonotonicTime,
-    /// Sorted.
+    /// Sorted by member id.
     pub(super) members: &'a [&'a MemberId],
     pub(super) partitions: &'a [GroupPartition],
     pub(super) claims: &'a Claims,
