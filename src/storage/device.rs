@@ -1,7 +1,7 @@
 //! What the directory's file system and device ask of O_DIRECT, and the opening of segment files.
 //!
 //! A direct mode is verified, never assumed: file systems without a device accept O_DIRECT and keep
-//! the bytes in memory (spec/io.md finding 9), so the flag being set proves nothing alone.
+//! the bytes in memory (spec/io.md finding 8), so the flag being set proves nothing alone.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
