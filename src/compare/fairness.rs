@@ -3,7 +3,7 @@
 
 use crate::results::observed::keeps_up;
 use crate::results::schema::{Cell, RunResult};
-use crate::results::steady::NOT_LEVEL;
+use crate::results::steady::{NOT_LEVEL, STILL_COMPILING};
 
 use super::blocks::complete_repeats;
 
@@ -55,8 +55,9 @@ fn is_saturated(cell: &Cell) -> bool {
 }
 
 fn was_warmed_up(result: &RunResult) -> bool {
+    let ended_early = |it: &String| it.contains(NOT_LEVEL) || it.contains(STILL_COMPILING);
     result.workload.load.get("level_window").is_none_or(|window| window != "0s")
-        && !result.warnings.iter().any(|warning| warning.contains(NOT_LEVEL))
+        && !result.warnings.iter().any(ended_early)
 }
 
 fn was_restarted(cell: &Cell) -> bool {

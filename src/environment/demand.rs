@@ -16,18 +16,33 @@ pub(crate) struct Demand(BTreeMap<String, Duration>);
 
 impl Demand {
     pub(crate) fn of(pid: u32) -> Demand {
-        let tasks = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
-        let read = |task: fs::DirEntry| {
-            let id = task.file_name().into_string().ok()?;
-            Some((id, runnable(&text::read(task.path().join("schedstat"))?)?))
+        Demand::of_threads(threads(pid))
+    }
+
+    /// Of the threads of `pids` whose name contains `name`. The kernel keeps 15 bytes of a name.
+    pub(crate) fn of_named(pids: impl Iterator<Item = u32>, name: &str) -> Demand {
+        let is_named = |thread: &fs::DirEntry| {
+            text::read(thread.path().join("comm")).is_some_and(|comm| comm.contains(name))
         };
-        Demand(tasks.filter_map(read).collect())
+        Demand::of_threads(pids.flat_map(threads).filter(is_named))
+    }
+
+    fn of_threads(threads: impl Iterator<Item = fs::DirEntry>) -> Demand {
+        let read = |thread: fs::DirEntry| {
+            let id = thread.file_name().into_string().ok()?;
+            Some((id, runnable(&text::read(thread.path().join("schedstat"))?)?))
+        };
+        Demand(threads.filter_map(read).collect())
     }
 
     /// The largest increase among the threads that exist in both samples.
     pub(crate) fn busiest_since(&self, earlier: &Demand) -> Option<Duration> {
         self.0.iter().filter_map(|(id, now)| now.checked_sub(*earlier.0.get(id)?)).max()
     }
+}
+
+fn threads(pid: u32) -> impl Iterator<Item = fs::DirEntry> {
+    fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten()
 }
 
 /// The first two fields are nanoseconds on a CPU and on a run queue.

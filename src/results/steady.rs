@@ -7,6 +7,8 @@ use super::schema::Cell;
 
 /// Part of the warning that Kafka's warm-up ended early. Stored results are searched for it.
 pub(crate) const NOT_LEVEL: &str = "its p50 was still not level";
+/// As [`NOT_LEVEL`], when only the JVMs' compilers had not finished.
+pub(crate) const STILL_COMPILING: &str = "its JIT compiler was still busy";
 
 /// The verdict on all repeats of a cell.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -1,6 +1,7 @@
 //! One block of a run: a system, its cells one after the other, its end.
 
 mod cluster;
+mod deletion;
 mod driving;
 pub(super) mod machine;
 pub(super) mod slices;
@@ -167,7 +168,9 @@ impl<'a, 'b> Cells<'a, 'b> {
                 let most = workload.planned_cell_bytes(&Cell { pacing: Pacing::Max, ..*planned });
                 self.run.make_room(most)?;
                 self.settle();
-                match self.drive_probe(&spec) {
+                let probed = self.drive_probe(&spec);
+                self.delete_kafka_topic(&spec.topic);
+                match probed {
                     Ok(outcome) => Ok(Some(outcome)),
                     Err(RunError::Driver(DriverError::Stopped)) => Ok(None),
                     Err(error) => Err(error),
@@ -305,6 +308,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         }
         let p50 = measured.acknowledged.percentile_ns(&PERCENTILES[0]).map(Duration::from_nanos);
         self.run.progress.cell_is_over(&name, repeat, p50);
+        self.delete_kafka_topic(&spec.topic);
         Ok(Some(measured))
     }
 

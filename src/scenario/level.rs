@@ -1,12 +1,15 @@
-//! Warms up Kafka until its latency stops falling. JIT compilation takes minutes on few CPUs.
+//! Warms up Kafka until its latency is level and its JIT compilers are idle. Level latency alone
+//! is not enough: on few CPUs the load starves the compilers, and Kafka stays evenly slow for minutes.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::config::cells::{Block, Cell};
 use crate::config::workload::Pacing;
 use crate::driver::error::DriverError;
 use crate::driver::spec::CellSpec;
-use crate::results::steady::NOT_LEVEL;
+use crate::environment::demand::Demand;
+use crate::results::steady::{NOT_LEVEL, STILL_COMPILING};
+use crate::system::member::Member;
 use crate::types::{Acks, SystemKind};
 
 use super::block::Cells;
@@ -18,12 +21,20 @@ const WINDOWS: usize = 3;
 /// Largest ratio between those medians.
 const APART_MAX: f64 = 1.1;
 /// After this many windows the run continues with a warning, and reports show no ratios.
-const WINDOWS_MAX: usize = 16;
+const WINDOWS_MAX: usize = 40;
+/// The same for windows shorter than [`WINDOW_SHORT`], as under `--quick`.
+const SHORT_WINDOWS_MAX: usize = 16;
+const WINDOW_SHORT: Duration = Duration::from_secs(5);
+/// HotSpot's `C1 CompilerThread0` and `C2 CompilerThread0`.
+const COMPILER_THREADS: &str = " CompilerThre";
+/// Largest share of a window for which a compiler thread of a warm JVM is runnable. Each new topic
+/// causes some compilation; a thread with a backlog is runnable all the time.
+const COMPILING_MAX: f64 = 0.5;
 /// A new topic's first records wait for its followers to find it.
 const WINDOW_WARMUP: Duration = Duration::from_secs(1);
 
 impl Cells<'_, '_> {
-    /// Runs each kind of cell once, then closed-loop windows until their p50 is level. A cluster that
+    /// Runs each kind of cell once, then closed-loop windows until Kafka is warm. A cluster that
     /// was warmed up in an earlier round gets one window.
     pub(super) fn level(&mut self, block: &Block) -> Result<(), RunError> {
         let window = self.run.settings.workload.load.level_window;
@@ -42,23 +53,36 @@ impl Cells<'_, '_> {
             Pacing::Max => Pacing::Max,
             _ => Pacing::Closed,
         };
-        let is_warm = self.is_warm;
-        let is_enough = |medians_ns: &[Option<u64>]| match is_warm {
-            true => !medians_ns.is_empty(),
-            false => is_level(medians_ns),
-        };
+        let windows_max = if window < WINDOW_SHORT { SHORT_WINDOWS_MAX } else { WINDOWS_MAX };
         let mut medians_ns = Vec::new();
-        while !is_enough(&medians_ns) && !self.run.is_stopped() {
-            if medians_ns.len() == WINDOWS_MAX {
-                let words = format!("{}: {}", block.system.name(), not_level(&medians_ns));
+        loop {
+            let topic = format!("level-{}-{}", self.repeat, medians_ns.len());
+            let (compilers, began) = (self.compilers(), Instant::now());
+            medians_ns.push(self.window_p50_ns(&Cell { pacing, ..*cell }, topic)?);
+            if self.is_warm || self.run.is_stopped() {
+                return Ok(());
+            }
+            let runnable = self.compilers().busiest_since(&compilers).unwrap_or_default();
+            let compiling = runnable.div_duration_f64(began.elapsed()).min(1.0);
+            let Some(reason) = why_cold(&medians_ns, compiling) else { return Ok(()) };
+            let system = block.system.name();
+            if medians_ns.len() == windows_max {
+                let words =
+                    format!("{system}: {reason}; raise load.level_window, or use more CPUs");
                 self.run.progress.note(&words);
                 self.run.book.warnings.push(words);
-                break;
+                return Ok(());
             }
-            let topic = format!("level-{}-{}", self.repeat, medians_ns.len());
-            medians_ns.push(self.window_p50_ns(&Cell { pacing, ..*cell }, topic)?);
+            if medians_ns.len().is_multiple_of(WINDOWS) {
+                self.run.progress.note(&format!("warming {system} up: {reason}"));
+            }
         }
-        Ok(())
+    }
+
+    /// Empty for a cluster that this run did not start.
+    fn compilers(&self) -> Demand {
+        let brokers = self.system.seen().into_iter().flat_map(|cluster| cluster.brokers());
+        Demand::of_named(brokers.filter_map(Member::pid), COMPILER_THREADS)
     }
 
     /// Runs one window of `cell`'s load, which is not recorded.
@@ -67,12 +91,15 @@ impl Cells<'_, '_> {
             return Ok(None);
         }
         let workload = &self.run.settings.workload;
-        // Each broker leads one; more would stay behind as idle ones.
+        // Each broker leads one.
         let partitions = workload.cluster.brokers as u32;
         let spec = cell::spec(workload, &Cell { partitions, ..*cell }, self.repeat)?;
         let duration = workload.load.level_window;
         let spec = CellSpec { topic, warmup: WINDOW_WARMUP, duration, ..spec };
-        match self.drive(&self.fit(spec, cell.durability)) {
+        let spec = self.fit(spec, cell.durability);
+        let driven = self.drive(&spec);
+        self.delete_kafka_topic(&spec.topic);
+        match driven {
             Ok((outcome, _)) => Ok(outcome.acknowledged_latency.response.value_at_quantile(0.5)),
             Err(RunError::Driver(DriverError::Stopped)) => Ok(None),
             Err(error) => Err(error),
@@ -94,6 +121,17 @@ fn code_paths(cells: &[Cell]) -> Vec<Cell> {
         }
     }
     paths
+}
+
+/// `None` if the system is warm. `compiling` is the busiest compiler's share of the last window.
+fn why_cold(medians_ns: &[Option<u64>], compiling: f64) -> Option<String> {
+    if !is_level(medians_ns) {
+        return Some(not_level(medians_ns));
+    }
+    let (windows, percent) = (medians_ns.len(), 100.0 * compiling);
+    (compiling > COMPILING_MAX).then(|| {
+        format!("after {windows} windows of load {STILL_COMPILING}, {percent:.0} % of the time")
+    })
 }
 
 /// Whether the last windows, whose p50 these are, agree. One in which nothing was answered agrees with none.
@@ -133,6 +171,17 @@ mod tests {
         assert!(!is_level(&[200, 110, 100]), "still falling");
         assert!(is_level(&[900, 110, 105, 100]));
         assert!(!is_level(&[100, 100, 100, 120]), "the last ones count");
+    }
+
+    #[test]
+    fn level_latency_is_not_warm_while_a_compiler_has_a_backlog() {
+        let level = [Some(100); 3];
+        assert_eq!(why_cold(&level, 0.1), None);
+        assert_eq!(
+            why_cold(&level, 0.97).as_deref(),
+            Some("after 3 windows of load its JIT compiler was still busy, 97 % of the time")
+        );
+        assert!(why_cold(&level[..2], 0.0).is_some_and(|it| it.contains(NOT_LEVEL)));
     }
 
     #[test]

@@ -225,7 +225,8 @@ impl Nodes<'_> {
             // By default segments outlive retention.bytes by up to six minutes.
             ("log.retention.check.interval.ms", deletion_delay("300000")),
             ("log.initial.task.delay.ms", deletion_delay("30000")),
-            ("log.segment.delete.delay.ms", deletion_delay("60000")),
+            // Freeing a finished cell's files would stall the disk during a later cell.
+            ("log.segment.delete.delay.ms", deletion_delay("86400000")),
             ("message.max.bytes", settings.message_bytes_max.to_string()),
             ("replica.lag.time.max.ms", ms(settings.replica_lag_time_max)),
             ("replica.fetch.wait.max.ms", ms(settings.replica_fetch_wait_max)),

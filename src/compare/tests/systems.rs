@@ -57,6 +57,9 @@ fn no_ratio_is_printed_for_a_saturated_unsettled_or_single_run() {
     check("Kafka not warmed up", |it| {
         it.warnings.push("kafka: after 16 windows of load its p50 was still not level".to_owned());
     });
+    check("Kafka not warmed up", |it| {
+        it.warnings.push("kafka: its JIT compiler was still busy, 97 % of the time".to_owned());
+    });
     check("Kafka restarted cold", |it| {
         let kill = json!({ "at_us": 1, "kind": "kill", "what": "" });
         it.cells[1].repeats[0].events.push(serde_json::from_value(kill).unwrap());

@@ -25,8 +25,7 @@ keys! {
         /// Load before measuring starts; at most duration.
         warmup: Duration = key(Duration::from_millis(500), time());
         /// Warm-up of Apache Kafka's JVMs: load in windows of this length until the p50 of three in
-        /// a row agrees within 10 %. Defaults to 5s with Kafka.
-        // A virtual machine compiles its hot code while it runs.
+        /// a row agrees within 10 % and the JIT compilers are idle. Defaults to 5s with Kafka.
         level_window: Duration = key(Duration::ZERO, time());
         /// Measured time per cell and repeat; steady: until five rounds are steady.
         duration: Duration = key(Duration::from_secs(5), Length);
