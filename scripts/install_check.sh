@@ -31,6 +31,13 @@ install_package() {
     "$cargo" install --locked --path "$work"/ackmark-* --root "$work/package"
 }
 
+install_git() {
+    # Cargo takes its own checkouts for unchanged, and would link a library built from other sources.
+    "$cargo" clean --quiet --release --package ackmark
+    "$cargo" install --locked --git "$url" --root "$work/git"
+    [[ $("$work/git/bin/ackmark" --version) != *-dirty* ]] || fail "the program is not of one commit"
+}
+
 install_dist() {
     make dist
     mkdir "$work/dist"
@@ -60,7 +67,7 @@ use() (
 for source in "$@"; do
     case $source in
     package) install_package ;;
-    git) "$cargo" install --locked --git "$url" --root "$work/git" ;;
+    git) install_git ;;
     dist) install_dist ;;
     *) fail "$source: must be package, git or dist" ;;
     esac
