@@ -25,7 +25,7 @@ impl IsrEvents for () {
     fn tell(&mut self, _: IsrEvent) {}
 }
 
-/// The observer of one partition.
+/// Records the ISR and high watermark events of one partition.
 pub(super) struct IsrWatch {
     topic: String,
     partition: PartitionId,

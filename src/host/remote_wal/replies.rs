@@ -14,7 +14,7 @@ pub(super) const FIRST_PROBE: u64 = 1 << 63;
 /// How a leader's request ended.
 #[derive(Debug)]
 pub enum Reply {
-    /// The upload of an object.
+    /// The result of an object's PUT.
     Uploaded { sequence: u64, result: Result<(), StoreError> },
     /// A copy to the slow tier.
     Tiered(Result<(), StoreError>),

@@ -126,7 +126,7 @@ impl TopicConfig {
         }
     }
 
-    /// Every key with its value, as it is written.
+    /// Every configuration key with its value as text.
     pub fn values(&self) -> [(&'static str, String); KEYS.len()] {
         [
             (MIN_ISR, self.min_isr.to_string()),

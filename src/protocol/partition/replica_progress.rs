@@ -29,8 +29,8 @@ pub(super) struct ReplicaProgress {
     pub(super) in_maximal_isr: bool,
     /// Broker epoch of its last fetch.
     pub(super) fetch_epoch: FetchEpoch,
-    /// The leader's served end at its last fetch. For a pipelined follower it is updated only once
-    /// the follower has reached it.
+    /// The end of what followers could fetch, at this follower's last fetch. For a pipelined follower
+    /// it is updated only once the follower has reached it.
     pub(super) leader_end_at_last_fetch: Option<Offset>,
     /// When `leader_end_at_last_fetch` was recorded.
     pub(super) last_fetch_time: Option<MonotonicTime>,

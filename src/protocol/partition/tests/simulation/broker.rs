@@ -114,7 +114,7 @@ impl Broker {
     pub(super) fn read(&self, answer: &FetchAnswer, random: &mut Random) -> Vec<Record> {
         let start = usize::try_from(answer.offset.0).unwrap();
         let until = usize::try_from(answer.until.0).unwrap();
-        // Of a diverging fetcher the position may lie past this log; the range is empty then.
+        // A diverging follower's fetch offset may be past this log's end, which gives no batches.
         let batches = spans(self.log.get(start..until).unwrap_or_default());
         let Some(most) = batches.len().checked_sub(1) else {
             return Vec::new();
