@@ -47,7 +47,7 @@ TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
     "remote-wal": ("experiments/remote-wal", rows.remote_wal),
     "s3": ("experiments/s3", rows.latency),
 }
-COMPARISONS = ["latency", "linger", "throughput"]
+COMPARISONS = ["latency", "throughput"]
 # The output folders of each table of storage figures.
 STORAGE = {"loaded-partitions": "storage/*-partitions", "amplification": "storage/amplification"}
 # Commands whose output is shown as printed.

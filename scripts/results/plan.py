@@ -28,7 +28,6 @@ LATENCIES: dict[str, Json] = {
     "experiments/remote-wal": {"acks": ["all"]},
     "experiments/s3": {},
     "vs-kafka/latency": {},
-    "vs-kafka/linger": {},
     "vs-kafka/throughput": {},
 }
 DISTANCES = "experiments/zone-rtt*"
@@ -85,7 +84,7 @@ def estimate(tables: Json) -> float:
     if any(rate.endswith("%") for rate in matrix.get("rate", [])):
         seconds += 6 * cells / len(matrix["rate"])
     if "kafka" in matrix.get("system", []):
-        windows = len(matrix["durability"]) * len(matrix["acks"]) + 10 + repeats
+        windows = len(matrix["durability"]) * len(matrix["acks"]) + 20 + repeats
         seconds += 15 + windows * (duration(load.get("level_window", "0s")) + 1)
     return seconds
 

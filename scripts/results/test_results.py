@@ -21,8 +21,6 @@ from stored import OUTPUT, PICTURE, PUBLISHED, RESULT, ROOT, figure_lines, load,
 import measure
 
 BASELINE = "baselines/epyc-2cpu-virtio-ext4/default"
-# Steps whose tables say that no result is published yet.
-UNMEASURED = ("engines",)
 
 
 class Results(unittest.TestCase):
@@ -46,10 +44,10 @@ class Results(unittest.TestCase):
 
     def test_compare_kafka_runs_the_published_workloads_with_their_settings(self) -> None:
         steps = plan.selected(["vs-kafka"])
-        names = " ".join(Path(step.name).name for step in steps)
+        self.assertEqual([Path(step.name).name for step in steps], ["latency", "throughput"])
         commands = subprocess.check_output(["make", "-n", "compare-kafka"], cwd=ROOT, text=True)
-        # The failover is run too, but has no published table.
-        self.assertIn(f"compare_kafka.sh {names} failover\n", commands)
+        # The other two have no published table.
+        self.assertIn("compare_kafka.sh latency linger throughput failover\n", commands)
         for step in steps:
             written = tomllib.loads((plan.WORKLOADS / f"{step.name}.toml").read_text())
             heap_bytes = load(PUBLISHED / step.name)["workload"]["cluster"]["kafka_heap_bytes"]
@@ -85,8 +83,6 @@ class Results(unittest.TestCase):
         latest = max(int(it.name[1:]) for it in ROOT.glob("fixtures/results/v*"))
         for step in plan.steps():
             folder = PUBLISHED / (BASELINE if step.matches("baselines") else step.name)
-            if not folder.exists() and any(map(step.matches, UNMEASURED)):
-                continue
             with self.subTest(step.name):
                 if step.workload:
                     result = load(folder)
