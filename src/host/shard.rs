@@ -139,13 +139,18 @@ impl Shard {
 
     /// A shard without a replica reports an unknown topic. If the partition exists on other brokers,
     /// the client has to look for its leader instead.
+    ///
+    /// A fetch can be refused just before this broker learns that it leads the new topic. That error
+    /// stays: after NOT_LEADER_OR_FOLLOWER a follower would wait for its whole backoff.
     pub(super) fn refine_error(&self, error: &mut ErrorCode, id: TopicPartition) {
         if matches!(error, ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition)
             && let Some(topic) = self.metadata.topic(id.topic)
         {
-            *error = match topic.partitions.contains_key(&id.partition) {
-                true => ErrorCode::NotLeaderOrFollower,
-                false => ErrorCode::UnknownTopicOrPartition,
+            let own = Some(self.config.node_id);
+            *error = match topic.partitions.get(&id.partition) {
+                Some(it) if it.leader == own && *error == ErrorCode::UnknownTopicId => return,
+                Some(_) => ErrorCode::NotLeaderOrFollower,
+                None => ErrorCode::UnknownTopicOrPartition,
             };
         }
     }

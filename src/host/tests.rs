@@ -663,6 +663,29 @@ fn the_cpu_is_yielded_only_after_a_produce_response() {
     assert_eq!(leader.host.place().let_run, 1);
 }
 
+/// NOT_LEADER_OR_FOLLOWER would stall the new topic for `replica.fetch.backoff.ms`.
+#[test]
+fn a_fetch_just_ahead_of_its_topic_s_metadata_gets_unknown_topic_id() {
+    let mut leader = Leader::of(1);
+    let session = leader.open(REPLICA, 1);
+    let new = TopicPartition { topic: TopicId([8; 16]), ..id(0) };
+    let mut fetch = request(REPLICA, (session, 1), &[(0, 0)]);
+    fetch.topics[0].topic.id = new.topic;
+    let frame = BytesMut::from(&wire::encode_fetch_request(0, "fetcher", 17, &fetch)[..]);
+    let event = Event::Frame { connection: REPLICA, frame, received: leader.io.now };
+    leader.host.on_event(&mut leader.io, event);
+    assert!(leader.answers(REPLICA).is_empty(), "it responds after the batch of events");
+
+    let topic = Record::Topic { name: "new".to_owned(), id: new.topic };
+    let partition = Record::Partition(new, PartitionRegistration::created(&[OWN, FOLLOWER]));
+    let records = vec![(Offset(100), topic), (Offset(101), partition)];
+    leader.host.on_message(&mut leader.io, Message::Metadata(Arc::new(records)));
+    leader.wait(WAIT);
+    let answers = leader.answers(REPLICA);
+    let topic = answers[0].topics.iter().find(|it| it.topic.id == new.topic).expect("the topic");
+    assert_eq!(topic.partitions[0].error, ErrorCode::UnknownTopicId);
+}
+
 /// The store never responds here. The shard must not keep polling for it.
 #[test]
 fn a_fetch_that_waits_for_an_object_ends_with_its_topic() {
