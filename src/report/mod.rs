@@ -5,6 +5,7 @@ pub mod bars;
 pub(crate) mod claims;
 pub mod cost;
 mod devices;
+pub(crate) mod document;
 pub mod faults;
 pub mod growth;
 pub mod html;

@@ -2,55 +2,61 @@
 
 mod pictures;
 
-use askama::Template;
-
-use self::pictures::Gallery;
 use super::stored::Survey;
-use super::summary::{Entry, Section, Summary, Table};
+use super::summary::{Summary, Table};
+use crate::report::document::{self, Block};
 use crate::report::html::{self, Source};
 
-#[derive(Template)]
-#[template(path = "survey.html")]
-struct Page<'a> {
-    summary: &'a Summary,
-    started_at: String,
-    galleries: Vec<Gallery>,
-    /// Workload name and HTML.
-    reports: Vec<(&'a str, String)>,
-}
+const METHOD: [&str; 2] = [
+    "The survey goes round its measurements, so each figure samples its whole length. Latency \
+     is measured in short slices that alternate between the modes on running, warm clusters. A \
+     slice is set aside if the host was disturbed meanwhile, whatever its latency; at least a \
+     third of the slices, the calmest, always count.",
+    "A range is a 95 % prediction interval for another survey's figure. A figure from n slices \
+     is Tukey's biweight mean of their logarithms; with their spread s, its range is ± t(97.5 \
+     %, n − 1) · s · √(2 / n), and wider where neighbouring slices resemble each other. Below \
+     eight slices it includes them all. For a p99 it comes from resampling the slices. The \
+     ranges of latencies and throughputs also include the host's drift: twice the standard \
+     deviation of a steady cell's p50 between the fifths of the survey. Larger changes between \
+     surveys are not covered. Where two ranges overlap widely, the difference may be noise. In \
+     the tables, bars compare the rows of one column, and the thin line is the range.",
+];
 
 pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
+    let started_at = survey.record.started_at.replace('T', " ").replace('Z', " UTC");
+    let answers = summary.sections.iter().map(|it| (it.question.to_owned(), it.answers.join(" ")));
+    let mut blocks = vec![
+        Block::note(format!("{started_at} · {}", summary.host)),
+        Block::note(&summary.setup),
+        Block::note(&summary.uncertainty),
+        match summary.verdict {
+            Some(_) => Block::Headline(summary.conclusion.clone()),
+            None => Block::note(&summary.conclusion),
+        },
+        Block::Labelled(answers.collect()),
+        Block::Warnings(summary.cautions.clone()),
+    ];
+    for gallery in pictures::of(survey) {
+        let pictures = Block::Gallery(gallery.pictures.into_iter().map(Block::from).collect());
+        blocks.push(Block::section(gallery.title, vec![Block::note(gallery.note), pictures]));
+    }
+    for section in summary.sections.iter().filter(|it| !it.tables.is_empty()) {
+        let tables = |on_screen| section.tables.iter().filter(move |it| it.on_screen == on_screen);
+        let mut body = Vec::from_iter(tables(true).chain(tables(false)).map(Table::block));
+        body.push(Block::note(&section.method));
+        blocks.push(Block::section(section.question, body));
+    }
+    let mut trust = Vec::from(METHOD.map(Block::note));
+    trust.push(Block::Warnings(summary.warnings.clone()));
+    blocks.extend([Block::section("How far to trust this", trust), full_reports(survey)]);
+    document::page("What replicated writes cost on this machine", &blocks)
+}
+
+fn full_reports(survey: &Survey) -> Block {
     let sources = survey.results.iter().zip(&survey.record.results).enumerate();
     let reports = sources.map(|(index, (result, name))| {
-        (result.workload.name.as_str(), html::article(index, &Source { name, result }))
+        let article = html::article(index, &Source { name, result });
+        Block::folded(&result.workload.name, vec![Block::Html(article)])
     });
-    let page = Page {
-        summary,
-        started_at: survey.record.started_at.replace('T', " ").replace('Z', " UTC"),
-        galleries: pictures::of(survey),
-        reports: reports.collect(),
-    };
-    page.render().expect("the template only formats text in memory")
-}
-
-impl Section {
-    /// The screen's first.
-    fn tables_by_rank(&self) -> Vec<&Table> {
-        let mut tables = Vec::from_iter(&self.tables);
-        tables.sort_by_key(|table| !table.on_screen);
-        tables
-    }
-}
-
-impl Table {
-    /// CSS variables for the bar of `entry`. The largest median of its column fills 70 % of a bar.
-    fn bar(&self, column: usize, entry: &Entry) -> Option<String> {
-        let estimate = entry.estimate()?;
-        let others = self.rows.iter().filter_map(|row| row.entries.get(column)?.estimate());
-        let largest = others.map(|it| it.median).fold(f64::MIN_POSITIVE, f64::max);
-        let (low, high) = estimate.range.unwrap_or((estimate.median, estimate.median));
-        let [value, low, high] =
-            [estimate.median, low, high].map(|it| (70.0 * it / largest).clamp(0.0, 100.0));
-        Some(format!("--value:{value:.0}%;--low:{low:.0}%;--high:{high:.0}%"))
-    }
+    Block::section("Full reports: percentiles, stages and timelines", reports.collect())
 }

@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use super::estimate::Estimate;
 use super::need::{Need, Outcome};
+use crate::report::document::{self, Bar, Block};
 
 pub(super) const TOO_NOISY: &str = "too noisy";
 
@@ -96,6 +97,31 @@ pub(super) struct Figure {
     too_noisy: bool,
     /// Whether its cell ran otherwise than its label says.
     marked: bool,
+}
+
+impl Table {
+    pub(super) fn block(&self) -> Block {
+        let mut table =
+            document::Table::new(&[""]).words(&self.columns).titled(&self.title).with_id(self.id);
+        for row in &self.rows {
+            let entries = row.entries.iter().enumerate().map(|(column, entry)| {
+                let (text, aside) = entry.texts();
+                document::Entry { aside, bar: self.bar(column, entry), ..text.into() }
+            });
+            table.push([document::Entry::from(row.label.as_str())].into_iter().chain(entries));
+        }
+        table.into()
+    }
+
+    /// The largest median of a column fills 70 % of its width.
+    fn bar(&self, column: usize, entry: &Entry) -> Option<Bar> {
+        let estimate = entry.estimate()?;
+        let others = self.rows.iter().filter_map(|row| row.entries.get(column)?.estimate());
+        let largest = others.map(|it| it.median).fold(f64::MIN_POSITIVE, f64::max);
+        let (low, high) = estimate.range.unwrap_or((estimate.median, estimate.median));
+        let [value, low, high] = [estimate.median, low, high].map(|it| 0.7 * it / largest);
+        Some(Bar::Range { value, low, high })
+    }
 }
 
 impl From<Option<Estimate>> for Entry {

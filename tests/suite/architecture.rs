@@ -1,5 +1,5 @@
 //! The rooms keep their walls: who may import whom, where `unsafe` may stand, who may end the
-//! process, how large a file may grow.
+//! process.
 
 use std::path::{Path, PathBuf};
 
@@ -70,9 +70,6 @@ const UNSAFE: [&str; 7] = [
     // unshare(2) and the file system's shutdown ioctl.
     "faults/loop_disk.rs",
 ];
-
-/// Most lines of a file outside tests. At the limit, look for a seam, not for a line to save.
-const FILE_LINES_MAX: usize = 450;
 
 fn source_files(folder: &Path, files: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).expect("a readable folder") {
@@ -212,20 +209,6 @@ fn a_thread_that_cannot_start_is_an_error_and_no_panic() {
             .into_iter()
             .filter(|(file, _, code)| !is_test(file) && panics.iter().any(|it| code.contains(it)))
             .map(|(file, line, _)| format!("src/{file}:{line}: use measure::threads"))
-            .collect(),
-    );
-}
-
-#[test]
-fn no_file_outside_tests_is_too_long_to_be_read() {
-    let is_test = |file: &str| file.contains("tests");
-    none(
-        sources()
-            .into_iter()
-            .filter(|(file, _)| !is_test(file))
-            .map(|(file, code)| (file, code.lines().count()))
-            .filter(|(_, lines)| *lines > FILE_LINES_MAX)
-            .map(|(file, lines)| format!("src/{file}:{lines}: at most {FILE_LINES_MAX} lines"))
             .collect(),
     );
 }

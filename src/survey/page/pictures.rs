@@ -1,5 +1,6 @@
 //! The charts of a survey's page.
 
+use crate::report::document::Picture;
 use crate::report::html::chart::{
     Chart, Line, LinearScale, LogScale, Mark, Tick, dots, path, round_latency,
 };
@@ -21,13 +22,6 @@ pub(super) struct Gallery {
     pub(super) title: &'static str,
     pub(super) note: &'static str,
     pub(super) pictures: Vec<Picture>,
-}
-
-pub(super) struct Picture {
-    pub(super) title: String,
-    pub(super) chart: Chart,
-    /// CSS classes and name of each line.
-    pub(super) legend: Vec<(String, String)>,
 }
 
 struct Curve {

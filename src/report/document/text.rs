@@ -1,0 +1,190 @@
+//! Lays out blocks for a terminal.
+
+use super::Block;
+use super::table::{Column, Entry, Kind, Table};
+
+/// Blanks between columns.
+const GAP: usize = 2;
+
+/// Columns of text are not wrapped to less than this.
+const WRAPPED_WIDTH_MIN: usize = 24;
+
+/// Words that stay on the line of the number before them.
+const UNITS: [&str; 15] =
+    ["ns", "us", "ms", "s", "min", "h", "%", "B", "kB", "MB", "GB", "TB", "KiB", "MiB", "GiB"];
+
+const NO_BREAK_SPACE: &str = "\u{a0}";
+
+/// Lays out `blocks` with a blank line between them. A line exceeds `width` only where a word, or a
+/// table's labels with one column, would otherwise be broken.
+pub(crate) fn text(blocks: &[Block], width: usize) -> String {
+    parts(blocks, "", width).join("\n")
+}
+
+fn parts(blocks: &[Block], indent: &str, width: usize) -> Vec<String> {
+    let parts = blocks.iter().filter(|it| !it.is_empty()).map(|it| block(it, indent, width));
+    parts.filter(|part| !part.is_empty()).collect()
+}
+
+/// `indent` sets lists off from the title above them.
+fn block(block: &Block, indent: &str, width: usize) -> String {
+    match block {
+        Block::Section(section) => {
+            let indent = if section.title.is_empty() { indent } else { "  " };
+            let body = parts(&section.blocks, indent, width).concat();
+            if body.is_empty() { body } else { hanging("", &section.title, width) + &body }
+        }
+        Block::Gallery(blocks) => parts(blocks, indent, width).join("\n"),
+        Block::Headline(text) | Block::Paragraph(text) | Block::Note(text) => {
+            hanging("", text, width)
+        }
+        Block::Labelled(items) => labelled(items, indent, width),
+        Block::Warnings(items) => {
+            items.iter().map(|item| hanging(&format!("{indent}! "), item, width)).collect()
+        }
+        Block::Table(it) => {
+            hanging("", &it.title, width) + &table(it, width) + &hanging("", &it.note, width)
+        }
+        Block::Picture(_) | Block::Html(_) => String::new(),
+    }
+}
+
+/// A label that would take more than half of the width gets a line of its own.
+fn labelled(items: &[(String, String)], indent: &str, width: usize) -> String {
+    let lengths = items.iter().map(|(label, _)| length(label));
+    let column = lengths.filter(|length| *length <= width / 2).max().unwrap_or(0) + GAP;
+    let item = |(label, text): &(String, String)| {
+        let fits = length(label) + GAP <= column && !text.is_empty();
+        let (above, beside) = if fits { ("", label.as_str()) } else { (label.as_str(), "") };
+        hanging(indent, above, width) + &hanging(&format!("{indent}{beside:column$}"), text, width)
+    };
+    items.iter().map(item).collect()
+}
+
+/// Wraps `text` behind `prefix`, and indents the later lines as far as the first.
+pub(crate) fn hanging(prefix: &str, text: &str, width: usize) -> String {
+    let indent = length(prefix);
+    let mut prefix = prefix;
+    let lines = wrap(text, width.saturating_sub(indent));
+    lines.iter().map(|line| format!("{:indent$}{line}\n", std::mem::take(&mut prefix))).collect()
+}
+
+/// Breaks `text` at its line ends and at blanks, but not between a number and its unit.
+fn wrap(text: &str, width: usize) -> Vec<String> {
+    let mut lines = Vec::new();
+    for paragraph in text.lines() {
+        let words: Vec<&str> = paragraph.split(' ').collect();
+        let mut line = String::new();
+        for phrase in words.chunk_by(|number, unit| is_quantity(number, unit)) {
+            let phrase = phrase.join(" ").replace(NO_BREAK_SPACE, " ");
+            if !line.is_empty() && !phrase.is_empty() && length(&line) + length(&phrase) > width {
+                lines.push(std::mem::take(&mut line).trim_end().to_owned());
+            }
+            line.extend([phrase.as_str(), " "]);
+        }
+        lines.push(line.trim_end().to_owned());
+    }
+    lines
+}
+
+fn is_quantity(number: &str, unit: &str) -> bool {
+    let unit = unit.split(['/', ',', '.', ';', ':', ')']).next().unwrap_or_default();
+    number.ends_with(|it: char| it.is_ascii_digit()) && UNITS.contains(&unit)
+}
+
+fn length(text: &str) -> usize {
+    text.chars().count()
+}
+
+/// A column with its texts, the heading first.
+#[derive(Clone)]
+struct Strip<'a> {
+    column: &'a Column,
+    texts: Vec<String>,
+    width: usize,
+}
+
+impl Strip<'_> {
+    fn width_if_wrapped_to(&self, limit: usize) -> usize {
+        let lines = self.texts.iter().flat_map(|text| wrap(text, limit));
+        lines.map(|line| length(&line)).max().unwrap_or(0)
+    }
+
+    fn shares_group_with(&self, other: &Strip<'_>) -> bool {
+        !self.column.group.is_empty() && self.column.group == other.column.group
+    }
+}
+
+fn span(strips: &[Strip<'_>]) -> usize {
+    strips.iter().map(|strip| strip.width + GAP).sum::<usize>().saturating_sub(GAP)
+}
+
+/// Columns that do not fit continue below, behind the same labels.
+fn table(table: &Table, width: usize) -> String {
+    let strips = strips(table, width);
+    let labels = strips.iter().take_while(|strip| strip.column.kind == Kind::Label).count();
+    let mut part = strips[..labels].to_vec();
+    let mut text = String::new();
+    for group in strips[labels..].chunk_by(|a, b| a.shares_group_with(b)) {
+        let fits = span(&strips[..labels]) + GAP + span(group) <= width;
+        for columns in group.chunks(if fits { group.len() } else { 1 }) {
+            if part.len() > labels && span(&part) + GAP + span(columns) > width {
+                text += &(grid(&part) + "\n");
+                part.truncate(labels);
+            }
+            part.extend_from_slice(columns);
+        }
+    }
+    text + &grid(&part)
+}
+
+/// Sizes the columns. Those of text are wrapped, from the right, while the table is too wide.
+fn strips(table: &Table, width: usize) -> Vec<Strip<'_>> {
+    let shown = |entry: &Entry| match entry.aside.as_str() {
+        "" => entry.text.clone(),
+        aside => [&entry.text, NO_BREAK_SPACE, aside].concat(),
+    };
+    let mut strips = Vec::new();
+    for (index, column) in table.columns.iter().enumerate() {
+        let mut texts = vec![column.heading.clone()];
+        texts.extend(table.rows.iter().map(|row| shown(&row.entries[index])));
+        let strip = Strip { column, texts, width: 0 };
+        strips.push(Strip { width: strip.width_if_wrapped_to(usize::MAX), ..strip });
+    }
+    strips.retain(|strip| strip.width > 0);
+    for group in strips.chunk_by_mut(|a, b| a.shares_group_with(b)) {
+        group[0].width += length(&group[0].column.group).saturating_sub(span(group));
+    }
+    for index in (0..strips.len()).rev() {
+        let excess = span(&strips).saturating_sub(width);
+        let strip = &mut strips[index];
+        if excess > 0 && strip.column.kind != Kind::Number {
+            let limit = strip.width.saturating_sub(excess).max(WRAPPED_WIDTH_MIN);
+            strip.width = strip.width_if_wrapped_to(limit);
+        }
+    }
+    strips
+}
+
+fn grid(strips: &[Strip<'_>]) -> String {
+    let line = |cells: Vec<String>| format!("{}\n", cells.join(&" ".repeat(GAP)).trim_end());
+    let mut text = String::new();
+    if strips.iter().any(|strip| !strip.column.group.is_empty()) {
+        let groups = strips.chunk_by(|a, b| a.shares_group_with(b));
+        text += &line(groups.map(|it| format!("{:>1$}", it[0].column.group, span(it))).collect());
+    }
+    for row in 0..strips.first().map_or(0, |strip| strip.texts.len()) {
+        let cells = Vec::from_iter(strips.iter().map(|it| wrap(&it.texts[row], it.width)));
+        for index in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
+            let padded = strips.iter().zip(&cells).map(|(strip, lines)| {
+                let (text, width) = (lines.get(index).map_or("", String::as_str), strip.width);
+                match strip.column.kind {
+                    Kind::Number => format!("{text:>width$}"),
+                    Kind::Label | Kind::Words => format!("{text:width$}"),
+                }
+            });
+            text += &line(padded.collect());
+        }
+    }
+    text
+}
