@@ -2,7 +2,7 @@
 # Cargo's runner for scripts/test.sh: test_runner.sh BINARY [ARGUMENT...]
 # Runs the tests of tests/suite side by side, one process each, and any other binary unchanged.
 # A cluster's ports are free while its nodes restart, so each test gets its own network namespace.
-# From the environment: TEST_JOBS (tests at once), RERUN_ALONE=1 (see docs/testing.md).
+# From the environment: TEST_JOBS (tests at once).
 set -euo pipefail
 
 [[ ${1##*/} == suite-* ]] || exec "$@"
@@ -41,17 +41,6 @@ echo "running $(wc -l <"$logs/shared") tests, $jobs at a time"
 xargs --no-run-if-empty --max-args=1 --max-procs="$jobs" \
     bash -c 'run_one "$@"' bash "${isolated[@]}" <"$logs/shared"
 
-reruns=()
-if [[ -n ${RERUN_ALONE:-} ]]; then
-    for log in "$logs"/*.FAILED; do
-        reruns+=("$(basename "$log" .FAILED)")
-        cat "$log" >&2
-        rm "$log"
-        # Twice, so that an intermittent failure is less likely to slip through.
-        printf '%s\n' "${reruns[-1]}"{,} >>"$logs/alone"
-    done
-fi
-
 echo "running $(wc -l <"$logs/alone") tests alone"
 while IFS= read -r test; do run_one "$test"; done <"$logs/alone"
 
@@ -65,7 +54,4 @@ done
 total=$(wc -l <"$logs/all")
 echo "test result: $((total - ${#failed[@]})) passed; ${#failed[@]} failed; in $SECONDS s"
 for log in "${failed[@]}"; do cat "$log" >&2; done
-for test in "${reruns[@]}"; do
-    echo "!!! $test failed beside other tests: fix it, or list it in tests/suite/alone.txt" >&2
-done
 ((${#failed[@]} == 0 && ${#passed[@]} == total))
