@@ -32,6 +32,8 @@ ADMIN_COMMANDS = [
 INVALID_COMMANDS = ["absent", "run absent.toml", "report absent", "broker --config absent"]
 # Ends a name whose children this machine cannot show, such as the fields of an unknown device.
 UNAVAILABLE = " unavailable"
+# Names that be93aa37 withdrew. It serves API key 93, but no longer lists it in ApiVersions.
+WITHDRAWN = {release: {"api 93 v0"} for release in ("1722c1f", "e2c5aed", "ce0d03a")}
 
 
 def command_line(program: Program) -> Iterator[str]:
@@ -165,12 +167,12 @@ def api_versions(bootstrap: str) -> Iterator[str]:
             _length, _correlation_id, _error, count = struct.unpack(">iihi", response.read(14))
             for key, oldest, newest in struct.iter_unpack(">hhh", response.read(6 * count)):
                 yield from (f"api {key} v{version}" for version in range(oldest, newest + 1))
-    # Key 93 is served but not listed. A flexible header, then a request for all topics.
+    # A flexible header, then a request for all topics.
     request = struct.pack(">hhih", 93, 0, 1, 0) + bytes(3)
     with socket.create_connection((host, int(port)), TIMEOUT_S) as broker:
         broker.sendall(struct.pack(">i", len(request)) + request)
         if broker.recv(4):
-            yield "api 93 v0"
+            yield "unlisted api 93 v0"
 
 
 def cluster(program: Program) -> Iterator[str]:
@@ -203,7 +205,10 @@ def check(names: set[str]) -> None:
     errors = [] if snapshots else [f"{RELEASES}: no snapshots"]
     for snapshot in snapshots:
         release, expected = snapshot.parent.name, set(snapshot.read_text().splitlines())
-        missing = expected - names
+        withdrawn = WITHDRAWN.get(release, set())
+        for name in sorted(withdrawn):
+            print(f"{release}: withdrawn by be93aa37: {name}")
+        missing = expected - names - withdrawn
         skipped = {name for name in missing if name.startswith(hidden)}
         if skipped:
             print(f"SKIPPED: this machine has no value for {len(skipped)} environment fields")

@@ -5,6 +5,7 @@ import argparse
 import gzip
 import json
 import os
+import re
 import signal
 import subprocess
 import tempfile
@@ -31,8 +32,14 @@ STORAGE = {
     3: '"direct-dsync"\nlayout = "journal"\njournal_bytes = "4MiB"\njournal_directory = "journals"',
 }
 # Records of their topics: retention deletes some, and the last arrive just before the stop.
-RETAINED_RECORDS = 900
+RETAINED_RECORDS = 1800
 LAST_RECORDS = 5
+# Written at a time, so that retention frees a segment before the next one is needed.
+STEP_RECORDS = 300
+SURVEYS = {
+    "surveys": ["--budget=50s"],
+    "verdicts": ["--budget=35s", "--need=500/s", "--p99=500ms"],
+}
 
 
 def configure(folder: Path, logs: dict[int, str]) -> None:
@@ -98,13 +105,17 @@ def expire_some(program: Program, bootstrap: str, broker: int) -> int:
     program.output(*topics, "--create", "--replica-assignment", str(broker), "--config", limit)
     wait_until(topic, lambda: f'"{topic}"' in kcat(bootstrap, "-L"))
     settings = ["-Xbatch.num.messages=30", "-Xenable.idempotence=1"]
-    kcat(bootstrap, "-P", "-t", topic, *settings, stdin=lines(range(RETAINED_RECORDS)))
 
     def start() -> int:
         return int(kcat(bootstrap, "-Q", "-t", f"{topic}:0:-2").split()[-1])
 
-    # Less than two segments are left.
-    wait_until("retention", lambda: (RETAINED_RECORDS - start()) * RECORD_BYTES < 2 << 20)
+    def append(offsets: range) -> None:
+        kcat(bootstrap, "-P", "-t", topic, *settings, stdin=lines(offsets))
+        # Less than two segments are left.
+        wait_until("retention", lambda: (offsets.stop - start()) * RECORD_BYTES < 2 << 20)
+
+    for first in range(0, RETAINED_RECORDS, STEP_RECORDS):
+        append(range(first, first + STEP_RECORDS))
     program.output(*topics, "--alter", "--config", "retention.bytes=-1")
     return start()
 
@@ -129,8 +140,27 @@ def record_storage(program: Program, stop: str, out: Path) -> None:
     value = last.split()[-1].encode()
     if stop == "killed" and any(value in segment.read_bytes() for segment in segments):
         raise SystemExit("a checkpoint emptied a journal before the kill; record again")
+    active = max(folder.glob("broker-2/retained-2-0/*.log"))
+    oldest = min(map(int, re.findall(rb"(\d+)x{3990}", active.read_bytes())))
+    if stop == "killed" and oldest >= starts["retained-2"]:
+        raise SystemExit(f"{active} holds no stale records of a recycled file; record again")
     (folder / "log-starts.json").write_text(json.dumps(starts))
     pack(folder, out)
+
+
+def record_survey(program: Program, name: str, out: Path) -> None:
+    """Keeps what a survey is read from. Its own folder becomes `survey/stored`."""
+    ended = program.run("survey", ".", "--out", name, *SURVEYS[name])
+    folder = program.directory / name
+    record = next(folder.glob("survey/*/survey.json"), None)
+    if record is None:
+        raise SystemExit(f"the survey stored nothing\n{ended.stderr}")
+    files = {Path("survey/stored/survey.json"): record.read_bytes()}
+    for result in folder.glob("*/*/result.json"):
+        files[result.relative_to(folder).with_suffix(".json.gz")] = gzip.compress(result.read_bytes())
+    for path, contents in files.items():
+        (out / name / path).parent.mkdir(parents=True)
+        (out / name / path).write_bytes(contents)
 
 
 def pack(folder: Path, out: Path) -> None:
@@ -156,9 +186,12 @@ def main() -> None:
             record_storage(program, stop, out)
             for controllers in (1, 3):
                 record_cluster(program, controllers, stop, out)
+        for name in SURVEYS:
+            record_survey(program, name, out)
         result = program.measure()
         (out / "result.json.gz").write_bytes(gzip.compress((result / "result.json").read_bytes()))
-        program.output("trend", result, "--history", out, "--commit", arguments.release)
+        history = [f"--history={out}", f"--commit={arguments.release}"]
+        program.output("trend", result, *history, "--allow=debug-build")
 
 
 if __name__ == "__main__":

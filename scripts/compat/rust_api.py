@@ -2,8 +2,8 @@
 """Checks the library's public API against fixtures/releases/*/rust-api.txt.gz.
 
 A removed path, a changed signature, a lost trait implementation, a new required trait item, or a new
-member of an exhaustive struct or enum fails. Exceptions: fixtures/releases/grown.txt names types
-that may have more members, and a release's changed.txt names paths that differ or are removed.
+member of an exhaustive struct or enum fails. A release's changed.txt lists the breaks that a later
+release has already shipped. Each excuses one difference against that release, and nothing else.
 """
 
 import argparse
@@ -17,7 +17,8 @@ from pathlib import Path
 from program import RELEASES
 from rust_listing import Crate
 
-ARRAY_LENGTH = re.compile(r"; (\d+)\]")
+# A path, and one way in which it differs.
+Break = tuple[str, str]
 
 
 def by_path(lines: Iterable[str]) -> dict[str, set[str]]:
@@ -28,23 +29,8 @@ def by_path(lines: Iterable[str]) -> dict[str, set[str]]:
     return dict(facts)
 
 
-def satisfies(new: str, old: str, may_grow: bool) -> bool:
-    """Whether a program that relies on the fact `old` can rely on `new`."""
-    (kind, *before), (new_kind, *after) = old.split(), new.split()
-    if kind != new_kind:
-        return False
-    if kind == "requires":
-        return set(after) <= set(before)
-    if kind == "exhaustive" and may_grow:
-        return set(before) <= set(after)
-    if may_grow and ARRAY_LENGTH.sub("", old) == ARRAY_LENGTH.sub("", new):
-        lengths = zip(ARRAY_LENGTH.findall(old), ARRAY_LENGTH.findall(new), strict=True)
-        return all(int(was) <= int(now) for was, now in lengths)
-    return old == new
-
-
-def breaks(old: Iterable[str], new: Iterable[str], grown: set[str]) -> Iterator[tuple[str, str]]:
-    """Each broken path with a reason. Members of a removed item are not reported again."""
+def breaks(old: Iterable[str], new: Iterable[str]) -> Iterator[Break]:
+    """Members of a removed item are not reported again."""
     current = by_path(new)
     for path, facts in sorted(by_path(old).items()):
         parent = path.rpartition("::")[0]
@@ -53,26 +39,49 @@ def breaks(old: Iterable[str], new: Iterable[str], grown: set[str]) -> Iterator[
                 yield path, "removed"
             continue
         for fact in sorted(facts - current[path]):
-            if not any(satisfies(now, fact, path in grown) for now in current[path]):
-                yield path, reason(fact, current[path])
+            yield from ((path, why) for why in differences(fact, current[path]))
 
 
-def reason(fact: str, current: set[str]) -> str:
+def differences(fact: str, current: set[str]) -> Iterator[str]:
+    """What breaks a program that relies on `fact`, which is not among the `current` ones."""
     kind = re.split(r"[ <(]", fact)[0]
     now = next((other for other in sorted(current) if other.startswith(kind)), None)
     if now is None or kind == "impl":
-        return f"no longer {fact}"
-    if kind in ("exhaustive", "requires"):
-        before, after = set(fact.split()), set(now.split())
-        changes = [f"+{name}" for name in after - before] + [f"-{name}" for name in before - after]
-        return f"members {' '.join(sorted(changes)) or 'reordered'}"
-    return f"now {now}"
+        yield f"no longer {fact}"
+    elif kind in ("exhaustive", "requires"):
+        before, after = fact.split(), now.split()
+        yield from (f"members +{name}" for name in after if name not in before)
+        # A trait may require less.
+        if kind == "exhaustive":
+            yield from (f"members -{name}" for name in before if name not in after)
+            if [it for it in before if it in after] != [it for it in after if it in before]:
+                yield "members reordered"
+    else:
+        yield f"now {now}"
 
 
-def exceptions(file: Path) -> dict[str, str]:
-    """The path and the remark of every line that is not a comment."""
+def released(release: Path) -> list[str]:
+    return gzip.decompress((release / "rust-api.txt.gz").read_bytes()).decode().splitlines()
+
+
+def exemptions(release: Path) -> set[Break]:
+    """The lines of changed.txt. One line may name several members."""
+    file = release / "changed.txt"
+    found: set[Break] = set()
     text = file.read_text() if file.exists() else ""
-    return dict(re.findall(r"^(\w\S*) ?(.*)", text, re.MULTILINE))
+    for path, why in re.findall(r"^(\w\S*) (.*)", text, re.MULTILINE):
+        kind, *names = why.split()
+        reasons = [f"members {name}" for name in names] if kind == "members" else [why]
+        found.update((path, reason) for reason in reasons)
+    return found
+
+
+def unexcused(release: Path, current: Iterable[str]) -> set[Break]:
+    return set(breaks(released(release), current)) - exemptions(release)
+
+
+def releases() -> list[Path]:
+    return sorted(path for path in RELEASES.iterdir() if path.is_dir())
 
 
 def main() -> None:
@@ -84,19 +93,12 @@ def main() -> None:
     if arguments.list:
         print("\n".join(sorted(current)))
         return
-    listings = sorted(RELEASES.glob("*/rust-api.txt.gz"))
-    errors = [] if listings else [f"{RELEASES}: no listings"]
-    grown = set(exceptions(RELEASES / "grown.txt"))
-    for listing in listings:
-        release, changed = listing.parent.name, exceptions(listing.with_name("changed.txt"))
-        old = gzip.decompress(listing.read_bytes()).decode().splitlines()
-        found = [
-            (path, why)
-            for path, why in breaks(old, current, grown)
-            if path not in changed or (why == "removed" and changed[path] != why)
-        ]
-        errors += [f"{release}: {path} {why}" for path, why in found]
-        print(f"{release}: {len(by_path(old))} paths, {len(changed)} exempt, {len(found)} breaks")
+    errors = [] if releases() else [f"{RELEASES}: no listings"]
+    for release in releases():
+        found = sorted(unexcused(release, current))
+        errors += [f"{release.name}: {path} {why}" for path, why in found]
+        paths, exempt = len(by_path(released(release))), len(exemptions(release))
+        print(f"{release.name}: {paths} paths, {exempt} exemptions, {len(found)} breaks")
     if errors:
         raise SystemExit("\n".join([*errors, "See docs/upgrading.md, Compatibility checks."]))
 
