@@ -110,6 +110,9 @@ impl<'a> CellRun<'a> {
         recorder.lingering = (!spec.linger.is_zero()).then_some(role.shared.partitioning.batching);
         recorder.slicer.exchange = exchange;
         recorder.tap = TapWriter::new(role.shared.tap.clone());
+        if role.produces {
+            recorder.stalls = role.shared.tap.stalls.register();
+        }
         if spec.keep_history {
             recorder.keep_history(spec.partitions);
         }

@@ -22,6 +22,7 @@ use crate::measure::dues::Dues;
 use crate::measure::failover::Marks;
 use crate::measure::histogram::LatencyHistogram;
 use crate::measure::stage::{self, StageHistograms, Trace};
+use crate::measure::stalls::finder::Finder;
 use crate::types::{Acks, BrokerStamps, ClockId, MonotonicTime, Offset, PartitionId};
 
 /// One batch on its way.
@@ -66,6 +67,9 @@ pub struct Recorder {
     outcome: CellOutcome,
     pub(super) slicer: Slicer,
     pub(super) tap: TapWriter,
+    pub(super) stalls: Finder,
+    /// The records and first attempt of each batch that was in flight when the drain ended.
+    unanswered: Vec<(Dues, MonotonicTime)>,
     acknowledged_spans: Chunked<Span>,
     committed_spans: Chunked<Span>,
     /// Records acknowledged (`acks=0`: sent) by wall time within the measured part.
@@ -113,6 +117,8 @@ impl Recorder {
             acknowledged_spans: Chunked::default(),
             committed_spans: Chunked::default(),
             tap: TapWriter::new(Default::default()),
+            stalls: Finder::default(),
+            unanswered: Vec::new(),
             records_in_time: 0,
             leaders: None,
             clocks,
@@ -154,6 +160,8 @@ impl Recorder {
         self.outcome.warmup_failures = old.outcome.warmup_failures + failures;
         self.outcome.history = old.outcome.history;
         self.tap = old.tap;
+        self.stalls = old.stalls;
+        self.stalls.restart();
         self.slicer.exchange = old.slicer.exchange;
         (self.leaders, self.has_seen, self.lingering) = (old.leaders, old.has_seen, old.lingering);
         self.begin(from);
@@ -235,6 +243,7 @@ impl Recorder {
             let BatchFacts { partition, first_sequence, .. } = *batch;
             history.acknowledged(partition, first_sequence, batch.dues.records(), base_offset);
         }
+        self.stalls.served(batch.sent, at);
         self.count_in_time(at, batch.dues.records());
         let Some(dues) = self.measured(&batch.dues) else { return };
         let records = u64::from(dues.records());
@@ -269,6 +278,7 @@ impl Recorder {
         self.tap.advance(at, &self.outcome);
         if given_up {
             self.outcome.counts.records_failed += records;
+            self.stalls.ended(&dues, self.closed(batch), batch.first_sent..at, None);
         }
         self.outcome.failed_latency.record_batch(dues.iter(), at);
         self.outcome.count_failures(FailureCount { failure, batches: 1, records });
@@ -331,6 +341,7 @@ impl Recorder {
     pub fn unanswered(&mut self, batch: &BatchFacts) {
         if let Some(dues) = self.measured(&batch.dues) {
             self.outcome.counts.records_unanswered += u64::from(dues.records());
+            self.unanswered.push((dues, batch.first_sent));
         }
     }
 
@@ -348,6 +359,10 @@ impl Recorder {
     ) -> CellOutcome {
         self.slicer.cut();
         self.tap.finish(&self.outcome);
+        for (dues, sent) in &self.unanswered {
+            self.stalls.ended(dues, Some(*sent), *sent..now, None);
+        }
+        self.stalls.finish();
         let elapsed = now.since(self.from);
         let measured = elapsed.min(self.cell.duration);
         let outcome = &mut self.outcome;
@@ -385,7 +400,9 @@ impl Recorder {
         broker: Option<BrokerStamps>,
         acked: MonotonicTime,
     ) {
+        let (closed, request) = (self.closed(batch), batch.first_sent..acked);
         let Some(broker) = broker else {
+            self.stalls.ended(dues, closed, request, None);
             self.outcome.stages.untraced_count += 1;
             return;
         };
@@ -398,7 +415,14 @@ impl Recorder {
             acked,
         };
         let gaps = stage::gaps(&trace, self.cell.acks);
-        match self.closed(batch) {
+        // The stages of a retry do not say where the earlier attempts waited.
+        self.stalls.ended(
+            dues,
+            closed,
+            request,
+            gaps.as_ref().ok().filter(|_| batch.attempts == 1),
+        );
+        match closed {
             Some(closed) => self.outcome.stages.record_lingered(gaps, dues, closed, batch.sent),
             None => self.outcome.stages.record(gaps, dues, batch.sent),
         }

@@ -10,6 +10,7 @@ use crate::driver::outcome::CellOutcome;
 use crate::measure::catch_up::{Impact, NEVER, Window};
 use crate::measure::dues::Dues;
 use crate::measure::periods::{PERIOD, PeriodSamples, buckets};
+use crate::measure::stalls::finder::Finders;
 use crate::types::MonotonicTime;
 
 #[derive(Debug, Default)]
@@ -22,6 +23,7 @@ pub(crate) struct Tap {
     pub(crate) evicted_from: OnceLock<MonotonicTime>,
     pub(crate) drained_from: OnceLock<MonotonicTime>,
     pub(crate) drained_until: OnceLock<MonotonicTime>,
+    pub(crate) stalls: Arc<Finders>,
     collected: Mutex<Collected>,
 }
 

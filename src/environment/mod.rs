@@ -30,6 +30,7 @@ pub mod process;
 pub mod samples;
 pub mod scratch;
 pub(crate) mod sequential;
+pub(crate) mod stall_sampler;
 mod system_calls;
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 //!
 //! - `clock` is the only reader of CLOCK_MONOTONIC; `clocks` relates other hosts' clocks to it.
 //! - `dues` holds a batch's intended send times, `histogram` the samples, and `stage` the parts of
-//!   one sample.
+//!   one sample. `stalls` finds periods of late records and names their causes.
 //! - `isr` records ISR changes, `around` the latency during and outside them, `failover` the phases
 //!   of a leader loss, [`group`] the pauses of a rebalance, and `traffic` the bytes between
 //!   processes.
@@ -26,6 +26,7 @@ pub(crate) mod machine;
 pub(crate) mod pages;
 pub(crate) mod periods;
 pub mod stage;
+pub(crate) mod stalls;
 pub(crate) mod storage;
 pub(crate) mod store_health;
 pub mod threads;

@@ -17,6 +17,7 @@ mod readers;
 pub mod rebalance;
 pub mod scale;
 pub mod stages;
+pub(crate) mod stalls;
 mod storage;
 pub mod table;
 pub(crate) mod targets;

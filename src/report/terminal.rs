@@ -47,6 +47,7 @@ pub fn render(result: &RunResult) -> String {
         traffic::store(result),
         traffic::costs(result),
         notes::stages(result),
+        super::document::text(&[super::stalls::section(result)], WIDTH),
         super::storage::text(result),
         notes::directories(result),
         super::devices::text(result),

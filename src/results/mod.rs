@@ -27,6 +27,7 @@ pub mod percentiles;
 pub mod periods;
 pub mod readers;
 pub mod schema;
+pub mod stalls;
 pub mod steady;
 pub mod storage;
 pub mod sweeps;

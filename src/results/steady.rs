@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::schema::Cell;
+use super::stalls::Stall;
 
 /// Part of the warning that Kafka's warm-up ended early. Stored results are searched for it.
 pub(crate) const NOT_LEVEL: &str = "its p50 was still not level";
@@ -35,6 +36,16 @@ pub struct SteadyWindow {
     pub warmup_s: f64,
     /// Its five rounds; none if it was too short to be judged.
     pub rounds: Vec<SteadyRound>,
+    /// The latency above which a record counted as stalled, at the end of the repeat. Absent under
+    /// `acks=0` and in results of older releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stall_threshold_ns: Option<u64>,
+    /// All its stalls; absent as `stall_threshold_ns` is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stall_count: Option<u64>,
+    /// The worst 300 of them, in order of time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stalls: Vec<Stall>,
 }
 
 /// A fifth of a measured part.

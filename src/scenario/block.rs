@@ -244,7 +244,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         let judge = Judge::new(workload, planned);
         let spec = CellSpec { warmup: judge.warmup, duration: judge.window, ..spec };
         let (recording, samplers) = self.run.book.devices.record().map_err(RunError::Thread)?;
-        self.watch = Some(Watch { judge, recording: recording.clone() });
+        self.watch = Some(Watch { judge, recording: recording.clone(), stalls: None });
         let (interference, flushers) = (self.run.watch_hosts()?, self.start_flushers()?);
         let driven = self.drive_cell(&spec, planned.group);
         let written_back = flushers.map(|flushers| {

@@ -13,7 +13,7 @@ use crate::results::observed::{self, evidence::Evidence};
 use crate::results::readers::{self, ReadersMeasured};
 use crate::results::storage::Storage;
 use crate::results::sweeps::{Saturation, mode, sweeps};
-use crate::results::{described, schema, time};
+use crate::results::{described, schema, stalls, time};
 use crate::types::BrokerId;
 
 use super::audit;
@@ -146,6 +146,7 @@ impl Book {
             cell.storage = Storage::merged(&self.storage[planned.index], &cell.counts);
             observed::apply(workload, &mut cell, repeats, &self.evidence[planned.index]);
             self.machine[planned.index].apply(&mut cell, workload.load.until_steady);
+            stalls::complete(&mut cell, planned.acks, repeats);
             readers::apply(&workload.load, &mut cell, &self.readers[planned.index]);
             if !workload.faults.is_empty() {
                 cell.warnings.extend(audit::beyond_guarantee(workload, planned));

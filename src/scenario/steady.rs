@@ -213,8 +213,12 @@ impl<'a> Judge<'a> {
             reasons.push("the rate was not sustained".to_owned());
         }
         let crossed = self.crossed(self.warmup + outcome.wall.min(self.window), rate, &after);
-        let window =
-            SteadyWindow { repeat, warmup_s: self.warmup.as_secs_f64(), rounds: self.rounds };
+        let window = SteadyWindow {
+            repeat,
+            warmup_s: self.warmup.as_secs_f64(),
+            rounds: self.rounds,
+            ..SteadyWindow::default()
+        };
         SteadyState::new(window, &crossed, reasons)
     }
 }

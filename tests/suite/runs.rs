@@ -5,6 +5,7 @@
 mod devices;
 mod library;
 mod readers;
+mod stalls;
 mod storage;
 
 use std::fs;

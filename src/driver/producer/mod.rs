@@ -373,6 +373,8 @@ impl Producers {
             sent += count;
             untried = if count == 0 { untried - 1 } else { self.active.len() };
         }
+        let oldest = self.polled().filter_map(|producer| Some(producer.in_flight.front()?.sent));
+        round.recorder.stalls.awaits(oldest.min());
     }
 
     /// When [`Producers::pump`] has something to do again.

@@ -92,6 +92,7 @@ impl Producers {
             };
             if result.error == ErrorCode::None {
                 self.has_acknowledgement = true;
+                round.recorder.stalls.leader = Some(broker);
                 if let Some(leaders) = round.recorder.leaders(partition) {
                     leaders.answered(connection.0, broker, received);
                 }

@@ -63,6 +63,11 @@ impl Sensors {
         file_name(&self.whole)
     }
 
+    /// The directories of the whole device and of its drives.
+    pub(crate) fn nodes(&self) -> (&PathBuf, &[PathBuf]) {
+        (&self.whole, &self.drives)
+    }
+
     pub(crate) fn drive_names(&self) -> Vec<String> {
         self.drives.iter().map(|drive| file_name(drive)).collect()
     }

@@ -23,7 +23,7 @@ mod ladder;
 mod load;
 mod rebalance;
 mod summary;
-mod timeline;
+pub(super) mod timeline;
 mod traffic;
 
 use askama::Template;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::report::{numbers, stalls};
 use crate::results::schema::{Cell, Event, Interval, Repeat};
 
 use super::chart::{
@@ -94,6 +95,14 @@ pub fn view(cell: &Cell, cells: usize) -> Option<TimelineView> {
         label: event.flag.clone(),
         level: 0,
     }));
+    marks.extend(stalls::flagged(cell).filter_map(|(flag, stall)| {
+        let index = cell.repeats.iter().position(|known| known.repeat == stall.repeat)?;
+        let from_s = starts[index] + stall.at_us as f64 / 1e6;
+        let to_s = from_s + stall.duration_ns as f64 / 1e9;
+        Some(Mark { from: x.share(from_s), to: x.share(to_s), label: flag.to_owned(), level: 0 })
+    }));
+    let flags = marks.partition_point(|mark| mark.label.is_empty());
+    marks[flags..].sort_by(|a, b| a.from.total_cmp(&b.from));
     stagger(&mut marks);
     let mut chart = Chart {
         description: format!("Latency of {} by the second", cell.name),
@@ -237,7 +246,10 @@ fn caption(cell: &Cell, seconds_per_point: usize) -> String {
             interval.second
         )
     });
-    format!("{point}{worst}")
+    let stalls = stalls::flagged(cell).map(|(flag, stall)| {
+        format!(" Stall {flag}: {}, {}.", numbers::latency(stall.worst_ns), stall.cause().label())
+    });
+    [point, worst].into_iter().chain(stalls).collect()
 }
 
 #[cfg(test)]

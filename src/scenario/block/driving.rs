@@ -15,7 +15,10 @@ use crate::driver::spec::CellSpec;
 use crate::driver::tap::Tap;
 use crate::driver::{self, Phase};
 use crate::engine::allowed_cpus;
+use crate::environment::stall_sampler::{LocalBroker, StallSampler};
 use crate::measure::evidence::LoadEvidence;
+use crate::measure::stalls::attribution::attribute;
+use crate::results::stalls::Stall;
 use crate::scenario::deployment::Deployment;
 use crate::scenario::faulted::{self, Driven};
 use crate::scenario::reason::with_sources;
@@ -23,7 +26,7 @@ use crate::scenario::run::RunError;
 use crate::scenario::subscribers::Subscribers;
 use crate::system::System;
 use crate::system::embedded::ClusterError;
-use crate::types::ErrorCode;
+use crate::types::{Acks, ErrorCode};
 
 /// How long brokers may take to register before a topic of full replication can be made.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -56,8 +59,33 @@ impl Cells<'_, '_> {
         let load = &self.run.settings.workload.load;
         let tap = Arc::new(Tap::new(load.backlog_bytes > 0));
         let options = Options { tap: Arc::clone(&tap), ..self.driver_options() };
-        Subscribers::new(load, spec, &tap, &self.system)
-            .beside(|| self.drive_under_faults(spec, options, group))
+        let start = || StallSampler::start(&self.local_brokers(), Arc::clone(&tap.stalls));
+        let sampler =
+            (spec.acks != Acks::None).then(start).transpose().map_err(RunError::Thread)?;
+        let driven = Subscribers::new(load, spec, &tap, &self.system)
+            .beside(|| self.drive_under_faults(spec, options, group))?;
+        if let Some((sampler, watch)) = sampler.zip(self.watch.as_mut()) {
+            let (samples, episodes) = (sampler.finish(), tap.stalls.take());
+            let from = driven.outcome.measured_from;
+            let stall = |it| Stall::new(self.repeat, from, it, attribute(it, spec.acks, &samples));
+            let stalls = episodes.kept.iter().map(stall).collect();
+            watch.stalls = Some((episodes, stalls));
+        }
+        Ok(driven)
+    }
+
+    fn local_brokers(&self) -> Vec<LocalBroker> {
+        let Some(cluster) = self.system.seen() else { return Vec::new() };
+        let journal = &self.run.settings.workload.cluster.journal_directory;
+        let local = cluster.brokers().iter().filter_map(|broker| {
+            let directories = journal.iter().cloned().chain([cluster.data_dir(broker.id)]);
+            Some(LocalBroker {
+                id: broker.id,
+                pid: broker.pid()?,
+                directories: directories.collect(),
+            })
+        });
+        local.collect()
     }
 
     /// Runs a probe of the saturation search, with the subscriptions but without a backlog.

@@ -1,12 +1,14 @@
-//! The devices and the steady state of a cell, repeat by repeat.
+//! The devices, the stalls and the steady state of a cell, repeat by repeat.
 
 use std::time::Duration;
 
 use crate::driver::Progress;
 use crate::driver::outcome::CellOutcome;
 use crate::measure::clock;
+use crate::measure::stalls::finder::Episodes;
 use crate::results::devices::{DeviceUse, TimeSeries};
 use crate::results::schema;
+use crate::results::stalls::Stall;
 use crate::results::steady::SteadyState;
 use crate::scenario::devices::recording::Recording;
 use crate::scenario::steady::Judge;
@@ -16,6 +18,8 @@ use crate::types::MonotonicTime;
 pub(super) struct Watch<'a> {
     pub(super) judge: Judge<'a>,
     pub(super) recording: Recording,
+    /// Set once the load has ended, unless nothing is acknowledged.
+    pub(super) stalls: Option<(Episodes, Vec<Stall>)>,
 }
 
 /// The repeats of a cell so far.
@@ -44,7 +48,13 @@ impl Watch<'_> {
         devices.into_iter().for_each(|device| device.add_to(&mut cell.devices));
         cell.timeline.extend(timeline);
         let written = [from, until].map(|at| self.recording.written(at));
-        self.judge.verdict(repeat, outcome, written).add_to(&mut cell.steady_state);
+        let mut verdict = self.judge.verdict(repeat, outcome, written);
+        if let Some((window, (episodes, stalls))) = verdict.windows.first_mut().zip(self.stalls) {
+            window.stall_threshold_ns = Some(episodes.threshold_ns);
+            window.stall_count = Some(stalls.len() as u64 + episodes.dropped);
+            window.stalls = stalls;
+        }
+        verdict.add_to(&mut cell.steady_state);
     }
 }
 

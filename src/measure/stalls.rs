@@ -1,0 +1,10 @@
+//! Stalls: periods in which records are acknowledged much later than usual, and their causes.
+//!
+//! Each driver thread has a [`finder`], which groups its late batches and signals when a response
+//! is overdue. Meanwhile `environment::stall_sampler` takes [`sample`]s of the brokers' threads and
+//! devices. After the cell, [`attribution`] names each stall's [`cause`] from those samples.
+
+pub(crate) mod attribution;
+pub(crate) mod cause;
+pub(crate) mod finder;
+pub(crate) mod sample;

@@ -1,0 +1,58 @@
+//! The causes of a stall, with their names and what to try against each.
+
+macro_rules! causes {
+    ($($variant:ident = $name:literal, $label:literal, $advice:literal;)*) => {
+        /// Why records were late. With equal evidence for two causes, the earlier one is named.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub(crate) enum Cause {
+            $($variant,)*
+        }
+
+        impl Cause {
+            /// A name from a later release is [`Cause::Unknown`].
+            pub(crate) fn named(name: &str) -> Cause {
+                match name {
+                    $($name => Cause::$variant,)*
+                    _ => Cause::Unknown,
+                }
+            }
+
+            /// Its name in results.
+            pub(crate) fn name(self) -> &'static str {
+                [$($name,)*][self as usize]
+            }
+
+            /// Its name in reports.
+            pub(crate) fn label(self) -> &'static str {
+                [$($label,)*][self as usize]
+            }
+
+            /// What to try, without a full stop.
+            pub(crate) fn advice(self) -> &'static str {
+                [$($advice,)*][self as usize]
+            }
+        }
+    };
+}
+
+causes! {
+    BrokerStopped = "broker_stopped", "stopped broker",
+        "find what sends it SIGSTOP or traces it";
+    FileSystemFrozen = "file_system_frozen", "frozen file system",
+        "move snapshots and backups off this volume";
+    CpuQuota = "cpu_quota", "CPU quota", "raise or remove the cgroup's CPU limit";
+    DiskLimit = "disk_limit", "disk limit", "raise or remove the cgroup's I/O limit";
+    Discard = "discard", "deletion (discard)", "mount without discard, and run fstrim when idle";
+    RollFlush = "roll_flush", "segment roll", "lower segment_bytes";
+    Checkpoint = "checkpoint", "journal checkpoint", "put journal_directory on another drive";
+    WriteBack = "write_back", "write-back", "lower vm.dirty_background_bytes; stop other writers";
+    Device = "device", "slow device", "check the volume's limits, or use a faster drive";
+    FileSystem = "file_system", "file system", "try another file system or segment_preparation";
+    CpuStolen = "cpu_stolen", "stolen CPU", "use dedicated CPUs, or a host that is less busy";
+    CpuContention = "cpu_contention", "wait for a CPU", "add CPUs, or stop other processes";
+    BrokerBusy = "broker_busy", "busy broker", "add shards and partitions, or lower the rate";
+    Driver = "driver", "late driver", "give the driver more threads, or its own host";
+    IsrChange = "isr_change", "ISR change", "find out why a replica fell behind";
+    Failover = "failover", "leader failover", "lower session_timeout";
+    Unknown = "unknown", "unknown", "see in which stage the records waited";
+}

@@ -1,0 +1,91 @@
+//! The worst stalls and their causes, as a table and as flags on latency over time.
+
+use std::cmp::Reverse;
+
+use super::document::{Block, Entry, Picture, Table};
+use super::html::timeline;
+use super::numbers;
+use crate::results::schema::{Cell, RunResult};
+use crate::results::stalls::{Cause, Stall};
+
+/// The flags of a cell's worst stalls. Faults have numbers.
+const FLAGS: [&str; 5] = ["A", "B", "C", "D", "E"];
+const RUN_ROWS: usize = 5;
+
+/// The stalls that a cell's chart marks, worst first.
+pub(super) fn flagged(cell: &Cell) -> impl Iterator<Item = (&'static str, &Stall)> {
+    worst(&[("", cell)], FLAGS.len()).into_iter().map(|row| (row.flag, row.stall))
+}
+
+struct Row<'a> {
+    label: &'a str,
+    cell: &'a Cell,
+    flag: &'static str,
+    stall: &'a Stall,
+}
+
+fn worst<'a>(cells: &[(&'a str, &'a Cell)], count: usize) -> Vec<Row<'a>> {
+    let sort = |rows: &mut [Row<'a>]| rows.sort_by_key(|row| Reverse(row.stall.worst_ns));
+    let mut rows = Vec::new();
+    for &(label, cell) in cells {
+        let first = rows.len();
+        rows.extend(cell.stalls().map(|stall| Row { label, cell, flag: "", stall }));
+        sort(&mut rows[first..]);
+        rows[first..].iter_mut().zip(FLAGS).for_each(|(row, flag)| row.flag = flag);
+    }
+    sort(&mut rows);
+    rows.truncate(count);
+    rows
+}
+
+/// The worst stalls of a run; empty without any.
+pub(super) fn section(result: &RunResult) -> Block {
+    let cells = Vec::from_iter(result.cells.iter().map(|cell| (cell.name.as_str(), cell)));
+    Block::section("Stalls", table(&cells, RUN_ROWS).map(Block::from).into_iter().collect())
+}
+
+/// The `rows` worst stalls of the labelled cells, with what to try; `None` without any.
+pub(crate) fn table(cells: &[(&str, &Cell)], rows: usize) -> Option<Table> {
+    let rows = Some(worst(cells, rows)).filter(|rows| !rows.is_empty())?;
+    let mut table = Table::new(&["stall"])
+        .numbers(&["at", "lasted", "worst", "records", "broker"])
+        .words(&["stage", "cause"]);
+    let mut advice = Vec::new();
+    for Row { label, cell, flag, stall } in &rows {
+        let mut name = format!("{flag} {label}").trim().to_owned();
+        if cell.repeats.len() > 1 {
+            name += &format!(", repeat {}", stall.repeat);
+        }
+        let cause = stall.cause();
+        let hint = stall.kernel_wait.as_ref().map(|wait| format!("blocked in {wait}"));
+        table.push([
+            name.into(),
+            format!("{:.2} s", stall.at_us as f64 / 1e6).into(),
+            numbers::latency(stall.duration_ns).into(),
+            numbers::latency(stall.worst_ns).into(),
+            numbers::count(stall.records as f64).into(),
+            stall.broker.map(|id| id.to_string()).into(),
+            stall.stage.as_ref().map(|stage| stage.replace('_', " ")).into(),
+            Entry { hint: hint.unwrap_or_default(), ..cause.label().into() },
+        ]);
+        let line = format!("{}: {}", cause.label(), cause.advice());
+        if cause != Cause::Unknown && !advice.contains(&line) {
+            advice.push(line);
+        }
+    }
+    let count = cells.iter().map(|(_, cell)| cell.stall_count()).fold(0, u64::saturating_add);
+    let title = format!("The worst {} of {count}, with their causes", rows.len());
+    Some(table.titled(title).with_note(advice.join("\n")))
+}
+
+/// Latency by the second, with the flags of [`table`]; `None` below two seconds.
+#[allow(dead_code, reason = "for the survey's page")]
+pub(crate) fn chart(cell: &Cell) -> Option<Picture> {
+    let view = timeline::view(cell, 1)?;
+    let lines = [("p50", "p50"), ("p99", "p99"), ("point max", "slowest record")];
+    let mut legend = Vec::from(lines.map(|(class, name)| (class.to_owned(), name.to_owned())));
+    for (class, kind) in view.storage_legend {
+        legend.push((format!("point storage {class}"), kind.to_owned()));
+    }
+    Some(Picture { title: "Latency over time".to_owned(), chart: view.chart, legend })
+}

@@ -1,0 +1,204 @@
+//! The stalls of a cell: periods in which records were acknowledged much later than usual.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::measured::Measured;
+use super::schema::Cell;
+use super::steady::SteadyWindow;
+use crate::measure::failover::Interval;
+use crate::measure::histogram::LatencyHistogram;
+use crate::measure::isr::IsrEventKind;
+use crate::measure::stalls::attribution::Attribution;
+pub(crate) use crate::measure::stalls::cause::Cause;
+use crate::measure::stalls::finder::Episode;
+use crate::types::{Acks, LogLayout, MonotonicTime};
+
+/// Records whose waits overlapped and exceeded `stall_threshold_ns`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+#[schemars(rename = "LatencyStall")]
+pub struct Stall {
+    /// From 0.
+    pub repeat: usize,
+    /// When its first record was due, since the measured part began.
+    pub at_us: u64,
+    /// From then until its last record was acknowledged or given up.
+    pub duration_ns: u64,
+    /// The longest wait of a record, without linger.
+    pub worst_ns: u64,
+    /// The records that waited longer than the threshold.
+    pub records: u64,
+    /// A broker that held them up; absent if none is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub broker: Option<i32>,
+    /// The stage in which they waited; absent without stage timestamps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stage: Option<String>,
+    /// One of the causes in `docs/results.md`, or `unknown`. Later releases may add others.
+    pub cause: String,
+    /// The kernel function in which a thread was blocked, if one was.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kernel_wait: Option<String>,
+}
+
+impl Stall {
+    pub(crate) fn new(
+        repeat: usize,
+        measured_from: MonotonicTime,
+        episode: &Episode,
+        attribution: Attribution,
+    ) -> Stall {
+        Stall {
+            repeat,
+            at_us: episode.span_ns.start.saturating_sub(measured_from.0) / 1_000,
+            duration_ns: episode.span_ns.end - episode.span_ns.start,
+            worst_ns: episode.latency_ns(),
+            records: episode.records,
+            broker: attribution.broker.map(|broker| broker.0),
+            stage: attribution.stage.map(|stage| stage.name().to_owned()),
+            cause: attribution.cause.name().to_owned(),
+            kernel_wait: attribution.kernel_wait,
+        }
+    }
+
+    pub(crate) fn cause(&self) -> Cause {
+        Cause::named(&self.cause)
+    }
+
+    /// Whether an outage, in nanoseconds of the measured part, covers half of the longest wait.
+    fn is_explained_by(&self, outage: &Range<u64>) -> bool {
+        let from_ns = self.at_us * 1_000;
+        let until_ns = outage.end.min(from_ns + self.duration_ns);
+        // Records that were acknowledged before it ended did not wait for it.
+        let has_waited = outage.end <= from_ns + self.duration_ns + self.worst_ns / 10;
+        has_waited && until_ns.saturating_sub(outage.start.max(from_ns)) >= self.worst_ns / 2
+    }
+}
+
+/// Adds what is known only once the cluster has stopped: its layout, failovers and ISR changes.
+pub(crate) fn complete(cell: &mut Cell, acks: Acks, repeats: &[Measured]) {
+    let layout = cell.storage.as_ref().map(|storage| storage.log_layout.as_str());
+    let has_journal = layout == Some(LogLayout::Journal.name());
+    for window in cell.steady_state.iter_mut().flat_map(|state| &mut state.windows) {
+        let measured = repeats.iter().find(|measured| measured.repeat == window.repeat);
+        let outages = measured.map(|measured| outages(measured, acks)).unwrap_or_default();
+        for stall in &mut window.stalls {
+            let outage = outages.iter().find(|(span, _, _)| stall.is_explained_by(span));
+            let (cause, broker) = match (stall.cause(), outage) {
+                (Cause::RollFlush, _) if has_journal => (Cause::Checkpoint, stall.broker),
+                (Cause::Unknown, Some((_, cause, broker))) => (*cause, *broker),
+                _ => continue,
+            };
+            (stall.cause, stall.broker) = (cause.name().to_owned(), broker);
+        }
+    }
+}
+
+/// When the protocol held acknowledgements back, why, and for which broker.
+fn outages(measured: &Measured, acks: Acks) -> Vec<(Range<u64>, Cause, Option<i32>)> {
+    let failovers = measured.failovers.iter().filter_map(|failover| {
+        let from_ns = failover.at_us * 1_000;
+        let took_ns = failover.took_ns.get(Interval::Acknowledged.name())?;
+        Some((from_ns..from_ns + took_ns, Cause::Failover, Some(failover.lost_broker)))
+    });
+    let changes = measured.isr_events.iter().filter(|_| acks == Acks::All).filter_map(|event| {
+        let (IsrEventKind::Stall { since_ns, until_ns, .. }
+        | IsrEventKind::UnderMinIsr { since_ns, until_ns: Some(until_ns) }) = event.kind
+        else {
+            return None;
+        };
+        let zero_ns = measured.measured_from_ns?;
+        let span = since_ns.saturating_sub(zero_ns)..until_ns.saturating_sub(zero_ns);
+        Some((span, Cause::IsrChange, None))
+    });
+    failovers.chain(changes).collect()
+}
+
+impl Cell {
+    fn windows(&self) -> &[SteadyWindow] {
+        self.steady_state.as_ref().map_or(&[], |state| &state.windows)
+    }
+
+    /// The stalls that were kept, of all repeats.
+    pub(crate) fn stalls(&self) -> impl Iterator<Item = &Stall> {
+        self.windows().iter().flat_map(|window| &window.stalls)
+    }
+
+    /// Includes the stalls that were not kept.
+    pub(crate) fn stall_count(&self) -> u64 {
+        self.windows().iter().filter_map(|window| window.stall_count).fold(0, u64::saturating_add)
+    }
+
+    /// The cause that made the most records later than `limit`. `None` if no record was, or if
+    /// most of them were in no stall.
+    #[allow(dead_code, reason = "for the survey's verdict")]
+    pub(crate) fn cause_of_late(&self, limit: Duration) -> Option<Cause> {
+        let encoded = self.latency.acknowledged.histogram_v2_deflate_base64.as_deref();
+        let histogram = encoded.and_then(|text| LatencyHistogram::from_base64(text).ok());
+        let limit_ns = u64::try_from(limit.as_nanos()).ok()?;
+        main_cause(self.windows(), &histogram.map(|it| it.buckets()).unwrap_or_default(), limit_ns)
+    }
+}
+
+/// `latencies` are values with their counts of records.
+fn main_cause(windows: &[SteadyWindow], latencies: &[(u64, u64)], limit_ns: u64) -> Option<Cause> {
+    let over = |ns: u64| latencies.iter().filter(|it| it.0 > ns).map(|it| it.1 as f64).sum::<f64>();
+    let threshold_ns = windows.iter().filter_map(|window| window.stall_threshold_ns).min()?;
+    // Records arrive evenly during a stall, so their latencies are spread evenly up to the worst.
+    let late = |stall: &Stall| {
+        let spread_ns = stall.worst_ns.saturating_sub(threshold_ns).max(stall.worst_ns / 4).max(1);
+        stall.records as f64 * stall.worst_ns.saturating_sub(limit_ns) as f64 / spread_ns as f64
+    };
+    let mut by_cause: Vec<(Cause, f64)> = Vec::new();
+    for stall in windows.iter().flat_map(|it| &it.stalls).filter(|it| it.worst_ns > limit_ns) {
+        match by_cause.iter_mut().find(|(cause, _)| *cause == stall.cause()) {
+            Some((_, records)) => *records += late(stall),
+            None => by_cause.push((stall.cause(), late(stall))),
+        }
+    }
+    let in_stalls =
+        by_cause.iter().map(|(_, records)| records).sum::<f64>().max(over(threshold_ns));
+    let most = by_cause.into_iter().max_by(|a, b| a.1.total_cmp(&b.1));
+    most.filter(|_| 2.0 * in_stalls >= over(limit_ns)).map(|(cause, _)| cause)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: u64 = 1_000_000;
+
+    fn stall(cause: Cause, worst_ms: u64, records: u64) -> Stall {
+        let (worst_ns, cause) = (worst_ms * MS, cause.name().to_owned());
+        Stall {
+            at_us: 1_000_000,
+            duration_ns: worst_ns,
+            worst_ns,
+            records,
+            cause,
+            ..Stall::default()
+        }
+    }
+
+    #[test]
+    fn the_cause_of_late_records_depends_on_the_limit() {
+        let mut stalls = vec![stall(Cause::CpuQuota, 30, 20); 10];
+        stalls.push(stall(Cause::Device, 100, 90));
+        let windows =
+            [SteadyWindow { stalls, stall_threshold_ns: Some(10 * MS), ..Default::default() }];
+        let latencies = [(2 * MS, 100_000), (20 * MS, 220), (70 * MS, 70)];
+        let causes = [1, 12, 40, 200].map(|ms| main_cause(&windows, &latencies, ms * MS));
+        assert_eq!(causes, [None, Some(Cause::CpuQuota), Some(Cause::Device), None]);
+    }
+
+    #[test]
+    fn an_outage_explains_only_a_stall_that_waited_for_its_end() {
+        let stall = stall(Cause::Unknown, 100, 1);
+        let explains = |(from, until): (u64, u64)| stall.is_explained_by(&(from * MS..until * MS));
+        assert_eq!([(990, 1099), (1080, 1099), (0, 5000)].map(explains), [true, false, false]);
+    }
+}

@@ -1,0 +1,26 @@
+//! Stalls of whole runs, and their causes. `make stall-check` injects those that need root.
+
+use ackmark::report::html::{self, Source};
+use ackmark::results::stalls::Stall;
+
+use crate::runs::{Ended, Run};
+
+fn run(rest: &str) -> (Ended, Vec<Stall>) {
+    let load = "name = 't'\nload = { warmup = '200ms', duration = '2500ms', repeats = 1 }\n";
+    let ended = Run::spawn(&[], &["--no-floors"], &format!("{load}{rest}")).after("", |_| {});
+    assert_eq!(ended.status, Some(0), "{}", ended.errors);
+    let state = ended.result().cells.remove(0).steady_state.expect("a measured cell");
+    (ended, state.windows.into_iter().flat_map(|window| window.stalls).collect())
+}
+
+#[test]
+fn a_paused_broker_is_named_in_the_result_and_the_reports() {
+    let (ended, stalls) =
+        run("fault = { kind = 'pause', target = 'broker-2', at = '300ms', for = '1s' }\n\
+         matrix = { acks = 'all', durability = 'page-cache', rate = '200/s' }");
+    let stopped = stalls.iter().find(|stall| stall.cause == "broker_stopped");
+    assert_eq!(stopped.and_then(|stall| stall.broker), Some(2), "{stalls:?}");
+    assert!(ended.output.contains("stopped broker: find what"), "{}", ended.output);
+    let page = html::render(&[Source { name: "t", result: &ended.result() }]);
+    assert!(page.contains(">A</span>") && page.contains(", stopped broker"), "no flag");
+}
