@@ -14,7 +14,7 @@ use crate::types::Offset;
 /// A batch and its position.
 pub(super) type Found = (u64, BatchHeader);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct GroupScan {
     /// With the first offset that needs a trailer.
     trailers: Option<(Key, Offset)>,

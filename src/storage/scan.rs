@@ -82,6 +82,7 @@ pub(super) struct FileWindow<F, P> {
     /// Holds the file's bytes from `start` on.
     buffer: Vec<u8>,
     start: u64,
+    reads: u64,
 }
 
 impl<F: Borrow<File>, P: AsRef<Path>> FileWindow<F, P> {
@@ -90,12 +91,23 @@ impl<F: Borrow<File>, P: AsRef<Path>> FileWindow<F, P> {
         let metadata = file.borrow().metadata();
         let length =
             metadata.map_err(StorageError::io("read the segment's size", path.as_ref()))?.len();
-        Ok(FileWindow { file, path, length, buffer: Vec::new(), start: 0 })
+        Ok(FileWindow { file, path, length, buffer: Vec::new(), start: 0, reads: 0 })
     }
 
     /// The file's length.
     pub(super) fn length(&self) -> u64 {
         self.length
+    }
+
+    /// How often it has read from the file.
+    pub(super) fn reads(&self) -> u64 {
+        self.reads
+    }
+
+    /// Ends the window at `length`, to which the file was truncated.
+    pub(super) fn shrink_to(&mut self, length: u64) {
+        self.length = length;
+        self.buffer.clear();
     }
 
     /// The bytes from `position` on: at least `wanted` and at least a batch header, or all there
@@ -108,6 +120,7 @@ impl<F: Borrow<File>, P: AsRef<Path>> FileWindow<F, P> {
             let length = needed.max(PIECE_BYTES).min(available);
             self.buffer.resize(length, 0);
             self.start = position;
+            self.reads += 1;
             let file: &File = self.file.borrow();
             file.read_exact_at(&mut self.buffer, position)
                 .map_err(StorageError::io("read the segment", self.path.as_ref()))?;

@@ -2,7 +2,9 @@
 //! changed, nothing is trusted but the bytes.
 
 use std::collections::VecDeque;
-use std::fs::File;
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -11,7 +13,7 @@ use crate::record::BatchHeader;
 use crate::types::Offset;
 
 use super::StorageError;
-use super::group_scan::{Found, GroupScan};
+use super::group_scan::GroupScan;
 use super::scan::FileWindow;
 use super::segment::{list_segments, segment_path};
 use super::trailer::Trailers;
@@ -20,13 +22,18 @@ use super::trailer::Trailers;
 /// batch that must come next. CRCs are not checked: that is for the reader to judge.
 ///
 /// Read while nothing is appended, or the end is where the reader happened to be.
+/// The owner may trim and expire segments meanwhile. Those that expire before the first batch is
+/// given are skipped. If unread batches expire later, that is an error of kind
+/// [`ErrorKind::NotFound`], never a gap or an early end.
 pub struct StoredBatches {
-    /// Not yet begun.
-    segments: VecDeque<(Offset, PathBuf)>,
+    directory: PathBuf,
+    /// Base offsets of the segments not yet begun.
+    segments: VecDeque<Offset>,
     trailers: Option<Trailers>,
-    window: Option<(FileWindow<File, PathBuf>, GroupScan)>,
-    /// The rest of the current commit group, last batch first.
-    group: Vec<Found>,
+    current: Option<SegmentReader>,
+    /// The rest of the current commit group.
+    group: VecDeque<StoredBatch>,
+    first: Offset,
     next: Offset,
 }
 
@@ -45,47 +52,51 @@ impl StoredBatches {
     /// # Errors
     /// [`StorageError::Io`], [`StorageError::Checkpoint`].
     pub fn open(directory: &Path) -> Result<StoredBatches, StorageError> {
-        let with_path = |base_offset| (base_offset, segment_path(directory, base_offset));
-        let segments: Vec<_> = list_segments(directory)?.into_iter().map(with_path).collect();
-        let next = segments.first().map_or(Offset::ZERO, |(base_offset, _)| *base_offset);
-        let (segments, trailers) = (segments.into(), Trailers::load(directory)?);
-        Ok(StoredBatches { segments, trailers, window: None, group: Vec::new(), next })
+        let segments = VecDeque::from(list_segments(directory)?);
+        let first = segments.front().copied().unwrap_or(Offset::ZERO);
+        Ok(StoredBatches {
+            directory: directory.to_owned(),
+            segments,
+            trailers: Trailers::load(directory)?,
+            current: None,
+            group: VecDeque::new(),
+            first,
+            next: first,
+        })
     }
 
-    /// Goes on in the segment that continues the log; `false` if there is none.
-    fn open_next(&mut self) -> Result<bool, StorageError> {
-        let Some((base_offset, path)) = self.segments.pop_front() else { return Ok(false) };
-        if base_offset != self.next {
-            self.segments.clear();
-            return Ok(false);
+    /// The next commit group; empty at the end of the log.
+    fn next_group(&mut self) -> Result<VecDeque<StoredBatch>, StorageError> {
+        loop {
+            let group = match &mut self.current {
+                Some(segment) => segment.next_group()?,
+                None => VecDeque::new(),
+            };
+            if !group.is_empty() || self.segments.pop_front() != Some(self.next) {
+                return Ok(group);
+            }
+            let scan = GroupScan::new(self.trailers, self.next, self.segments.front().copied());
+            let path = segment_path(&self.directory, self.next);
+            self.current = Some(SegmentReader::open(path, scan)?);
         }
-        let file = File::open(&path).map_err(StorageError::io("open the segment", &path))?;
-        let next = self.segments.front().map(|(next, _)| *next);
-        let scan = GroupScan::new(self.trailers, base_offset, next);
-        self.window = Some((FileWindow::new(file, path)?, scan));
-        Ok(true)
     }
 
     fn read_next(&mut self) -> Result<Option<StoredBatch>, StorageError> {
-        loop {
-            let Some((window, scan)) = &mut self.window else {
-                if self.open_next()? {
-                    continue;
+        while self.group.is_empty() {
+            match self.next_group() {
+                Ok(group) if group.is_empty() => break,
+                Ok(group) => self.group = group,
+                Err(error) if self.next == self.first => {
+                    let again = StoredBatches::open(&self.directory)?;
+                    if again.segments.front() == Some(&self.first) {
+                        return Err(error);
+                    }
+                    *self = again;
                 }
-                return Ok(None);
-            };
-            if self.group.is_empty() && scan.next_group(window, |_, _, _| true, &mut self.group)? {
-                self.group.reverse();
+                Err(error) => return Err(error),
             }
-            let Some((position, header)) = self.group.pop() else {
-                self.window = None;
-                continue;
-            };
-            let bytes = window.bytes(position, header.size_bytes)?;
-            let bytes = Bytes::copy_from_slice(&bytes[..header.size_bytes]);
-            self.next = header.end_offset();
-            return Ok(Some(StoredBatch { header, bytes }));
         }
+        Ok(self.group.pop_front().inspect(|batch| self.next = batch.header.end_offset()))
     }
 }
 
@@ -94,10 +105,64 @@ impl Iterator for StoredBatches {
 
     fn next(&mut self) -> Option<Self::Item> {
         let read = self.read_next();
-        if read.is_err() {
-            self.window = None;
+        if !matches!(read, Ok(Some(_))) {
+            self.current = None;
             self.segments.clear();
         }
         read.transpose()
+    }
+}
+
+/// Reads a segment whose owner may trim, recycle or delete it.
+struct SegmentReader {
+    path: PathBuf,
+    inode: u64,
+    window: FileWindow<File, PathBuf>,
+    scan: GroupScan,
+}
+
+impl SegmentReader {
+    fn open(path: PathBuf, scan: GroupScan) -> Result<SegmentReader, StorageError> {
+        let opened = File::open(&path).and_then(|file| Ok((file.metadata()?.ino(), file)));
+        let (inode, file) = opened.map_err(StorageError::io("open the segment", &path))?;
+        Ok(SegmentReader { window: FileWindow::new(file, path.clone())?, path, inode, scan })
+    }
+
+    /// The next commit group; empty at the end of the segment.
+    fn next_group(&mut self) -> Result<VecDeque<StoredBatch>, StorageError> {
+        loop {
+            let (scan, reads) = (self.scan.clone(), self.window.reads());
+            let group = self.read_group();
+            if reads > 0 && self.window.reads() == reads {
+                return group;
+            }
+            // An expired file is renamed before it is overwritten or freed. If it still has its
+            // name, the bytes just read were the segment's.
+            let length = self.length_by_name()?;
+            if length >= self.window.length() {
+                return group;
+            }
+            self.window.shrink_to(length);
+            self.scan = scan;
+        }
+    }
+
+    fn read_group(&mut self) -> Result<VecDeque<StoredBatch>, StorageError> {
+        let mut found = Vec::new();
+        self.scan.next_group(&mut self.window, |_, _, _| true, &mut found)?;
+        let copy = |(position, header): (u64, BatchHeader)| {
+            let bytes = self.window.bytes(position, header.size_bytes)?;
+            Ok(StoredBatch { header, bytes: Bytes::copy_from_slice(&bytes[..header.size_bytes]) })
+        };
+        found.into_iter().map(copy).collect()
+    }
+
+    /// The file's present length; an error if it is no longer the segment.
+    fn length_by_name(&self) -> Result<u64, StorageError> {
+        let length = fs::metadata(&self.path).and_then(|named| match named.ino() == self.inode {
+            true => Ok(named.len()),
+            false => Err(ErrorKind::NotFound.into()),
+        });
+        length.map_err(StorageError::io("finish reading the segment", &self.path))
     }
 }
