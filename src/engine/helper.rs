@@ -92,6 +92,20 @@ pub fn perform(write: &Write, fd: RawFd) -> io::Result<()> {
     }
 }
 
+/// What is left for [`perform`] after an asynchronous attempt at `write` has ended with `result`.
+/// The kernel may take part of a write, or none for now. Blocking calls then finish it, or fail
+/// with the cause, such as a full disk.
+pub(super) fn remainder(write: &Write, result: io::Result<usize>) -> io::Result<Option<Write>> {
+    let written = match result {
+        Ok(written) if written == write.data.len() => return Ok(None),
+        Ok(written) => written,
+        Err(error) if matches!(error.raw_os_error(), Some(libc::EAGAIN | libc::EINTR)) => 0,
+        Err(error) => return Err(error),
+    };
+    let (position, data) = (write.position + written as u64, write.data.slice(written..));
+    Ok(Some(Write { position, data, ..*write }))
+}
+
 fn write_all(fd: RawFd, mut data: &[u8], mut position: u64, flags: i32) -> io::Result<()> {
     while !data.is_empty() {
         let at = libc::off_t::try_from(position)

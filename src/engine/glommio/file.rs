@@ -18,7 +18,7 @@ use ::glommio::io::{BufferedFile, DmaFile, OpenOptions};
 use ::glommio::sync::Semaphore;
 use bytes::BytesMut;
 
-use super::super::Write;
+use super::super::{Write, helper};
 use crate::types::Sync;
 
 /// Larger reads are made in pieces: one read of several MiB has put processes of glommio's users
@@ -60,9 +60,9 @@ impl File {
         if !write.data.is_empty() {
             let mut buffer = file.alloc_dma_buffer(write.data.len());
             buffer.as_bytes_mut().copy_from_slice(&write.data);
-            let written = file.write_at(buffer, write.position).await.map_err(io_error)?;
-            if written != write.data.len() {
-                return Err(io::Error::from(io::ErrorKind::WriteZero));
+            let written = file.write_at(buffer, write.position).await.map_err(io_error);
+            if let Some(rest) = helper::remainder(write, written)? {
+                return helper::perform(&rest, self.fd.as_raw_fd());
             }
         }
         // A write of no bytes syncs nothing, with O_DSYNC or without.

@@ -8,6 +8,8 @@ mod connections;
 mod files;
 mod operation;
 mod ring;
+#[cfg(test)]
+mod tests;
 
 use std::collections::VecDeque;
 use std::io;
@@ -37,19 +39,23 @@ use crate::types::{Idle, MonotonicTime, Sync};
 pub use self::ring::SetupFlags;
 
 /// Hosts `app` on the calling thread until it is finished, and gives it back.
-pub fn run<A: App>(mut app: A, limits: Limits, options: LoopOptions) -> Result<A, EngineError> {
+pub fn run<A: App>(app: A, limits: Limits, options: LoopOptions) -> Result<A, EngineError> {
     if let Some(cpu) = options.cpu {
         affinity::pin_to(cpu).map_err(|source| failed("sched_setaffinity", source))?;
     }
-    let mut uring = Uring::new(limits, options.idle)?;
-    match catch_unwind(AssertUnwindSafe(|| host(&mut app, &mut uring))) {
-        Ok(hosted) => hosted.and_then(|()| uring.shut_down()).map(|()| app),
-        Err(panic) => {
-            // The kernel may still write into the buffers of what is in flight.
-            std::mem::forget(uring);
-            Err(EngineError::panicked("uring", &*panic))
-        }
+    run_on(Uring::new(limits, options.idle)?, app)
+}
+
+fn run_on<A: App>(mut uring: Uring, mut app: A) -> Result<A, EngineError> {
+    let ended = catch_unwind(AssertUnwindSafe(|| {
+        let hosted = host(&mut app, &mut uring);
+        hosted.and(uring.shut_down())
+    }));
+    if ended.is_err() || !uring.operations.is_idle() {
+        // The kernel may still use the buffers of what is in flight, even after the ring is closed.
+        std::mem::forget(uring);
     }
+    ended.unwrap_or_else(|panic| Err(EngineError::panicked("uring", &*panic))).map(|()| app)
 }
 
 fn host<A: App>(app: &mut A, uring: &mut Uring) -> Result<(), EngineError> {
@@ -186,29 +192,53 @@ impl Uring {
             Operation::Connect { connection, .. } => self.connected(connection, result, now),
             Operation::Receive { connection } => self.received(connection, result, now),
             Operation::Writable { connection } => self.writable(connection, now),
-            Operation::Write { operation, file, data } => {
-                self.files.release(file);
-                self.written(operation, outcome(result, data.len()), now);
-            }
-            Operation::LinkedWrite { sync, data } => {
-                self.operations.linked_write_done(sync, outcome(result, data.len()));
-            }
-            Operation::LinkedSync { operation, file, write } => {
-                self.files.release(file);
-                // A failed write cancels its sync: the write's error is the cause, the sync's the echo.
-                let result = write.unwrap_or(Ok(())).and_then(|()| outcome(result, 0));
-                self.written(operation, result, now);
+            Operation::Write { fd, write } => self.write_done(fd, &write, result, 0, now),
+            Operation::LinkedWrite { sync, .. } => self.operations.linked_write_done(sync, result),
+            Operation::LinkedSync { fd, write, write_result } => {
+                self.write_done(fd, &write, write_result, result, now);
             }
             Operation::Read { operation, file, mut buffer, pad } => {
                 self.files.release(file);
-                let result = usize::try_from(result)
-                    .map_err(|_| io::Error::from_raw_os_error(-result))
-                    .map(|length| {
-                        let mut bytes = buffer.split_off(pad);
-                        bytes.truncate(length);
-                        bytes
-                    });
+                let result = outcome(result).map(|length| {
+                    let mut bytes = buffer.split_off(pad);
+                    bytes.truncate(length);
+                    bytes
+                });
                 self.events.push_back(Event::Read { operation, result });
+            }
+        }
+    }
+
+    /// A write that fails or is short cancels its sync, whose result then means nothing. A sync
+    /// that fails is never repeated, since the kernel may have dropped the pages.
+    fn write_done(
+        &mut self,
+        fd: RawFd,
+        write: &Write,
+        wrote: i32,
+        synced: i32,
+        now: MonotonicTime,
+    ) {
+        let has_sync_failed = synced < 0 && synced != -libc::ECANCELED;
+        let result = match helper::remainder(write, outcome(wrote)) {
+            Ok(Some(rest)) if !has_sync_failed => return self.write_on_helper(fd, rest),
+            Ok(_) => outcome(synced).map(drop),
+            Err(error) => Err(error),
+        };
+        self.files.release(write.file);
+        self.written(write.operation, result, now);
+    }
+
+    fn write_on_helper(&mut self, fd: RawFd, write: Write) {
+        let helper = match self.helper.take() {
+            Some(helper) => Ok(helper),
+            None => HelperPool::start(self.waker.clone()),
+        };
+        match helper {
+            Ok(helper) => self.helper.insert(helper).submit(write, fd),
+            Err(error) => {
+                self.files.release(write.file);
+                self.written(write.operation, Err(error), clock::now());
             }
         }
     }
@@ -233,10 +263,10 @@ impl Uring {
 
     #[inline(never)]
     fn write_async(&mut self, fd: RawFd, write: Write) {
-        let Write { operation, file, position, data, sync, .. } = write;
+        let Write { position, ref data, sync, .. } = write;
         let fsync = || opcode::Fsync::new(types::Fd(fd)).flags(types::FsyncFlags::DATASYNC).build();
         if data.is_empty() {
-            let key = self.operations.start(Operation::LinkedSync { operation, file, write: None });
+            let key = self.operations.start(Operation::LinkedSync { fd, write, write_result: 0 });
             self.ring.push(fsync(), key);
             return;
         }
@@ -245,14 +275,15 @@ impl Uring {
         match sync {
             Sync::None | Sync::Dsync => {
                 let flags = if sync == Sync::Dsync { libc::RWF_DSYNC } else { 0 };
-                let key = self.operations.start(Operation::Write { operation, file, data });
+                let key = self.operations.start(Operation::Write { fd, write });
                 self.ring.push(entry.rw_flags(flags).build(), key);
             }
             Sync::Fdatasync => {
+                let data = data.clone();
                 let sync_key =
-                    self.operations.start(Operation::LinkedSync { operation, file, write: None });
+                    self.operations.start(Operation::LinkedSync { fd, write, write_result: 0 });
                 let write_key =
-                    self.operations.start(Operation::LinkedWrite { sync: sync_key, data });
+                    self.operations.start(Operation::LinkedWrite { sync: sync_key, _data: data });
                 self.ring.push_linked((entry.build(), write_key), (fsync(), sync_key));
             }
         }
@@ -288,12 +319,8 @@ impl Uring {
     }
 }
 
-fn outcome(result: i32, expected: usize) -> io::Result<()> {
-    match usize::try_from(result) {
-        Err(_) => Err(io::Error::from_raw_os_error(-result)),
-        Ok(length) if length == expected => Ok(()),
-        Ok(_) => Err(io::Error::from(io::ErrorKind::WriteZero)),
-    }
+fn outcome(result: i32) -> io::Result<usize> {
+    usize::try_from(result).map_err(|_| io::Error::from_raw_os_error(-result))
 }
 
 impl Io for Uring {
@@ -375,19 +402,7 @@ impl Io for Uring {
                 self.files.release(write.file);
                 return Some(result);
             }
-            Route::Helper => {
-                let helper = match self.helper.take() {
-                    Some(helper) => Ok(helper),
-                    None => HelperPool::start(self.waker.clone()),
-                };
-                match helper {
-                    Ok(helper) => self.helper.insert(helper).submit(write, fd),
-                    Err(error) => {
-                        self.files.release(write.file);
-                        self.written(write.operation, Err(error), clock::now());
-                    }
-                }
-            }
+            Route::Helper => self.write_on_helper(fd, write),
             Route::Async => self.write_async(fd, write),
         }
         None

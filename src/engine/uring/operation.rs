@@ -1,13 +1,12 @@
 //! What is in flight: each operation owns the memory the kernel may still touch.
 
-use std::io;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 
 use bytes::{Bytes, BytesMut};
 use slab::Slab;
 
 use super::super::socket::RawAddress;
-use super::super::{ConnectionId, FileId, OperationId};
+use super::super::{ConnectionId, FileId, OperationId, Write};
 
 /// Alignment that satisfies O_DIRECT memory on every device known.
 const DIRECT_ALIGNMENT_BYTES: usize = 4096;
@@ -28,20 +27,19 @@ pub(super) enum Operation {
         connection: ConnectionId,
     },
     Write {
-        operation: OperationId,
-        file: FileId,
-        data: Bytes,
+        fd: RawFd,
+        write: Write,
     },
     /// The first half of a write with fdatasync; its result waits in the second half.
     LinkedWrite {
         sync: u64,
-        data: Bytes,
+        _data: Bytes,
     },
     /// The second half, or a sync alone.
     LinkedSync {
-        operation: OperationId,
-        file: FileId,
-        write: Option<io::Result<()>>,
+        fd: RawFd,
+        write: Write,
+        write_result: i32,
     },
     Read {
         operation: OperationId,
@@ -71,9 +69,11 @@ impl Operations {
         self.in_flight.try_remove(usize::try_from(key).ok()?)
     }
 
-    pub(super) fn linked_write_done(&mut self, sync: u64, result: io::Result<()>) {
-        if let Some(Operation::LinkedSync { write, .. }) = self.in_flight.get_mut(sync as usize) {
-            *write = Some(result);
+    pub(super) fn linked_write_done(&mut self, sync: u64, result: i32) {
+        if let Some(Operation::LinkedSync { write_result, .. }) =
+            self.in_flight.get_mut(sync as usize)
+        {
+            *write_result = result;
         }
     }
 

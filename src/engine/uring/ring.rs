@@ -2,7 +2,7 @@
 
 use std::os::fd::RawFd;
 use std::time::Duration;
-use std::{hint, io};
+use std::{hint, io, thread};
 
 use io_uring::squeue::{Entry, Flags};
 use io_uring::{IoUring, cqueue, opcode, types};
@@ -49,6 +49,10 @@ pub(super) struct Ring {
     /// Read by the kernel when a timer is submitted.
     timer_duration: Box<types::Timespec>,
     is_watching: bool,
+    /// Completions that were taken early, so that the kernel would accept a submission.
+    set_aside: Vec<cqueue::Entry>,
+    /// The errno of a submission that failed for good. Every later wait reports it.
+    failure: Option<i32>,
 }
 
 impl Ring {
@@ -61,6 +65,8 @@ impl Ring {
             timer_at: None,
             timer_duration: Box::new(types::Timespec::new()),
             is_watching: false,
+            set_aside: Vec::new(),
+            failure: None,
         }
     }
 
@@ -121,7 +127,7 @@ impl Ring {
         // SAFETY: the memory the entry points to is owned by its `Operation` until it completes,
         // or by this ring.
         let pushed = unsafe { self.ring.submission().push(&entry.user_data(key)) };
-        assert!(pushed.is_ok(), "the submission queue was full after room was made");
+        assert!(pushed.is_ok() || self.failure.is_some(), "the submission queue is still full");
     }
 
     /// Two entries, the second started only when the first has succeeded in full.
@@ -130,7 +136,7 @@ impl Ring {
         let pair = [first.0.user_data(first.1).flags(Flags::IO_LINK), second.0.user_data(second.1)];
         // SAFETY: as in `push`.
         let pushed = unsafe { self.ring.submission().push_multiple(&pair) };
-        assert!(pushed.is_ok(), "the submission queue was full after room was made");
+        assert!(pushed.is_ok() || self.failure.is_some(), "the submission queue is still full");
     }
 
     fn make_room(&mut self, entries: usize) {
@@ -142,11 +148,22 @@ impl Ring {
         }
     }
 
-    /// Submits what is queued, without waiting. A failure shows again, with its error, in the next
-    /// wait.
+    /// Submits all that is queued, without waiting for it. The next wait reports a failure.
     pub(super) fn submit(&mut self) {
-        if !self.ring.submission().is_empty() {
-            let _ = self.ring.submit();
+        self.submit_by(IoUring::submit);
+    }
+
+    fn submit_by(&mut self, mut enter: impl FnMut(&IoUring) -> io::Result<usize>) {
+        while self.failure.is_none() && !self.ring.submission().is_empty() {
+            match enter(&self.ring).map_err(|error| error.raw_os_error().unwrap_or(libc::EIO)) {
+                Ok(1..) | Err(libc::EINTR) => {}
+                // The completion queue has overflowed, or the kernel is short of memory.
+                Ok(0) | Err(libc::EBUSY | libc::EAGAIN) => {
+                    self.set_aside.extend(self.ring.completion());
+                    thread::yield_now();
+                }
+                Err(errno) => self.failure = Some(errno),
+            }
         }
     }
 
@@ -206,6 +223,12 @@ impl Ring {
             self.spin(began.plus(timeout.map_or(SPIN_MAX, |timeout| timeout.min(SPIN_MAX))));
             timeout = timeout.map(|timeout| timeout.saturating_sub(clock::now().since(began)));
         }
+        if let Some(errno) = self.failure {
+            return Err(failed("io_uring_enter", io::Error::from_raw_os_error(errno)));
+        }
+        if !self.set_aside.is_empty() {
+            timeout = Some(Duration::ZERO);
+        }
         let submitted = match timeout {
             None => self.ring.submit_and_wait(1),
             Some(Duration::ZERO) => {
@@ -233,7 +256,7 @@ impl Ring {
 
     /// Appends key and result of each operation that has completed.
     pub(super) fn completions(&mut self, into: &mut Vec<(u64, i32)>) {
-        for entry in self.ring.completion() {
+        for entry in self.set_aside.drain(..).chain(self.ring.completion()) {
             match entry.user_data() {
                 WATCH => self.is_watching = cqueue::more(entry.flags()),
                 key if key == self.timer_key => self.timer_at = None,
@@ -256,7 +279,7 @@ impl Ring {
             }
             // Every cancel request completes; without one there may be nothing to wait for.
             self.submit_and_wait((room == 0).then_some(Duration::ZERO))?;
-            for completion in self.ring.completion() {
+            for completion in self.set_aside.drain(..).chain(self.ring.completion()) {
                 operations.finish(completion.user_data());
             }
         }
@@ -270,6 +293,47 @@ mod tests {
 
     use super::super::operation::Operation;
     use super::*;
+
+    impl Ring {
+        /// Makes every later `io_uring_enter` fail, while what is in flight stays so.
+        pub(in crate::engine::uring) fn break_descriptor(&self) {
+            let (other, _) = io::pipe().unwrap();
+            // SAFETY: both descriptors are open, and each is still closed once, by its owner.
+            assert!(unsafe { libc::dup2(other.as_raw_fd(), self.ring.as_raw_fd()) } >= 0);
+        }
+    }
+
+    #[test]
+    fn a_refused_submission_is_repeated_and_loses_no_completion() {
+        let mut ring = Ring::new(Idle::Sleep).unwrap();
+        ring.push(opcode::Nop::new().build(), 7);
+        ring.submit_and_wait(None).unwrap();
+        let (reader, _writer) = io::pipe().unwrap();
+        let poll = opcode::PollAdd::new(types::Fd(reader.as_raw_fd()), libc::POLLIN as u32);
+        ring.push(poll.build(), 8);
+        let mut refusals = vec![libc::EBUSY, libc::EAGAIN, libc::EINTR];
+        ring.submit_by(|ring| match refusals.pop() {
+            Some(errno) => Err(io::Error::from_raw_os_error(errno)),
+            None => ring.submit(),
+        });
+        assert!(ring.ring.submission().is_empty() && ring.ring.completion().is_empty());
+        // The poll never completes: the completion that was set aside ends this wait.
+        ring.submit_and_wait(None).unwrap();
+        let mut completions = Vec::new();
+        ring.completions(&mut completions);
+        assert_eq!(completions, [(7, 0)]);
+    }
+
+    #[test]
+    fn a_failed_submission_of_a_full_queue_is_reported_by_the_next_wait() {
+        let mut ring = Ring::new(Idle::Sleep).unwrap();
+        ring.break_descriptor();
+        for _ in 0..2 * ENTRIES {
+            ring.push(opcode::Nop::new().build(), 7);
+        }
+        let error = ring.submit_and_wait(None).unwrap_err();
+        assert!(matches!(error, EngineError::Io { operation: "io_uring_enter", .. }), "{error}");
+    }
 
     #[test]
     fn more_operations_than_the_queues_hold_are_cancelled_each_by_its_key() {
@@ -290,7 +354,7 @@ mod tests {
         let mut found = None;
         while !operations.is_idle() || found.is_none() {
             ring.submit_and_wait(None).unwrap();
-            for completion in ring.ring.completion() {
+            for completion in ring.set_aside.drain(..).chain(ring.ring.completion()) {
                 operations.finish(completion.user_data());
                 if completion.user_data() == FOREIGN + 1 {
                     found = Some(completion.result());
