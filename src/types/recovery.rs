@@ -60,6 +60,33 @@ impl UncleanRecovery {
         }
     }
 
+    /// Says why the controller does not follow this strategy, and what it does instead; `None` if
+    /// it follows it.
+    pub(crate) fn warning(
+        self,
+        elr_level: i16,
+        compat: Compat,
+        has_manager: bool,
+    ) -> Option<String> {
+        let (level, reason) = match compat {
+            Compat::Kafka42 => (elr_level.min(1), "under compat kafka-4.2".to_owned()),
+            Compat::Kip if elr_level < 2 => {
+                (elr_level, format!("at ELR level {elr_level} (it needs 2)"))
+            }
+            Compat::Kip if has_manager => return None,
+            Compat::Kip => (elr_level, "without the unclean recovery manager".to_owned()),
+        };
+        let instead = match level {
+            0 => "the last ISR member is elected without an operator, even if it lost records",
+            1 => "the last known leader is elected without an operator, even if it lost records",
+            _ => "a partition without ISR and ELR waits for an operator",
+        };
+        Some(format!(
+            "the unclean recovery strategy {self} has no effect {reason}: {instead}; with \
+             unclean.leader.election.enable any live replica is elected"
+        ))
+    }
+
     /// The strategy that stands for a value of `unclean.leader.election.enable`.
     pub fn of_unclean_election(enabled: bool) -> UncleanRecovery {
         if enabled { UncleanRecovery::Proactive } else { UncleanRecovery::Balanced }

@@ -5,10 +5,11 @@ use kafka_protocol::messages::UpdateFeaturesRequest;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use serde::Serialize;
 
-use super::{AdminError, ClusterArguments, table};
+use super::{AdminError, ClusterArguments, strategy, table};
 use crate::cli::exit::{Exit, Failure};
 use crate::client::blocking::{Client, accepted};
 use crate::client::versions;
+use crate::protocol::metadata::ELR_FEATURE;
 use crate::wire::{ApiKey, Request, Response};
 
 /// The first version that lists features whose range begins at level 0.
@@ -102,7 +103,11 @@ fn answer(arguments: &FeaturesArguments) -> Result<String, AdminError> {
             ));
         }
     };
-    change(&mut cluster.connect()?, action, upgrade_type, updates)?;
+    let mut client = cluster.connect()?;
+    change(&mut client, action, upgrade_type, updates)?;
+    if let Some(update) = updates.iter().find(|update| update.name == ELR_FEATURE) {
+        strategy::warn_of_level(&mut client, update.level);
+    }
     Ok(cluster.render(&Updated { action, features: updates }, |_| {
         updates.iter().map(|it| format!("{action}d {} to {}\n", it.name, it.level)).collect()
     }))
@@ -132,6 +137,11 @@ fn change(
         accepted(action, result.error_code, result.error_message.as_deref())?;
     }
     Ok(())
+}
+
+pub(super) fn elr_level(client: &mut Client) -> Result<i16, AdminError> {
+    let features = describe(client)?.features;
+    Ok(features.iter().find(|it| it.name == ELR_FEATURE).map_or(0, |it| it.level))
 }
 
 fn describe(client: &mut Client) -> Result<Described, AdminError> {

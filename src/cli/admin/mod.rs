@@ -8,6 +8,7 @@ mod groups;
 mod quorum;
 mod reassign_partitions;
 mod settings;
+mod strategy;
 mod table;
 mod topics;
 

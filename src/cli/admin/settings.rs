@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use super::AdminError;
+use super::{AdminError, strategy};
 use crate::client::blocking::Client;
 use crate::client::settings::Whose;
 
@@ -41,6 +41,8 @@ impl SettingsArguments {
 
     /// Makes all changes, or none.
     pub(super) fn apply(&self, client: &mut Client, whose: Whose<'_>) -> Result<(), AdminError> {
-        Ok(client.alter_settings(whose, &self.set, &self.delete)?)
+        client.alter_settings(whose, &self.set, &self.delete)?;
+        strategy::warn_of_settings(client, whose, &self.set);
+        Ok(())
     }
 }

@@ -8,7 +8,7 @@ use kafka_protocol::messages::create_topics_request::{
 use serde::Serialize;
 
 use super::settings::SettingsArguments;
-use super::{AdminError, ClusterArguments, table};
+use super::{AdminError, ClusterArguments, strategy, table};
 use crate::cli::exit::{Exit, Failure};
 use crate::client::blocking::{Client, accepted};
 use crate::client::describe::Topic;
@@ -145,7 +145,11 @@ fn create(arguments: &TopicsArguments, client: &mut Client) -> Result<(), AdminE
             .with_assignments(assignments.clone())
             .with_configs(configs.clone())
     };
-    Ok(client.create_topics(arguments.topics.iter().map(topic).collect())?)
+    client.create_topics(arguments.topics.iter().map(topic).collect())?;
+    for name in &arguments.topics {
+        strategy::warn_of_settings(client, Whose::Topic(name), arguments.settings.only_values()?);
+    }
+    Ok(())
 }
 
 fn alter(arguments: &TopicsArguments, client: &mut Client) -> Result<(), AdminError> {

@@ -17,7 +17,7 @@ use crate::experiment::replication::distance::Distances;
 use crate::experiment::replication::election::ElectionConfig;
 use crate::experiment::replication::load::FlushTable;
 use crate::experiment::replication::matrix::RECORD_BYTES_MIN;
-use crate::types::{Acks, DurabilityMode, Replication};
+use crate::types::{Acks, DurabilityMode, Replication, UncleanRecovery};
 
 use super::fault::{self, RawFault};
 use super::group::{self, GroupExperiment, RawGroup, RawGroupEvent};
@@ -120,10 +120,23 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     if let (Some(problem), Some(list)) = (kafka::problem(&workload), raw.matrix.get("system")) {
         return Err(source.refused("matrix.system", list.span(), "[…]", problem));
     }
+    if raw.cluster.get("unclean_recovery").is_some() {
+        workload.notes.extend(strategy_note(&workload));
+    }
     check_journal_directory(&source, &raw.cluster, &workload)?;
     super::distance::check(&distances, &mut workload)?;
     super::backlog::check(&Reader { source: &source, prefix: "load.", raw: &raw.load }, &workload)?;
     Ok(workload)
+}
+
+/// Says so if the recovery strategy has no effect at some time of the run.
+fn strategy_note(workload: &Workload) -> Option<String> {
+    let ElectionConfig { elr_level, compat, unclean_recovery_manager } = workload.cluster.election;
+    let levels = workload.faults.iter().filter_map(|fault| fault.kind.elr_level());
+    let (strategy, level) = (workload.cluster.unclean_recovery, levels.fold(elr_level, i16::min));
+    let warning = strategy.warning(level, compat, unclean_recovery_manager)?;
+    let state = if strategy == UncleanRecovery::Proactive { "on" } else { "off" };
+    Some(format!("{warning} (it is {state} in this run)"))
 }
 
 /// The group, if there is one; without it nothing may be said of it.

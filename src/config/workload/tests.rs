@@ -127,3 +127,19 @@ fn the_controller_path_is_chosen_by_the_workload() {
     let error = refusal("name = \"n\"\n[election]\nelr_level = 3");
     assert_eq!(error, "w.toml:3:13: election.elr_level = 3: must be 0 to 2");
 }
+
+#[test]
+fn a_recovery_strategy_without_effect_is_noted() {
+    let notes = |keys: &str| read(&format!("name = 'n'\n{keys}")).unwrap().notes.concat();
+    let manual = "cluster.unclean_recovery = 'Manual'";
+    assert_eq!(notes(manual), "");
+    for (key, reason) in [
+        ("election.elr_level = 1", "at ELR level 1"),
+        ("election.compat = 'kafka-4.2'", "under compat kafka-4.2"),
+        ("election.unclean_recovery_manager = false", "without the unclean recovery manager"),
+    ] {
+        assert_eq!(notes(key), "");
+        let note = notes(&format!("{manual}\n{key}"));
+        assert!(note.contains(&format!("Manual has no effect {reason}")), "{note}");
+    }
+}

@@ -3,7 +3,7 @@
 //!
 //! Gauges of partitions are of the active controller only, so that a sum over all voters is right.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::fmt;
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
+use crate::protocol::controller::{Settings, paused_count};
 use crate::protocol::metadata::{ClusterMetadata, Record};
-use crate::types::UncleanRecovery;
 
 type Stages = Family<[(&'static str, &'static str); 1], Histogram, fn() -> Histogram>;
 
@@ -58,6 +58,8 @@ pub(super) struct Metrics {
     isr_expands: Cell<u64>,
     /// Of the machine, while there is one.
     recoveries: Cell<usize>,
+    /// Known once this voter has been active.
+    settings: OnceCell<Settings>,
 }
 
 impl Default for Metrics {
@@ -74,6 +76,7 @@ impl Default for Metrics {
             isr_shrinks: Cell::new(0),
             isr_expands: Cell::new(0),
             recoveries: Cell::new(0),
+            settings: OnceCell::new(),
         }
     }
 }
@@ -90,6 +93,11 @@ pub(super) struct Now<'a> {
 }
 
 impl Metrics {
+    /// This voter becomes the active controller.
+    pub(super) fn activated(&self, settings: &Settings) {
+        self.settings.get_or_init(|| settings.clone());
+    }
+
     /// A request was taken from the queue.
     pub(super) fn taken(&self, waited: Duration) {
         self.event_queue_time.observe(waited.as_secs_f64());
@@ -128,8 +136,10 @@ impl Metrics {
     /// Never, as far as is known: it writes to memory.
     pub(super) fn render(&self, now: &Now<'_>) -> Result<String, fmt::Error> {
         let mut registry = Registry::default();
-        let partitions =
-            if now.is_active { Partitions::of(now.metadata) } else { Partitions::default() };
+        let partitions = match self.settings.get() {
+            Some(settings) if now.is_active => Partitions::of(settings, now.metadata),
+            _ => Partitions::default(),
+        };
         partitions.register(&mut registry, if now.is_active { self.recoveries.get() } else { 0 });
         self.register(&mut registry, now);
         let mut text = String::new();
@@ -188,22 +198,19 @@ pub(super) struct Partitions {
 }
 
 impl Partitions {
-    pub(super) fn of(metadata: &ClusterMetadata) -> Partitions {
-        let mut counts = Partitions::default();
+    pub(super) fn of(settings: &Settings, metadata: &ClusterMetadata) -> Partitions {
+        let mut counts =
+            Partitions { paused: paused_count(settings, metadata), ..Partitions::default() };
         for broker in metadata.brokers() {
             counts.brokers_active += usize::from(broker.is_active());
             counts.brokers_fenced += usize::from(broker.fenced);
         }
         for topic in metadata.topics() {
-            let strategy = metadata.topic_config(&topic.name).unclean_recovery;
-            let min_isr = metadata.effective_min_isr(topic.id).unwrap_or(1);
+            let configured = metadata.topic_config(&topic.name).min_isr;
             for partition in topic.partitions.values() {
-                let electable = partition.isr.len() + partition.elr.len();
-                let is_offline = partition.leader.is_none();
-                let waits = strategy == UncleanRecovery::Manual && is_offline && electable == 0;
-                counts.electable_replicas += electable;
-                counts.paused += usize::from(waits);
-                counts.offline += usize::from(is_offline);
+                let min_isr = partition.effective_min_isr(configured);
+                counts.electable_replicas += partition.isr.len() + partition.elr.len();
+                counts.offline += usize::from(partition.leader.is_none());
                 counts.under_min_isr += usize::from(partition.isr.len() < min_isr);
             }
         }

@@ -209,6 +209,7 @@ impl Shell {
             linger: self.linger,
             queue: self.queue.clone(),
         };
+        machine.voter.metrics.activated(&self.settings);
         machine.carry_out(outputs);
         self.machine = Some(machine);
         self.propose_due().await;
@@ -330,6 +331,7 @@ impl Machine {
                     decisions::lines(self.controller.metadata(), &records)
                         .iter()
                         .for_each(logging::info);
+                    decisions::warnings(&self.controller, &records).iter().for_each(logging::warn);
                     self.pending.append(&mut records);
                     self.flush_at.get_or_insert_with(|| Instant::now() + self.linger);
                 }

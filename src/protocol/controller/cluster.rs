@@ -115,13 +115,9 @@ impl Cluster {
     ) -> Option<PartitionChange> {
         let partition = self.metadata.partition(id)?;
         let topic = self.topic_rules(id.topic)?;
-        let may_lead = |broker| {
-            let active = self.metadata.broker(broker).filter(|known| known.is_active());
-            Some(broker) != excluded
-                && active.is_some_and(|known| known.has_online(partition.directory_of(broker)))
-        };
+        let may_lead = |broker| Some(broker) != excluded && self.is_online(partition, broker);
         let rules = Rules {
-            min_isr: topic.min_isr,
+            min_isr: partition.effective_min_isr(topic.config.min_isr),
             elr_on,
             last_known: topic.last_known,
             quirks: topic.quirks,
@@ -133,6 +129,12 @@ impl Cluster {
         }
         self.write(Record::PartitionChange(change.clone()));
         Some(change)
+    }
+
+    /// Whether the replica on `broker` could lead.
+    pub(super) fn is_online(&self, partition: &PartitionRegistration, broker: BrokerId) -> bool {
+        let active = self.metadata.broker(broker).filter(|known| known.is_active());
+        active.is_some_and(|known| known.has_online(partition.directory_of(broker)))
     }
 
     // --- brokers ---------------------------------------------------------------------------------

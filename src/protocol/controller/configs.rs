@@ -201,15 +201,15 @@ impl Cluster {
     }
 }
 
-/// Validates in the same order as Kafka. An unknown feature is at level 0.
+/// Validates in the same order as Kafka.
 fn check_feature(metadata: &ClusterMetadata, update: &FeatureUpdate) -> Result<(), String> {
     let FeatureUpdate { name, level, change } = update;
     let known = supported_features();
-    if !supports(&known, name, *level) {
-        return Err(match known.iter().find(|feature| feature.name == *name) {
-            Some(range) => format!("must be {} to {}", range.min, range.max),
-            None => format!("no such feature; there are {}", names(&known)),
-        });
+    let Some(range) = known.iter().find(|feature| feature.name == *name) else {
+        return Err(format!("no such feature; there are {}", names(&known)));
+    };
+    if !(range.min..=range.max).contains(level) {
+        return Err(format!("must be {} to {}", range.min, range.max));
     }
     let compat = metadata.config(&ConfigResource::Cluster, topic_config::COMPAT);
     let is_shipped = compat == Some(Compat::Kafka42.name()) && name == ELR_FEATURE;

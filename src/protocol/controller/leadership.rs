@@ -101,16 +101,56 @@ impl Controller {
         target: Option<Vec<BrokerId>>,
     ) -> Result<(), Refusal> {
         let (id, partition) = named(&self.cluster.metadata, name)?;
-        let target = match target {
-            Some(target) => target,
-            None => before_reassignment(partition)?,
+        let targets = match target {
+            Some(target) => {
+                check_replicas(&self.cluster.metadata, &target).map_err(|message| {
+                    let message = format!("target replicas: {message}");
+                    Refusal::new(ErrorCode::InvalidReplicaAssignment, message)
+                })?;
+                reassigned(Targets::of(partition, Election::Online), &target)
+            }
+            None => self.cancelled(id, partition)?,
         };
-        check_replicas(&self.cluster.metadata, &target).map_err(|message| {
-            Refusal::new(ErrorCode::InvalidReplicaAssignment, format!("target replicas: {message}"))
-        })?;
-        let targets = reassigned(Targets::of(partition, Election::Online), &target);
         self.cluster.change_partition(id, targets, None);
         Ok(())
+    }
+
+    /// The partition without the replicas that are being added.
+    ///
+    /// # Errors
+    /// No reassignment is in progress, or the partition depends on an added replica.
+    fn cancelled(
+        &self,
+        id: TopicPartition,
+        partition: &PartitionRegistration,
+    ) -> Result<Targets, Refusal> {
+        let PartitionRegistration { isr, elr, last_known_elr, adding, removing, .. } = partition;
+        if adding.is_empty() && removing.is_empty() {
+            let message = "the partition's replicas are not being moved";
+            return Err(Refusal::new(ErrorCode::NoReassignmentInProgress, message));
+        }
+        let mut targets = Targets::of(partition, Election::Online);
+        targets.end_reassignment(adding);
+        let mut candidates = isr.iter().chain(elr).chain(last_known_elr);
+        if !targets.isr.is_empty() || !candidates.any(|broker| adding.contains(broker)) {
+            return Ok(targets);
+        }
+        let rules = self.cluster.topic_rules(id.topic);
+        let may_lose = rules.is_some_and(|rules| rules.config.unclean_election);
+        let online = targets.replicas.iter().filter(|&&it| self.cluster.is_online(partition, it));
+        match online.min_by_key(|broker| !elr.contains(broker)).copied() {
+            Some(leader) if may_lose => {
+                Ok(Targets { election: Election::Chosen(leader), ..targets })
+            }
+            _ => {
+                let message = format!(
+                    "no original replica is in the ISR, so cancelling could lose records: wait for \
+                     one to catch up, or start one and set {}=true",
+                    topic_config::UNCLEAN_ELECTION
+                );
+                Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message))
+            }
+        }
     }
 
     pub(super) fn assign_directory(
@@ -220,27 +260,14 @@ fn named<'m>(
     })
 }
 
-/// The replicas that a partition had before its reassignment.
-///
-/// # Errors
-/// No reassignment is in progress.
-fn before_reassignment(partition: &PartitionRegistration) -> Result<Vec<BrokerId>, Refusal> {
-    let PartitionRegistration { replicas, adding, removing, .. } = partition;
-    if adding.is_empty() && removing.is_empty() {
-        let message = "the partition's replicas are not being moved";
-        return Err(Refusal::new(ErrorCode::NoReassignmentInProgress, message));
-    }
-    Ok(replicas.iter().copied().filter(|id| !adding.contains(id)).collect())
-}
-
-/// Orders the target replicas first, then those to remove. Replicas still in `adding` do not count
-/// as existing ones.
+/// Orders the target replicas first, then those to remove. A replica that only a superseded
+/// reassignment wanted is both adding and removing, so that a cancellation drops it too.
 fn reassigned(mut targets: Targets, target: &[BrokerId]) -> Targets {
     let old = targets.clone();
     let kept = |id: &BrokerId| old.replicas.contains(id) && !old.adding.contains(id);
-    targets.adding = target.iter().copied().filter(|id| !kept(id)).collect();
     targets.removing = old.replicas.iter().copied().filter(|id| !target.contains(id)).collect();
     targets.replicas = target.iter().chain(&targets.removing).copied().collect();
+    targets.adding = targets.replicas.iter().copied().filter(|id| !kept(id)).collect();
     if !old.directories.is_empty() {
         let directory = |id: &BrokerId| {
             let index = old.replicas.iter().position(|replica| replica == id);

@@ -36,6 +36,7 @@ pub use capacity::{
 };
 pub use heartbeat::{BrokerState, BrokerView, next_state};
 pub(crate) use notice::{Notice, can_spare};
+pub(crate) use recovery::paused_count;
 pub use request::{
     AlterConfigs, AlterPartition, AlteredPartition, CreateTopics, CreatedTopic, DeletedTopic,
     DirectoryAssignment, ElectLeaders, ElectionKind, FeatureUpdate, Heartbeat, HeartbeatReply,
@@ -156,6 +157,10 @@ impl Controller {
     /// The metadata as decided, uncommitted changes included.
     pub fn metadata(&self) -> &ClusterMetadata {
         &self.cluster.metadata
+    }
+
+    pub(crate) fn settings(&self) -> &Settings {
+        &self.cluster.settings
     }
 
     /// Number of partitions that are being recovered from their replicas' logs.
@@ -287,7 +292,7 @@ impl Controller {
 
 fn check_partition(rules: &TopicRules, partition: &PartitionRegistration, name: &str) {
     let PartitionRegistration { replicas, isr, elr, leader, .. } = partition;
-    let min_isr = rules.config.min_isr.min(replicas.len());
+    let min_isr = partition.effective_min_isr(rules.config.min_isr);
     assert!(leader.is_none_or(|leader| isr.contains(&leader)), "{name}: {partition:?}");
     assert!(elr.iter().all(|id| !isr.contains(id)), "{name}: {partition:?}");
     assert!(isr.iter().all(|id| replicas.contains(id)), "{name}: {partition:?}");

@@ -48,6 +48,16 @@ impl Targets {
         }
     }
 
+    /// Completes or cancels a reassignment by dropping these replicas.
+    pub(super) fn end_reassignment(&mut self, dropped: &[BrokerId]) {
+        let replicas = without(&self.replicas, dropped);
+        self.directories = directories_of(&replicas, self);
+        self.replicas = replicas;
+        self.isr = without(&self.isr, dropped);
+        self.removing.clear();
+        self.adding.clear();
+    }
+
     /// The replica that must not remain the last ISR member or the last known leader.
     pub(super) fn distrusted(&self) -> Option<BrokerId> {
         self.damaged.filter(|_| self.replicas.len() > 1)
@@ -56,7 +66,7 @@ impl Targets {
 
 /// The settings and broker states that a change depends on.
 pub(super) struct Rules<'a> {
-    /// Effective min ISR of the topic before the change.
+    /// Effective min ISR of the partition before the change.
     pub(super) min_isr: usize,
     /// The feature is on.
     pub(super) elr_on: bool,
@@ -79,10 +89,12 @@ pub(super) struct Eligible {
 pub(super) fn partition_change(
     id: TopicPartition,
     partition: &PartitionRegistration,
-    targets: Targets,
+    mut targets: Targets,
     rules: &Rules<'_>,
 ) -> PartitionChange {
-    let mut targets = complete_reassignment(targets); // 1
+    if is_reassignment_complete(&targets, rules) {
+        targets.end_reassignment(&targets.removing.clone()); // 1
+    }
     let mut eligible = eligible(partition, &targets, rules); // 2
     let elected = elect(partition, &targets, &eligible, rules); // 3
     let mut change = PartitionChange::none(id);
@@ -104,20 +116,20 @@ pub(super) fn partition_change(
     change
 }
 
-/// A reassignment completes once all target replicas are in the ISR (KAFKA-15665). This implies the
-/// KIP's condition of min ISR, which is capped by the replica count.
-fn complete_reassignment(mut targets: Targets) -> Targets {
-    let isr = without(&targets.isr, &targets.removing);
-    let replicas = without(&targets.replicas, &targets.removing);
-    if replicas.is_empty() || !replicas.iter().all(|id| isr.contains(id)) {
-        return targets;
+/// A reassignment completes once the added replicas are in the ISR (KAFKA-19975), or all final ones
+/// if there will be fewer than before (KAFKA-15665). As the KIP requires, replicas are removed only
+/// if the remaining ISR reaches min ISR.
+fn is_reassignment_complete(targets: &Targets, rules: &Rules<'_>) -> bool {
+    let Targets { adding, removing, .. } = targets;
+    if adding.is_empty() && removing.is_empty() {
+        return false;
     }
-    targets.directories = directories_of(&replicas, &targets);
-    targets.isr = isr;
-    targets.replicas = replicas;
-    targets.removing.clear();
-    targets.adding.clear();
-    targets
+    let (isr, replicas) = (without(&targets.isr, removing), without(&targets.replicas, removing));
+    let awaits_all =
+        adding.len() < removing.len() || rules.quirks.reassignment_awaits_all_replicas();
+    let mut awaited = replicas.iter().filter(|id| awaits_all || adding.contains(id));
+    let is_enough = removing.is_empty() || isr.len() >= rules.min_isr.min(replicas.len());
+    !isr.is_empty() && is_enough && awaited.all(|id| isr.contains(id))
 }
 
 fn directories_of(replicas: &[BrokerId], targets: &Targets) -> Vec<DirectoryId> {

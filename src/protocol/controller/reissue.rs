@@ -62,7 +62,8 @@ fn put_right(
     let (was_on, is_on) = (before.elr_level > 0, now.elr_level > 0);
     // At min ISR the high watermark can pass the replicas outside the ISR, so both the ELR and the
     // last known ELR become invalid. So do they across level 0, which does not maintain them.
-    let void = was_on != is_on || (is_on && isr.len() >= now.min_isr);
+    let void =
+        was_on != is_on || (is_on && isr.len() >= partition.effective_min_isr(now.config.min_isr));
     // The last known ELR means different things at levels 1 and 2. It is kept while ISR and ELR are
     // empty, since nothing can be written then and it cannot become stale.
     let is_other_list = before.last_known != now.last_known;

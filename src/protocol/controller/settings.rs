@@ -37,6 +37,12 @@ pub struct Quirks {
 }
 
 impl Quirks {
+    /// Whether a reassignment also waits for the replicas that stay (C86). Kafka 4.2's two
+    /// departures in reassignments go together.
+    pub(super) fn reassignment_awaits_all_replicas(self) -> bool {
+        self.removed_replica_stays_in_elr
+    }
+
     /// The departures of one compatibility mode.
     pub fn of(compat: Compat) -> Quirks {
         let shipped = compat == Compat::Kafka42;

@@ -7,7 +7,9 @@ use super::cluster::Cluster;
 use super::election::Election;
 use super::settings::{LastKnown, Quirks, Settings};
 
-use crate::protocol::metadata::{ConfigResource, ELR_FEATURE, TopicConfig, topic_config};
+use crate::protocol::metadata::{
+    ClusterMetadata, ConfigResource, ELR_FEATURE, TopicConfig, topic_config,
+};
 use crate::types::TopicId;
 
 /// Level of [`ELR_FEATURE`] from which partitions are recovered from their logs.
@@ -19,8 +21,6 @@ pub(super) const SHIPPED_LEVEL_MAX: i16 = 1;
 pub(super) struct TopicRules {
     /// Its settings.
     pub(super) config: TopicConfig,
-    /// Effective min ISR (spec/kip966.md 2.6).
-    pub(super) min_isr: usize,
     /// Level of [`ELR_FEATURE`] in force.
     pub(super) elr_level: i16,
     /// What `LastKnownElr` holds.
@@ -32,6 +32,26 @@ pub(super) struct TopicRules {
 }
 
 impl TopicRules {
+    pub(super) fn of(settings: &Settings, metadata: &ClusterMetadata, topic: &str) -> TopicRules {
+        let config = metadata.topic_config(topic);
+        let level = metadata.feature(ELR_FEATURE);
+        let elr_level = match config.compat {
+            Some(Compat::Kafka42) => level.min(SHIPPED_LEVEL_MAX),
+            Some(Compat::Kip) | None => level,
+        };
+        TopicRules {
+            elr_level,
+            last_known: match elr_level {
+                0 => settings.last_known_when_off,
+                1 => LastKnown::Leader,
+                _ => LastKnown::FullSet,
+            },
+            quirks: quirks(settings, config.compat),
+            recovery_manager: settings.unclean_recovery_manager && elr_level >= RECOVERY_LEVEL,
+            config,
+        }
+    }
+
     /// The kind of an automatic election. It is never unclean with the recovery manager, which
     /// inspects logs first.
     pub(super) fn election(&self) -> Election {
@@ -46,25 +66,8 @@ impl TopicRules {
 impl Cluster {
     /// `None` for an unknown topic.
     pub(super) fn topic_rules(&self, topic: TopicId) -> Option<TopicRules> {
-        let metadata = self.metadata.topic(topic)?;
-        let config = self.metadata.topic_config(&metadata.name);
-        let level = self.metadata.feature(ELR_FEATURE);
-        let elr_level = match config.compat {
-            Some(Compat::Kafka42) => level.min(SHIPPED_LEVEL_MAX),
-            Some(Compat::Kip) | None => level,
-        };
-        Some(TopicRules {
-            min_isr: metadata.effective_min_isr(config.min_isr),
-            elr_level,
-            last_known: match elr_level {
-                0 => self.settings.last_known_when_off,
-                1 => LastKnown::Leader,
-                _ => LastKnown::FullSet,
-            },
-            quirks: quirks(&self.settings, config.compat),
-            recovery_manager: self.settings.unclean_recovery_manager && elr_level >= RECOVERY_LEVEL,
-            config,
-        })
+        let name = &self.metadata.topic(topic)?.name;
+        Some(TopicRules::of(&self.settings, &self.metadata, name))
     }
 
     /// The departures in force at cluster level.

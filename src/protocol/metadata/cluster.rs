@@ -25,8 +25,7 @@ pub struct TopicMetadata {
 }
 
 impl TopicMetadata {
-    /// `min(min_isr, replica count of partition 0)`, the controller's effective min ISR
-    /// (spec/kip966.md 2.6).
+    /// The effective min ISR of partition 0. Other partitions may have other replica counts.
     pub fn effective_min_isr(&self, min_isr: usize) -> usize {
         let first = self.partitions.get(&PartitionId(0));
         min_isr.min(first.map_or(min_isr, |first| first.replicas.len()))
@@ -179,7 +178,7 @@ impl ClusterMetadata {
         cluster_first.fold(unset, |config, (key, value)| config.with(key, value).unwrap_or(config))
     }
 
-    /// A topic's effective min ISR; `None` for an unknown topic.
+    /// The effective min ISR of a topic's partition 0; `None` for an unknown topic.
     pub fn effective_min_isr(&self, id: TopicId) -> Option<usize> {
         let topic = self.topic(id)?;
         Some(topic.effective_min_isr(self.topic_config(&topic.name).min_isr))

@@ -89,6 +89,11 @@ impl PartitionRegistration {
         }
     }
 
+    /// `min_isr`, capped by the replica count as the leader caps it (spec/kip966.md 2.6).
+    pub(crate) fn effective_min_isr(&self, min_isr: usize) -> usize {
+        min_isr.min(self.replicas.len())
+    }
+
     /// A replica's log directory, or `UNASSIGNED`.
     pub fn directory_of(&self, replica: BrokerId) -> DirectoryId {
         let index = self.replicas.iter().position(|&id| id == replica);

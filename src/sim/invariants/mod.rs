@@ -124,12 +124,9 @@ impl<'a> Present<'a> {
         self.metadata.partition(self.id)
     }
 
-    /// The controller's effective min ISR: by the replicas of partition 0, or by its own where those
-    /// are fewer.
+    /// The effective min ISR as decided.
     pub fn min_isr(&self) -> usize {
-        let topic = self.metadata.topic(self.id.topic);
-        let topic = topic.map_or(usize::MAX, |it| it.effective_min_isr(self.config.min_isr));
-        topic.min(self.partition().map_or(usize::MAX, |partition| partition.replicas.len()))
+        self.partition().map_or(usize::MAX, |it| it.replicas.len().min(self.config.min_isr))
     }
 
     /// The lowest min ISR by which somebody decides now: the controller, or a leader that has not

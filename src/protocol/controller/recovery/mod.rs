@@ -23,8 +23,9 @@ use self::task::{Task, by_strategy, has_no_candidate};
 use super::cluster::Cluster;
 use super::election::Election;
 use super::partition_change::Targets;
-use super::{Output, ReplicaLogs, ReplicaLogsAnswer};
-use crate::protocol::metadata::ClusterMetadata;
+use super::topic_rules::TopicRules;
+use super::{LastKnown, Output, ReplicaLogs, ReplicaLogsAnswer, Settings};
+use crate::protocol::metadata::{ClusterMetadata, PartitionRegistration};
 use crate::types::{BrokerId, Compat, MonotonicTime, TopicPartition};
 
 /// Retry backoff after a failed request. The broker's next heartbeat ends it early.
@@ -206,10 +207,8 @@ impl Recovery {
     fn recover(&mut self, now: MonotonicTime, id: TopicPartition, cluster: &mut Cluster) {
         let metadata = &cluster.metadata;
         let leaderless = metadata.partition(id).filter(|partition| partition.leader.is_none());
-        let is_orphan =
-            cluster.settings.unclean_recovery_manager && leaderless.is_some_and(has_no_candidate);
         let rules = cluster.topic_rules(id.topic).filter(|rules| {
-            rules.recovery_manager || (is_orphan && rules.config.compat != Some(Compat::Kafka42))
+            leaderless.is_some_and(|partition| is_managed(&cluster.settings, rules, partition))
         });
         let (Some(partition), Some(rules)) = (leaderless, rules) else { return self.end(id) };
         let strategy = by_strategy(partition, rules.config.unclean_recovery);
@@ -238,4 +237,33 @@ impl Recovery {
             assert!(leaderless && task.mode().is_some(), "{id:?}: {task:?}");
         }
     }
+}
+
+/// Whether the recovery manager is in charge of a leaderless partition.
+fn is_managed(settings: &Settings, rules: &TopicRules, partition: &PartitionRegistration) -> bool {
+    let is_orphan = settings.unclean_recovery_manager && has_no_candidate(partition);
+    rules.recovery_manager || (is_orphan && rules.config.compat != Some(Compat::Kafka42))
+}
+
+/// The number of partitions that stay leaderless until an operator acts, even if all brokers return.
+pub(crate) fn paused_count(settings: &Settings, metadata: &ClusterMetadata) -> usize {
+    let by_topic = metadata.topics().map(|topic| {
+        let rules = TopicRules::of(settings, metadata, &topic.name);
+        topic.partitions.values().filter(|partition| is_paused(settings, &rules, partition)).count()
+    });
+    by_topic.sum()
+}
+
+fn is_paused(settings: &Settings, rules: &TopicRules, partition: &PartitionRegistration) -> bool {
+    let PartitionRegistration { replicas, isr, elr, last_known_elr, .. } = partition;
+    if isr.iter().chain(elr).any(|member| replicas.contains(member)) {
+        return false;
+    }
+    let awaits_last_leader = rules.elr_level > 0
+        && rules.last_known == LastKnown::Leader
+        && elr.is_empty()
+        && matches!(&last_known_elr[..], [leader] if replicas.contains(leader));
+    let is_recovered = is_managed(settings, rules, partition)
+        && by_strategy(partition, rules.config.unclean_recovery).is_some();
+    !awaits_last_leader && !is_recovered && rules.election() != Election::Unclean
 }

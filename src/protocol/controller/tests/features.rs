@@ -71,6 +71,12 @@ fn a_level_is_refused_with_what_is_allowed() {
             [elr(0, Downgrade), elr(1, Upgrade)].concat(),
             format!("{is_at_1}1: the request names this feature twice"),
         ),
+        (
+            vec![update("misspelt", 0, Downgrade)],
+            "feature misspelt = 0: no such feature; there are metadata.version, \
+             eligible.leader.replicas.version"
+                .to_owned(),
+        ),
         // A valid update in the same request is not applied either.
         (
             [elr(0, Downgrade), vec![update("group.version", 1, Upgrade)]].concat(),
@@ -104,12 +110,9 @@ fn levels_go_down_and_up_and_a_check_changes_nothing() {
     // The cluster's min ISR must be in the log by now.
     let min_isr = world.metadata().config(&ConfigResource::Cluster, topic_config::MIN_ISR);
     assert_eq!(min_isr, Some("1"));
-    // Unchanged levels, in either direction, and unknown features at level 0 write nothing.
+    // Unchanged levels, in either direction, write nothing.
     world.written.clear();
-    let same = [
-        up(Downgrade),
-        vec![update(METADATA_VERSION_FEATURE, 27, Upgrade), update("unknown", 0, Upgrade)],
-    ];
+    let same = [up(Downgrade), vec![update(METADATA_VERSION_FEATURE, 27, Upgrade)]];
     ask(&mut world, same.concat(), false).expect("nothing changes");
     assert!(world.written.is_empty(), "{:?}", world.written);
 }

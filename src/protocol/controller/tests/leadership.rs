@@ -376,3 +376,91 @@ fn an_isr_that_loses_a_member_raises_the_leader_epoch_where_that_is_asked_for() 
         }
     }
 }
+
+fn set_default(world: &mut World, key: &str, value: &str) {
+    let changes = vec![(key.to_owned(), Some(value.to_owned()))];
+    let resources = vec![ResourceChanges { resource: ConfigResource::Cluster, changes }];
+    world.ask(Request::AlterConfigs(AlterConfigs { resources, validate_only: false }));
+}
+
+#[test]
+fn each_partition_caps_min_isr_by_its_own_replicas() {
+    for compat in [Compat::Kip, Compat::Kafka42] {
+        let partitions = [partition(&[1, 2, 3]), partition(&[1, 2])];
+        let mut world = world_of(settings(compat), 1, &[], &partitions);
+        reassign(&mut world, 0, &[2]).unwrap();
+        propose(&mut world, partition_id(1), &[1], false).unwrap();
+        assert_eq!(world.partition(1).elr, brokers(&[2]));
+        set_default(&mut world, topic_config::ISR_EXPAND, "kafka");
+        assert_eq!(world.partition(1).elr, brokers(&[2]), "after a change of settings");
+    }
+}
+
+#[test]
+fn a_reassignment_waits_for_a_replica_that_stays_only_where_copies_would_be_lost() {
+    for (min_isr, target, completes) in [
+        ("2", &[1, 2, 4][..], true),
+        ("2", &[1, 2, 3, 4], true),
+        ("4", &[1, 2, 3, 4], true),
+        ("3", &[1, 2, 4], false),
+        ("1", &[2, 4], false),
+    ] {
+        let mut world = world(2, false, &[2], &[partition(&[1, 3])]);
+        set_default(&mut world, topic_config::MIN_ISR, min_isr);
+        reassign(&mut world, 0, target).unwrap();
+        assert_eq!(world.partition(0).adding, brokers(&[4]));
+        propose(&mut world, partition_id(0), &[1, 3, 4], false).unwrap();
+        assert_eq!(world.partition(0).adding.is_empty(), completes, "{min_isr}, {target:?}");
+    }
+}
+
+#[test]
+fn a_cancellation_restores_replicas_that_are_down_also_after_a_change_of_target() {
+    for targets in [&[&[1, 2, 4][..]][..], &[&[1, 2, 4], &[1, 3]]] {
+        let mut world = world(2, false, &[3, 4], &[partition(&[1, 2])]);
+        targets.iter().for_each(|target| reassign(&mut world, 0, target).unwrap());
+        reassign_or_cancel(&mut world, 0, None).unwrap();
+        let mut replicas = world.partition(0).replicas.clone();
+        replicas.sort();
+        assert_eq!(replicas, brokers(&[1, 2, 3]));
+        let refusal = reassign_or_cancel(&mut world, 0, None).unwrap_err();
+        assert_eq!(refusal.error, ErrorCode::NoReassignmentInProgress);
+    }
+}
+
+#[test]
+fn a_cancellation_drops_the_last_in_sync_replica_only_by_an_unclean_election() {
+    for (compat, level) in [(Compat::Kip, 0), (Compat::Kip, 2), (Compat::Kafka42, 1)] {
+        let moving = PartitionRegistration { adding: brokers(&[2, 3]), ..partition(&[3]) };
+        let mut world = world_of(settings(compat), level, &[], &[moving]);
+        let refusal = reassign_or_cancel(&mut world, 0, None).unwrap_err();
+        assert_eq!(refusal.error, ErrorCode::InvalidReplicaAssignment);
+        set_default(&mut world, topic_config::UNCLEAN_ELECTION, "true");
+        reassign_or_cancel(&mut world, 0, None).unwrap();
+        let after = world.partition(0);
+        assert_eq!((&after.replicas, &after.isr), (&brokers(&[1]), &brokers(&[1])));
+        assert!(after.recovering);
+    }
+}
+
+#[test]
+fn a_partition_is_paused_if_only_an_operator_can_revive_it() {
+    use topic_config::{COMPAT, UNCLEAN_ELECTION, UNCLEAN_RECOVERY};
+    for case @ (level, manager, last_known, (key, value), paused) in [
+        (2, true, &[1][..], (UNCLEAN_RECOVERY, "Manual"), 1),
+        (2, true, &[1], (UNCLEAN_RECOVERY, "Balanced"), 0),
+        (2, false, &[1], (UNCLEAN_RECOVERY, "Balanced"), 1),
+        (2, false, &[1], (UNCLEAN_ELECTION, "true"), 0),
+        (1, true, &[1], (UNCLEAN_RECOVERY, "Manual"), 0),
+        (1, true, &[1, 2], (UNCLEAN_RECOVERY, "Balanced"), 1),
+        (1, true, &[], (UNCLEAN_RECOVERY, "Balanced"), 0),
+        (1, true, &[], (COMPAT, "kafka-4.2"), 1),
+        (0, false, &[], (UNCLEAN_RECOVERY, "Balanced"), 1),
+    ] {
+        let lost = PartitionRegistration { last_known_elr: brokers(last_known), ..partition(&[]) };
+        let eligible = PartitionRegistration { elr: brokers(&[1]), ..partition(&[]) };
+        let mut world = world(level, manager, &[1, 2, 3], &[lost, eligible]);
+        set_default(&mut world, key, value);
+        assert_eq!(paused_count(world.controller.settings(), world.metadata()), paused, "{case:?}");
+    }
+}

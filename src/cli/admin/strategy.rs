@@ -1,0 +1,70 @@
+//! Warns of a change that leaves an unclean recovery strategy without effect. Only the controller
+//! knows whether its recovery manager is on, and says so in its own log.
+
+use std::collections::BTreeMap;
+
+use super::{AdminError, features};
+use crate::cli::say;
+use crate::client::blocking::{Client, ClientError};
+use crate::client::settings::Whose;
+use crate::protocol::metadata::topic_config::{self, COMPAT, UNCLEAN_RECOVERY};
+use crate::types::{Compat, ErrorCode, UncleanRecovery};
+
+type Values = BTreeMap<String, String>;
+
+/// After the values `set` were accepted. The broker may not have read them yet.
+pub(super) fn warn_of_settings(client: &mut Client, whose: Whose<'_>, set: &[(String, String)]) {
+    if set.iter().any(|(key, _)| key == UNCLEAN_RECOVERY || key == COMPAT) {
+        report(features::elr_level(client).and_then(|level| check(client, level, whose, set)));
+    }
+}
+
+/// After the ELR level was set.
+pub(super) fn warn_of_level(client: &mut Client, level: i16) {
+    report(check(client, level, Whose::Cluster, &[]));
+}
+
+/// The change itself has succeeded, so a failed check does not fail the command.
+fn report(checked: Result<(), AdminError>) {
+    if let Err(error) = checked {
+        say(&format!("warning: cannot tell whether {UNCLEAN_RECOVERY} has an effect: {error}"));
+    }
+}
+
+fn check(
+    client: &mut Client,
+    level: i16,
+    whose: Whose<'_>,
+    set: &[(String, String)],
+) -> Result<(), AdminError> {
+    let mut values = client.configs(Whose::Cluster)?;
+    if let Whose::Topic(name) = whose {
+        match client.configs(whose) {
+            Err(ClientError::Refused { error: ErrorCode::UnknownTopicOrPartition, .. }) => {}
+            own => values.extend(own?),
+        }
+        values.extend(set.iter().cloned());
+        warn(&format!("topic {name}"), level, &values);
+        return Ok(());
+    }
+    values.extend(set.iter().cloned());
+    warn("cluster default", level, &values);
+    for topic in client.topics_with_configs(&[])? {
+        if topic.configs.contains_key(UNCLEAN_RECOVERY) || topic.configs.contains_key(COMPAT) {
+            let mut values = values.clone();
+            values.extend(topic.configs);
+            warn(&format!("topic {}", topic.name), level, &values);
+        }
+    }
+    Ok(())
+}
+
+fn warn(whose: &str, level: i16, values: &Values) {
+    let compat = values.get(COMPAT).and_then(|it| topic_config::compat(it)).unwrap_or(Compat::Kip);
+    let strategy = values.get(UNCLEAN_RECOVERY).and_then(|value| {
+        UncleanRecovery::ACCEPTED.into_iter().find(|(name, _)| name.eq_ignore_ascii_case(value))
+    });
+    if let Some(warning) = strategy.and_then(|(_, it)| it.warning(level, compat, true)) {
+        say(&format!("warning: {whose}: {warning}"));
+    }
+}
