@@ -68,6 +68,15 @@ pub trait ShardEnv {
         Ok(())
     }
 
+    /// The log of `id` is about to be opened for a reassignment, which the metadata log records
+    /// below `metadata_end`.
+    fn adding_replica(&mut self, _id: TopicPartition, _metadata_end: Offset) {}
+
+    /// The highest offset that an earlier process passed to [`ShardEnv::adding_replica`].
+    fn last_replica_added_at(&self) -> Offset {
+        Offset::ZERO
+    }
+
     /// [`Log::start_writes`], for an environment whose logs are committed together.
     ///
     /// # Errors
@@ -335,6 +344,16 @@ pub trait Log {
     fn contents(&self) -> &Contents;
     /// First offset kept.
     fn log_start_offset(&self) -> Offset;
+    /// The log start offset that the next process would find. `None` for a log that stores every
+    /// change before it returns.
+    fn stored_start_offset(&self) -> Option<Offset> {
+        None
+    }
+    /// Whether a crash could still undo a truncation or restart. When this or the stored start
+    /// changes, [`ShardEnv::commit`] names the log.
+    fn has_pending_cut(&self) -> bool {
+        false
+    }
     /// First offset of the segment that still grows.
     fn active_segment_start(&self) -> Offset {
         self.log_start_offset()

@@ -3,7 +3,7 @@
 mod damage;
 mod waiting;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use self::waiting::HeldRequests;
 use super::env::{Log, Opened, ShardEnv};
@@ -27,6 +27,8 @@ use crate::types::{Offset, PartitionId, Replication, TopicId, TopicPartition};
 pub(super) struct Roles {
     /// What the metadata log touched before `has_roles`.
     touched: Touched,
+    /// Before `has_roles`: the last record that took each replica away from this broker.
+    removals: BTreeMap<TopicPartition, Offset>,
     /// This process's own registration has been applied: replicas are hosted.
     has_roles: bool,
     /// Requests that arrived before `has_roles`.
@@ -56,6 +58,9 @@ impl Roles {
             Some((first, _)) if *first < end => self.load_snapshot(cx.shard, records),
             _ => records.iter().try_for_each(|(offset, record)| {
                 cx.shard.deleted_topics.observe(&cx.shard.metadata, record);
+                if !self.has_roles {
+                    self.removals.extend(removed_replica(cx.shard, record).map(|id| (id, *offset)));
+                }
                 Ok(self.touched.apply(&mut cx.shard.metadata, *offset, record)?)
             }),
         };
@@ -65,7 +70,8 @@ impl Roles {
         let own = cx.shard.config.node_id;
         if !self.has_roles && may_take_roles(&cx.shard.metadata, own, cx.shard.epoch) {
             self.has_roles = true;
-            if let Err(error) = set_unknown_logs_aside(cx, &self.touched) {
+            let removals = std::mem::take(&mut self.removals);
+            if let Err(error) = set_unknown_logs_aside(cx, &self.touched, &removals) {
                 return cx.shard.fail(error);
             }
         }
@@ -162,20 +168,32 @@ impl Roles {
     }
 }
 
-/// Clears the way for topics that reuse a name. A log is deleted only if the metadata log records
-/// its topic's deletion. If the topic is merely unknown, a snapshot may have replaced that record,
-/// but the controllers may also have lost their data.
+/// The partition whose replica `record` is about to take away from this broker.
+fn removed_replica(shard: &Shard, record: &Record) -> Option<TopicPartition> {
+    let Record::PartitionChange(change) = record else { return None };
+    let (before, own) = (&shard.metadata.partition(change.id)?.replicas, &shard.config.node_id);
+    (before.contains(own) && !change.replicas.as_ref()?.contains(own)).then_some(change.id)
+}
+
+/// A log found at the start is deleted only if the metadata log records its topic's deletion or
+/// its replica's removal. Otherwise a snapshot may have replaced that record, but the controllers
+/// may also have lost their data or been restored from a backup. A backup can also end between a
+/// replica's removal and its return, so a removal counts only if no replica was added after it.
 fn set_unknown_logs_aside<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     touched: &Touched,
+    removals: &BTreeMap<TopicPartition, Offset>,
 ) -> Result<(), HostError> {
     let deleted: BTreeSet<TopicId> = touched.removed.iter().map(|(id, _)| id.topic).collect();
     let is_own = |name: &str, id: TopicPartition| {
         super::shard_of(name, id.partition, cx.shard.config.shards) == cx.shard.id
     };
     for id in cx.env.stored_logs(&is_own)? {
-        let is_known = deleted.contains(&id.topic) || cx.shard.metadata.topic(id.topic).is_some();
-        if !is_known {
+        let partition = cx.shard.metadata.partition(id);
+        let is_assigned =
+            partition.is_some_and(|it| it.replicas.contains(&cx.shard.config.node_id));
+        let is_removed = removals.get(&id).is_some_and(|&at| at >= cx.env.last_replica_added_at());
+        if !is_assigned && !is_removed && !deleted.contains(&id.topic) {
             cx.env.set_stored_log_aside(id)?;
         }
     }
@@ -183,7 +201,7 @@ fn set_unknown_logs_aside<P: ShardEnv>(
 }
 
 /// The partition and its state, if it is this shard's and not assigned to this broker. As in Kafka,
-/// a log of it is deleted, also one that was found at the start.
+/// a log of it is deleted, also one that was found at the start and not set aside.
 fn unassigned(shard: &Shard, id: TopicPartition) -> Option<(TopicPartition, PartitionMetadata)> {
     let partition = shard.metadata.partition(id)?;
     let is_assigned = partition.replicas.contains(&shard.config.node_id);
@@ -223,6 +241,9 @@ fn open<P: ShardEnv>(
     let epoch = cx.shard.epoch?;
     let name = &cx.shard.metadata.topic(id.topic)?.name;
     let watch = IsrWatch::new(name, id.partition, cx.shard.config.node_id);
+    if cx.shard.metadata.partition(id)?.adding.contains(&cx.shard.config.node_id) {
+        cx.env.adding_replica(id, cx.shard.metadata.end_offset());
+    }
     let opened = cx.env.open_log(id, name, cx.io);
     let Opened::Log(log) = check(cx.shard, opened)? else { return None };
     let state = LogState {
@@ -236,6 +257,7 @@ fn open<P: ShardEnv>(
     let machine = Partition::new(cx.shard.config.node_id, epoch, settings, state);
     let trace = Trace::new(cx.shard.clock);
     let slot = replicas.insert(Replica::new(id, machine, log, trace, watch));
+    replicas.report_stored(cx, slot);
     let peers = cx.shard.metadata.peers();
     replicas.step(cx, slot, Input::Peers(peers));
     Some(slot)

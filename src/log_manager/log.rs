@@ -184,6 +184,14 @@ impl host::Log for Log {
         self.log.log_start_offset()
     }
 
+    fn stored_start_offset(&self) -> Option<Offset> {
+        Some(self.log.stored_start_offset())
+    }
+
+    fn has_pending_cut(&self) -> bool {
+        self.log.has_pending_cut()
+    }
+
     fn durable_offset(&self) -> Offset {
         self.log.durable_offset()
     }

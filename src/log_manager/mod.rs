@@ -236,8 +236,19 @@ impl LogManager {
 
     pub(crate) fn delete_stored_log(&mut self, id: TopicPartition) -> Result<(), HostError> {
         self.forget_unserved(id);
+        if self.stored.is_postponed(id) {
+            return Ok(());
+        }
         self.storage.forget_log(id);
         self.stored.delete(id)
+    }
+
+    pub(crate) fn adding_replica(&mut self, id: TopicPartition, metadata_end: Offset) {
+        self.stored.adding(id, metadata_end);
+    }
+
+    pub(crate) fn last_replica_added_at(&self) -> Offset {
+        self.stored.last_added_at()
     }
 
     pub(crate) fn set_stored_log_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {

@@ -5,8 +5,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::queue::{Notifier, Queue};
-use super::tasks::{Done, LogFiles, Task};
+use super::tasks::{Confirmed, Done, LogFiles, Task};
 use super::{PartitionLog, StorageError};
+use crate::types::Offset;
 
 /// What a task waits for. Later tasks wait behind it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,6 +97,23 @@ impl Background {
 }
 
 impl PartitionLog {
+    /// The log start offset that its files have.
+    pub(crate) fn stored_start_offset(&self) -> Offset {
+        self.confirmed.start_offset.min(self.start_offset)
+    }
+
+    /// Whether a crash could undo a truncation, a restart, or the deletion of an earlier log in
+    /// the same directory.
+    pub(crate) fn has_pending_cut(&self) -> bool {
+        self.confirmed.cuts < self.cuts || self.segments.background.awaits_directory
+    }
+
+    /// Counts the changes so far as stored once their tasks have run.
+    pub(super) fn confirm_changes(&mut self) {
+        let confirmed = Confirmed { start_offset: self.start_offset, cuts: self.cuts };
+        self.segments.background.push(Task::Confirm(confirmed));
+    }
+
     /// Releases the tasks that may run and applies the results of finished ones. A failed task
     /// means that acknowledged records may be lost, so the log goes offline.
     #[inline]
@@ -119,6 +137,7 @@ impl PartitionLog {
             self.segments.background.queued -= 1;
             match result.map_err(|error| self.health.fail(error))? {
                 Done::Nothing => {}
+                Done::Confirmed(confirmed) => self.confirmed = confirmed,
                 Done::Unblocked => self.segments.background.barriers -= 1,
                 Done::Recycled(spare) => self.segments.spare = Some(spare),
                 Done::Restarted => {

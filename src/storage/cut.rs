@@ -2,6 +2,7 @@
 //!
 //! What readers see changes at once. The files follow in the background, once the writes in flight
 //! are done or the journal holds the change, and no later batch reaches them before that.
+//! Until then [`PartitionLog::has_pending_cut`] holds, and the replica acknowledges nothing.
 
 use super::background::Gate;
 use super::contents::Contents;
@@ -111,6 +112,7 @@ impl PartitionLog {
         self.segments.seals.clear();
         if !self.has_files() {
             self.segments.list.push(Segment::new(&self.segments.directory, at, Handle::Closed));
+            self.confirm_changes();
             return Ok(());
         }
         self.segments.begin(at);
@@ -126,6 +128,7 @@ impl PartitionLog {
             None => Gate::Writes,
         };
         self.segments.background.push_barrier(gate, task);
+        self.confirm_changes();
         self.segments.background.wake();
         self.poll_background()
     }

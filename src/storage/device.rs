@@ -153,7 +153,7 @@ pub(super) fn file_system_block_bytes(path: &Path) -> usize {
 }
 
 /// Makes the names in `directory` durable.
-pub(super) fn sync_directory(directory: &Path) -> Result<(), StorageError> {
+pub(crate) fn sync_directory(directory: &Path) -> Result<(), StorageError> {
     File::open(directory)
         .and_then(|file| sync_all(&file))
         .map_err(StorageError::io("sync the directory", directory))

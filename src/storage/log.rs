@@ -13,6 +13,7 @@ use super::journaled::Journaled;
 use super::lookalike::Placement;
 use super::segments::Segments;
 use super::tail_chunk::LogPosition;
+use super::tasks::Confirmed;
 use super::write::Writes;
 
 /// What a log has done since it was opened. Counts only grow.
@@ -58,6 +59,7 @@ pub struct PartitionLog {
     pub(super) is_deleted: bool,
     /// Truncations and restarts so far: a disk read from before one is stale.
     pub(super) cuts: u64,
+    pub(super) confirmed: Confirmed,
 }
 
 impl PartitionLog {

@@ -78,6 +78,7 @@ mod tests;
 pub use close::close_all;
 pub use contents::Contents;
 pub(crate) use delete::{move_log, remove_log};
+pub(crate) use device::sync_directory;
 pub use device::{DirectIo, direct_io};
 pub use disk_faults::{DiskFault, DiskFaults};
 pub use error::StorageError;

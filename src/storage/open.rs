@@ -19,7 +19,7 @@ use super::segment::{Handle, Sealing, remove_if_there};
 use super::segments::Segments;
 use super::tail::Tail;
 use super::tail_chunk::LogPosition;
-use super::tasks::{LogFiles, name_segment};
+use super::tasks::{Confirmed, LogFiles, name_segment};
 use super::trailer::Trailers;
 use super::write::Writes;
 use super::{PartitionLog, StorageError, checkpoint, device};
@@ -206,6 +206,7 @@ impl<'a> LogOptions<'a> {
             segments: Segments::new(directory, spec, segments, background, preparer.clone()),
             writes: Writes::new(Plan::new(config), config.commit_pipeline_depth, tail, end),
             cuts: 0,
+            confirmed: Confirmed { start_offset, cuts: 0 },
             has_files,
             is_deleted: false,
         }

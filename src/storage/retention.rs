@@ -83,5 +83,6 @@ impl PartitionLog {
             journaled.record(Change::LogStart(to), &self.writes.tail);
             segments.background.wake();
         }
+        self.confirm_changes();
     }
 }

@@ -69,6 +69,16 @@ pub(super) enum Task {
         /// The topic's segment size, which may have changed.
         capacity_bytes: u64,
     },
+    /// Does nothing: its result tells the log that the tasks before it have run.
+    Confirm(Confirmed),
+}
+
+/// The changes of a log that have reached its files.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Confirmed {
+    pub(super) start_offset: Offset,
+    /// The number of truncations and restarts.
+    pub(super) cuts: u64,
 }
 
 /// A rolled segment to be synced and indexed, so that recovery need not scan it.
@@ -116,6 +126,7 @@ pub(super) enum Done {
     Sealed(Offset),
     Written,
     Synced,
+    Confirmed(Confirmed),
 }
 
 /// The background side of one log.
@@ -171,6 +182,7 @@ impl Executor for LogFiles {
                 self.write(segment, position, &data).map(|()| Done::Written)
             }
             Task::Sync { shared_device } => self.sync_written(shared_device).map(|()| Done::Synced),
+            Task::Confirm(confirmed) => Ok(Done::Confirmed(confirmed)),
             Task::SyncNames => self.sync_names().map(|()| Done::Unblocked),
             Task::Seal(seal) => {
                 let segment = seal.segment;

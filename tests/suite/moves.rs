@@ -1,7 +1,10 @@
 //! Changes to a running cluster: reassignments, by Kafka's requests and by command, and feature levels.
 
+use std::fs;
 use std::net::SocketAddr;
+use std::process::Command;
 
+use ackmark::storage::StoredBatches;
 use ackmark::types::{Acks, DurabilityMode, ErrorCode};
 use ackmark::wire::{Request, Response};
 use kafka_protocol::messages::alter_partition_reassignments_request::{
@@ -108,11 +111,91 @@ fn a_broker_that_was_down_deletes_a_removed_replica_and_can_get_it_back() {
     assert!(has_files(&cluster, 2));
     cluster.restart_broker(2);
     wait("the removal of its files", || !has_files(&cluster, 2));
+    assert_eq!(stray_batches(&cluster, 2), 0);
 
     assert_eq!(reassign(at, Some(&[2])), 0);
     let values = || committed_values(cluster.address(2), TOPIC).filter(|it| !it.is_empty());
     assert_eq!(wait_for("a new leader", values), ["kept"]);
     wait("the removal of the leader's files", || !has_files(&cluster, 1));
+}
+
+fn stray_batches(cluster: &Cluster, id: i32) -> usize {
+    let logs = fs::read_dir(cluster.data_dir(id).join("stray")).into_iter().flatten();
+    logs.map(|log| StoredBatches::open(&log.unwrap().path()).unwrap().count()).sum()
+}
+
+/// Moves the only replica, and waits until the old one is deleted.
+fn move_replica(cluster: &Cluster, from: i32, to: i32) {
+    wait("the controller", || reassign(cluster.address(to), Some(&[to])) == 0);
+    wait_for("the new leader", || committed_values(cluster.address(to), TOPIC));
+    wait("the removal of the old replica", || !has_files(cluster, from));
+}
+
+/// If the partition begins on broker 2, the backup even records its removal from there.
+#[test]
+fn a_controller_restored_from_a_backup_costs_no_broker_its_records() {
+    for first in [1, 2] {
+        let shape = Shape { controllers: 1, shards: 2, ..Shape::plain(DurabilityMode::Fsync) };
+        let mut cluster = Cluster::start(shape);
+        let at = cluster.address(first);
+        command(at, &words(&format!("topics --create --topic moved --replica-assignment {first}")));
+        wait_for("a record", || produce(at, TOPIC, Acks::All, "kept").ok());
+        move_replica(&cluster, 2, 1);
+        (1..=3).for_each(|id| cluster.stop_broker(id));
+        let directory = cluster.kill_controllers().remove(0);
+        let backup = directory.with_extension("backup");
+        assert!(
+            Command::new("cp").arg("-a").args([&directory, &backup]).status().unwrap().success()
+        );
+        cluster.restart_controller(0);
+        (1..=2).for_each(|id| cluster.restart_broker(id));
+        move_replica(&cluster, 1, 2);
+
+        (1..=2).for_each(|id| cluster.kill_broker(id));
+        cluster.kill_controllers();
+        fs::remove_dir_all(&directory).unwrap();
+        fs::rename(&backup, &directory).unwrap();
+        cluster.restart_controller(0);
+        (1..=2).for_each(|id| cluster.restart_broker(id));
+        wait("the decision on the log", || !has_files(&cluster, 2));
+        assert_eq!(stray_batches(&cluster, 2), 1);
+
+        // Following broker 1, whose log is empty, must not truncate that copy.
+        cluster.stop_broker(2);
+        cluster.restart_broker(2);
+        move_replica(&cluster, 1, 2);
+        assert_eq!(stray_batches(&cluster, 2), 1);
+    }
+}
+
+#[test]
+fn commands_and_controller_warn_of_a_strategy_without_effect() {
+    let cluster = Cluster::start(Shape::steady(DurabilityMode::PageCache));
+    let at = cluster.address(1);
+    let warnings = |line: &str| {
+        let output = ackmark(&words(&format!("{line} --bootstrap {at}")));
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    let manual = "--config unclean.recovery.strategy=Manual";
+    let expected = "the unclean recovery strategy Manual has no effect at ELR level 1";
+    assert_eq!(warnings(&format!("topics --create --topic a {manual}")), "");
+    wait_for("the topic", || try_command_json(at, &words("topics --describe --topic a")));
+    let downgrade = "features downgrade --feature eligible.leader.replicas.version=1";
+    assert!(warnings(downgrade).contains(&format!("topic a: {expected}")));
+    wait("the level", || {
+        let described = command_json(at, &["features"]);
+        described["features"].as_array().unwrap().iter().any(|it| it["level"] == 1)
+    });
+    for (line, whose) in [
+        ("topics --create --topic b", "topic b"),
+        ("topics --alter --topic a", "topic a"),
+        ("brokers", "cluster default"),
+    ] {
+        let expected = format!("{whose}: {expected}");
+        assert!(warnings(&format!("{line} {manual}")).contains(&expected), "{line}");
+        wait("the controller's warning", || cluster.controller_log().contains(&expected));
+    }
 }
 
 fn words(line: &str) -> Vec<&str> {

@@ -255,3 +255,15 @@ fn a_run_under_faults_tells_expired_records_from_lost_ones() {
     let kept = check.acknowledged - check.expired;
     assert!(kept >= 60, "1 MiB is kept: {check:?}");
 }
+
+#[test]
+fn an_acknowledged_deletion_survives_a_kill_of_every_broker() {
+    let mut cluster = start_as(Shape { shards: 2, ..Shape::plain(DurabilityMode::Fsync) }, &[]);
+    let leader = cluster.address(1);
+    (0..3).for_each(|number| _ = wait_for("an append", || append(leader, number)));
+    assert_eq!(delete_records(leader, "t", 25, 50_000), (ErrorCode::None, 25));
+    (1..=3).for_each(|id| cluster.kill_broker(id));
+    (1..=3).for_each(|id| cluster.restart_broker(id));
+    let earliest = || (1..=3).find_map(|id| list_offset(cluster.address(id), "t", EARLIEST));
+    assert_eq!(wait_for("a leader", earliest), 25);
+}

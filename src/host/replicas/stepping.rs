@@ -77,6 +77,21 @@ impl<L: Log> Replicas<L> {
         self.finish_step(cx, slot, &InputData::Fetched { batches, received }, false);
     }
 
+    /// Tells a state machine how far its log's files have followed it, if that has changed.
+    pub(in crate::host) fn report_stored<P: ShardEnv<Log = L>>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        slot: Slot,
+    ) {
+        let Some(replica) = self.slots.get_mut(slot).filter(|it| !it.is_doomed) else { return };
+        let Replica { machine, log, .. } = replica;
+        if let Some(start) = log.stored_start_offset()
+            && machine.step_stored(start, log.has_pending_cut(), &mut self.outputs)
+        {
+            self.finish_step(cx, slot, &InputData::Nothing, false);
+        }
+    }
+
     fn finish_step<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -202,9 +217,12 @@ impl<L: Log> Replicas<L> {
 
     fn want_acknowledgement(&mut self, slot: Slot, fetch: FollowerFetch) {
         let Some(replica) = self.get_mut(slot) else { return };
-        // An unsent fetch carries the durable offset.
+        // An unsent fetch carries the news. A classic one has no durable offset.
         match &mut replica.next_fetch {
-            Some(unsent) => unsent.durable_offset = fetch.durable_offset,
+            Some(unsent) => {
+                unsent.durable_offset = unsent.durable_offset.and(fetch.durable_offset);
+                unsent.log_start_offset = fetch.log_start_offset;
+            }
             None => {
                 replica.next_acknowledgement = Some(fetch);
                 self.followed.of(fetch.leader).acknowledging.push(slot);
@@ -278,9 +296,15 @@ impl<L: Log> Replicas<L> {
 }
 
 impl<L: Log> Replica<L> {
+    /// Drops what was to be sent about the log as it was before a truncation or restart.
+    fn forget_unsent(&mut self) {
+        self.follower_trace.clear();
+        (self.next_fetch, self.next_acknowledgement) = (None, None);
+    }
+
     #[cold]
     fn truncate<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, to: Offset) {
-        self.follower_trace.clear();
+        self.forget_unsent();
         cx.env.log(format_args!(
             "{}: truncating from log end offset {} to {to}, where the leader's log diverges",
             self.log.name(),
@@ -297,7 +321,7 @@ impl<L: Log> Replica<L> {
     /// Empties the log, which then starts at `offset`.
     #[cold]
     fn restart<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, offset: Offset) {
-        self.follower_trace.clear();
+        self.forget_unsent();
         cx.env.log(format_args!(
             "{}: the leader's log does not continue this one, which ends at offset {}: \
              restarting at {offset}",

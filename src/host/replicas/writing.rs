@@ -63,6 +63,7 @@ impl<L: Log> Replicas<L> {
                 let now = cx.read_clock();
                 self.durable(cx, slot, offset, now);
             }
+            self.report_stored(cx, slot);
         }
     }
 

@@ -145,6 +145,14 @@ impl ShardEnv for Process {
         self.storage.delete_stored_log(id)
     }
 
+    fn adding_replica(&mut self, id: TopicPartition, metadata_end: Offset) {
+        self.storage.adding_replica(id, metadata_end);
+    }
+
+    fn last_replica_added_at(&self) -> Offset {
+        self.storage.last_replica_added_at()
+    }
+
     fn set_stored_log_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {
         self.storage.set_stored_log_aside(id)
     }

@@ -31,7 +31,7 @@ pub(super) struct Follower {
 pub(super) enum Waits {
     /// The response to its fetch at the log end offset, which is durable unless pipelined.
     Answer,
-    /// Durability up to its log end offset; then it fetches.
+    /// Durability up to its log end offset, and of a truncation or restart; then it fetches.
     Durable {
         /// The earliest time of that fetch.
         not_before: MonotonicTime,
@@ -130,6 +130,19 @@ impl Follower {
                 out.push(Output::Acknowledge(self.next_fetch(local, MonotonicTime::ZERO)));
             }
             Waits::Answer | Waits::LeaderOffsets | Waits::NewEpoch => {}
+        }
+    }
+
+    /// The log's files have followed a truncation, a restart or a new log start offset.
+    pub(super) fn stored(&mut self, local: &Local, out: &mut Vec<Output>) {
+        match self.waits {
+            Waits::Durable { not_before } => self.fetch_next(local, not_before, out),
+            // The fetch in flight may stay parked while a DeleteRecords waits for this replica.
+            Waits::Answer => out.push(Output::Acknowledge(FollowerFetch {
+                durable_offset: Some(local.log.durable_offset),
+                ..self.next_fetch(local, MonotonicTime::ZERO)
+            })),
+            Waits::LeaderOffsets | Waits::NewEpoch => {}
         }
     }
 
@@ -250,10 +263,12 @@ impl Follower {
         self.fetch_next(local, next, out);
     }
 
-    /// Fetches at the log end offset. A classic follower first waits until that is durable.
+    /// Fetches at the log end offset. A classic follower first waits until that is durable. Any
+    /// follower waits for its files: the fetch may admit it to the ISR and end the other replicas.
     fn fetch_next(&mut self, local: &Local, not_before: MonotonicTime, out: &mut Vec<Output>) {
         let log = &local.log;
-        if log.durable_offset < log.log_end_offset && !is_pipelined(local) {
+        let awaits_sync = log.durable_offset < log.log_end_offset && !is_pipelined(local);
+        if awaits_sync || local.files.is_some_and(|files| files.are_stale) {
             self.waits = Waits::Durable { not_before };
             return;
         }
@@ -269,7 +284,7 @@ impl Follower {
             offset: log.log_end_offset,
             durable_offset: is_pipelined(local).then_some(log.durable_offset),
             last_fetched_epoch: log.epochs.of_last_record(log.log_end_offset),
-            log_start_offset: log.log_start_offset,
+            log_start_offset: local.stored_start(),
             not_before,
         }
     }
@@ -297,6 +312,9 @@ impl Follower {
             return self.restart(local, to, out);
         }
         let before = local.log.high_watermark;
+        if to < local.log.log_end_offset {
+            local.outdate_files(to);
+        }
         local.log.truncate(to);
         out.push(Output::Truncate { to });
         output_high_watermark(local, before, out);
@@ -304,6 +322,7 @@ impl Follower {
 
     fn restart(&self, local: &mut Local, at: Offset, out: &mut Vec<Output>) {
         let before = local.log.high_watermark;
+        local.outdate_files(at);
         local.log.restart(at);
         out.push(Output::Restart { at });
         output_high_watermark(local, before, out);

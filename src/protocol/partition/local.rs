@@ -16,10 +16,34 @@ pub(super) struct Local {
     /// All registered brokers.
     pub(super) peers: Vec<Peer>,
     pub(super) log: LogState,
+    /// `None` if the caller stores every change of the log at once.
+    pub(super) files: Option<Files>,
     pub(super) counters: IsrCounters,
 }
 
+/// The state of log files that follow the replica in the background.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Files {
+    /// No crash takes the log start offset below this.
+    pub(super) start_offset: Offset,
+    /// They lack a truncation or restart, or the log start offset that came with it.
+    pub(super) are_stale: bool,
+}
+
 impl Local {
+    /// The log start offset that others may rely on.
+    pub(super) fn stored_start(&self) -> Offset {
+        let start = self.log.log_start_offset;
+        self.files.map_or(start, |files| files.start_offset.min(start))
+    }
+
+    /// The log is about to be truncated to `offset`, or restarted there.
+    pub(super) fn outdate_files(&mut self, offset: Offset) {
+        if let Some(files) = &mut self.files {
+            *files = Files { start_offset: files.start_offset.min(offset), are_stale: true };
+        }
+    }
+
     /// The exclusive end of what a leader serves to followers.
     pub(super) fn served_end(&self) -> Offset {
         match self.settings.serve_followers {

@@ -1,7 +1,9 @@
 //! The log start offset: retention and DeleteRecords raise it, and followers adopt their leader's.
 //! The caller deletes the records below [`Partition::log_start_offset`].
+//! A replica reports a log start offset only once it is stored.
 
-use super::Partition;
+use super::local::Files;
+use super::{Output, Partition, Role};
 use crate::types::{ErrorCode, Offset};
 
 /// In DeleteRecords, this offset stands for the high watermark.
@@ -11,6 +13,32 @@ impl Partition {
     /// Raises the log start offset, at most to the high watermark.
     pub(crate) fn raise_log_start(&mut self, to: Offset) {
         self.local.log.raise_log_start(to);
+    }
+
+    /// Takes the state of log files that follow in the background: where they start, and whether
+    /// they lack a truncation or restart. The first call precedes the first role. Returns whether
+    /// anything changed.
+    pub(crate) fn step_stored(
+        &mut self,
+        start_offset: Offset,
+        has_pending_cut: bool,
+        out: &mut Vec<Output>,
+    ) -> bool {
+        let local = &mut self.local;
+        let files = match local.files {
+            None => Files { start_offset, are_stale: has_pending_cut },
+            Some(_) if has_pending_cut => return false,
+            // A log that restarted at the base of a batch starts inside it once it has the batch.
+            Some(known) => {
+                let are_stale = known.are_stale && start_offset < local.log.log_start_offset;
+                Files { start_offset, are_stale }
+            }
+        };
+        let has_changed = local.files.replace(files) != Some(files);
+        if has_changed && let Role::Follower(follower) = &mut self.role {
+            follower.stored(local, out);
+        }
+        has_changed
     }
 
     /// DeleteRecords. Returns the offset that the low watermark must reach.
@@ -24,10 +52,10 @@ impl Partition {
         Ok(before)
     }
 
-    /// The lowest log start offset of the replicas on unfenced brokers, in the ISR or not.
+    /// The lowest stored log start offset of the replicas on unfenced brokers, in the ISR or not.
     pub(crate) fn low_watermark(&self) -> Result<Offset, ErrorCode> {
         let followers = &self.leading().ok_or(ErrorCode::NotLeaderOrFollower)?.followers;
         let live = followers.iter().filter(|it| it.peer.is_some_and(|peer| !peer.fenced));
-        Ok(live.map(|it| it.log_start_offset).fold(self.log_start_offset(), Offset::min))
+        Ok(live.map(|it| it.log_start_offset).fold(self.local.stored_start(), Offset::min))
     }
 }

@@ -85,6 +85,7 @@ impl Partition {
             settings,
             peers: Vec::new(),
             log: log.recovered(),
+            files: None,
             counters: IsrCounters::default(),
         };
         Partition { local, role: Role::Unknown }

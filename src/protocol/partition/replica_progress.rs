@@ -23,7 +23,7 @@ pub(super) struct ReplicaProgress {
     pub(super) id: BrokerId,
     /// The durable offset that its last fetch acknowledged; `None` before the first.
     pub(super) log_end_offset: Option<Offset>,
-    /// As its last fetch reported it.
+    /// The highest that its current process has reported.
     pub(super) log_start_offset: Offset,
     /// Kept in step with the leader's `IsrState` so that the high watermark is one pass.
     pub(super) in_maximal_isr: bool,
@@ -85,8 +85,12 @@ impl ReplicaProgress {
         } else if reached && self.leader_end_at_last_fetch.is_some() {
             self.last_caught_up_time = self.last_caught_up_time.max(self.last_fetch_time);
         }
+        let fetch_epoch = epoch.map_or(FetchEpoch::NotGiven, FetchEpoch::Given);
         if let Fetcher::Follower { log_start_offset, .. } = fetch.fetcher {
-            self.log_start_offset = log_start_offset.max(Offset::ZERO);
+            // A session repeats its fetch, which must not take back a later acknowledgement.
+            let is_same_log = fetch_epoch == self.fetch_epoch && self.log_start_offset <= offset;
+            let known = if is_same_log { self.log_start_offset } else { Offset::ZERO };
+            self.log_start_offset = log_start_offset.max(known);
         }
         let changed = self.log_end_offset != Some(offset);
         self.log_end_offset = Some(offset);
@@ -94,7 +98,7 @@ impl ReplicaProgress {
             self.leader_end_at_last_fetch = self.leader_end_at_last_fetch.max(Some(leader_end));
             self.last_fetch_time = Some(now);
         }
-        self.fetch_epoch = epoch.map_or(FetchEpoch::NotGiven, FetchEpoch::Given);
+        self.fetch_epoch = fetch_epoch;
         changed
     }
 

@@ -74,3 +74,79 @@ fn records_of_an_epoch_that_the_leader_has_forgotten_are_dropped() {
         assert_eq!(out[0], Output::Restart { at: Offset(7) }, "from {end}");
     }
 }
+
+fn stored(machine: &mut Machine, start: i64, has_pending_cut: bool) -> Vec<Output> {
+    let mut out = Vec::new();
+    machine.partition.step_stored(Offset(start), has_pending_cut, &mut out);
+    out
+}
+
+/// A follower whose files follow in the background.
+fn follower_with_files(fetch_pipeline: FetchPipeline, log: LogState) -> Machine {
+    let start = log.log_start_offset.0;
+    let mut machine = Machine::new(Settings { fetch_pipeline, ..settings(1) }, log);
+    stored(&mut machine, start, false);
+    assert!(next_fetch(&machine.step(Input::Metadata(metadata(2, &[1, 2], &[2])))).is_some());
+    machine
+}
+
+/// The response to the follower's fetch, from a leader whose log starts at 7.
+fn fetched(machine: &mut Machine, batches: Vec<BatchSpan>) -> Vec<Output> {
+    machine.step(Input::FetchedFromLeader {
+        request_offset: machine.partition.log_end_offset(),
+        request_leader_epoch: LEADER_EPOCH,
+        batches,
+        high_watermark: Offset(20),
+        log_start_offset: Offset(7),
+        diverging: None,
+    })
+}
+
+#[test]
+fn a_follower_fetches_only_once_its_restart_or_truncation_is_stored() {
+    for pipeline in [FetchPipeline::Classic, FetchPipeline::Pipelined] {
+        for (start, end) in [(20, 20), (0, 5)] {
+            let mut machine = follower_with_files(pipeline, log(&[(4, 0)], 0, 10, 0));
+            let error = ErrorCode::OffsetOutOfRange;
+            machine.step(Input::FetchFailed { request_leader_epoch: LEADER_EPOCH, error });
+            let (log_start_offset, log_end_offset) = (Offset(start), Offset(end));
+            let out = machine.step(Input::LeaderOffsets { log_start_offset, log_end_offset });
+            assert_eq!(next_fetch(&out), None);
+            assert_eq!(stored(&mut machine, 0, true), []);
+            let fetch = next_fetch(&stored(&mut machine, start, false)).unwrap();
+            assert_eq!((fetch.log_start_offset, fetch.offset), (Offset(start), Offset(end)));
+        }
+    }
+}
+
+#[test]
+fn a_new_replica_stores_a_start_inside_its_first_batch_before_it_fetches() {
+    let mut machine = follower_with_files(FetchPipeline::Classic, log(&[], 7, 7, 7));
+    let batch =
+        BatchSpan { base_offset: Offset(5), end_offset: Offset(9), leader_epoch: LEADER_EPOCH };
+    fetched(&mut machine, vec![batch]);
+    assert_eq!(next_fetch(&stored(&mut machine, 5, false)), None);
+    assert_eq!(next_fetch(&machine.durable(9)), None);
+    assert_eq!(next_fetch(&stored(&mut machine, 7, false)).unwrap().offset, Offset(9));
+}
+
+#[test]
+fn a_follower_goes_on_fetching_and_reports_a_new_start_once_it_is_stored() {
+    let mut machine = follower_with_files(FetchPipeline::Classic, log(&[(4, 0)], 0, 10, 10));
+    let fetch = next_fetch(&fetched(&mut machine, Vec::new())).unwrap();
+    assert_eq!(fetch.log_start_offset, Offset::ZERO);
+    let out = stored(&mut machine, 7, false);
+    assert!(matches!(out[..], [Output::Acknowledge(it)] if it.log_start_offset == Offset(7)));
+}
+
+#[test]
+fn the_low_watermark_waits_for_the_leaders_files_and_ignores_a_repeated_fetch() {
+    let mut machine = Machine::leader_in_sync(settings(1), &[1, 2], &[1, 2]);
+    stored(&mut machine, 0, false);
+    machine.partition.delete_records(Offset(7)).unwrap();
+    machine.fetch_as(follower_from(2, 7), 10, None, None);
+    assert_eq!(machine.partition.low_watermark(), Ok(Offset::ZERO));
+    machine.fetch_as(follower_from(2, 0), 10, None, None);
+    stored(&mut machine, 7, false);
+    assert_eq!(machine.partition.low_watermark(), Ok(Offset(7)));
+}
