@@ -128,9 +128,17 @@ impl ShardEnv for SimPlace {
         let Some(stored) = &mut self.stored else {
             unreachable!("{id:?} is taken for a log of an unknown topic")
         };
-        // The simulated metadata log loses nothing, so the topic was deleted.
+        // The simulated metadata log loses nothing, so the replica is obsolete.
         stored.give_up(id, &mut self.disks);
         stored.logs.set_stored_log_aside(id)
+    }
+
+    fn adding_replica(&mut self, id: TopicPartition, metadata_end: Offset) {
+        self.stored.iter_mut().for_each(|stored| stored.logs.adding_replica(id, metadata_end));
+    }
+
+    fn last_replica_added_at(&self) -> Offset {
+        self.stored.as_ref().map_or(Offset::ZERO, |stored| stored.logs.last_replica_added_at())
     }
 
     fn start_writes(

@@ -163,6 +163,9 @@ fn check_fetch(broker: &Broker, to: Address, fetch: &FetchRequest) -> Result<(),
                 })?;
             }
             let claimed = asked.durable_offset.unwrap_or(asked.fetch_offset);
+            if let Some(log) = broker.replica(id).and_then(|(_, log)| log.stored()) {
+                log.note_reported(asked.log_start_offset.unwrap_or(Offset::ZERO), Some(claimed));
+            }
             let flushed = broker.disk(id).map_or(Offset::ZERO, |disk| disk.flushed_end());
             let is_so = claimed <= flushed || !broker.is_synced();
             expect(is_so, "followers_claim_what_is_durable", || {

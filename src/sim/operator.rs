@@ -89,8 +89,8 @@ pub fn change_level(metadata: &ClusterMetadata, level: i16) -> Request {
     Request::UpdateFeatures(UpdateFeatures::single(ELR_FEATURE, known, level))
 }
 
-/// These replicas for a partition.
-pub fn reassign(partition: PartitionId, target: Vec<BrokerId>) -> Request {
+/// These replicas for a partition; `None` cancels its reassignment.
+pub fn reassign(partition: PartitionId, target: Option<Vec<BrokerId>>) -> Request {
     let partition = PartitionName { topic: TOPIC_NAME.to_owned(), partition };
-    Request::Reassign(vec![Reassignment { partition, target: Some(target) }])
+    Request::Reassign(vec![Reassignment { partition, target }])
 }

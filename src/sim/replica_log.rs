@@ -31,6 +31,14 @@ impl SimLog {
         }
     }
 
+    /// The real log, if it is one.
+    pub(super) fn stored(&self) -> Option<&StoredLog> {
+        match self {
+            SimLog::Model(_) => None,
+            SimLog::Stored(log) => Some(log),
+        }
+    }
+
     /// The process is gone.
     pub(super) fn into_disk(self) -> Disk {
         match self {
@@ -113,6 +121,8 @@ impl Log for SimLog {
         fn segments() -> Vec<SegmentSummary>;
         fn contents() -> &Contents;
         fn log_start_offset() -> Offset;
+        fn stored_start_offset() -> Option<Offset>;
+        fn has_pending_cut() -> bool;
         fn active_segment_start() -> Offset;
         fn durable_offset() -> Offset;
         fn undurable_bytes() -> usize;

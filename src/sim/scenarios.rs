@@ -37,8 +37,16 @@ pub(super) const OPENED_AFTER_FULL_DISK: &str = "logs opened once a full disk ha
 pub(super) const FORGED_PAYLOAD: &str = "payloads that look like batches";
 pub(super) const SNAPSHOT_SERVED: &str = "metadata snapshots served";
 pub(super) const FETCH_BEHIND_SNAPSHOT: &str = "metadata fetches behind a snapshot";
+pub(super) const KILLED_BEFORE_CUT: &str = "kills before a truncation or restart was stored";
+pub(super) const KILLED_BEFORE_START: &str = "kills before a log start was stored";
+pub(super) const MOVED_TO_ONE_REPLICA: &str = "reassignments to a single replica";
+pub(super) const MOVE_CANCELLED: &str = "reassignments cancelled";
 
-pub(super) const OF_STORAGE: [&str; 15] = [
+pub(super) const OF_STORAGE: [&str; 19] = [
+    KILLED_BEFORE_CUT,
+    KILLED_BEFORE_START,
+    MOVED_TO_ONE_REPLICA,
+    MOVE_CANCELLED,
     CRASH_WITH_JOURNAL,
     CRASH_WITH_SEGMENTS,
     CRASH_AFTER_RECYCLING,

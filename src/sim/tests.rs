@@ -48,7 +48,8 @@ fn first_failure(defect: stored::Defect) -> Failure {
 #[test]
 fn defect_of_a_restart_without_files_is_found() {
     let failure = first_failure(stored::Defect::FilesAtFirstAppend);
-    assert_eq!(failure.invariant, "clean_stop_keeps_log", "{}", failure.what);
+    // A clean stop or a crash shows it, whichever comes first.
+    assert!(failure.what.contains("is recovered as 0..0"), "{}", failure.what);
 }
 
 #[test]
@@ -61,4 +62,10 @@ fn defect_of_a_flush_that_outlives_its_log_is_found() {
 fn defect_of_a_stale_value_that_drops_later_segments_is_found() {
     let failure = first_failure(stored::Defect::StaleBatchEndsLog);
     assert_eq!(failure.invariant, "durable_survives", "{}", failure.what);
+}
+
+#[test]
+fn defect_of_a_change_that_is_reported_before_it_is_stored_is_found() {
+    let failure = first_failure(stored::Defect::ReportedBeforeStored);
+    assert_eq!(failure.invariant, "reported_offsets_survive", "{}", failure.what);
 }

@@ -220,6 +220,9 @@ impl<'t> Witness<'t> {
                 self.skipped_epochs += u64::from(led.is_some_and(|led| epoch.0 > led.0 + 1));
                 self.led.insert((broker.id(), id), epoch);
             }
+            if let (Some(log), Ok(low_watermark)) = (log.stored(), machine.low_watermark()) {
+                log.note_reported(low_watermark, None);
+            }
             let disk = log.disk();
             let (own, stored) = (machine.log_end_offset(), disk.end());
             expect(own == stored, "log_follows_machine", || {

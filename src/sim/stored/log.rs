@@ -6,7 +6,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use super::Defect;
-use super::machine::Shared;
+use super::machine::{Reported, Shared};
 use crate::engine::{Io, OperationId};
 use crate::host::{Log, LogRead, ReadRange};
 use crate::log_manager;
@@ -25,6 +25,13 @@ pub(crate) struct StoredLog {
 }
 
 impl StoredLog {
+    /// Others rely on these offsets from now on.
+    pub(crate) fn note_reported(&self, start: Offset, end: Option<Offset>) {
+        let mut all = self.shared.reported.borrow_mut();
+        let known = all.entry(self.id).or_insert(Reported { start, end });
+        *known = Reported { start: known.start.max(start), end: known.end.max(end) };
+    }
+
     pub(super) fn note_durable<T>(&mut self, result: T) -> T {
         self.disk.flush(self.log.durable_offset());
         result
@@ -173,6 +180,15 @@ impl Log for StoredLog {
 
     fn log_start_offset(&self) -> Offset {
         self.log.log_start_offset()
+    }
+
+    fn stored_start_offset(&self) -> Option<Offset> {
+        let is_sound = self.shared.defect != Some(Defect::ReportedBeforeStored);
+        self.log.stored_start_offset().filter(|_| is_sound)
+    }
+
+    fn has_pending_cut(&self) -> bool {
+        self.log.has_pending_cut()
     }
 
     fn active_segment_start(&self) -> Offset {

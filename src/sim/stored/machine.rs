@@ -17,7 +17,7 @@ use crate::sim::scenarios;
 use crate::sim::stats::Stats;
 use crate::storage::simulated::{Drive, Jobs};
 use crate::storage::{self, ShardStorage, StorageError, StorageOptions};
-use crate::types::{LogLayout, TopicPartition};
+use crate::types::{LogLayout, Offset, TopicPartition};
 
 /// How a process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +25,14 @@ pub(crate) enum End {
     Clean,
     Killed,
     PowerLoss,
+}
+
+/// What a replica has told others about its log since that was last truncated or restarted.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Reported {
+    pub(super) start: Offset,
+    /// `None` unless it has fetched.
+    pub(super) end: Option<Offset>,
 }
 
 /// What the logs of a broker share.
@@ -35,12 +43,15 @@ pub(crate) struct Shared {
     /// Logs as they were before a truncation, restart, deletion or crash. The files follow such a
     /// change in the background, so a crash can bring any of them back.
     pub(super) superseded: RefCell<BTreeMap<TopicPartition, Vec<Disk>>>,
+    /// By the running process.
+    pub(super) reported: RefCell<BTreeMap<TopicPartition, Reported>>,
     violation: RefCell<Option<Violation>>,
     stats: RefCell<Stats>,
 }
 
 impl Shared {
     pub(super) fn supersede(&self, id: TopicPartition, disk: Disk) {
+        self.reported.borrow_mut().remove(&id);
         self.superseded.borrow_mut().entry(id).or_default().push(disk);
     }
 
@@ -74,6 +85,7 @@ impl Machine {
             archive,
             defect: run.defect,
             superseded: RefCell::default(),
+            reported: RefCell::default(),
             violation: RefCell::default(),
             stats: RefCell::default(),
         });

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `recovery_invents_nothing` | a recovered log is a part of one that the broker once had |
 //! | `durable_survives` | it has every durable batch: after a kill, and in synced modes after a power loss |
+//! | `reported_offsets_survive` | likewise the offsets in its fetches, and the low watermark that answers a DeleteRecords |
 //! | `clean_stop_keeps_log` | after a clean stop it ends exactly where it did |
 //! | `recovery_is_repeatable` | the next process finds the same log as the recovery of the copy |
 //! | `storage_opens` | recovery does not fail, and a broker starts even on a full drive |

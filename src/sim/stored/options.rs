@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::config::defaults;
 use crate::config::node::LogConfig;
+use crate::protocol::controller::{Compat, Quirks};
 use crate::sim::clients::Payloads;
 use crate::sim::faults::Fault;
 use crate::sim::options::Options;
@@ -26,6 +27,8 @@ pub(crate) enum Defect {
     UncountedFlush,
     /// Recovery takes a batch in a stale value behind a recycled segment for a sign of lost writes.
     StaleBatchEndsLog,
+    /// A truncation, restart or new log start counts before its background task has run.
+    ReportedBeforeStored,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -41,6 +44,8 @@ pub(crate) struct StorageRun {
     pub(crate) job_delay_max: Duration,
     /// Faults go on for this long after the load has ended.
     pub(crate) idle: Duration,
+    /// Whether brokers are killed while a log waits for a background task.
+    pub(crate) kills_before_tasks: bool,
 }
 
 impl StorageRun {
@@ -118,16 +123,26 @@ impl StorageRun {
         }
         faults.pause_max = faults.pause_max.min(MS(500));
         faults.outage_max = faults.outage_max.min(MS(1_000));
-        options.derive_promises();
         // No append waits for the sync of `flush.ms`, so the cluster goes on while it is slow.
         let slow = if durability == flush { 400 } else { 40 };
-        StorageRun {
+        let mut run = StorageRun {
             defect,
             seed: random.below(usize::MAX) as u64,
             block_bytes,
             write_delay_max: MS(random.pick(&[6, slow, slow])),
             job_delay_max: MS(random.pick(&[1, 5, 40])),
             idle: MS(if has_empty_replica { 2_500 } else { random.pick(&[0, 2_500]) }),
+            kills_before_tasks: options.faults.level_min > 0 && random.chance(500),
+        };
+        if focus >= 6 {
+            // Only the KIP's rules promise to survive reassignments.
+            options.controller.quirks = Quirks::of(Compat::Kip);
+            options.partition_count = 2;
+            options.faults.weigh(&[Fault::Reassignment], random.pick(&[4, 12]));
+            // Long enough for a reassignment to complete before a task has run.
+            run.job_delay_max = MS(random.pick(&[5, 40]));
         }
+        options.derive_promises();
+        run
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::machine::{self, End, Shared};
+use super::machine::{self, End, Reported, Shared};
 use super::place::{self, LoopFiles};
 use crate::config::node::BrokerConfig;
 use crate::engine::OperationId;
@@ -60,11 +60,15 @@ pub(super) fn reconcile(
     }
     let keeps_durable = end != End::PowerLoss || config.log.durability.is_synced();
     let (nothing, mut lost_count) = (Recovered::NOTHING, 0);
+    let reported = shared.reported.take();
     let ids: BTreeSet<TopicPartition> = disks.keys().chain(found.keys()).copied().collect();
     for id in ids {
         let before = disks.remove(&id).unwrap_or_default();
         let log = found.get(&id).copied().unwrap_or(&nothing);
         let mut after = survivor(shared, id, &before, log, end, keeps_durable)?;
+        if let Some(&reported) = reported.get(&id).filter(|_| keeps_durable) {
+            check_reported(id, reported, &before, log)?;
+        }
         // Producers of expired batches are in a file that such a log does not sync.
         if !keeps_durable {
             after.restarted_at = after.restarted_at.max(log.start);
@@ -78,6 +82,20 @@ pub(super) fn reconcile(
         }
     }
     Ok(lost_count)
+}
+
+/// A fetch vouches for the log's start and end, and for the absence of what was truncated.
+fn check_reported(
+    id: TopicPartition,
+    reported: Reported,
+    before: &Disk,
+    log: &Recovered,
+) -> Result<(), Violation> {
+    let has_end = reported.end.is_none_or(|end| log.end >= end && log.is_part_of(before));
+    expect(has_end && log.start >= reported.start, "reported_offsets_survive", || {
+        let (partition, start, end) = (id.partition, log.start, log.end);
+        format!("partition {partition} is recovered as {start}..{end} after {reported:?}")
+    })
 }
 
 /// The topic whose batches are in a directory that names none.

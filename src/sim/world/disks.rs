@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{Address, Event, Node, Outcome, World, broken, not_in_time};
 use crate::engine::Event as NodeEvent;
-use crate::host::Message;
+use crate::host::{Host, Log, Message};
 use crate::sim::faults::Fault;
 use crate::sim::scenarios;
 use crate::sim::stored::Machine;
@@ -50,6 +50,9 @@ impl World<'_> {
 
     pub(super) fn run_job(&mut self, node: Node, number: u64) -> Outcome {
         let Some((index, _)) = self.machine(node) else { return Ok(()) };
+        if self.kills_before_task(index) {
+            return self.end_uncleanly(index, false);
+        }
         self.trace.event(self.agenda.now(), || format!("{node}: background job {number}"));
         let broker = self.cluster.brokers[index].id();
         let power_fails = self.has_storm
@@ -65,6 +68,28 @@ impl World<'_> {
         }
         self.schedule_background(index);
         Ok(())
+    }
+
+    /// Draws whether a broker is killed now, while its files lack a change that its logs have made.
+    fn kills_before_task(&mut self, index: usize) -> bool {
+        if !self.has_storm || !self.storage.is_some_and(|storage| storage.kills_before_tasks) {
+            return false;
+        }
+        let broker = &self.cluster.brokers[index];
+        let replicas = || broker.shards().flat_map(Host::replicas);
+        let logs = || replicas().filter_map(|(.., log)| Some(&log.stored()?.log));
+        // Under retention a new log start is pending most of the time.
+        let (scenario, per_mille) = if logs().any(Log::has_pending_cut) {
+            (scenarios::KILLED_BEFORE_CUT, 100)
+        } else if logs().any(|log| log.stored_start_offset() < Some(log.log_start_offset())) {
+            (scenarios::KILLED_BEFORE_START, 5)
+        } else {
+            return false;
+        };
+        let kills = self.random.disk.chance(per_mille)
+            && self.faults.allows_unclean(self.cluster.metadata(), broker.id());
+        self.stats.add(scenario, kills.into());
+        kills
     }
 
     pub(super) fn complete(&mut self, node: Node, transfer: Transfer) -> Outcome {

@@ -9,6 +9,7 @@ use crate::sim::faults::Fault;
 use crate::sim::invariants::Cause;
 use crate::sim::io::Address;
 use crate::sim::options::VOTERS;
+use crate::sim::scenarios;
 use crate::sim::stored::End;
 use crate::types::BrokerId;
 
@@ -87,6 +88,7 @@ impl World<'_> {
                 self.trace.event(self.agenda.now(), || format!("feature level {level} is wanted"));
                 self.administer(operator::change_level(self.cluster.metadata(), level))
             }
+            Fault::Reassignment if self.storage.is_some() => self.move_partition(index),
             Fault::Reassignment => self.reassign(index),
             Fault::DiskReplacement => self.replace_disk(index),
             Fault::TopicRecreation => self.recreate_topic(),
@@ -116,9 +118,31 @@ impl World<'_> {
         self.trace.event(self.agenda.now(), || format!("the operator reassigns to {target:?}"));
         self.has_reassigned = true;
         for id in self.witness.partitions() {
-            self.administer(operator::reassign(id.partition, target.clone()))?;
+            self.administer(operator::reassign(id.partition, Some(target.clone())))?;
         }
         Ok(())
+    }
+
+    /// Reassigns one partition to any number of brokers from the one at `first` on, or cancels its
+    /// reassignment.
+    fn move_partition(&mut self, first: usize) -> Outcome {
+        let id = self.random.faults.pick(&self.witness.partitions());
+        // Dropping an eligible replica is the operator's own risk.
+        let may_cancel = self.cluster.metadata().partition(id).is_some_and(|it| {
+            let mut eligible = it.isr.iter().chain(&it.elr).chain(&it.last_known_elr);
+            !it.adding.is_empty() && !eligible.any(|member| it.adding.contains(member))
+        });
+        let cancels = may_cancel && self.random.faults.chance(500);
+        let count = 1 + self.random.faults.below(self.cluster.brokers.len());
+        let chosen = self.cluster.brokers.iter().cycle().skip(first).take(count);
+        let target: Option<Vec<BrokerId>> = (!cancels).then(|| chosen.map(Broker::id).collect());
+        self.stats.add(scenarios::MOVE_CANCELLED, cancels.into());
+        self.stats.add(scenarios::MOVED_TO_ONE_REPLICA, (!cancels && count == 1).into());
+        self.trace.event(self.agenda.now(), || {
+            format!("the operator reassigns partition {} to {target:?}", id.partition)
+        });
+        self.has_reassigned = true;
+        self.administer(operator::reassign(id.partition, target))
     }
 
     fn cut(&mut self, links: Vec<(Address, Address)>) -> Outcome {
