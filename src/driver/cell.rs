@@ -130,7 +130,7 @@ impl<'a> CellRun<'a> {
             producers: Producers::new(spec, role),
             fetchers: role.consumes.then(|| Fetchers::new(&spec.topic, spec.request_timeout)),
             trackers: Trackers::new(role, spec.partitions),
-            fetched: Fetched::new(spec),
+            fetched: Fetched::new(spec, &role.shared.topic),
             recorder,
             batcher: None,
             times: None,
@@ -328,6 +328,7 @@ impl<'a> CellRun<'a> {
         let warmup_ns = u64::try_from(self.warmup().as_nanos()).unwrap_or(u64::MAX);
         self.producers.abandon(&mut self.recorder, warmup_ns);
         self.trackers.close();
+        self.role.shared.topic.advance(self.trackers.local.iter().map(|it| it.end_offset()));
         let fetch_errors = self.fetchers.as_ref().map_or(0, Fetchers::error_count);
         self.recorder.fetches_failed(fetch_errors);
         self.phase = Phase::Finished;

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::driver::spec::CellSpec;
+use crate::driver::standing_topic::StandingTopic;
 use crate::measure::evidence::ConsumerEvidence;
 use crate::record;
 use crate::types::MonotonicTime;
@@ -15,7 +16,9 @@ use crate::wire::FetchPartitionResponse;
 const PROBLEMS_MAX: usize = 4;
 
 pub(super) struct Fetched {
-    /// By partition; `None` until a response carries one.
+    /// Where the cell's records begin, by partition.
+    start_offsets: Vec<i64>,
+    /// Relative to those; `None` until a response carries one.
     high_watermarks: Vec<Option<u64>>,
     measured: Range<MonotonicTime>,
     /// Advance of the high watermarks within `measured`.
@@ -24,8 +27,9 @@ pub(super) struct Fetched {
 }
 
 impl Fetched {
-    pub(super) fn new(spec: &CellSpec) -> Fetched {
+    pub(super) fn new(spec: &CellSpec, topic: &StandingTopic) -> Fetched {
         Fetched {
+            start_offsets: (0..spec.partitions as usize).map(|it| topic.end_offset(it).0).collect(),
             high_watermarks: vec![None; spec.partitions as usize],
             measured: MonotonicTime::ZERO..MonotonicTime::ZERO,
             committed_in_time: 0,
@@ -42,7 +46,8 @@ impl Fetched {
         let known = self.high_watermarks.get_mut(response.partition.0 as usize);
         if let Some((known, offset)) = known.zip(response.high_watermark) {
             let known = known.get_or_insert(0);
-            let advance = u64::try_from(offset.0).unwrap_or(0).saturating_sub(*known);
+            let own = offset.0.saturating_sub(self.start_offsets[response.partition.0 as usize]);
+            let advance = u64::try_from(own).unwrap_or(0).saturating_sub(*known);
             *known += advance;
             if self.measured.contains(&at) {
                 self.committed_in_time = self.committed_in_time.saturating_add(advance);

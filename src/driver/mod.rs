@@ -37,6 +37,7 @@ pub mod run;
 pub mod schedule;
 pub(crate) mod sink;
 pub mod spec;
+pub(crate) mod standing_topic;
 pub(crate) mod subscriber;
 pub(crate) mod tap;
 mod threads;

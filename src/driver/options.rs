@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicU64;
 use crate::config::workload::{ConsumerThread, LingerScope, Load, Partitioner};
 use crate::driver::load::LoadMode;
 use crate::driver::spec::CellSpec;
+use crate::driver::standing_topic::StandingTopic;
 use crate::driver::tap::Tap;
 
 /// Complements a [`CellSpec`]. The default is one thread and keyless round-robin.
@@ -28,6 +29,7 @@ pub(crate) struct Options {
     /// and the load continues. The new warm-up must end in the future.
     pub(crate) warmup_ns: Arc<AtomicU64>,
     pub(crate) tap: Arc<Tap>,
+    pub(crate) topic: Arc<StandingTopic>,
 }
 
 impl Default for Options {
@@ -40,6 +42,7 @@ impl Default for Options {
             linger_scope: LingerScope::Broker,
             other_brokers: Vec::new(),
             key_count: 1,
+            topic: Arc::default(),
             tap: Arc::default(),
             warmup_ns: Arc::default(),
         }
@@ -61,6 +64,7 @@ impl Options {
             linger_scope: load.linger_scope,
             other_brokers: Vec::new(),
             key_count: load.key_count,
+            topic: Arc::default(),
             tap: Arc::default(),
             warmup_ns: Arc::default(),
         }

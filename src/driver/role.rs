@@ -9,6 +9,7 @@ use crate::driver::metadata::View;
 use crate::driver::options::Options;
 use crate::driver::partitioner::Partitioning;
 use crate::driver::spec::CellSpec;
+use crate::driver::standing_topic::StandingTopic;
 use crate::driver::tap::Tap;
 use crate::driver::trackers::Handover;
 use crate::types::MonotonicTime;
@@ -29,6 +30,7 @@ pub(super) struct Shared {
     /// The zero of every thread's schedule.
     pub(super) began: OnceLock<MonotonicTime>,
     pub(super) tap: Arc<Tap>,
+    pub(super) topic: Arc<StandingTopic>,
     warmup_ns: Arc<AtomicU64>,
     connecting: AtomicUsize,
 }
@@ -67,7 +69,8 @@ impl Role {
         let shared = Arc::new(Shared {
             partitioning: Partitioning::new(spec, options),
             other_brokers: options.other_brokers.clone(),
-            has_topic: AtomicBool::new(false),
+            has_topic: AtomicBool::new(options.topic.exists()),
+            topic: Arc::clone(&options.topic),
             has_failed: AtomicBool::new(false),
             began: OnceLock::new(),
             tap: Arc::clone(&options.tap),
@@ -92,7 +95,7 @@ impl Role {
     }
 
     pub(super) fn creates_topic(&self) -> bool {
-        self.produces && self.rank == 0
+        self.produces && self.rank == 0 && !self.shared.topic.exists()
     }
 
     pub(super) fn owns(&self, partition: usize) -> bool {

@@ -4,8 +4,8 @@
 //! the measured part begins and resumes when the drain does.
 
 use std::net::SocketAddr;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -17,6 +17,7 @@ use crate::driver::metadata::{MetadataClient, View};
 use crate::driver::payload;
 use crate::driver::run::limits;
 use crate::driver::spec::CellSpec;
+use crate::driver::standing_topic::StandingTopic;
 use crate::driver::tap::{Collected, Tap};
 use crate::engine::{App, ConnectionId, Event, Io, LoopOptions, delayed};
 use crate::measure::catch_up::NEVER;
@@ -34,6 +35,7 @@ pub(crate) struct Shared<'a> {
     pub(crate) bootstrap: SocketAddr,
     pub(crate) spec: &'a CellSpec,
     pub(crate) tap: &'a Tap,
+    pub(crate) topic: Arc<StandingTopic>,
     /// The pace of a drain as a multiple of the producers' rate.
     pub(crate) pace: Option<f64>,
     /// Subscribers with a backlog that have not caught up.
@@ -58,14 +60,18 @@ pub(crate) struct Received {
 /// Reads on the calling thread until [`Shared::end`] is met.
 pub(crate) fn subscribe(shared: &Shared<'_>, has_backlog: bool) -> Result<Received, DriverError> {
     let spec = shared.spec;
-    let start = Position { next: Offset::ZERO, backlog_end: None, is_behind: true };
+    let start = |partition| Position {
+        next: shared.topic.end_offset(partition),
+        backlog_end: None,
+        is_behind: true,
+    };
     let subscriber = Subscriber {
         shared,
         state: if has_backlog { State::WarmingUp } else { State::Tailing },
         metadata: None,
         view: None,
         fetchers: Fetchers::new(&spec.topic, spec.request_timeout),
-        positions: vec![start; spec.partitions as usize],
+        positions: (0..spec.partitions as usize).map(start).collect(),
         fetch_at: MonotonicTime::ZERO,
         now: MonotonicTime::ZERO,
         measured_from: NEVER,

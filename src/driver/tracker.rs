@@ -84,6 +84,11 @@ impl Tracker {
         self.acknowledged_end = self.acknowledged_end.max(end);
     }
 
+    /// The end of all that was acknowledged or received.
+    pub(super) fn end_offset(&self) -> Offset {
+        self.next_offset.max(self.acknowledged_end)
+    }
+
     /// Whether everything acknowledged was received.
     pub fn has_all_acknowledged(&self) -> bool {
         self.next_offset >= self.acknowledged_end

@@ -37,8 +37,13 @@ pub(super) struct Trackers {
 impl Trackers {
     pub(super) fn new(role: &Role, partitions: u32) -> Trackers {
         let tracked = if role.consumes { partitions } else { 0 };
+        let tracker = |partition| {
+            let mut tracker = Tracker::new();
+            tracker.skip_to(role.shared.topic.end_offset(partition));
+            tracker
+        };
         Trackers {
-            local: (0..tracked).map(|_| Tracker::new()).collect(),
+            local: (0..tracked as usize).map(tracker).collect(),
             outbox: role.handover.clone().filter(|_| role.produces),
             inbox: role.handover.clone().filter(|_| role.consumes),
         }

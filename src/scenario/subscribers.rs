@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::thread::{self, ScopedJoinHandle};
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use super::faulted::Driven;
 use super::run::RunError;
 use crate::config::workload::Load;
 use crate::driver::spec::CellSpec;
+use crate::driver::standing_topic::StandingTopic;
 use crate::driver::subscriber::{Received, Shared, subscribe};
 use crate::driver::tap::Tap;
 use crate::environment::process::read_bytes;
@@ -45,6 +46,7 @@ impl<'a> Subscribers<'a> {
             bootstrap: system.bootstrap(),
             spec,
             tap,
+            topic: Arc::default(),
             pace: load.backlog_pace,
             behind: load.backlog_subscriptions.into(),
             end: OnceLock::new(),
@@ -53,6 +55,12 @@ impl<'a> Subscribers<'a> {
             cluster.brokers().iter().filter_map(|it| Some((it.pid()?, cluster.data_dir(it.id))))
         });
         Subscribers { load, shared, brokers: brokers.collect() }
+    }
+
+    /// Starts behind the records of earlier cells on `topic`.
+    pub(super) fn on(mut self, topic: &Arc<StandingTopic>) -> Self {
+        self.shared.topic = Arc::clone(topic);
+        self
     }
 
     /// Reads while `drive` runs the cell, whose recorders must write to the tap.
