@@ -91,13 +91,31 @@ pub fn complete_repeats(cell: &Cell) -> impl Iterator<Item = &Repeat> {
     cell.repeats.iter().filter(|repeat| repeat.status == Status::Complete)
 }
 
-/// Each complete repeat of `cell` as a block.
+/// Each complete repeat of `cell` as a block; of a single unbroken run, each of its periods.
 ///
 /// # Errors
 /// [`BlockError`]
 pub fn per_repeat(cell: &Cell, endpoint: Endpoint) -> Result<Vec<Block>, BlockError> {
+    if let Some(periods) = per_period(cell).filter(|_| endpoint == Endpoint::Acknowledged) {
+        return Ok(periods);
+    }
     let block = |repeat| Ok(histogram(cell, repeat, endpoint)?.into());
     complete_repeats(cell).map(block).collect()
+}
+
+/// The acknowledgements of a cell with one repeat, if its periods have their histograms.
+fn per_period(cell: &Cell) -> Option<Vec<Block>> {
+    let [Repeat { status: Status::Complete, acknowledged, .. }] = &cell.repeats[..] else {
+        return None;
+    };
+    let events_per_record = acknowledged.events() as f64 / acknowledged.count.max(1) as f64;
+    let blocks = cell.periods.iter().map(|period| {
+        let stored = period.acknowledged.histogram_v2_deflate_base64.as_deref()?;
+        let histogram = LatencyHistogram::from_base64(stored).ok()?;
+        let events = (events_per_record * histogram.count() as f64).round() as u64;
+        Some(Block { counts: histogram.buckets(), events })
+    });
+    blocks.collect::<Option<Vec<Block>>>().filter(|blocks| blocks.len() > 1)
 }
 
 /// All complete repeats of `cell` as one block.

@@ -109,7 +109,9 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
         }
         all
     };
-    for (key, base, new) in differing(&completed(base), &completed(new)) {
+    let mut differences = differing(&completed(base), &completed(new));
+    differences.retain(|(key, ..)| !super::method::explains(key, base, new));
+    for (key, base, new) in differences {
         add(Kind::Workload, format!("{key} is {base} in BASE and {new} in NEW"));
     }
     for cell in new.cells.iter().filter(|cell| !cell.observed.is_empty()) {

@@ -1,5 +1,5 @@
-//! Changes of the way in which logs are stored or records are batched. They move figures without
-//! being regressions.
+//! Changes of the way in which logs are stored, records are batched or a survey measures. They
+//! move figures without being regressions.
 
 use crate::results::schema::{Cell, RunResult};
 
@@ -16,12 +16,32 @@ pub(crate) fn of(cell: &Cell) -> Option<String> {
     if batches_as_kafka(cell) {
         method = format!("{method}, {BROKER_LINGER}");
     }
+    if let Some(measured_by) = cell.method() {
+        method = format!("{method}, {measured_by}");
+    }
     (method != original(&cell.name)).then_some(method)
 }
 
 /// Only cells that depend on `linger_scope` record it. Releases without it lingered per partition.
 fn batches_as_kafka(cell: &Cell) -> bool {
     cell.observation("linger_scope").is_some_and(|scope| scope.asked == "broker")
+}
+
+/// Whether `key` differs only because one of the results comes from a survey's unbroken runs and
+/// the other from the slices that these replaced.
+pub(super) fn explains(key: &str, base: &RunResult, new: &RunResult) -> bool {
+    const SIZES: [&str; 6] = [
+        "load.duration",
+        "load.warmup",
+        "cluster.segment_bytes",
+        "cluster.retention_bytes",
+        "cluster.memory_bytes_max",
+        "cluster.message_bytes_max",
+    ];
+    let is_unbroken = |result: &RunResult| result.cells.iter().any(Cell::is_unbroken_run);
+    SIZES.contains(&key)
+        && base.workload.name == new.workload.name
+        && is_unbroken(base) != is_unbroken(new)
 }
 
 /// What the cell called `name` ran with in the releases that did not record it.
@@ -59,6 +79,17 @@ mod tests {
     use super::*;
     use crate::compare::comparable::obstacles;
     use crate::results::folder;
+
+    #[test]
+    fn an_unbroken_run_is_comparable_with_the_slices_before_it_and_marked() {
+        let base = folder::load(Path::new("fixtures/results/v2/paced.json")).unwrap();
+        let mut new = base.clone();
+        new.workload.load.insert("duration".to_owned(), json!("2m"));
+        assert_ne!(obstacles(&base, &new), obstacles(&base, &base));
+        new.cells[0].set_method(crate::results::method::UNBROKEN_RUN);
+        assert_eq!(obstacles(&base, &new), obstacles(&base, &base));
+        assert!(changes(&base, &new)[0].what.ends_with("unbroken run"));
+    }
 
     #[test]
     fn lingering_per_broker_is_a_change_of_method_against_earlier_releases() {

@@ -19,6 +19,7 @@ pub mod group;
 pub mod isr;
 pub mod knee;
 pub mod measured;
+pub(crate) mod method;
 pub mod migration;
 pub mod observed;
 pub mod omb;

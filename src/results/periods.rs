@@ -47,9 +47,17 @@ pub struct PeriodLatency {
     pub count: u64,
     /// `mean`, `max` and percentiles, within 1 % and however few the samples; empty without any.
     pub ns: BTreeMap<String, u64>,
+    /// Only for the acknowledgements of a survey's unbroken run, whose periods stand in for repeats.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub histogram_v2_deflate_base64: Option<String>,
 }
 
-pub(super) fn summarised(repeat: usize, measured_s: f64, samples: &[PeriodSamples]) -> Vec<Period> {
+pub(super) fn summarised(
+    repeat: usize,
+    measured_s: f64,
+    samples: &[PeriodSamples],
+    is_unbroken: bool,
+) -> Vec<Period> {
     let period_s = PERIOD.as_secs_f64();
     let count = (measured_s / period_s).ceil() as usize;
     let period = |index: usize| {
@@ -61,15 +69,15 @@ pub(super) fn summarised(repeat: usize, measured_s: f64, samples: &[PeriodSample
             length_s: period_s.min(measured_s - index as f64 * period_s),
             failed_records: own.failed_records,
             consumed_records: own.consumed_records,
-            acknowledged: summary(&own.acknowledged),
-            schedule_lag: summary(&own.schedule_lag),
-            consumed: summary(&own.consumed),
+            acknowledged: summary(&own.acknowledged, is_unbroken),
+            schedule_lag: summary(&own.schedule_lag, false),
+            consumed: summary(&own.consumed, false),
         }
     };
     (0..count).map(period).collect()
 }
 
-fn summary(buckets: &[(u64, u64)]) -> PeriodLatency {
+fn summary(buckets: &[(u64, u64)], keeps_histogram: bool) -> PeriodLatency {
     let mut histogram = LatencyHistogram::new();
     buckets.iter().for_each(|&(value, count)| histogram.record_n_ns(value, count));
     let values = histogram.values_at_quantiles(&QUANTILES.map(|(.., quantile)| quantile));
@@ -77,6 +85,7 @@ fn summary(buckets: &[(u64, u64)]) -> PeriodLatency {
     let named = QUANTILES.iter().map(|(name, ..)| *name).zip(values).chain(mean);
     PeriodLatency {
         count: histogram.count(),
+        histogram_v2_deflate_base64: keeps_histogram.then(|| histogram.to_base64()),
         ns: named.map(|(name, value)| (name.to_owned(), value)).collect(),
     }
 }
@@ -89,7 +98,7 @@ mod tests {
     fn late_samples_count_in_the_last_period() {
         let samples = [(10, 1), (20, 2), (50, 1)]
             .map(|bucket| PeriodSamples { acknowledged: vec![bucket], ..Default::default() });
-        let periods = summarised(0, 18.0, &samples);
+        let periods = summarised(0, 18.0, &samples, false);
         let found = periods
             .iter()
             .map(|it| (it.length_s, it.acknowledged.count, it.acknowledged.ns["mean"]));

@@ -119,9 +119,15 @@ pub(crate) fn apply(load: &Load, cell: &mut Cell, repeats: &[ReadersMeasured]) {
         ..Readers::default()
     };
     let (mut of_subscriptions, mut of_backlog) = (Vec::new(), Vec::new());
+    let is_unbroken = cell.is_unbroken_run();
     for (stored, measured) in cell.repeats.iter().zip(repeats) {
         let repeat = stored.repeat;
-        cell.periods.extend(periods::summarised(repeat, stored.measured_s, &measured.periods));
+        cell.periods.extend(periods::summarised(
+            repeat,
+            stored.measured_s,
+            &measured.periods,
+            is_unbroken,
+        ));
         readers.drains.extend(measured.drain.iter().map(|it| Drain { repeat, ..*it }));
         readers.rebuilds.extend(measured.rebuilds.iter().map(|it| Rebuild { repeat, ..*it }));
         if stored.status == Status::Complete {

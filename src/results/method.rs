@@ -1,0 +1,34 @@
+//! How a cell was measured, where its workload does not say: a survey reuses topics and runs
+//! through retention. It is stored as the observation `method`.
+
+use super::observed::{Observation, Verdict};
+use super::schema::Cell;
+
+const FACTOR: &str = "method";
+
+/// Slices on one topic whose logs existed before the first.
+pub(crate) const STANDING_TOPIC: &str = "standing topic";
+/// Runs that are long enough for rolls, write-back and retention.
+pub(crate) const UNBROKEN_RUN: &str = "unbroken run";
+
+impl Cell {
+    /// `None` for a cell whose repeats each created a topic.
+    pub(crate) fn method(&self) -> Option<&str> {
+        self.observation(FACTOR).map(|it| it.asked.as_str())
+    }
+
+    pub(crate) fn is_unbroken_run(&self) -> bool {
+        self.method() == Some(UNBROKEN_RUN)
+    }
+
+    pub(crate) fn set_method(&mut self, method: &str) {
+        self.observed.push(Observation {
+            factor: FACTOR.to_owned(),
+            asked: method.to_owned(),
+            observed: Some(method.to_owned()),
+            observed_ns: None,
+            verdict: Verdict::Confirmed,
+            detail: "the topic was created and loaded before the measurement".to_owned(),
+        });
+    }
+}
