@@ -11,7 +11,7 @@ use crate::results::time;
 use crate::survey::run::{self, Request};
 use crate::survey::schedule::Step;
 use crate::survey::stored::Survey;
-use crate::survey::{questions, render};
+use crate::survey::{questions, screen};
 
 /// Three brokers and a controller.
 const DATA_DIRS_MAX: usize = 4;
@@ -69,7 +69,7 @@ impl Runner {
 impl SurveyResult {
     /// The screen that `ackmark survey` prints.
     pub fn summary(&self) -> String {
-        render::screen(&questions::answer(&self.survey))
+        screen::render(&self.survey, &questions::answer(&self.survey))
     }
 
     /// One result per workload; never empty.

@@ -28,6 +28,9 @@ pub struct CompareArguments {
     /// Result to compare with the baseline
     #[arg(value_name = "NEW")]
     new: PathBuf,
+    /// Write the comparison of two surveys as an HTML page instead; - for standard output
+    #[arg(long, value_name = "FILE", conflicts_with = "json")]
+    html: Option<PathBuf>,
     #[command(flatten)]
     common: Common,
 }
@@ -64,6 +67,11 @@ pub fn run(arguments: &CompareArguments) -> Result<Exit, Failure> {
     if is_survey(&arguments.base) || is_survey(&arguments.new) {
         return compare_surveys(arguments);
     }
+    if arguments.html.is_some() {
+        let message = "--html: BASE and NEW must be surveys; for a page of two results, use \
+                       `ackmark report BASE NEW --html FILE`";
+        return Err(Failure::unusable(message.to_owned()));
+    }
     let base = load(&arguments.base)?;
     let new = load(&arguments.new)?;
     let common = &arguments.common;
@@ -81,10 +89,14 @@ pub fn run(arguments: &CompareArguments) -> Result<Exit, Failure> {
 
 /// Surveys of different hosts are what people compare, so nothing stands against it.
 fn compare_surveys(
-    CompareArguments { base, new, common }: &CompareArguments,
+    CompareArguments { base, new, html, common }: &CompareArguments,
 ) -> Result<Exit, Failure> {
     let load = |path: &Path| Survey::load(path).map_err(|error| Failure::usage(&error));
-    let comparison = survey::compare::compare(&load(base)?, &load(new)?, common.same_within);
+    let (base, new) = (load(base)?, load(new)?);
+    let comparison = survey::compare::compare(&base, &new, common.same_within);
+    if let Some(file) = html {
+        return super::report::deliver(file, &comparison.page(&base, &new));
+    }
     match common.json {
         true => print_json(&comparison)?,
         false => super::print(&comparison.text())?,

@@ -14,7 +14,7 @@ use crate::results::folder::{self, WriteError};
 use crate::results::schema::RunResult;
 use crate::results::{omb, percentiles};
 use crate::survey::stored::{Survey, is_survey};
-use crate::survey::{page, questions, render};
+use crate::survey::{page, questions, screen};
 
 use super::exit::{Exit, Failure};
 
@@ -83,12 +83,12 @@ fn report_survey(path: &Path, html: Option<&Path>) -> Result<Exit, Failure> {
     if let Some(file) = html {
         return deliver(file, &page::render(&survey, &summary));
     }
-    let mut parts = vec![render::screen(&summary), render::details(&summary)];
+    let mut parts = vec![screen::render(&survey, &summary), screen::details(&survey, &summary)];
     parts.extend(survey.results.iter().map(on_terminal));
     super::print(&parts.join("\n")).map(|()| Exit::Done)
 }
 
-fn deliver(file: &Path, page: &str) -> Result<Exit, Failure> {
+pub(super) fn deliver(file: &Path, page: &str) -> Result<Exit, Failure> {
     if file.as_os_str() == "-" {
         super::print(page)?;
     } else {

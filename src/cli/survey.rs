@@ -20,7 +20,7 @@ use crate::survey::need;
 use crate::survey::run::{BUDGETS, Options, Outcome, Request, SurveyError};
 use crate::survey::schedule::Step;
 use crate::survey::stored::{self, Record};
-use crate::survey::{self, questions, render};
+use crate::survey::{self, questions, screen};
 
 /// Start here: measure what durability and replication cost on this machine, and what limits it
 #[derive(Debug, Args)]
@@ -39,7 +39,7 @@ pub struct SurveyArguments {
     /// Directory for the page (OUT/survey/TIME) and the results (OUT/WORKLOAD/TIME)
     #[arg(long, value_name = "OUT", default_value = "results")]
     out: PathBuf,
-    /// Use the rates and sizes of an earlier survey, so that the results can be compared
+    /// Use the latency loads of an earlier survey, so that the results can be compared
     #[arg(long, value_name = "SURVEY")]
     rates_from: Option<PathBuf>,
     /// Spend the budget on these measurements only, separated by commas
@@ -65,12 +65,12 @@ pub fn run(arguments: &SurveyArguments) -> Result<Exit, Failure> {
     let Outcome { mut survey, workloads, error } =
         survey::run::run(&request, &interrupt, &say).map_err(failure)?;
     let is_interrupted = interrupt.load(Ordering::Relaxed);
-    if survey.results.is_empty() {
+    if survey.is_empty() {
         return Err(error.map_or_else(|| nothing_measured(request.budget, is_interrupted), failure));
     }
     let summary = questions::answer(&survey);
     say("");
-    let printed = print(&render::screen(&summary));
+    let printed = print(&screen::render(&survey, &summary));
     let saved = survey.save(&arguments.out, &time, &summary, &workloads);
     let is_saved = saved.is_ok();
     let saved = saved.or_else(|error| {
@@ -78,7 +78,7 @@ pub fn run(arguments: &SurveyArguments) -> Result<Exit, Failure> {
         survey.save(&std::env::temp_dir().join("ackmark-results"), &time, &summary, &workloads)
     });
     let page = saved.map_err(|error| Failure::failed(&error))?.join(stored::PAGE_FILE);
-    say(&format!("Pictures, method and stages: {}", page.display()));
+    say(&format!("Details: {}", page.display()));
     printed?;
     let violations: Vec<String> = survey.results.iter().flat_map(RunResult::violations).collect();
     violations.iter().for_each(|sentence| say(&format!("data is wrong: {sentence}")));
@@ -100,31 +100,31 @@ pub fn run(arguments: &SurveyArguments) -> Result<Exit, Failure> {
 
 fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
     let SurveyArguments { directories, budget, rates_from, only, need, tuning, .. } = arguments;
-    let earlier =
-        rates_from.as_ref().map(|path| Record::load(path).map(|it| (path.clone(), it.plan)));
-    let need = need.need()?;
+    let earlier = rates_from.as_ref().map(|path| Record::load(path).map(|it| (path.clone(), it)));
+    let options = tuning.options(need.need()?);
     let hosts = arguments.hosts.as_deref().map(HostFile::from_file).transpose();
     let hosts = hosts.map_err(|error| Failure::usage(&error))?;
     if hosts.is_some() && !directories.is_empty() {
         say("DIR is not measured: with --hosts, the disks are those under `data` in its file.");
     }
     let mut steps = Step::within(*budget);
-    // The distance between hosts is real.
-    steps.retain(|step| hosts.is_none() || *step != Step::Distance);
+    // The distance between hosts is real, and one that the user sets is in every figure.
+    let has_distance = hosts.is_some() || options.settings.contains_key("zone_rtt");
+    steps.retain(|step| !has_distance || *step != Step::Distance);
     Ok(Request {
         directories: match hosts {
             Some(_) => vec![directories.first().cloned().unwrap_or_else(std::env::temp_dir)],
             None => directories.clone(),
         },
         budget: *budget,
-        steps: match (&need, only.is_empty()) {
+        steps: match (&options.need, only.is_empty()) {
             (Some(_), _) => Step::OF_NEED.into(),
             (None, true) => steps,
             (None, false) => only.clone(),
         },
         earlier: earlier.transpose().map_err(|error| Failure::usage(&error))?,
         executable: run::executable()?,
-        options: Options { hosts, ..tuning.options(need) },
+        options: Options { hosts, ..options },
     })
 }
 
@@ -143,6 +143,7 @@ fn failure(error: SurveyError) -> Failure {
         SurveyError::Directory(_)
         | SurveyError::Workload(_)
         | SurveyError::NoDirect(..)
+        | SurveyError::ProbeWear(_)
         | SurveyError::Wear(..) => Failure::usage(&error),
         SurveyError::Probe(_) | SurveyError::Delete(..) => Failure::failed(&error),
     }

@@ -136,20 +136,20 @@ impl BareLoad {
 }
 
 /// The modes without parameters.
-mod by_name {
+pub(super) mod by_name {
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serializer};
 
     use crate::types::DurabilityMode::{self, Direct, DirectDsync, DirectFsync, Fsync, PageCache};
 
-    pub(super) fn serialize<S: Serializer>(
+    pub(crate) fn serialize<S: Serializer>(
         mode: &DurabilityMode,
         to: S,
     ) -> Result<S::Ok, S::Error> {
         to.serialize_str(mode.name())
     }
 
-    pub(super) fn deserialize<'a, D: Deserializer<'a>>(
+    pub(crate) fn deserialize<'a, D: Deserializer<'a>>(
         from: D,
     ) -> Result<DurabilityMode, D::Error> {
         let name = String::deserialize(from)?;

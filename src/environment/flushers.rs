@@ -21,7 +21,7 @@ pub(crate) fn start(folders: impl IntoIterator<Item = PathBuf>) -> io::Result<Pe
 
 /// Syncs each file from this thread, so that the limits of our control group apply. Errors are
 /// ignored: files are renamed meanwhile, and the caller ends with syncfs(2).
-fn flush(folder: &Path) {
+pub(crate) fn flush(folder: &Path) {
     for path in fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()) {
         if path.is_dir() {
             flush(&path);

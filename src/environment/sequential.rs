@@ -1,4 +1,4 @@
-//! What the disks under a set of replicas write without a broker, measured in a bounded time.
+//! What the disks under a set of replicas write without a broker, within a time and a size.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
@@ -6,62 +6,131 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
+use serde::{Deserialize, Serialize};
+
 use super::pattern::{Pattern, PatternFile};
 use super::system_calls;
 use crate::measure::threads;
 use crate::types::{DurabilityMode, Preparation};
 
-const WRITE_BYTES: u64 = 1 << 20;
-const WRITERS_PER_REPLICA: usize = 2;
-/// A writer that reaches the end of its file starts over.
+/// A writer without syncs starts over at the end of a file of this size.
 const FILE_BYTES_MAX: u64 = 128 << 20;
 
-/// Bytes per second that every replica can write at the same time, flush included. `folders` has an
-/// entry per replica; replicas on one file system split its rate. The files stay in `folders`.
-pub(crate) fn rate_per_replica(
-    folders: &[PathBuf],
-    direct: bool,
-    length: Duration,
-) -> io::Result<f64> {
-    let mut files = Vec::new();
-    for folder in folders.iter().cycle().take(folders.len() * WRITERS_PER_REPLICA) {
-        files.push((folder.metadata()?.dev(), create(folder, direct)?));
-    }
-    let started = Instant::now();
-    let mut rates: BTreeMap<u64, Vec<f64>> = BTreeMap::new();
-    thread::scope(|scope| {
-        let mut writers = Vec::new();
-        for (device, file) in files {
-            let write = move || write_for(file, started, length);
-            writers.push((device, threads::start_in(scope, "disk probe", write)?));
-        }
-        for (device, writer) in writers {
-            let rate = writer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
-            rates.entry(device).or_default().push(rate);
-        }
-        io::Result::Ok(())
-    })?;
-    let means = rates.values().map(|rates| rates.iter().sum::<f64>() / rates.len() as f64);
-    Ok(means.reduce(f64::min).unwrap_or(0.0) * WRITERS_PER_REPLICA as f64)
+/// Writers that append as fast as they can, each to a file of its own.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Sequential {
+    #[serde(with = "super::bare_writer::by_name")]
+    pub(crate) mode: DurabilityMode,
+    pub(crate) writers_per_replica: u64,
+    pub(crate) write_bytes: u64,
+    pub(crate) length: Duration,
+    /// For each replica. Every writer makes at least one write.
+    pub(crate) bytes_max: u64,
 }
 
-fn create(folder: &Path, direct: bool) -> io::Result<PatternFile> {
-    let room = system_calls::file_system_status(folder).map_or(u64::MAX, |it| it.free_bytes / 64);
-    PatternFile::create(Pattern {
-        path: folder.join(uuid::Uuid::new_v4().to_string()),
-        mode: if direct { DurabilityMode::Direct } else { DurabilityMode::Fsync },
-        preparation: if direct { Preparation::Fallocate } else { Preparation::Growing },
-        write_bytes: WRITE_BYTES as usize,
-        file_bytes: room.clamp(1, FILE_BYTES_MAX).next_multiple_of(WRITE_BYTES),
-    })
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Written {
+    /// What every replica can write at the same time, flush included.
+    pub(crate) bytes_per_s: f64,
+    /// By all writers.
+    pub(crate) bytes: u64,
 }
 
-fn write_for(mut file: PatternFile, started: Instant, length: Duration) -> io::Result<f64> {
-    let mut bytes = 0;
-    while bytes == 0 || started.elapsed() < length {
-        file.write_next()?;
-        bytes += WRITE_BYTES;
+impl Written {
+    /// Combines devices that wrote at the same time: the slowest one sets the rate.
+    pub(crate) fn together(devices: impl IntoIterator<Item = Written>) -> Written {
+        let both = |a: Written, b: Written| Written {
+            bytes_per_s: a.bytes_per_s.min(b.bytes_per_s),
+            bytes: a.bytes + b.bytes,
+        };
+        devices.into_iter().reduce(both).unwrap_or_default()
     }
-    file.finish()?;
-    Ok(bytes as f64 / started.elapsed().as_secs_f64())
+}
+
+impl Sequential {
+    /// `folders` has an entry per replica; replicas on one file system split its rate. The files
+    /// stay in `folders`.
+    pub(crate) fn run(&self, folders: &[PathBuf]) -> io::Result<Written> {
+        let mut files = Vec::new();
+        for folder in folders.iter().cycle().take(folders.len() * self.writers_per_replica as usize)
+        {
+            files.push((folder.metadata()?.dev(), self.create(folder)?));
+        }
+        let started = Instant::now();
+        let mut devices: BTreeMap<u64, Vec<(u64, Duration)>> = BTreeMap::new();
+        thread::scope(|scope| {
+            let mut writers = Vec::new();
+            for (device, (file, bytes_max)) in files {
+                let write = move || self.write(file, bytes_max, started);
+                writers.push((device, threads::start_in(scope, "disk probe", write)?));
+            }
+            for (device, writer) in writers {
+                let done =
+                    writer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+                devices.entry(device).or_default().push(done);
+            }
+            io::Result::Ok(())
+        })?;
+        Ok(Written::together(devices.values().map(|writers| {
+            let bytes: u64 = writers.iter().map(|(bytes, _)| bytes).sum();
+            let took = writers.iter().map(|(_, took)| took.as_secs_f64()).fold(0.0, f64::max);
+            let replicas = writers.len() as f64 / self.writers_per_replica as f64;
+            Written { bytes_per_s: bytes as f64 / took / replicas, bytes }
+        })))
+    }
+
+    /// A writer's file, and the most that it may write.
+    fn create(&self, folder: &Path) -> io::Result<(PatternFile, u64)> {
+        let free = system_calls::file_system_status(folder).map_or(u64::MAX, |it| it.free_bytes);
+        let [room, share] = [free / 32, self.bytes_max].map(|it| it / self.writers_per_replica);
+        let file_bytes =
+            room.min(share).clamp(1, FILE_BYTES_MAX).next_multiple_of(self.write_bytes);
+        let file = PatternFile::create(Pattern {
+            path: folder.join(uuid::Uuid::new_v4().to_string()),
+            mode: self.mode,
+            preparation: Preparation::Fallocate,
+            write_bytes: self.write_bytes as usize,
+            file_bytes,
+        })?;
+        // A log never overwrites, and the sync of an overwrite is cheaper.
+        Ok((file, if self.mode.is_synced() { share.min(file_bytes) } else { share }))
+    }
+
+    fn write(
+        &self,
+        mut file: PatternFile,
+        bytes_max: u64,
+        started: Instant,
+    ) -> io::Result<(u64, Duration)> {
+        let mut bytes = 0;
+        while bytes == 0
+            || (started.elapsed() < self.length && bytes + self.write_bytes <= bytes_max)
+        {
+            file.write_next()?;
+            bytes += self.write_bytes;
+        }
+        if !self.mode.is_synced() {
+            file.finish()?;
+        }
+        Ok((bytes, started.elapsed()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_size_ends_a_probe_before_its_time() {
+        let root = tempfile::tempdir().expect("a folder");
+        let probe = Sequential {
+            mode: DurabilityMode::PageCache,
+            writers_per_replica: 2,
+            write_bytes: 4096,
+            length: Duration::from_secs(600),
+            bytes_max: 9 * 4096,
+        };
+        let written = probe.run(&vec![root.path().to_owned(); 3]).expect("room");
+        assert_eq!(written.bytes, 3 * 8 * 4096);
+    }
 }

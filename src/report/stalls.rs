@@ -79,7 +79,6 @@ pub(crate) fn table(cells: &[(&str, &Cell)], rows: usize) -> Option<Table> {
 }
 
 /// Latency by the second, with the flags of [`table`]; `None` below two seconds.
-#[allow(dead_code, reason = "for the survey's page")]
 pub(crate) fn chart(cell: &Cell) -> Option<Picture> {
     let view = timeline::view(cell, 1)?;
     let lines = [("p50", "p50"), ("p99", "p99"), ("point max", "slowest record")];

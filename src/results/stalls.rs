@@ -135,7 +135,6 @@ impl Cell {
 
     /// The cause that made the most records later than `limit`. `None` if no record was, or if
     /// most of them were in no stall.
-    #[allow(dead_code, reason = "for the survey's verdict")]
     pub(crate) fn cause_of_late(&self, limit: Duration) -> Option<Cause> {
         let encoded = self.latency.acknowledged.histogram_v2_deflate_base64.as_deref();
         let histogram = encoded.and_then(|text| LatencyHistogram::from_base64(text).ok());

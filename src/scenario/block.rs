@@ -8,6 +8,7 @@ pub(super) mod slices;
 mod storage;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -17,9 +18,9 @@ use crate::config::cells::{Block, Cell};
 use crate::config::workload::Pacing;
 use crate::driver::error::DriverError;
 use crate::driver::spec::CellSpec;
+use crate::driver::standing_topic::StandingTopic;
 use crate::environment::cpu::topology::Affinities;
 use crate::environment::{DeviceCounters, ProcessUse};
-use crate::measure::clock;
 use crate::measure::clocks::ClockHistory;
 use crate::measure::histogram::PERCENTILES;
 use crate::results::clocks::Link;
@@ -108,6 +109,8 @@ pub(super) struct Cells<'a, 'b> {
     /// The ways between brokers on hosts of their own.
     between: Vec<Link>,
     clock_history: ClockHistory,
+    /// Set if the cell at hand continues on an existing topic.
+    topic: Option<Arc<StandingTopic>>,
 }
 
 impl<'a, 'b> Cells<'a, 'b> {
@@ -121,6 +124,7 @@ impl<'a, 'b> Cells<'a, 'b> {
             watch: None,
             between: Vec::new(),
             clock_history: ClockHistory::default(),
+            topic: None,
         }
     }
 
@@ -223,7 +227,7 @@ impl<'a, 'b> Cells<'a, 'b> {
     fn run_one(&mut self, planned: &Cell) -> Result<Option<Measured>, RunError> {
         let workload = &self.run.settings.workload;
         let repeat = self.repeat;
-        let spec = self.fit(cell::spec(workload, planned, repeat)?, planned.durability);
+        let spec = self.begin_cell(planned)?;
         let name = described::cell_name(workload, planned);
         self.run.progress.cell_begins(&name, repeat);
         self.run.progress.watch_partitions(self.system.bootstrap(), &spec);
@@ -247,11 +251,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         self.watch = Some(Watch { judge, recording: recording.clone(), stalls: None });
         let (interference, flushers) = (self.run.watch_hosts()?, self.start_flushers()?);
         let driven = self.drive_cell(&spec, planned.group);
-        let written_back = flushers.map(|flushers| {
-            drop(flushers);
-            self.settle();
-            clock::now()
-        });
+        let written_back = self.finish_write_back(flushers, planned);
         drop(samplers);
         let contamination = interference.finish();
         self.cpu.finish();
@@ -262,7 +262,8 @@ impl<'a, 'b> Cells<'a, 'b> {
             Err(error) => return Err(error),
         };
         if let (Some(at), Some(slices)) = (written_back, &mut self.run.slices) {
-            slices.write_backs.push(at.since(outcome.measured_from.plus(spec.duration)));
+            let load_end = outcome.measured_from.plus(spec.duration.min(outcome.wall));
+            slices.write_backs.push(at.since(load_end));
         }
         self.run.book.clocks.clone_from(&drift.first);
         let offsets = drift.finish();
@@ -295,6 +296,9 @@ impl<'a, 'b> Cells<'a, 'b> {
         self.run.book.readers[planned.index].push(readers);
         let history = outcome.history.clone();
         let mut measured = cell::measured(repeat, spec.duration, outcome, surroundings);
+        if measured.cut_short.is_some() && self.method().cutoff.is_some() {
+            slices::end_early(&mut measured, planned, self.run.is_stopped());
+        }
         if let (Some(history), Some(cluster)) = (history, self.system.audited()) {
             self.run.progress.note(&format!("{name}: reading every replica back"));
             let promise = audit::promise(workload, planned);

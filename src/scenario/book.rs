@@ -62,6 +62,8 @@ pub(super) struct Book {
     pub(super) clocks: Vec<(BrokerId, Sighting)>,
     /// Whether to sample how busy each thread is.
     pub(super) samples_threads: bool,
+    /// How the cells are measured, unless each repeat creates a topic.
+    pub(super) method: Option<&'static str>,
     /// About the clusters.
     pub(super) warnings: Vec<String>,
 }
@@ -82,6 +84,7 @@ impl Book {
             power_loss_doubt: None,
             clocks: Vec::new(),
             samples_threads: false,
+            method: None,
             warnings: Vec::new(),
         }
     }
@@ -114,14 +117,13 @@ impl Book {
         Cell { pacing, ..*cell }
     }
 
-    /// What the brokers told of the topic of repeat `repeat` of `cell`. What began after the load is
-    /// the next cell's or the shutdown's doing.
-    pub(super) fn add_events(&mut self, cell: &Cell, repeat: usize, events: Vec<IsrEvent>) {
+    /// Moves the events of its topic to repeat `repeat` of `cell`. Those that began after its load
+    /// stay in `events`: a later load or the shutdown caused them.
+    pub(super) fn add_events(&mut self, cell: &Cell, repeat: usize, events: &mut Vec<IsrEvent>) {
         let measured = self.repeats[cell.index].iter_mut();
         if let Some(measured) = measured.rev().find(|measured| measured.repeat == repeat) {
             let end_ns = measured.ended_ns.unwrap_or(u64::MAX);
-            let is_its_own = |event: &IsrEvent| event.began_ns() <= end_ns;
-            measured.isr_events = events.into_iter().filter(is_its_own).collect();
+            measured.isr_events.extend(events.extract_if(.., |event| event.began_ns() <= end_ns));
         }
     }
 
@@ -147,6 +149,9 @@ impl Book {
             observed::apply(workload, &mut cell, repeats, &self.evidence[planned.index]);
             self.machine[planned.index].apply(&mut cell, workload.load.until_steady);
             stalls::complete(&mut cell, planned.acks, repeats);
+            if let Some(method) = self.method {
+                cell.set_method(method);
+            }
             readers::apply(&workload.load, &mut cell, &self.readers[planned.index]);
             if !workload.faults.is_empty() {
                 cell.warnings.extend(audit::beyond_guarantee(workload, planned));

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
@@ -13,6 +12,7 @@ use crate::config::workload::Cluster as Settings;
 use crate::environment::bare_writer::{BareLoad, ReplicaWrites};
 use crate::environment::host_facts::{HostFacts, Space, kernel_id};
 use crate::environment::monitor::{Directory, Request};
+use crate::environment::sequential::{Sequential, Written};
 use crate::environment::{Environment, Warning};
 use crate::results::schema::RunResult;
 use crate::system::hosts::{HostError, Hosts, Machine};
@@ -83,10 +83,8 @@ impl SharedHosts {
         self.places().filter_map(|place| Some(space(place)?.free_bytes)).min()
     }
 
-    /// Bytes per second that the slowest replica writes while all do.
-    pub(crate) fn sequential(&self, direct: bool, length: Duration) -> Result<f64, RunError> {
-        let rates = self.at_once(|folders| HostRequest::Sequential { folders, direct, length })?;
-        Ok(rates.into_iter().fold(f64::INFINITY, f64::min))
+    pub(crate) fn sequential(&self, probe: Sequential) -> Result<Written, RunError> {
+        Ok(Written::together(self.at_once(|folders| HostRequest::Sequential { folders, probe })?))
     }
 
     pub(crate) fn bare(&self, load: BareLoad) -> Result<Vec<ReplicaWrites>, RunError> {

@@ -11,14 +11,15 @@ use crate::config::workload::{Arrival, Pacing, Workload};
 use crate::environment::Environment;
 use crate::measure::clock::BothClocks;
 use crate::results::measured::Measured;
+use crate::results::method::{STANDING_TOPIC, UNBROKEN_RUN};
 use crate::results::schema::RunResult;
 use crate::system::hosts::Hosts;
 use crate::types::DurabilityMode;
 
 use super::block::Run;
 use super::block::machine::MachineUse;
-pub(crate) use super::block::slices::Method;
 use super::block::slices::Slices;
+pub(crate) use super::block::slices::{Cutoff, Method};
 use super::book::{Book, Origin};
 use super::deployment::Deployment;
 use super::floors::RunFloors;
@@ -37,6 +38,7 @@ pub(crate) struct Session {
     launch: LaunchOptions,
     hosts: Option<Hosts>,
     folder: RunFolder,
+    journal_folder: Option<RunFolder>,
     environment: Environment,
     book: Book,
     started: (SystemTime, Instant),
@@ -75,11 +77,15 @@ impl Session {
             .map_err(|source| RunError::DataDirectory { directory: directory.clone(), source })?;
         Session::check(&workload, &launch, hosts)?;
         let mut book = Book::new(&workload);
+        let name = if method.cutoff.is_some() { UNBROKEN_RUN } else { STANDING_TOPIC };
+        book.method = method.warms_topics.then_some(name);
         book.samples_threads = method.samples_threads;
+        let settings = Settings { workload, subject: Subject::Embedded(launch.clone()), run_id };
         Ok(Session {
             slices: Slices { method, ..Slices::default() },
             environment: Environment::capture(directory),
-            settings: Settings { workload, subject: Subject::Embedded(launch.clone()), run_id },
+            journal_folder: if hosts.is_some() { None } else { space::journal_folder(&settings)? },
+            settings,
             launch,
             hosts: hosts.map(|it| it.hosts.clone()),
             folder,
@@ -91,12 +97,14 @@ impl Session {
     }
 
     /// Measures every cell once more, on the main thread. A repeat that `stop` cuts short is
-    /// discarded, unless it found wrong data. Do not call it again after a stop or an error.
+    /// discarded, unless it found wrong data or the method keeps it. Do not call it again
+    /// after a stop or an error.
     pub(crate) fn repeat(&mut self, stop: &AtomicBool) -> Result<(), RunError> {
         let repeat = self.repeats;
         let machine = self.book.machine.clone();
         let outcome = self.run_blocks(stop);
-        if stop.load(Ordering::Relaxed) && !self.has_wrong_data() {
+        let is_kept = self.has_wrong_data() || self.slices.method.keeps_partial;
+        if stop.load(Ordering::Relaxed) && !is_kept {
             self.discard(machine);
             return Ok(());
         }
@@ -210,7 +218,7 @@ impl Session {
         self.settings.workload.cells().into_iter().zip(self.book.repeats.iter().map(Vec::as_slice))
     }
 
-    /// Under [`Method::writes_back`]: how long after its load each cell was on disk.
+    /// How long after its load each unbroken run into the page cache was on disk.
     pub(crate) fn write_backs(&self) -> &[Duration] {
         &self.slices.write_backs
     }
@@ -219,7 +227,8 @@ impl Session {
     pub(crate) fn folders(&self) -> impl Iterator<Item = PathBuf> {
         let name = self.folder.path().file_name().unwrap_or_default();
         let others = self.settings.workload.cluster.more_data_dirs.iter();
-        others.chain([&self.launch.data_dir]).map(move |directory| directory.join(name))
+        let own = others.chain([&self.launch.data_dir]).map(move |directory| directory.join(name));
+        own.chain(self.journal_folder.as_ref().map(|it| it.path().to_owned()))
     }
 
     /// `None` if nothing was measured.

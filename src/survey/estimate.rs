@@ -5,14 +5,14 @@
 //! prediction interval. Rounds that resemble their neighbours count as fewer, so that it does not
 //! shrink to nothing on a machine that drifts.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use statrs::distribution::{ContinuousCDF, StudentsT};
 
 use crate::types::median::median;
 
 /// Fewer rounds give no range.
 pub(super) const ROUNDS_MIN: usize = 3;
-/// A figure whose range is wider than this factor is not shown.
+/// A figure whose range is wider than this factor is shown as its range alone.
 pub(super) const SPAN_MAX: f64 = 3.0;
 /// So many correlated rounds count as one, at most.
 const CORRELATED_MAX: f64 = 4.0;
@@ -24,7 +24,7 @@ const ITERATIONS: usize = 6;
 /// Keeps the range finite where the rounds fall into two groups.
 const SLOPE_MIN: f64 = 0.3;
 
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Estimate {
     /// The typical value.
     pub(super) median: f64,
@@ -49,6 +49,18 @@ impl Estimate {
             rounds.iter().flatten().copied().filter(|value| value.is_finite()).collect();
         let (median, range) = biweight(&values).filter(|_| 2 * values.len() > rounds.len())?;
         Some(Estimate { median, range, rounds: values.len() })
+    }
+
+    /// A `mean` that counts every stall, with a range from the spread of the `parts` of its run.
+    pub(super) fn of_mean(mean: f64, parts: &[f64]) -> Estimate {
+        let n = parts.len() as f64;
+        let t = StudentsT::new(0.0, 1.0, n - 1.0).ok().filter(|_| parts.len() >= ROUNDS_MIN);
+        let own = parts.iter().sum::<f64>() / n;
+        let spread =
+            (parts.iter().map(|it| (it / own - 1.0).powi(2)).sum::<f64>() / (n - 1.0)).sqrt();
+        let factor = t.map(|it| (it.inverse_cdf(0.975) * spread * (2.0 / n).sqrt()).exp());
+        let range = factor.filter(|it| it.is_finite()).map(|it| (mean / it, mean * it));
+        Estimate { median: mean, range, rounds: parts.len() }
     }
 
     pub(super) fn map(self, change: impl Fn(f64) -> f64) -> Estimate {

@@ -38,6 +38,8 @@ impl Limit {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Evidence {
     pub(super) is_synced: bool,
+    /// Whether the logs are in memory, where no disk can be the limit.
+    pub(super) is_memory: bool,
     /// Acknowledged bytes over what the disk writes alone.
     pub(super) of_disk: Option<f64>,
     /// Of the page cache: the share of the time that went to write-back after the load had ended.
@@ -74,6 +76,7 @@ impl Evidence {
         let others: f64 = others.into_iter().filter_map(stage).sum();
         Evidence {
             is_synced: cell.factors.durability != "page-cache",
+            is_memory: false,
             of_disk,
             writing_back: None,
             broker_thread: over("broker", "busiest_thread_runnable", f64::max),
@@ -88,7 +91,10 @@ impl Evidence {
     pub(super) fn limit(&self) -> Limit {
         let reaches = |share: Option<f64>, bound| share.is_some_and(|share| share >= bound);
         // The driver's threads do the write-back, so it also lags if they are starved.
-        if reaches(self.writing_back, WRITE_BACK_BOUND) && !reaches(self.driver_thread, SATURATED) {
+        if !self.is_memory
+            && reaches(self.writing_back, WRITE_BACK_BOUND)
+            && !reaches(self.driver_thread, SATURATED)
+        {
             return Limit::WriteBack;
         }
         let both = self.broker_cpus.zip(self.driver_cpus);
@@ -100,6 +106,7 @@ impl Evidence {
             (true, true) => larger_user,
             (true, false) => Limit::BrokerCpu,
             (false, true) => Limit::Driver,
+            _ if self.is_memory => Limit::Unclear,
             _ if reaches(self.of_disk, DISK_BOUND) => Limit::Disk,
             // A starved thread also makes syncs look slow.
             _ if self.broker_thread.is_none() => Limit::Unclear,

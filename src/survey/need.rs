@@ -1,27 +1,15 @@
-//! The load that a user needs: whether a mode carries it, and the search for the most it carries.
+//! The load that a user needs, and the outcomes of a verdict on it.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::estimate::Estimate;
-use super::pool::Pool;
-use super::slices::{Slice, undisturbed};
 use super::workloads::LINGER;
-use crate::results::observed::keeps_up;
 
-/// Fewer give no verdict.
-pub(super) const SLICES_MIN: usize = 4;
-/// A stall at the end of a slice makes it fall short. This much of the load is enough where the
-/// mode's throughput is known to be a rung above it.
-const SHARE_WITH_HEADROOM_MIN: f64 = 0.8;
+/// A p99 needs so many batches.
+pub(super) const BATCHES_MIN: f64 = 1_000.0;
 /// Up to this rate every record is a request of its own.
 const UNBATCHED_PER_S_MAX: u64 = 2_000;
-/// Between two rates of the search.
-const RUNG_FACTOR: f64 = 1.25;
-/// The search goes down to about a fifteenth of the need, or of the throughput.
-const RUNGS_BELOW: i32 = 12;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Need {
@@ -31,12 +19,15 @@ pub(crate) struct Need {
     pub(crate) partitions: Option<u32>,
     pub(crate) record_bytes: u32,
     pub(crate) acks: String,
+    /// `load.linger`, if the user set it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) linger_us: Option<u64>,
     /// The modes that decide the exit status.
     pub(crate) durability: Vec<String>,
 }
 
 /// From best to worst.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Outcome {
     Holds,
@@ -52,24 +43,33 @@ impl Outcome {
             Outcome::Fails => "fails",
         }
     }
-
-    /// By the whole range of `figure`, which `is_good` must order.
-    pub(super) fn of(figure: Option<Estimate>, is_good: impl Fn(f64) -> bool) -> Outcome {
-        match figure.and_then(|it| it.range).map(|(low, high)| (is_good(low), is_good(high))) {
-            Some((true, true)) => Outcome::Holds,
-            Some((false, false)) => Outcome::Fails,
-            _ => Outcome::Inconclusive,
-        }
-    }
 }
 
-/// What the slices of one mode and rate show.
-#[derive(Clone, Copy, Debug)]
+/// An outcome with its reason.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Finding {
     pub(super) outcome: Outcome,
-    pub(super) p99_ms: Option<Estimate>,
-    /// The share of the load that was acknowledged, if that decided the outcome.
-    pub(super) shortfall: Option<f64>,
+    pub(super) reason: String,
+    /// What to try next.
+    pub(super) advice: Option<String>,
+}
+
+impl Finding {
+    pub(super) fn holds(reason: impl ToString) -> Finding {
+        Finding { outcome: Outcome::Holds, reason: reason.to_string(), advice: None }
+    }
+
+    pub(super) fn inconclusive(reason: impl ToString) -> Finding {
+        Finding { outcome: Outcome::Inconclusive, ..Finding::holds(reason) }
+    }
+
+    pub(super) fn fails(reason: impl ToString) -> Finding {
+        Finding { outcome: Outcome::Fails, ..Finding::holds(reason) }
+    }
+
+    pub(super) fn advising(self, advice: impl ToString) -> Finding {
+        Finding { advice: Some(advice.to_string()), ..self }
+    }
 }
 
 impl Need {
@@ -77,160 +77,23 @@ impl Need {
         ((self.bytes_per_s / f64::from(self.record_bytes)).round() as u64).max(1)
     }
 
-    /// At most a tenth of the limit.
+    /// At most a tenth of the limit, unless the user chose it.
     pub(super) fn linger(&self) -> Duration {
         let most = self.p99_ms.map_or(LINGER, |ms| Duration::from_secs_f64(ms / 1e4).min(LINGER));
-        if self.records_per_s() > UNBATCHED_PER_S_MAX { most } else { Duration::ZERO }
+        let own = if self.records_per_s() > UNBATCHED_PER_S_MAX { most } else { Duration::ZERO };
+        self.linger_us.map_or(own, Duration::from_micros)
     }
 
     pub(super) fn allows(&self, p99_ms: f64) -> bool {
         self.p99_ms.is_none_or(|limit| p99_ms <= limit)
     }
 
-    /// By the undisturbed slices. A load that fails with the disturbed ones does not hold: the
-    /// disturbance may be of its own making. `peak_per_s` is the mode's throughput.
-    pub(super) fn judge(&self, slices: &[Option<Slice>], peak_per_s: f64) -> Finding {
-        let kept =
-            self.judge_all(&Vec::from_iter(undisturbed(slices).into_iter().flatten()), peak_per_s);
-        let all = self.judge_all(&Vec::from_iter(slices.iter().flatten()), peak_per_s);
-        match (kept.outcome, all.outcome) {
-            _ if slices.len() < SLICES_MIN => Finding { outcome: Outcome::Inconclusive, ..kept },
-            (Outcome::Holds, Outcome::Fails) => Finding { outcome: Outcome::Inconclusive, ..all },
-            _ => kept,
-        }
+    /// The fewest batches that it is sent in.
+    pub(super) fn batches_per_s(&self) -> f64 {
+        1.0 / (1.0 / self.records_per_s() as f64 + self.linger().as_secs_f64())
     }
 
-    fn judge_all(&self, slices: &[&Slice], peak_per_s: f64) -> Finding {
-        let p99_ms = Pool::of(slices.iter().copied()).estimate(0.99);
-        let achieved_share = achieved_share(slices);
-        let rate_per_s = self.records_per_s() as f64;
-        // A slice also falls short if latency is as long as its warm-up, so that alone is no failure.
-        let rate = match achieved_share.and_then(|it| Some((it.median, it.range?.1))) {
-            Some((_, high)) if !keeps_up(high) && !has_headroom(rate_per_s, peak_per_s) => {
-                Outcome::Fails
-            }
-            Some((share, _)) if carries(share, rate_per_s, peak_per_s) => Outcome::Holds,
-            _ => Outcome::Inconclusive,
-        };
-        let latency = match self.p99_ms {
-            Some(_) => Outcome::of(p99_ms, |ms| self.allows(ms)),
-            None => Outcome::Holds,
-        };
-        let decides = rate != Outcome::Holds && rate >= latency;
-        let shortfall = achieved_share.map(|it| it.median).filter(|it| decides && !keeps_up(*it));
-        Finding { outcome: rate.max(latency), p99_ms, shortfall }
-    }
-
-    fn rate(&self, rung: i32) -> u64 {
-        ((self.records_per_s() as f64 * RUNG_FACTOR.powi(rung)).round() as u64).max(1)
-    }
-
-    fn rung(&self, rate_per_s: f64) -> f64 {
-        (rate_per_s / self.records_per_s() as f64).log(RUNG_FACTOR)
-    }
-}
-
-/// Whether a mode that achieved `share` of `rate_per_s` keeps up with it.
-fn carries(share: f64, rate_per_s: f64, peak_per_s: f64) -> bool {
-    keeps_up(share) || (share >= SHARE_WITH_HEADROOM_MIN && has_headroom(rate_per_s, peak_per_s))
-}
-
-fn has_headroom(rate_per_s: f64, peak_per_s: f64) -> bool {
-    peak_per_s >= RUNG_FACTOR * rate_per_s
-}
-
-fn achieved_share(slices: &[&Slice]) -> Option<Estimate> {
-    Estimate::of(&Vec::from_iter(slices.iter().map(|it| Some(it.achieved_per_s / it.rate_per_s))))
-}
-
-/// The slices of one mode by rate, on rungs above and below the need, which is rung 0.
-///
-/// The search bisects between the highest rung that passed and the next that did not. Once they are
-/// neighbours it measures them in turn, so that a lucky or unlucky slice is outweighed.
-pub(super) struct Ladder<'a> {
-    need: &'a Need,
-    rungs: BTreeMap<i32, Rung>,
-    /// Just beyond the rungs that are searched.
-    floor: i32,
-    ceiling: i32,
-}
-
-pub(super) struct Rung {
-    pub(super) rate_per_s: f64,
-    /// The undisturbed ones.
-    pub(super) slices: Vec<Slice>,
-    pub(super) keeps_up: bool,
-    passes: bool,
-    /// Disturbed ones too.
-    trials: usize,
-}
-
-impl<'a> Ladder<'a> {
-    /// No rate above `peak_per_s` is tried.
-    pub(super) fn new(need: &'a Need, slices: Vec<Slice>, peak_per_s: f64) -> Ladder<'a> {
-        let mut by_rung: BTreeMap<i32, Vec<Option<Slice>>> = BTreeMap::new();
-        for slice in slices {
-            by_rung
-                .entry(need.rung(slice.rate_per_s).round() as i32)
-                .or_default()
-                .push(Some(slice));
-        }
-        let rung = |(number, all): (i32, Vec<Option<Slice>>)| {
-            let kept = Vec::from_iter(undisturbed(&all).into_iter().flatten());
-            let rate_per_s = need.rate(number) as f64;
-            let keeps_up = achieved_share(&kept)
-                .is_some_and(|share| carries(share.median, rate_per_s, peak_per_s));
-            let p99_ms = Pool::of(kept.iter().copied()).quantile_ms(0.99);
-            let rung = Rung {
-                rate_per_s,
-                slices: kept.into_iter().cloned().collect(),
-                keeps_up,
-                passes: keeps_up && p99_ms.is_some_and(|ms| need.allows(ms)),
-                trials: all.len(),
-            };
-            (number, rung)
-        };
-        let rungs: BTreeMap<i32, Rung> = by_rung.into_iter().map(rung).collect();
-        let top = need.rung(peak_per_s.max(1.0)).floor() as i32;
-        // The need has the most slices, so its side decides.
-        let (floor, ceiling) = match rungs.get(&0).is_some_and(|it| it.passes) && top >= 0 {
-            true => (-1, top + 1),
-            false => (top.min(0) - RUNGS_BELOW - 1, top.min(0) + 1),
-        };
-        Ladder { need, rungs, floor, ceiling }
-    }
-
-    /// The highest rung that passed, and the next one above it that was tried.
-    fn bracket(&self) -> (i32, i32) {
-        let mut searched = self.rungs.range(self.floor + 1..self.ceiling);
-        let low = searched.clone().rfind(|(_, it)| it.passes).map_or(self.floor, |(at, _)| *at);
-        (low, searched.find(|(at, _)| **at > low).map_or(self.ceiling, |(at, _)| *at))
-    }
-
-    /// The rate to try next; `None` if only the need itself is left.
-    pub(super) fn next_per_s(&self) -> Option<u64> {
-        let (low, high) = self.bracket();
-        if high - low > 1 {
-            return Some(self.need.rate(low.midpoint(high)));
-        }
-        let ends = [high, low].into_iter().filter(|at| ![0, self.floor, self.ceiling].contains(at));
-        let fewest = ends.min_by_key(|at| self.rungs.get(at).map_or(0, |it| it.trials))?;
-        Some(self.need.rate(fewest))
-    }
-
-    /// The highest rate that passed and the lowest above it that did not.
-    pub(super) fn found(&self) -> (Option<&Rung>, Option<&Rung>) {
-        let (low, high) = self.bracket();
-        (self.rungs.get(&low).filter(|it| it.passes), self.rungs.get(&high).filter(|it| !it.passes))
-    }
-
-    /// Whether no rung is left between what passed and what did not.
-    pub(super) fn is_settled(&self) -> bool {
-        let (low, high) = self.bracket();
-        high - low <= 1
-    }
-
-    pub(super) fn rungs(&self) -> impl Iterator<Item = &Rung> {
-        self.rungs.values()
+    pub(super) fn is_decided_by(&self, mode: &str) -> bool {
+        self.durability.iter().any(|it| it == mode)
     }
 }

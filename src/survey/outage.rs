@@ -24,15 +24,17 @@ pub(super) struct Outage {
 }
 
 impl Outage {
-    pub(super) fn new(plan: &Plan, away: Duration) -> Outage {
-        let scale = if plan.slow_disk { 2 } else { 1 };
+    pub(super) fn new(plan: &Plan, away: Duration, round_trip: Duration) -> Outage {
+        // A follower needs several round trips to rejoin.
+        let scale =
+            (round_trip.as_millis().div_ceil(10) as u16).clamp(1 + u16::from(plan.slow_disk), 20);
         let away_ms = away.max(AWAY_MIN * u32::from(scale)).as_millis() as u16;
         Outage { lag_ms: 80 * scale, away_ms, period_ms: away_ms + 120 * scale }
     }
 
     /// Of a survey that did not store its own.
     pub(super) fn implied(plan: &Plan) -> Outage {
-        let outage = Outage::new(plan, AWAY_MIN);
+        let outage = Outage::new(plan, AWAY_MIN, Duration::ZERO);
         Outage { period_ms: outage.away_ms * 5 / 2, ..outage }
     }
 }

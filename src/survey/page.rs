@@ -1,21 +1,25 @@
 //! A summary as one HTML page: the answers, then pictures, tables and the full reports.
 
-mod pictures;
+pub(super) mod pictures;
 
+use super::questions::{cautions, drive};
+use super::screen;
 use super::stored::Survey;
-use super::summary::{Summary, Table};
+use super::summary::Summary;
 use crate::report::document::{self, Block};
 use crate::report::html::{self, Source};
 
 const METHOD: [&str; 2] = [
-    "The survey goes round its measurements, so each figure samples its whole length. Latency \
-     is measured in short slices that alternate between the modes on running, warm clusters. A \
+    "The survey goes round its measurements, so each median samples its whole length. Medians \
+     come from short slices that alternate between the modes on standing, warm topics; tails, \
+     throughputs and verdicts come from unbroken runs, of which nothing is set aside. A \
      slice is set aside if the host was disturbed meanwhile, whatever its latency; at least a \
      third of the slices, the calmest, always count.",
     "A range is a 95 % prediction interval for another survey's figure. A figure from n slices \
      is Tukey's biweight mean of their logarithms; with their spread s, its range is ± t(97.5 \
      %, n − 1) · s · √(2 / n), and wider where neighbouring slices resemble each other. Below \
-     eight slices it includes them all. For a p99 it comes from resampling the slices. The \
+     eight slices it includes them all. For a tail it treats the stalls of the run as Poisson \
+     events, and allows for the longest stall of any run at that load. The \
      ranges of latencies and throughputs also include the host's drift: twice the standard \
      deviation of a steady cell's p50 between the fifths of the survey. Larger changes between \
      surveys are not covered. Where two ranges overlap widely, the difference may be noise. In \
@@ -24,30 +28,21 @@ const METHOD: [&str; 2] = [
 
 pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
     let started_at = survey.record.started_at.replace('T', " ").replace('Z', " UTC");
-    let answers = summary.sections.iter().map(|it| (it.question.to_owned(), it.answers.join(" ")));
-    let mut blocks = vec![
-        Block::note(format!("{started_at} · {}", summary.host)),
-        Block::note(&summary.setup),
-        Block::note(&summary.uncertainty),
-        match summary.verdict {
-            Some(_) => Block::Headline(summary.conclusion.clone()),
-            None => Block::note(&summary.conclusion),
-        },
-        Block::Labelled(answers.collect()),
-        Block::Warnings(summary.cautions.clone()),
-    ];
+    let mut blocks = vec![Block::note(format!("{started_at} · {}", drive::heading(survey)))];
+    blocks.extend(screen::findings(survey, summary));
+    blocks.push(Block::Warnings(cautions::urgent(survey)));
+    let mut stalls = Vec::from_iter(screen::worst_stalls(survey));
+    stalls.push(Block::Gallery(pictures::over_time(survey).map(Block::from).collect()));
+    blocks.push(Block::section("Stalls, and latency over time", stalls));
     for gallery in pictures::of(survey) {
         let pictures = Block::Gallery(gallery.pictures.into_iter().map(Block::from).collect());
         blocks.push(Block::section(gallery.title, vec![Block::note(gallery.note), pictures]));
     }
-    for section in summary.sections.iter().filter(|it| !it.tables.is_empty()) {
-        let tables = |on_screen| section.tables.iter().filter(move |it| it.on_screen == on_screen);
-        let mut body = Vec::from_iter(tables(true).chain(tables(false)).map(Table::block));
-        body.push(Block::note(&section.method));
-        blocks.push(Block::section(section.question, body));
-    }
-    let mut trust = Vec::from(METHOD.map(Block::note));
-    trust.push(Block::Warnings(summary.warnings.clone()));
+    blocks.push(Block::note(&summary.uncertainty));
+    blocks.extend(screen::sections(summary));
+    let mut trust = vec![Block::note(&summary.host), Block::note(&summary.setup)];
+    trust.extend(METHOD.map(Block::note));
+    trust.push(Block::Warnings([&summary.cautions[..], &summary.warnings].concat()));
     blocks.extend([Block::section("How far to trust this", trust), full_reports(survey)]);
     document::page("What replicated writes cost on this machine", &blocks)
 }

@@ -11,16 +11,25 @@ pub(super) const RECORD_BYTES: f64 = 1024.0;
 const SLOW_DISK_BYTES_PER_S: f64 = 25e6;
 /// Roughly the most that one shard copies into the page cache.
 const SHARD_BYTES_PER_S: f64 = 1e9;
-/// Write-back after a page-cache cell cannot be interrupted. It takes at most about this many times
-/// as long as the cell.
-const WRITE_BACK_FACTOR: f64 = 4.0;
+/// The page cache is offered at most this multiple of the disk's speed, because the write-back after
+/// a run cannot be interrupted.
+const WRITE_BACK_FACTOR: f64 = 1.5;
+/// The sizes that suit a drive do not hold back one that is faster by this factor.
+const SIMILAR_SPEED: f64 = 1.3;
+/// Light load keeps a drive with slow syncs busy for at most this share of the time.
+const LIGHT_SYNC_SHARE: f64 = 1.0 / 3.0;
+/// A slice lasts at least as long as so many syncs, or round trips between zones.
+const SLICE_WAITS: f64 = 40.0;
+/// A median needs 20 batches.
+const SLICE_RECORDS_MIN: u32 = 25;
 const LIGHT_PER_S: u32 = 2_000;
 /// A record that three replicas sync can cost 0.7 ms of CPU time. At a higher rate requests queue for
 /// a CPU, and the load is no longer light.
 const LIGHT_PER_CPU_S: f64 = 500.0;
-/// Segments that each log is to fill in a burst.
-const SEGMENTS_PER_BURST: f64 = 4.0;
-const SEGMENT_MIB_MAX: u16 = 64;
+/// Segments that each log is to fill in an unbroken run, so that half of it runs with retention.
+const SEGMENTS_PER_RUN: f64 = 6.0;
+/// The brokers' default.
+pub(super) const SEGMENT_MIB_MAX: u16 = 64;
 /// Slices differ from each other far more than their halves do, so many short ones say most.
 const SLICE_MS_MIN: u16 = 100;
 /// Of the lesser of what the CPUs and the disk can do alone.
@@ -38,6 +47,10 @@ pub(super) struct Host {
     pub(super) free_bytes: u64,
     /// Per replica.
     pub(super) disk_bytes_per_s: f64,
+    /// Small synced appends per replica, one at a time.
+    pub(super) syncs_per_s: f64,
+    /// Emulated between zones.
+    pub(super) round_trip: Duration,
 }
 
 /// What the user chose instead of the plan's own sizes.
@@ -54,12 +67,12 @@ pub(crate) struct Plan {
     pub(super) driver_threads: u8,
     pub(super) pin: bool,
     pub(super) slow_disk: bool,
-    /// Measured time of a burst.
+    /// Measured time of a slice with many partitions.
     pub(super) cell_ms: u16,
     /// Measured time of a slice of latency.
     #[serde(default = "slice_ms_min")]
     pub(super) slice_ms: u16,
-    /// Of the bursts.
+    /// Of the runs at full speed.
     #[serde(default = "segment_mib_max")]
     pub(super) segment_mib: u16,
     /// The most that is offered to the page cache; `None` for full windows.
@@ -89,6 +102,14 @@ impl Host {
         SHARD_BYTES_PER_S * f64::from(shards).min(self.cpus / 6.0)
     }
 
+    /// The usual rate where every record can have a sync of its own. Otherwise it is halved until it
+    /// is light, so that most surveys of one drive choose the same rate.
+    fn light_per_s(&self) -> u32 {
+        let usual = (LIGHT_PER_CPU_S * self.cpus.max(1.0)).min(LIGHT_PER_S.into());
+        let halvings = (usual / (LIGHT_SYNC_SHARE * self.syncs_per_s)).log2().ceil();
+        two_digits(if usual <= self.syncs_per_s { usual } else { usual / halvings.exp2() })
+    }
+
     /// A guess at a mode's throughput in bytes per second, before it is measured.
     pub(super) fn peak(&self, shards: u8) -> f64 {
         PEAK_SHARE * self.absorbed(shards).min(self.disk_bytes_per_s)
@@ -110,8 +131,9 @@ impl Plan {
         let fitting_s = host.free_bytes as f64 / (4.0 * f64::from(REPLICAS) * bearable);
         let minutes = budget.as_secs_f64() / 60.0;
         let cell_s = (minutes / 10.0).clamp(1.0, 5.0).min(fitting_s).max(0.3);
-        let per_log = host.peak(shards) * cell_s / f64::from(REPLICAS * u32::from(shards));
-        let segment_mib = ((per_log / SEGMENTS_PER_BURST) as u64 >> 20).max(2);
+        let waits_ms =
+            SLICE_WAITS * 1e3 * host.round_trip.as_secs_f64().max(1.0 / host.syncs_per_s);
+        let slice_scale = (minutes / 10.0).max(waits_ms / f64::from(SLICE_MS_MIN));
         let slow_disk = host.disk_bytes_per_s < SLOW_DISK_BYTES_PER_S;
         Plan {
             shards,
@@ -120,12 +142,22 @@ impl Plan {
             slow_disk,
             cell_ms: (cell_s * 10.0).round() as u16 * 100,
             slice_ms: SLICE_MS_MIN
-                * (minutes / 10.0).clamp(if slow_disk { 3.0 } else { 1.0 }, 10.0) as u16,
-            segment_mib: 1 << segment_mib.min(SEGMENT_MIB_MAX.into()).ilog2(),
+                * slice_scale.clamp(if slow_disk { 3.0 } else { 1.0 }, 10.0) as u16,
+            segment_mib: SEGMENT_MIB_MAX,
             page_cache_per_s: (host.absorbed(shards) > bearable)
                 .then(|| two_digits(bearable / RECORD_BYTES)),
-            light_per_s_max: two_digits(LIGHT_PER_CPU_S * host.cpus.max(1.0)).min(LIGHT_PER_S),
+            light_per_s_max: host.light_per_s(),
             half_per_s: None,
+        }
+    }
+
+    /// Takes the loads of an `earlier` survey, whose drive this one exceeds by the factor `speedup`.
+    /// The runs at full speed keep their own sizes unless the drives are alike.
+    pub(super) fn with_loads_of(self, earlier: Plan, speedup: Option<f64>) -> Plan {
+        let Plan { slow_disk, segment_mib, page_cache_per_s, .. } = self;
+        match speedup.is_some_and(|it| it.max(1.0 / it) <= SIMILAR_SPEED) {
+            true => earlier,
+            false => Plan { slow_disk, segment_mib, page_cache_per_s, ..earlier },
         }
     }
 
@@ -152,10 +184,20 @@ impl Plan {
         (self.half_rate() / 5).clamp(1, self.light_per_s_max.max(1))
     }
 
+    pub(super) fn light_slice_ms(&self) -> u16 {
+        self.slice_ms.max((1_000 * SLICE_RECORDS_MIN / self.light_rate()) as u16)
+    }
+
     /// Nearly every record is a batch of its own there.
     pub(super) fn partitions_rate(&self) -> u32 {
         (self.half_rate() / 5).clamp(1, LIGHT_PER_S) * u32::from(self.shards)
     }
+}
+
+/// The default segment size, or a smaller one if a log that gets `log_bytes` in a run would
+/// otherwise not roll often enough.
+pub(super) fn segment_mib(log_bytes: f64) -> u16 {
+    1 << ((log_bytes / SEGMENTS_PER_RUN) as u64 >> 20).clamp(1, SEGMENT_MIB_MAX.into()).ilog2()
 }
 
 /// Rounded down to two significant digits; at least 1.

@@ -22,11 +22,12 @@ pub(super) struct Pool {
     /// Records by slice.
     totals: Vec<u64>,
     batches: u64,
+    missing: u64,
 }
 
 impl Pool {
     pub(super) fn of<'a>(slices: impl IntoIterator<Item = &'a Slice>) -> Pool {
-        let mut pool = Pool { buckets: Vec::new(), totals: Vec::new(), batches: 0 };
+        let mut pool = Pool { buckets: Vec::new(), totals: Vec::new(), batches: 0, missing: 0 };
         for (index, slice) in slices.into_iter().enumerate() {
             let stored = slice.latency.histogram_v2_deflate_base64.as_deref();
             let histogram = stored.and_then(|text| LatencyHistogram::from_base64(text).ok());
@@ -34,10 +35,29 @@ impl Pool {
             buckets.push((MISSING_NS, slice.missing_records));
             pool.totals.push(buckets.iter().map(|(_, records)| records).sum());
             pool.buckets.extend(buckets.into_iter().map(|(ns, records)| (ns, index, records)));
+            pool.missing += slice.missing_records;
             pool.batches += slice.latency.events() + slice.missing_records;
         }
         pool.buckets.sort_unstable_by(|a, b| b.cmp(a));
         pool
+    }
+
+    pub(super) fn batches(&self) -> u64 {
+        self.batches
+    }
+
+    /// The share of the records that were never acknowledged.
+    pub(super) fn missing_share(&self) -> f64 {
+        self.share(self.missing)
+    }
+
+    pub(super) fn share_above(&self, limit_ms: f64) -> f64 {
+        let late = self.buckets.iter().take_while(|(ns, ..)| *ns as f64 / 1e6 > limit_ms);
+        self.share(late.map(|(.., records)| records).sum())
+    }
+
+    fn share(&self, records: u64) -> f64 {
+        records as f64 / self.totals.iter().sum::<u64>().max(1) as f64
     }
 
     /// Whether there are batches enough to name the quantile.

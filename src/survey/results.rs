@@ -14,7 +14,8 @@ pub(crate) fn latency_results(folder: &Path) -> Option<Vec<PathBuf>> {
     let base = if folder.is_dir() { folder } else { folder.parent()? };
     let names = Record::load(folder).map(|record| record.results).unwrap_or_default();
     let is_latency = |name: &String| {
-        name.split('/').any(|part| [Part::Light.name(), Part::Half.name()].contains(&part))
+        name.split('/')
+            .any(|part| [Part::Light, Part::Half, Part::Need].map(Part::name).contains(&part))
     };
     let has_latency = names.iter().any(is_latency);
     let chosen = names.iter().filter(|name| !has_latency || is_latency(name));

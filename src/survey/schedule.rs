@@ -10,7 +10,7 @@ use super::workloads::Part;
 
 /// From this budget on, a survey includes many partitions and steady state.
 pub(super) const LARGE_BUDGET: Duration = Duration::from_secs(600);
-const ROUND_S: f64 = 36.0;
+const ROUND_S: f64 = 28.0;
 /// The most repeats that a workload may have.
 const UNITS_MAX: u32 = 1_000;
 
@@ -28,8 +28,15 @@ pub(crate) enum Step {
     /// Part of `isr`.
     #[value(skip)]
     IsrControls,
+    /// The unbroken runs of `light` and `half`.
+    #[value(skip)]
+    LightTails,
+    #[value(skip)]
+    HalfTails,
     #[value(skip)]
     Need,
+    #[value(skip)]
+    OtherModes,
     #[value(skip)]
     Search,
     #[value(skip)]
@@ -51,11 +58,10 @@ impl Cost {
 
 impl Step {
     /// The turns of a round.
-    const ORDER: [Step; 11] = [
+    const ORDER: [Step; 10] = [
         Step::Throughput,
-        Step::Need,
-        Step::Search,
         Step::Rebuild,
+        Step::Search,
         Step::Partitions,
         Step::Heavy,
         Step::Half,
@@ -65,9 +71,13 @@ impl Step {
         Step::Light,
     ];
 
+    /// The steps that run once, before the rounds and after them.
+    pub(super) const FIRST: [Step; 2] = [Step::Need, Step::OtherModes];
+    pub(super) const LAST: [Step; 3] = [Step::LightTails, Step::HalfTails, Step::Steady];
+
     /// The steps of a survey with a need.
-    pub(crate) const OF_NEED: [Step; 4] =
-        [Step::Throughput, Step::Need, Step::Search, Step::Rebuild];
+    pub(crate) const OF_NEED: [Step; 5] =
+        [Step::Need, Step::OtherModes, Step::Throughput, Step::Search, Step::Rebuild];
 
     /// The steps of a survey that names none.
     pub(crate) fn within(budget: Duration) -> Vec<Step> {
@@ -81,7 +91,10 @@ impl Step {
 
     pub(super) fn parts(self) -> &'static [Part] {
         match self {
-            Step::Throughput => &[Part::PeakSynced, Part::PeakCached],
+            Step::Throughput => &[Part::PeakCached, Part::PeakSynced],
+            Step::LightTails => &[Part::LightTails],
+            Step::HalfTails => &[Part::HalfTails],
+            Step::OtherModes => &[Part::OtherModes],
             Step::Need => &[Part::Need],
             Step::Search => &[Part::Search],
             Step::Rebuild => &[Part::Rebuild],
@@ -99,7 +112,10 @@ impl Step {
     pub(super) fn label(self) -> &'static str {
         match self {
             Step::Throughput => "throughput",
-            Step::Need => "the needed load",
+            Step::Need => "the needed load, without a break",
+            Step::OtherModes => "a brief look at the other modes",
+            Step::LightTails => "unbroken runs at light load",
+            Step::HalfTails => "unbroken runs at half load",
             Step::Search => "the highest rate within the limit",
             Step::Rebuild => "rebuilding a replica",
             Step::Partitions => "many partitions",
@@ -115,23 +131,24 @@ impl Step {
 
     /// Whether its load follows from the measured throughput.
     pub(super) fn needs_rates(self) -> bool {
-        !matches!(self, Step::Throughput | Step::Steady)
+        !matches!(self, Step::Throughput | Step::Steady | Step::Need | Step::OtherModes)
     }
 
     /// Its weight in the time of a round, and the repeats that it gets whatever its share.
     fn claim(self) -> (f64, u32) {
         match self {
-            Step::Throughput => (20.0, 1),
-            Step::Need => (30.0, super::need::SLICES_MIN as u32),
-            Step::Search => (30.0, 0),
-            Step::Rebuild => (22.0, 0),
+            Step::Throughput => (24.0, 1),
+            Step::Search => (40.0, 0),
+            Step::Rebuild => (10.0, 1),
             Step::Partitions => (14.0, 1),
-            Step::Heavy => (5.0, 0),
+            Step::Heavy => (3.0, 0),
             Step::Half | Step::Light => (30.0, 1),
-            Step::Distance => (8.0, 0),
-            Step::Isr => (10.0, 1),
-            Step::IsrControls => (5.0, 0),
-            Step::Steady => (0.0, 0),
+            Step::Distance => (6.0, 0),
+            Step::Isr => (8.0, 1),
+            Step::IsrControls => (3.0, 0),
+            Step::Need | Step::OtherModes | Step::LightTails | Step::HalfTails | Step::Steady => {
+                (0.0, 0)
+            }
         }
     }
 }
@@ -163,7 +180,7 @@ impl Account {
     }
 }
 
-/// The rounds of a survey. [`Step::Steady`] is not part of them: it runs once, afterwards.
+/// The rounds of a survey. [`Step::FIRST`] and [`Step::LAST`] are not part of them.
 #[derive(Debug)]
 pub(super) struct Schedule {
     accounts: Vec<Account>,
@@ -175,8 +192,7 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    /// Unless `has_rates`, throughput comes first even if it is not among `steps`; twice where the
-    /// time allows, so that one stall does not set the rates.
+    /// Unless `has_rates`, throughput comes first even if it is not among `steps`.
     pub(super) fn new(
         steps: &[Step],
         has_rates: bool,
@@ -196,10 +212,7 @@ impl Schedule {
         let account = |step: Step| Account {
             step,
             share: weight(step) / total,
-            units_min: match step {
-                Step::Throughput if is_pilot && allowed.seconds >= 120.0 => 2,
-                _ => step.claim().1,
-            },
+            units_min: step.claim().1,
             units: 0,
             spent: Cost::default(),
             guess: guess(step),
@@ -249,6 +262,11 @@ impl Schedule {
         }
     }
 
+    /// What the next repeat of `step` is expected to cost.
+    pub(super) fn unit(&self, step: Step) -> Cost {
+        self.accounts.iter().find(|it| it.step == step).map(Account::unit).unwrap_or_default()
+    }
+
     /// Drops a step that has nothing left to measure.
     pub(super) fn end(&mut self, step: Step) {
         for it in self.accounts.iter_mut().filter(|it| it.step == step) {
@@ -274,6 +292,12 @@ impl Schedule {
         wanted.sum::<f64>().min(self.allowed.bytes)
     }
 
+    /// What the slices of one round write, which stays on the disk until the round ends.
+    pub(super) fn round_bytes(&self) -> f64 {
+        let slices = self.accounts.iter().filter(|it| it.step != Step::Throughput);
+        slices.map(|it| it.wanted_bytes(self.round_s)).sum()
+    }
+
     /// What they write if every step runs as seldom as it can.
     pub(super) fn least_bytes(&self) -> f64 {
         self.accounts.iter().map(|it| it.wanted_bytes(0.0)).sum()
@@ -294,14 +318,5 @@ impl Schedule {
             left -= bytes;
         }
         f64::INFINITY
-    }
-}
-
-/// The share of the time, and at most of the bytes, that is kept for steady state.
-pub(super) fn steady_share(steps: &[Step]) -> f64 {
-    match steps.iter().filter(|step| **step == Step::Steady).count() {
-        0 => 0.0,
-        count if count == steps.len() => 1.0,
-        _ => 0.3,
     }
 }

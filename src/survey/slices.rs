@@ -81,9 +81,15 @@ impl Slice {
     /// The repeats of a paced cell; `None` for one that did not run to its end.
     pub(super) fn all(cell: Option<&Cell>) -> Vec<Option<Slice>> {
         let Some(cell) = cell else { return Vec::new() };
+        let slice =
+            |it: &Repeat| (it.status == Status::Complete).then(|| Slice::of_repeat(cell, it));
+        cell.repeats.iter().map(slice).collect()
+    }
+
+    pub(super) fn of_repeat(cell: &Cell, repeat: &Repeat) -> Slice {
         let tail = cell.stage_bands.iter().find(|band| band.percentile == "p99");
         let slowest = tail.and_then(|band| band.mean_ns.iter().max_by_key(|(_, ns)| **ns));
-        let slice = |repeat: &Repeat| Slice {
+        Slice {
             durability: cell.factors.durability.clone(),
             rate_per_s: cell.rate.asked_per_s.unwrap_or(0.0),
             achieved_per_s: repeat.achieved_per_s,
@@ -91,8 +97,7 @@ impl Slice {
             latency: repeat.acknowledged.clone(),
             slowest_stage: slowest.map(|(name, _)| name.clone()),
             contamination: repeat.contamination.clone(),
-        };
-        cell.repeats.iter().map(|it| (it.status == Status::Complete).then(|| slice(it))).collect()
+        }
     }
 
     pub(super) fn of(durability: &str, rate_per_s: u64, measured: &Measured) -> Slice {

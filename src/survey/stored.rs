@@ -7,15 +7,17 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use super::need::Need;
+use super::drive::Drive;
+use super::need::{Finding, Need};
 use super::outage::{Outage, Timeline};
 use super::page;
 use super::plan::{Plan, RECORD_BYTES};
 use super::slices::Slice;
-use super::summary::Summary;
+use super::summary::{Summary, Verdict};
 use super::workloads::Part;
 use crate::results::folder::{self, LoadError, WriteError};
 use crate::results::schema::{Cell, RunResult};
+use crate::types::median::median;
 
 /// The folder of all surveys below `OUT`.
 pub(crate) const NAME: &str = "survey";
@@ -30,7 +32,7 @@ pub(crate) struct Record {
     pub(super) survey_version: u32,
     pub(super) started_at: String,
     pub(super) budget_s: f64,
-    pub(crate) plan: Plan,
+    pub(super) plan: Plan,
     /// Distinct devices under the three brokers.
     pub(super) devices: usize,
     /// What the disks wrote alone, per replica, in each round of the throughput workloads.
@@ -38,7 +40,7 @@ pub(crate) struct Record {
     pub(super) notes: Vec<String>,
     /// Result folders, relative to the survey's.
     pub(super) results: Vec<String>,
-    /// Keys of `[cluster]` that the user set.
+    /// Keys of `[cluster]` and `[load]` that the user set.
     #[serde(default)]
     pub(super) settings: BTreeMap<String, String>,
     #[serde(default)]
@@ -47,7 +49,7 @@ pub(crate) struct Record {
     pub(super) outage: Option<Outage>,
     #[serde(default)]
     pub(super) timeline: Option<Timeline>,
-    /// How long after its load each burst into the page cache was on disk.
+    /// How long after its load each run at full speed into the page cache was on disk.
     #[serde(default)]
     pub(super) write_back_s: Vec<f64>,
     /// The bare writer's slices, by the name of the workload that it ran beside.
@@ -59,6 +61,37 @@ pub(crate) struct Record {
     /// By all replicas and probes.
     #[serde(default)]
     pub(super) written_bytes: Option<u64>,
+    #[serde(default)]
+    pub(super) method: Method,
+    /// The modes that it set out to measure.
+    #[serde(default)]
+    pub(super) modes: Vec<String>,
+    #[serde(default)]
+    pub(super) drive: Drive,
+    /// How long after the needed load the page cache was on disk.
+    #[serde(default)]
+    pub(super) need_write_back_s: Option<f64>,
+    /// The verdict, if it was known without running the load.
+    #[serde(default)]
+    pub(super) foregone: Option<Finding>,
+    /// A verdict from slices is shown as it was stored, since no rule here can judge them.
+    #[serde(default, skip_serializing)]
+    pub(super) summary: StoredSummary,
+}
+
+/// Where a survey's tails, throughputs and verdict come from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Method {
+    /// Each on a new topic, in the releases that did not record a method.
+    #[default]
+    Slices,
+    UnbrokenRuns,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(super) struct StoredSummary {
+    pub(super) verdict: Option<Verdict>,
 }
 
 #[derive(Debug)]
@@ -107,6 +140,12 @@ impl Record {
             bare: BTreeMap::new(),
             trials: Vec::new(),
             written_bytes: None,
+            method: Method::UnbrokenRuns,
+            modes: Vec::new(),
+            drive: Drive::default(),
+            need_write_back_s: None,
+            foregone: None,
+            summary: StoredSummary::default(),
         }
     }
 
@@ -120,6 +159,11 @@ impl Record {
 
     pub(super) fn partitions(&self) -> u32 {
         self.need.as_ref().and_then(|need| need.partitions).unwrap_or(self.plan.partitions())
+    }
+
+    /// What the disks write alone for each replica, without syncs.
+    pub(super) fn disk_speed(&self) -> Option<f64> {
+        self.drive.bytes_per_s().or_else(|| median(self.disk_bytes_per_s.iter().copied()))
     }
 
     pub(super) fn outage(&self) -> Outage {
@@ -182,8 +226,16 @@ impl Survey {
         Ok(own)
     }
 
+    /// Whether it has neither a result nor a verdict.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.results.is_empty() && self.record.foregone.is_none()
+    }
+
+    pub(super) fn result(&self, part: Part) -> Option<&RunResult> {
+        self.results.iter().find(|result| result.workload.name == part.name())
+    }
+
     pub(super) fn cells(&self, part: Part) -> &[Cell] {
-        let result = self.results.iter().find(|result| result.workload.name == part.name());
-        result.map_or(&[], |result| &result.cells)
+        self.result(part).map_or(&[], |result| &result.cells)
     }
 }

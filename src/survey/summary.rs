@@ -1,13 +1,12 @@
 //! The answers of a survey as sentences and tables: what the screen, the page and `survey.json`
 //! all show.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
+use super::drive::Slowdown;
 use super::estimate::Estimate;
 use super::need::{Need, Outcome};
 use crate::report::document::{self, Bar, Block};
-
-pub(super) const TOO_NOISY: &str = "too noisy";
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Summary {
@@ -19,13 +18,15 @@ pub(crate) struct Summary {
     pub(super) cautions: Vec<String>,
     /// The runs' own warnings, for the page.
     pub(super) warnings: Vec<String>,
-    /// The last lines: the verdict in a sentence, or how to get one.
+    /// The verdict in a sentence, or how to get one.
     pub(super) conclusion: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) verdict: Option<Verdict>,
+    /// Null if the drive kept its speed.
+    pub(super) slowdown: Option<Slowdown>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Verdict {
     pub(super) need: Need,
     /// The worst among the modes that the need names.
@@ -33,7 +34,7 @@ pub(crate) struct Verdict {
     pub(super) modes: Vec<ModeVerdict>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct ModeVerdict {
     pub(super) durability: String,
     pub(super) outcome: Outcome,
@@ -47,9 +48,33 @@ pub(super) struct ModeVerdict {
     pub(super) limited_by: Option<String>,
     /// Null if no rebuild was measured.
     pub(super) during_rebuild: Option<Rebuilt>,
+    /// What to try next.
+    pub(super) advice: Option<String>,
+    /// Null if the load was not run.
+    pub(super) run: Option<UnbrokenRun>,
 }
 
-#[derive(Clone, Copy, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct UnbrokenRun {
+    pub(super) measured_s: f64,
+    /// The records over the limit, with the bounds that decide.
+    pub(super) late_percent: Option<Estimate>,
+    pub(super) worst_ms: f64,
+    /// Of most late records; null if they were in no stall.
+    pub(super) cause: Option<String>,
+    /// What the records around the p99 mostly waited for.
+    pub(super) slowest_stage: Option<String>,
+    /// A stall that comes less often than once in this time may have been missed.
+    pub(super) rarest_stall_s: f64,
+    /// By all replicas.
+    pub(super) written_bytes: f64,
+    pub(super) rolls_per_log: f64,
+    pub(super) deletions_per_log: f64,
+    pub(super) segment_bytes: u64,
+    pub(super) has_scaled_segments: bool,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Rebuilt {
     pub(super) outcome: Outcome,
     pub(super) p99_ms: Option<f64>,
@@ -72,8 +97,9 @@ pub(super) struct Table {
     pub(super) title: String,
     pub(super) columns: Vec<&'static str>,
     pub(super) rows: Vec<Row>,
-    /// The others are on the page and in `ackmark report`.
-    pub(super) on_screen: bool,
+    /// The main tables feed the screen, come first on the page, and are compared between surveys.
+    #[serde(rename = "on_screen")]
+    pub(super) is_main: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -99,12 +125,30 @@ pub(super) struct Figure {
     marked: bool,
 }
 
+impl Summary {
+    pub(super) fn table(&self, id: &str) -> Option<&Table> {
+        self.sections.iter().flat_map(|it| &it.tables).find(|it| it.id == id)
+    }
+
+    pub(super) fn entry(&self, id: &str, row: &str, column: &str) -> Option<&Entry> {
+        let table = self.table(id)?;
+        let entries = &table.rows.iter().find(|it| it.label == row)?.entries;
+        entries.get(table.columns.iter().position(|it| *it == column)?)
+    }
+}
+
 impl Table {
+    /// Leaves out the columns that have no entry.
     pub(super) fn block(&self) -> Block {
+        let is_filled =
+            |column: &usize| self.rows.iter().any(|it| !it.entries[*column].is_missing());
+        let columns = Vec::from_iter((0..self.columns.len()).filter(is_filled));
+        let headings = Vec::from_iter(columns.iter().map(|it| self.columns[*it]));
         let mut table =
-            document::Table::new(&[""]).words(&self.columns).titled(&self.title).with_id(self.id);
+            document::Table::new(&[""]).words(&headings).titled(&self.title).with_id(self.id);
         for row in &self.rows {
-            let entries = row.entries.iter().enumerate().map(|(column, entry)| {
+            let entries = columns.iter().map(|&column| {
+                let entry = &row.entries[column];
                 let (text, aside) = entry.texts();
                 document::Entry { aside, bar: self.bar(column, entry), ..text.into() }
             });
@@ -115,9 +159,9 @@ impl Table {
 
     /// The largest median of a column fills 70 % of its width.
     fn bar(&self, column: usize, entry: &Entry) -> Option<Bar> {
-        let estimate = entry.estimate()?;
-        let others = self.rows.iter().filter_map(|row| row.entries.get(column)?.estimate());
-        let largest = others.map(|it| it.median).fold(f64::MIN_POSITIVE, f64::max);
+        let estimate = entry.sharp().and(entry.estimate())?;
+        let others = self.rows.iter().filter_map(|row| row.entries.get(column)?.sharp());
+        let largest = others.fold(f64::MIN_POSITIVE, f64::max);
         let (low, high) = estimate.range.unwrap_or((estimate.median, estimate.median));
         let [value, low, high] = [estimate.median, low, high].map(|it| 0.7 * it / largest);
         Some(Bar::Range { value, low, high })
@@ -168,11 +212,25 @@ impl Entry {
         }
     }
 
-    /// The value, and its range or nothing.
+    pub(super) fn is_missing(&self) -> bool {
+        matches!(self, Entry::Missing)
+    }
+
+    /// The value, unless only its range is shown.
+    pub(super) fn sharp(&self) -> Option<f64> {
+        self.estimate().filter(|it| !it.is_too_noisy()).map(|it| it.median)
+    }
+
+    /// The first of its [texts](Entry::texts); `None` if it is missing.
+    pub(super) fn short(&self) -> Option<String> {
+        (!self.is_missing()).then(|| self.texts().0)
+    }
+
+    /// The value, and its range or nothing. A wide range stands in place of the value.
     pub(super) fn texts(&self) -> (String, String) {
         let mark = if self.is_marked() { "*" } else { "" };
         match self {
-            Entry::Figure(it) if it.too_noisy => (format!("{TOO_NOISY}{mark}"), String::new()),
+            Entry::Figure(it) if it.too_noisy => (bounds(&it.estimate) + mark, String::new()),
             Entry::Figure(it) => (number(it.estimate.median) + mark, range(&it.estimate)),
             Entry::Text(text) => (text.clone(), String::new()),
             Entry::Missing => ("n/a".to_owned(), String::new()),
@@ -183,15 +241,19 @@ impl Entry {
 /// `1.2 ms (0.9-1.6)`, for a `unit` of `" ms"`.
 pub(super) fn quantity(estimate: &Estimate, unit: &str) -> String {
     match estimate.is_too_noisy() {
-        true => TOO_NOISY.to_owned(),
+        true => bounds(estimate) + unit,
         false => format!("{}{unit} {}", number(estimate.median), range(estimate)),
     }
 }
 
 fn range(estimate: &Estimate) -> String {
+    format!("({})", bounds(estimate))
+}
+
+fn bounds(estimate: &Estimate) -> String {
     match estimate.range {
-        Some((low, high)) => format!("({}-{})", number(low), number(high)),
-        None => "(?)".to_owned(),
+        Some((low, high)) => format!("{}-{}", number(low), number(high)),
+        None => "?".to_owned(),
     }
 }
 

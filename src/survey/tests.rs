@@ -1,3 +1,4 @@
+mod drive;
 mod verdict;
 
 use std::collections::BTreeMap;
@@ -9,6 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_distr::StandardNormal;
 use serde_json::json;
 
+use super::budget::Budget;
 use super::compare::compare;
 use super::estimate::Estimate;
 use super::limit::{Evidence, Limit};
@@ -16,9 +18,9 @@ use super::need::Need;
 use super::plan::{Host, Plan, Sizes};
 use super::schedule::{Cost, LARGE_BUDGET, Schedule, Step};
 use super::slices::kept;
-use super::stored::{Record, Survey};
+use super::stored::{Method, Record, Survey};
 use super::workloads::{MODES, Part, Site};
-use super::{page, questions, render};
+use super::{page, questions, screen};
 use crate::config::workload::Workload;
 use crate::results::folder;
 use crate::results::schema::{Cell, ErrorCount, Repeat};
@@ -36,6 +38,8 @@ fn host(cores: u32, disk_bytes_per_s: f64) -> Host {
         memory_bytes: 256 << 30,
         free_bytes: 1 << 40,
         disk_bytes_per_s,
+        syncs_per_s: 5_000.0,
+        round_trip: Duration::ZERO,
     }
 }
 
@@ -50,10 +54,10 @@ fn the_plan_follows_cores_quota_memory_disk_and_flags() {
     assert_eq!(size(plan(&Host { memory_bytes: 4 << 30, ..large }, BUDGET)), (2, 2, true));
     let chosen = Sizes { shards: Some(30), driver_threads: Some(2) };
     assert_eq!(size(Plan::new(&large, BUDGET, chosen)), (30, 2, false));
-    assert_eq!(plan(&large, BUDGET).page_cache_per_s, None);
-    assert_eq!(plan(&host(64, 1e8), BUDGET).page_cache_per_s, Some(390_000));
+    assert_eq!(plan(&host(64, 8e9), BUDGET).page_cache_per_s, None);
+    assert_eq!(plan(&host(64, 1e8), BUDGET).page_cache_per_s, Some(140_000));
     assert_eq!(plan(&Host { free_bytes: 1 << 30, ..large }, LARGE_BUDGET).cell_ms, 300);
-    assert_eq!(plan(&host(2, 2e8), BUDGET).segment_mib, 8);
+    assert_eq!([1e3, 6e7, 2e9].map(super::plan::segment_mib), [1, 8, 64]);
     let light_rate = |cores| {
         let plan = Plan { half_per_s: Some(80_000), ..plan(&host(cores, 2e8), BUDGET) };
         plan.light_rate()
@@ -70,12 +74,23 @@ fn every_plan_gives_valid_workloads_and_keeps_its_first_rates() {
         let first = plan;
         plan.calibrate(12_345.0);
         assert_eq!(plan, first);
-        let site = Site { modes: MODES.into(), free_bytes: 1 << 36, steady_s: budget_s / 2 };
-        let settings = [("commit_delay".to_owned(), "5ms".to_owned())].into();
+        let site = Site { modes: MODES.into(), free_bytes: 1 << 36, run_s: budget_s as f64 / 2.0 };
+        let settings = [
+            ("commit_delay", "5ms"),
+            ("arrival", "poisson"),
+            ("log_layout", "journal"),
+            ("zone_rtt", "2ms"),
+            ("segment_preparation", "zero-fill"),
+        ];
+        let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
         let usual = Record { settings, ..Record::new(String::new(), budget_s as f64, plan) };
         let need = Need { partitions: Some(500), record_bytes: 512 << 10, ..verdict::need(5.0) };
         let needed = Record { need: Some(need), ..usual.clone() };
-        let usual_steps = [Step::within(LARGE_BUDGET), vec![Step::IsrControls]].concat();
+        let usual_steps = [
+            Step::within(LARGE_BUDGET),
+            vec![Step::IsrControls, Step::LightTails, Step::HalfTails],
+        ]
+        .concat();
         for (record, steps) in [(usual, usual_steps), (needed, Step::OF_NEED.into())] {
             for part in steps.into_iter().flat_map(Step::parts) {
                 let text = part.toml(&record, &site, 3);
@@ -83,9 +98,13 @@ fn every_plan_gives_valid_workloads_and_keeps_its_first_rates() {
                 let workload = workload.unwrap_or_else(|error| panic!("{error}\n{text}"));
                 assert_eq!((workload.cluster.replication_factor, workload.cluster.min_isr), (3, 2));
                 assert_eq!(workload.matrix.commit_delays, [Duration::from_millis(5)]);
+                assert_ne!(text.contains("poisson"), text.contains("mode = \"max\""), "{text}");
+                let is_unbroken = part.method(1.0).cutoff.is_some() || *part == Part::Steady;
+                assert_eq!(workload.cluster.retention_bytes.is_some(), is_unbroken, "{text}");
                 let is_light = matches!(
                     part,
                     Part::Light
+                        | Part::LightTails
                         | Part::Gate
                         | Part::NoGate
                         | Part::NoWait
@@ -97,6 +116,35 @@ fn every_plan_gives_valid_workloads_and_keeps_its_first_rates() {
             }
         }
     }
+}
+
+#[test]
+fn light_load_leaves_a_drive_with_slow_syncs_mostly_idle() {
+    for syncs_per_s in [60.0, 200.0, 900.0] {
+        let plan = plan(&Host { syncs_per_s, ..host(8, 2e8) }, BUDGET);
+        let rate = f64::from(plan.light_rate());
+        assert!(rate <= syncs_per_s / 3.0 && rate > syncs_per_s / 7.0, "{plan:?}");
+        assert!(rate * f64::from(plan.light_slice_ms()) / 1e3 > 20.0, "{plan:?}");
+    }
+}
+
+#[test]
+fn the_loads_of_a_slow_drive_do_not_cap_a_fast_one() {
+    let slow = Plan { half_per_s: Some(4_000), ..plan(&host(2, 1e7), BUDGET) };
+    let tied = plan(&host(2, 1e9), BUDGET).with_loads_of(slow, Some(100.0));
+    assert_eq!(
+        (tied.half_per_s, tied.page_cache_per_s, tied.slow_disk),
+        (Some(4_000), None, false)
+    );
+    assert_eq!(plan(&host(2, 1.1e7), BUDGET).with_loads_of(slow, Some(1.1)), slow);
+}
+
+#[test]
+fn the_deciding_runs_get_most_of_the_time_unless_writes_are_capped() {
+    let run_s = |bytes, modes| {
+        Budget::new(Cost { seconds: 180.0, bytes }, &Step::OF_NEED).run_s(Step::Need, modes, 1e8)
+    };
+    assert_eq!([run_s(1e12, 1), run_s(1e12, 2), run_s(5e9, 1)], [120.0, 60.0, 38.0].map(Some));
 }
 
 /// Repeats of each step, and what they cost together.
@@ -215,6 +263,7 @@ fn the_limit_follows_the_evidence() {
             shares.map(Some);
         let evidence = Evidence {
             is_synced,
+            is_memory: false,
             is_apart: false,
             of_disk,
             writing_back: None,
@@ -229,6 +278,7 @@ fn the_limit_follows_the_evidence() {
     let behind =
         Evidence { writing_back: Some(0.4), broker_thread: Some(0.9), ..Evidence::default() };
     assert_eq!(behind.limit(), Limit::WriteBack);
+    assert_eq!(Evidence { is_memory: true, ..behind }.limit(), Limit::BrokerCpu);
     let starved = Evidence { broker_thread: Some(0.1), driver_thread: Some(1.0), ..behind };
     assert_eq!(starved.limit(), Limit::Driver);
     assert_eq!(Evidence::default().limit(), Limit::Unclear);
@@ -250,9 +300,15 @@ fn survey(part: Part, change: impl FnOnce(&mut Vec<Cell>)) -> Survey {
     Survey { record, results: vec![result] }
 }
 
+fn screen_of(survey: &Survey) -> String {
+    let screen = screen::render(survey, &questions::answer(survey));
+    assert!(screen.lines().count() < 25 && screen.lines().all(|line| line.len() <= 80), "{screen}");
+    screen
+}
+
+/// On the screen or in the details below it.
 fn assert_says(survey: &Survey, phrases: &[&str]) {
-    let screen = render::screen(&questions::answer(survey));
-    assert!(screen.lines().all(|line| line.len() <= 100), "{screen}");
+    let screen = screen_of(survey) + &screen::details(survey, &questions::answer(survey));
     let words = screen.split_whitespace().collect::<Vec<_>>().join(" ");
     for phrase in phrases {
         assert!(words.contains(phrase), "{phrase}\n{screen}");
@@ -266,7 +322,7 @@ fn a_stored_survey_gives_the_same_answers_and_says_what_is_missing() {
     let summary = questions::answer(&survey);
     let saved = survey.save(out.path(), "t", &summary, &[]).expect("room");
     let loaded = Survey::load(&saved).expect("a survey");
-    assert_eq!(render::screen(&questions::answer(&loaded)), render::screen(&summary));
+    assert_eq!(screen_of(&loaded), screen_of(&survey));
     assert_says(
         &loaded,
         &["p50 is 2.6x (?) with O_DIRECT", "too small to tell", "cost? Not measured"],
@@ -330,7 +386,7 @@ fn slow_down(repeat: &mut Repeat, factor: u64) {
 
 #[test]
 fn the_screen_names_what_disturbed_and_leaves_those_slices_out() {
-    let calm = render::screen(&questions::answer(&sliced(|_, _| {})));
+    let calm = screen_of(&sliced(|_, _| {}));
     let mut survey = sliced(|index, repeat| {
         if index >= 5 {
             slow_down(repeat, 50);
@@ -343,16 +399,34 @@ fn the_screen_names_what_disturbed_and_leaves_those_slices_out() {
         &["28 of 48 slices were set aside", "in 28 (mostly `make`)", "overheated"],
     );
     let figures = |screen: &str| screen.split("\n!").next().map(str::to_owned);
-    assert_eq!(figures(&render::screen(&questions::answer(&survey))), figures(&calm));
+    let screen = screen_of(&survey);
+    assert!(screen.contains("`make`") && screen.contains("overheated"), "{screen}");
+    assert_eq!(figures(&screen), figures(&calm));
 }
 
 #[test]
-fn a_range_wider_than_three_reads_too_noisy() {
+fn a_range_wider_than_three_stands_in_place_of_its_figure_and_is_not_drawn() {
     let survey = sliced(|index, repeat| slow_down(repeat, 1 << index));
-    assert_says(
-        &survey,
-        &["p50 is too noisy with O_DIRECT", "wider than 3x, because the slices differ"],
-    );
+    let summary = questions::answer(&survey);
+    let entry = summary.entry("p50_ms", "O_DIRECT", "light, acks=all").expect("a figure");
+    let (low, high) = entry.estimate().and_then(|it| it.range).expect("a range");
+    let [low, high] = [low, high].map(super::summary::number);
+    assert!(screen_of(&survey).contains(&format!(" {low}-{high}")));
+    assert!(page::pictures::by_load(&[("", &survey)]).is_none());
+}
+
+#[test]
+fn slices_give_no_tail() {
+    let summary = questions::answer(&sliced(|_, _| {}));
+    let entry = summary.entry("latency_ms", "O_DIRECT, acks=all", "light, p99");
+    assert!(entry.is_some_and(|it| it.is_missing()));
+}
+
+#[test]
+fn cautions_that_do_not_fit_the_screen_are_counted() {
+    let mut survey = sliced(|_, _| {});
+    survey.record.notes = vec!["a note".to_owned(); 30];
+    assert!(screen_of(&survey).ends_with("more on the page\n"));
 }
 
 #[test]
@@ -375,11 +449,19 @@ fn drift_widens_latencies_but_not_ratios() {
 
 #[test]
 fn two_surveys_are_compared_figure_by_figure() {
-    let [base, new] = [1, 2].map(|factor| sliced(|_, repeat| slow_down(repeat, factor)));
+    let [mut base, mut new] = [1, 2].map(|factor| sliced(|_, repeat| slow_down(repeat, factor)));
+    (base.record.method, new.record.method) = (Method::Slices, Method::Slices);
     let text = compare(&base, &new, 0.03).text();
     let line = |start| text.lines().find(|line| line.starts_with(start)).expect("a line");
     assert!(line("O_DIRECT, acks=all: light, p50").ends_with("2.0x HIGHER"), "{text}");
     assert!(line("O_DIRECT, acks=all: light, p99").ends_with("1.0x"), "{text}");
+    assert!(line("unsynced").ends_with("600 MB/s"), "{text}");
+
+    new.results[0].cells.iter_mut().for_each(|cell| cell.factors.rate_per_s = Some(77));
+    let comparison = compare(&base, &new, 0.03);
+    for text in [comparison.text(), comparison.page(&base, &new)] {
+        assert!(text.contains("unequal loads") && !text.contains("HIGHER"), "{text}");
+    }
 }
 
 /// Makes `cell` one round with two outages, in each of which the watermark stalls for `stall_ms`.
@@ -439,7 +521,7 @@ fn the_gates_headline_does_not_depend_on_the_outage() {
             *cells = cells.drain(..).flat_map(both).collect();
         });
         assert_says(&survey, &["caught up: 4.0 ms", "share: 75 %", "fsync 4.0 (?) 3.0 (?) 3.0"]);
-        let details = render::details(&questions::answer(&survey));
+        let details = screen::details(&survey, &questions::answer(&survey));
         let details = details.split_whitespace().collect::<Vec<_>>().join(" ");
         for phrase in [&format!("fsync, KIP-966 {stall_ms} (?)"), "37 (?) fsync, no wait n/a"] {
             assert!(details.contains(phrase), "{phrase}\n{details}");

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::budget::warm_up_s;
 use super::need::Need;
 use super::outage::{LEAD_MS, Outage};
-use super::plan::{Plan, RECORD_BYTES, REPLICAS};
+use super::plan::{Plan, RECORD_BYTES, REPLICAS, SEGMENT_MIB_MAX, segment_mib};
+use super::settings::is_of_load;
 use super::stored::Record;
-use crate::scenario::session::Method;
+use crate::scenario::session::{Cutoff, Method};
 use crate::types::DurabilityMode;
 
 /// The modes that every survey compares.
@@ -20,19 +22,11 @@ pub(crate) const ALL_MODES: [DurabilityMode; 5] = [
     DurabilityMode::DirectFsync,
     DurabilityMode::DirectDsync,
 ];
-/// The keys of `[cluster]` that a user may set. No answer's wording depends on them.
-pub(crate) const SETTABLE: [&str; 10] = [
-    "commit_delay",
-    "commit_pipeline_depth",
-    "commit_route",
-    "controllers",
-    "engine",
-    "fetch_pipeline",
-    "idle",
-    "log_layout",
-    "metadata_append_linger",
-    "serve_followers",
-];
+/// A paced run retains at least so many seconds, so that a stall does not make its consumer miss
+/// records; a short one, a fifth of its length.
+const RETAINED_S: f64 = 10.0;
+/// Beside what it retains, a log has at most so many segments.
+const SPARE_SEGMENTS: u64 = 3;
 pub(super) const MANY_PARTITIONS: u32 = 300;
 /// The round trip between zones where distance is emulated.
 pub(super) const ZONE_RTT_MS: u8 = 1;
@@ -46,6 +40,9 @@ pub(super) enum Part {
     PeakCached,
     Light,
     Half,
+    /// As `Light` and `Half`, in one unbroken run of each cell.
+    LightTails,
+    HalfTails,
     Heavy,
     Gate,
     NoGate,
@@ -55,8 +52,11 @@ pub(super) enum Part {
     DistantGate,
     Partitions,
     Steady,
+    /// One unbroken run of each deciding mode.
     Need,
-    /// As `Need`, at other rates. It has no result of its own.
+    /// A brief one of each other mode.
+    OtherModes,
+    /// Slices of the needed load at other rates. It has no result of its own.
     Search,
     Rebuild,
 }
@@ -64,10 +64,11 @@ pub(super) enum Part {
 /// What a workload depends on besides the record. None of it is taken from an earlier survey.
 #[derive(Clone, Debug)]
 pub(super) struct Site {
-    /// The page cache first.
+    /// Those that the disks support.
     pub(super) modes: Vec<&'static str>,
     pub(super) free_bytes: u64,
-    pub(super) steady_s: u64,
+    /// The measured length of each unbroken run.
+    pub(super) run_s: f64,
 }
 
 impl Part {
@@ -77,6 +78,9 @@ impl Part {
             Part::PeakCached => "survey-peak-cached",
             Part::Light => "survey-light",
             Part::Half => "survey-half",
+            Part::LightTails => "survey-light-tails",
+            Part::HalfTails => "survey-half-tails",
+            Part::OtherModes => "survey-other-modes",
             Part::Heavy => "survey-heavy",
             Part::Gate => "survey-gate",
             Part::NoGate => "survey-no-gate",
@@ -91,23 +95,54 @@ impl Part {
         }
     }
 
-    pub(super) fn method(self) -> Method {
+    /// An unbroken run ends early after `records_max`.
+    pub(super) fn method(self, records_max: f64) -> Method {
+        let is_peak = matches!(self, Part::PeakSynced | Part::PeakCached);
+        let is_unbroken = is_peak
+            || matches!(self, Part::LightTails | Part::HalfTails | Part::Need | Part::OtherModes);
+        let keeps_clusters =
+            matches!(self, Part::Light | Part::Half | Part::Heavy | Part::Distant | Part::Search);
         Method {
-            keeps_clusters: matches!(
-                self,
-                Part::Light | Part::Half | Part::Heavy | Part::Distant | Part::Need | Part::Search
-            ),
-            samples_threads: matches!(self, Part::PeakSynced | Part::PeakCached),
+            keeps_clusters,
+            warms_topics: keeps_clusters || is_unbroken || self == Part::Partitions,
+            cutoff: is_unbroken.then_some(Cutoff { records_max }),
+            keeps_partial: self == Part::Need,
+            samples_threads: is_peak,
             writes_back: self == Part::PeakCached,
         }
     }
 
+    /// Those of `available` that it may measure.
+    pub(super) fn modes(
+        self,
+        need: Option<&Need>,
+        available: &[&'static str],
+    ) -> Vec<&'static str> {
+        let decides = |mode: &str| need.is_some_and(|need| need.is_decided_by(mode));
+        let is_own = |mode: &&str| match self {
+            Part::PeakCached => *mode == MODES[0],
+            Part::PeakSynced => *mode != MODES[0],
+            Part::Need | Part::Rebuild => decides(mode),
+            Part::OtherModes => !decides(mode),
+            _ => true,
+        };
+        available.iter().copied().filter(is_own).collect()
+    }
+
     pub(super) fn toml(self, record: &Record, site: &Site, repeats: usize) -> String {
-        let (plan, modes) = (&record.plan, &site.modes[..]);
+        let (plan, modes) = (&record.plan, &self.modes(record.need.as_ref(), &site.modes));
         let mut file = File::new(record);
         match (self, &record.need) {
-            (Part::PeakSynced, _) => file.burst(record, &modes[1..], None),
-            (Part::PeakCached, _) => file.burst(record, &modes[..1], plan.page_cache_per_s),
+            (Part::PeakSynced, _) => file.peak(record, site, modes, None),
+            (Part::PeakCached, _) => file.peak(record, site, modes, plan.page_cache_per_s),
+            (Part::LightTails, _) => {
+                file.light(plan, modes, "[1, \"all\"]");
+                file.sustained(site, f64::from(plan.light_rate()) * RECORD_BYTES);
+            }
+            (Part::HalfTails, _) => {
+                file.loaded(plan, modes, plan.half_rate(), "[1, \"all\"]");
+                file.sustained(site, f64::from(plan.half_rate()) * RECORD_BYTES);
+            }
             (Part::Light, _) => file.light(plan, modes, "[1, \"all\"]"),
             (Part::Half, _) => file.loaded(plan, modes, plan.half_rate(), "[1, \"all\"]"),
             (Part::Heavy, _) => file.loaded(plan, modes, plan.heavy_rate(), "\"all\""),
@@ -125,22 +160,35 @@ impl Part {
             }
             (Part::Partitions, _) => file.many_partitions(plan),
             (Part::Steady, _) => file.steady(plan, site),
-            (Part::Need | Part::Search, Some(need)) => file.need(record, need, modes),
+            (Part::Need | Part::OtherModes, Some(need)) => {
+                file.need(record, need, modes);
+                file.sustained(site, need.bytes_per_s);
+            }
+            (Part::Search, Some(need)) => file.need(record, need, modes),
             (Part::Rebuild, Some(need)) => file.rebuild(record, need, modes),
-            (Part::Need | Part::Search | Part::Rebuild, None) => {}
+            (Part::Need | Part::OtherModes | Part::Search | Part::Rebuild, None) => {}
         }
-        let File { mut cluster, load, matrix, faults, partitions, threads, warmup_ms, duration } =
+        let File { mut keys, fixed, matrix, faults, partitions, threads, warmup_ms, duration } =
             file;
-        cluster.extend(record.settings.iter().map(|(key, value)| (key.as_str(), value.clone())));
-        let line = |(key, value): (&str, String)| format!("{key} = {}\n", toml::Value::from(value));
+        keys.extend(record.settings.iter().map(|(key, value)| (key.as_str(), value.clone())));
+        // A load without a schedule has no arrivals, and a key of the matrix has no single value.
+        let is_unpaced = fixed.contains_key("mode");
+        keys.retain(|key, _| {
+            !(matrix.contains(&format!("\n{key} =")) || is_unpaced && *key == "arrival")
+        });
+        keys.extend(fixed);
+        let [mut cluster, mut load] = [String::new(), String::new()];
+        for (key, value) in keys {
+            let table = if is_of_load(key) { &mut load } else { &mut cluster };
+            *table += &format!("{key} = {}\n", toml::Value::from(value));
+        }
         format!(
             "name = \"{}\"\n\n\
-             [cluster]\n{}\n\
+             [cluster]\n{cluster}\n\
              [load]\nrepeats = {repeats}\nthreads = {}\nwarmup = \"{warmup_ms}ms\"\n\
              duration = \"{duration}\"\n{load}\n\
              [matrix]\npartitions = {partitions:?}\nrecord_bytes = [{}]\n{matrix}{faults}",
             self.name(),
-            cluster.into_iter().map(line).collect::<String>(),
             u32::from(threads).min(partitions[0]),
             record.record_bytes(),
         )
@@ -150,8 +198,10 @@ impl Part {
 /// The contents of each table, and the values that every workload sets.
 #[derive(Default)]
 struct File<'a> {
-    cluster: BTreeMap<&'a str, String>,
-    load: String,
+    /// Of `[cluster]` and `[load]`. The user's settings override them.
+    keys: BTreeMap<&'a str, String>,
+    /// Those that make the workload what it is. They override the user's settings.
+    fixed: BTreeMap<&'a str, String>,
     matrix: String,
     faults: String,
     partitions: Vec<u32>,
@@ -175,7 +225,11 @@ impl<'a> File<'a> {
     }
 
     fn set(&mut self, key: &'a str, value: impl ToString) {
-        self.cluster.insert(key, value.to_string());
+        self.keys.insert(key, value.to_string());
+    }
+
+    fn fix(&mut self, key: &'a str, value: impl ToString) {
+        self.fixed.insert(key, value.to_string());
     }
 
     fn lasts(&mut self, warmup_ms: u16, duration_ms: u16) {
@@ -185,33 +239,63 @@ impl<'a> File<'a> {
         self.duration = format!("{duration_ms}ms");
     }
 
-    fn burst(&mut self, record: &Record, modes: &[&str], cap_per_s: Option<u32>) {
+    /// Retains two segments or `log_bytes` of each log, within a quarter of `free_bytes`.
+    fn retains(&mut self, free_bytes: u64, segment_mib: u16, log_bytes: f64) {
+        let room_mib = (free_bytes >> 22) / u64::from(REPLICAS * self.partitions[0]);
+        let fitting_mib = (room_mib / (2 + SPARE_SEGMENTS)).min(segment_mib.into());
+        let segment_mib: u64 = 1 << fitting_mib.max(1).ilog2();
+        let room = (room_mib / segment_mib).saturating_sub(SPARE_SEGMENTS);
+        let segments = ((log_bytes as u64 >> 20) / segment_mib).min(room).max(2);
+        if segment_mib == 1 {
+            // The default is a few bytes larger than such a segment.
+            self.set("message_bytes_max", "1MiB");
+        }
+        self.set("segment_bytes", format!("{segment_mib}MiB"));
+        self.set("retention_bytes", format!("{}MiB", segments * segment_mib));
+    }
+
+    /// The logs of each mode stay until all modes have run.
+    fn unbroken(&mut self, site: &Site, segment_mib: u16, log_bytes: f64) {
+        self.warmup_ms = (1e3 * warm_up_s(site.run_s)).round() as u16;
+        self.duration = format!("{}s", site.run_s);
+        self.retains(site.free_bytes / site.modes.len() as u64, segment_mib, log_bytes);
+    }
+
+    /// Makes a paced load one run through rolls, write-back and retention.
+    fn sustained(&mut self, site: &Site, bytes_per_s: f64) {
+        self.keys.remove("memory_bytes_max");
+        let per_log = bytes_per_s / f64::from(self.partitions[0]);
+        let retained = per_log * RETAINED_S.min(site.run_s / 5.0);
+        self.unbroken(site, segment_mib(per_log * site.run_s), retained);
+    }
+
+    fn peak(&mut self, record: &Record, site: &Site, modes: &[&str], cap_per_s: Option<u32>) {
         let plan = &record.plan;
-        self.lasts(plan.cell_ms / 6, plan.cell_ms);
-        self.set("segment_bytes", format!("{}MiB", plan.segment_mib));
+        self.unbroken(site, plan.segment_mib, 0.0);
         let scale = RECORD_BYTES / f64::from(record.record_bytes());
         self.flat_out(plan, modes, cap_per_s.map(|rate| (f64::from(rate) * scale).ceil() as u64));
     }
 
     fn flat_out(&mut self, plan: &Plan, modes: &[&str], cap_per_s: Option<u64>) {
         let window = if plan.slow_disk { 4 } else { 32 };
-        self.load += &format!("batch_bytes = \"64KiB\"\nin_flight_max = {window}\n");
+        self.set("batch_bytes", "64KiB");
+        self.set("in_flight_max", window);
         self.matrix += &format!("durability = {modes:?}\n");
         match cap_per_s {
             Some(rate) => {
-                self.load += "linger = \"1ms\"\n";
+                self.set("linger", "1ms");
                 self.matrix += &format!("rate = [{rate}]\n");
             }
-            None => self.load += "mode = \"max\"\n",
+            None => self.fix("mode", "max"),
         }
     }
 
-    /// The window is large enough for no send to wait for a response.
+    /// The default window is large enough for no send to wait for a response.
     fn paced(&mut self, modes: &[&str], rate: u64, acks: &str, linger: Duration) {
         // Several clusters stand at once, and each touches its memory as it starts.
         self.set("memory_bytes_max", "64MiB");
-        self.load += "batch_bytes = \"512KiB\"\nin_flight_max = 256\n";
-        self.load += &format!("linger = \"{}us\"\n", linger.as_micros());
+        self.set("batch_bytes", "512KiB");
+        self.set("linger", format!("{}us", linger.as_micros()));
         self.matrix += &format!("durability = {modes:?}\nrate = [{rate}]\nacks = {acks}\n");
     }
 
@@ -221,6 +305,7 @@ impl<'a> File<'a> {
         self.set("shards", 1);
         self.set("memory_bytes_max", "16MiB");
         (self.partitions, self.threads) = (vec![REPLICAS], 1);
+        self.lasts(plan.slice_ms / 4, plan.light_slice_ms());
     }
 
     fn loaded(&mut self, plan: &Plan, modes: &[&str], rate: u32, acks: &str) {
@@ -230,9 +315,9 @@ impl<'a> File<'a> {
 
     /// Every path crosses a zone, so that no figure depends on which broker leads.
     fn across_zones(&mut self) {
-        self.set("zone_rtt", format!("{ZONE_RTT_MS}ms"));
-        self.set("controller_rtt", format!("{ZONE_RTT_MS}ms"));
-        self.set("driver_zone", "own");
+        self.fix("zone_rtt", format!("{ZONE_RTT_MS}ms"));
+        self.fix("controller_rtt", format!("{ZONE_RTT_MS}ms"));
+        self.fix("driver_zone", "own");
     }
 
     fn outages(&mut self, record: &Record, rule: &str, count: u16) {
@@ -247,10 +332,10 @@ impl<'a> File<'a> {
         let Outage { lag_ms, away_ms, period_ms } = record.outage();
         self.partitions = vec![1];
         self.lasts(40, count * period_ms);
-        self.set("replica_lag_time_max", format!("{lag_ms}ms"));
-        self.set("replica_fetch_wait_max", "20ms");
-        self.set("replica_fetch_backoff", "20ms");
-        self.load += "retry = \"until-acknowledged\"\n";
+        self.fix("replica_lag_time_max", format!("{lag_ms}ms"));
+        self.fix("replica_fetch_wait_max", "20ms");
+        self.fix("replica_fetch_backoff", "20ms");
+        self.fix("retry", "until-acknowledged");
         self.faults = format!(
             "\n[[fault]]\nkind = \"pause\"\ntarget = \"follower\"\nat = \"{LEAD_MS}ms\"\n\
              every = \"{period_ms}ms\"\nfor = \"{away_ms}ms\"\n"
@@ -262,21 +347,18 @@ impl<'a> File<'a> {
         self.partitions.push(MANY_PARTITIONS);
         self.lasts(0, plan.cell_ms.max(1_000));
         self.set("journal_bytes", "64MiB");
-        self.load += "in_flight_max = 5\nconnections = 4\n";
+        self.set("in_flight_max", 5);
+        self.set("connections", 4);
         self.matrix += "durability = [\"fsync\"]\nlog_layout = [\"segments\", \"journal\"]\n";
         self.matrix += &format!("rate = [{}]\n", plan.partitions_rate());
     }
 
     fn steady(&mut self, plan: &Plan, site: &Site) {
         self.flat_out(plan, &["fsync"], None);
-        // A quarter of the free space. Beside what it retains, a log has three segments.
-        let room_mib = (site.free_bytes >> 22) / u64::from(REPLICAS * plan.partitions());
-        let segment_mib = 1 << (room_mib / 5).clamp(2, 64).ilog2();
-        self.set("segment_bytes", format!("{segment_mib}MiB"));
-        self.set("retention_bytes", format!("{}MiB", 2 * segment_mib));
+        self.retains(site.free_bytes, SEGMENT_MIB_MAX, 0.0);
         (self.warmup_ms, self.duration) = (250, "steady".to_owned());
-        self.load += &format!("duration_max = \"{}s\"\n", site.steady_s);
-        self.load += &format!("steady_round = \"{}s\"\n", (site.steady_s / 10).clamp(1, 60));
+        self.fix("duration_max", format!("{}s", site.run_s));
+        self.set("steady_round", format!("{}s", (site.run_s as u64 / 10).clamp(1, 60)));
     }
 
     fn need(&mut self, record: &Record, need: &Need, modes: &[&str]) {
@@ -291,8 +373,8 @@ impl<'a> File<'a> {
     fn rebuild(&mut self, record: &Record, need: &Need, modes: &[&str]) {
         self.need(record, need, modes);
         self.lasts(500, (record.budget_s * 1e3 / 36.0).clamp(4_000.0, 60_000.0) as u16);
-        self.set("session_timeout", "1s");
-        self.set("heartbeat_interval", "100ms");
+        self.fix("session_timeout", "1s");
+        self.fix("heartbeat_interval", "100ms");
         self.set("replica_fetch_backoff", "50ms");
         let at_ms = (record.budget_s * 1e3 / 360.0).clamp(200.0, 20_000.0) as u16;
         self.faults = format!(

@@ -49,7 +49,7 @@ const IMPORTS: [(&str, &str); 30] = [
         "types record wire engine storage object_storage config environment node client driver checker \
          faults system measure results",
     ),
-    ("survey", "types measure config environment results report scenario"),
+    ("survey", "types measure experiment config environment results report scenario"),
     ("api", "types config results compare scenario system survey"),
     ("live", "types measure driver scenario"),
     (

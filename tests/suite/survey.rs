@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 
 use ackmark::config::workload::Workload;
 use ackmark::results::folder;
@@ -50,6 +50,8 @@ fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
     let workload = Workload::from_file(&stored("survey").join("survey-half.toml")).unwrap();
     assert_eq!((result.status, result.cells.len()), (Status::Complete, workload.cells().len()));
     for cell in &result.cells {
+        assert_eq!(cell.observation("method").unwrap().asked, "standing topic");
+        assert_eq!(cell.counts.consumed_records, cell.counts.acknowledged_records);
         assert_eq!(
             (cell.factors.rate_per_s, cell.repeats.len()),
             (Some(700), workload.load.repeats)
@@ -89,27 +91,64 @@ fn bad_arguments_are_refused_before_anything_is_measured() {
     }
 }
 
-#[test]
-fn the_exit_status_is_the_verdict_on_the_need() {
-    let root = tempfile::tempdir().unwrap();
-    let root = root.path().to_str().unwrap();
-    let need = ["--need", "1k/s", "--p99", "10us", "--budget", "25s", "--record-bytes", "8KiB"];
-    let output = ackmark(&[&["survey", root, "--out", root], &need[..]].concat());
+/// Runs a survey in a folder that is on a disk, and returns its output and its stored folder.
+fn verdict(options: &str) -> (Output, String, tempfile::TempDir) {
+    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let root = folder.path().to_str().unwrap();
+    let output = ackmark(&Vec::from_iter(
+        ["survey", root, "--out", root].into_iter().chain(options.split(' ')),
+    ));
     let survey = fs::read_dir(format!("{root}/survey")).unwrap().next();
-    let stored = fs::read(
-        survey.unwrap_or_else(|| panic!("{output:?}")).unwrap().path().join("survey.json"),
+    let survey = survey.unwrap_or_else(|| panic!("{output:?}")).unwrap().path();
+    (output, survey.to_str().unwrap().to_owned(), folder)
+}
+
+fn stored(survey: &str) -> serde_json::Value {
+    serde_json::from_slice(&fs::read(format!("{survey}/survey.json")).unwrap()).unwrap()
+}
+
+#[test]
+fn a_limit_below_any_round_trip_fails() {
+    let (output, survey, _folder) =
+        verdict("--need 200/s --p99 10us --budget 16s --record-bytes 8KiB");
+    let verdict = &stored(&survey)["summary"]["verdict"];
+    assert_eq!(verdict["need"]["bytes_per_s"], 1_638_400.0);
+    assert_eq!(
+        (output.status.code(), &verdict["outcome"]),
+        (Some(1), &json!("fails")),
+        "{output:?}"
     );
-    let stored: serde_json::Value = serde_json::from_slice(&stored.unwrap()).unwrap();
-    let verdict = &stored["summary"]["verdict"];
-    assert_eq!(verdict["need"]["bytes_per_s"], 8_192_000.0);
-    // No round trip is that short. On a busy host the budget may end before that is certain.
-    let (status, word) = match verdict["outcome"].as_str() {
-        Some("fails") => (1, "FAILS"),
-        Some("inconclusive") => (5, "INCONCLUSIVE"),
-        _ => panic!("{verdict}"),
-    };
-    assert_eq!(output.status.code(), Some(status), "{output:?}");
-    assert!(String::from_utf8_lossy(&output.stdout).contains(word), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("FAILS"), "{output:?}");
+}
+
+#[test]
+fn an_easy_load_holds_through_retention_and_can_be_gated() {
+    let (output, survey, folder) =
+        verdict("--need 120/s --p99 4s --budget 24s --record-bytes 8KiB --partitions 1");
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    let run = &stored(&survey)["summary"]["verdict"]["modes"][1]["run"];
+    assert_eq!(run["measured_s"], 16.0, "{run}");
+    assert!(run["deletions_per_log"].as_f64() >= Some(1.0), "{run}");
+    let history = folder.path().join("history");
+    fs::create_dir(&history).unwrap();
+    for against in [["--baseline", &survey], ["--history", history.to_str().unwrap()]] {
+        let gate = ackmark(&["gate", against[0], against[1], &survey, "--allow", "debug-build"]);
+        assert_eq!(gate.status.code(), Some(0), "{gate:?}");
+    }
+}
+
+#[test]
+fn a_verdict_that_is_known_beforehand_runs_no_load() {
+    for (options, status, words) in [
+        ("--need 900GB/s --max-write 2GB", 1, "the disk alone writes"),
+        ("--need 20/s --p99 1s --budget 30s --max-write 2GB", 5, "--budget 80s"),
+    ] {
+        let (output, survey, _folder) = verdict(options);
+        assert_eq!(output.status.code(), Some(status), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stdout).contains(words), "{output:?}");
+        assert_eq!(stored(&survey)["results"], json!([]));
+        assert!(ackmark(&["report", &survey]).stdout.starts_with(&output.stdout));
+    }
 }
 
 #[test]

@@ -1,9 +1,10 @@
 //! The flags of `ackmark survey` that state a need, and those that override its own choices.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use clap::Args;
-use clap::builder::PossibleValuesParser;
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 use crate::cli::exit::Failure;
 use crate::config::units::{self, Scalar, duration_from_str};
@@ -11,7 +12,8 @@ use crate::survey::need::Need;
 use crate::survey::outage::AWAY_MIN;
 use crate::survey::plan::Sizes;
 use crate::survey::run::Options;
-use crate::survey::workloads::{ALL_MODES, SETTABLE};
+use crate::survey::settings;
+use crate::survey::workloads::ALL_MODES;
 use crate::types::DurabilityMode;
 
 /// Below it, a slice has too few records for a percentile.
@@ -22,17 +24,17 @@ const AWAY_MAX: Duration = Duration::from_secs(5);
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Verdict on one load")]
 pub(super) struct NeedFlags {
-    /// Spend the budget on this load, such as 50MB/s or 20k/s (records), and say whether each mode
-    /// carries it. Exit status 1 if --durability fails, 5 if that is inconclusive
+    /// Spend the budget on this load, such as 50MB/s, 400Mbit/s or 20k/s (records), and say whether
+    /// --durability carries it. Exit status 1 if it fails, 5 if that is inconclusive
     #[arg(long, value_name = "RATE", value_parser = rate, conflicts_with_all = ["only", "outage"])]
     need: Option<Rate>,
     /// The highest p99 latency at which the load counts as carried
     #[arg(long, value_name = "TIME", value_parser = p99, requires = "need")]
     p99: Option<Duration>,
-    /// The modes that decide the exit status, separated by commas
+    /// The modes that get a verdict, separated by commas; O_DIRECT means direct-dsync
     #[arg(long, value_name = "MODES", value_delimiter = ',', default_value = "fsync")]
     #[arg(ignore_case = true, requires = "need")]
-    #[arg(value_parser = PossibleValuesParser::new(ALL_MODES.map(DurabilityMode::name)))]
+    #[arg(value_parser = mode_parser())]
     durability: Vec<String>,
     /// Partitions that the load is spread over [default: one for each shard]
     #[arg(long, value_name = "N", requires = "need")]
@@ -65,7 +67,7 @@ pub(super) struct TuningFlags {
     /// How long the followers are paused, 200ms to 5s [default: 200ms]
     #[arg(long, value_name = "TIME", value_parser = outage)]
     outage: Option<Duration>,
-    /// Set a key of the workloads' cluster table, such as commit_delay=5ms or controllers=3
+    /// Set a key of the workloads' cluster or load table, such as zone_rtt=2ms or linger=5ms
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     set: Vec<(String, String)>,
 }
@@ -90,25 +92,31 @@ impl NeedFlags {
                 "--need: that is {records_per_s:.0} records/s of {record_bytes} B: must be 10/s to 1G/s"
             )));
         }
+        let mut durability = self.durability.clone();
+        let mut seen = HashSet::new();
+        durability.retain(|mode| seen.insert(mode.clone()));
         Ok(Some(Need {
             bytes_per_s,
             p99_ms: self.p99.map(|limit| limit.as_micros() as f64 / 1e3),
             partitions: self.partitions,
             record_bytes: self.record_bytes,
             acks: self.acks.clone(),
-            durability: self.durability.iter().map(|mode| mode.to_ascii_lowercase()).collect(),
+            durability,
+            linger_us: None,
         }))
     }
 }
 
 impl TuningFlags {
     pub(super) fn options(&self, need: Option<Need>) -> Options {
+        let settings = self.set.iter().cloned().collect();
+        let linger_us = settings::duration(&settings, "linger").map(|it| it.as_micros() as u64);
         Options {
-            need,
+            need: need.map(|need| Need { linger_us, ..need }),
             sizes: Sizes { shards: self.shards, driver_threads: self.driver_threads },
             write_bytes_max: self.max_write,
             outage: self.outage.unwrap_or_default(),
-            settings: self.set.iter().cloned().collect(),
+            settings,
             hosts: None,
         }
     }
@@ -118,18 +126,50 @@ fn scalar(text: &str) -> Scalar {
     Scalar::Text(text.to_owned())
 }
 
-fn size(text: &str) -> Result<u64, String> {
-    units::size(&scalar(text))
+/// Accepts the names that the screen uses too.
+fn mode_parser() -> impl TypedValueParser<Value = String> {
+    let values = ALL_MODES.map(|mode| {
+        let aliases: &[&str] = match mode {
+            DurabilityMode::PageCache => &["page_cache", "page cache", "pagecache"],
+            DurabilityMode::Fsync => &["fdatasync"],
+            DurabilityMode::DirectFsync => &["direct_fsync"],
+            DurabilityMode::DirectDsync => &["direct_dsync", "O_DIRECT", "o-direct", "odirect"],
+            _ => &[],
+        };
+        PossibleValue::new(mode.name()).aliases(aliases.iter().copied())
+    });
+    PossibleValuesParser::new(values.clone()).map(move |typed| {
+        let value = values.iter().find(|value| value.matches(&typed, true));
+        value.map_or(typed, |value| value.get_name().to_owned())
+    })
 }
 
-/// A bare number could mean either, and a small b is a bit.
-fn rate(text: &str) -> Result<Rate, String> {
-    let amount = text.trim().strip_suffix("/s");
-    let rate = match amount.unwrap_or(text).trim() {
-        bytes if bytes.ends_with('B') => size(bytes).map(Rate::Bytes).ok(),
-        _ => amount.and_then(|_| units::rate(&scalar(text)).map(Rate::Records).ok()),
+/// An amount of data. Unlike in the size of a block or a record, KB can safely mean 1,000 bytes.
+fn size(text: &str) -> Result<u64, String> {
+    let text = text.to_ascii_lowercase();
+    let factor = match (text.contains('t'), text.contains('i')) {
+        (false, _) => 1,
+        (true, false) => 1_000,
+        (true, true) => 1_024,
     };
-    rate.ok_or_else(|| "must be bytes or records per second, such as 50MB/s or 20k/s".to_owned())
+    let bytes =
+        units::size(&scalar(&text.replace('t', "g"))).ok().and_then(|it| it.checked_mul(factor));
+    bytes.ok_or_else(|| "must be a size such as 500MB, 64GiB or 1TB".to_owned())
+}
+
+/// A bare number could mean bytes or records, and `Mb/s` bits or bytes.
+fn rate(text: &str) -> Result<Rate, String> {
+    let text = text.trim().replace("bps", "bit/s").replace("Bps", "B/s");
+    let amount = ["/s", "/sec"].iter().find_map(|per| text.strip_suffix(per));
+    let quantity = amount.unwrap_or(&text).trim();
+    let rate = match ["bit", "bits", "Bit"].iter().find_map(|unit| quantity.strip_suffix(unit)) {
+        Some(bits) => size(bits).map(|bits| Rate::Bytes(bits / 8)).ok(),
+        None if quantity.ends_with('B') => size(quantity).map(Rate::Bytes).ok(),
+        None => amount.and_then(|_| units::rate(&scalar(&text)).map(Rate::Records).ok()),
+    };
+    rate.ok_or_else(|| {
+        "must be bytes, bits or records per second, such as 50MB/s, 400Mbit/s or 20k/s".to_owned()
+    })
 }
 
 fn p99(text: &str) -> Result<Duration, String> {
@@ -155,11 +195,7 @@ fn outage(text: &str) -> Result<Duration, String> {
 
 fn setting(text: &str) -> Result<(String, String), String> {
     let (key, value) = text.split_once('=').ok_or("must be KEY=VALUE")?;
-    let key = key.trim().trim_start_matches("cluster.");
-    match SETTABLE.contains(&key) {
-        true => Ok((key.to_owned(), value.trim().trim_matches('"').to_owned())),
-        false => Err(format!("the key must be one of {}", SETTABLE.join(", "))),
-    }
+    Ok((settings::key(key.trim())?.to_owned(), value.trim().trim_matches('"').to_owned()))
 }
 
 #[cfg(test)]
@@ -171,6 +207,11 @@ mod tests {
         assert_eq!(rate("50MB/s"), Ok(Rate::Bytes(50_000_000)));
         assert_eq!(rate("1.5 GiB"), Ok(Rate::Bytes(3 << 29)));
         assert_eq!(rate("20k/s"), Ok(Rate::Records(20_000)));
+        assert_eq!(rate("50KB/s"), Ok(Rate::Bytes(50_000)));
+        for text in ["400Mbit/s", "400 Mbps", "0.4gbit/s", "50MBps", "50 MB/sec"] {
+            assert_eq!(rate(text), Ok(Rate::Bytes(50_000_000)), "{text}");
+        }
+        assert_eq!(["1TB", "1.5 TiB"].map(size), [Ok(1_000_000_000_000), Ok(3 << 39)]);
         for text in ["50", "50M", "400Mb/s", "50MB/min", "-1MB/s", ""] {
             assert!(rate(text).is_err(), "{text}");
         }

@@ -165,9 +165,11 @@ impl<'a> Run<'a> {
         let files = it.events_files.iter().map(PathBuf::as_path);
         let mut events = IsrEvents::read(files, &self.book.clocks, &it.clock_history);
         complaints.append(&mut events.complaints);
-        for repeat in it.repeats {
-            for cell in &it.block.cells {
-                self.book.add_events(cell, repeat, events.take(&cell::topic(cell, repeat)));
+        for cell in &it.block.cells {
+            let mut of_standing_topic = events.take(&super::slices::standing_topic(cell));
+            for repeat in it.repeats.clone() {
+                self.book.add_events(cell, repeat, &mut events.take(&cell::topic(cell, repeat)));
+                self.book.add_events(cell, repeat, &mut of_standing_topic);
             }
         }
         let what = describe(&it.block);

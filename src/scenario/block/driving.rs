@@ -44,6 +44,7 @@ impl Cells<'_, '_> {
         let taken = if is_local && !pin { workload.cluster.brokers * shards + 1 } else { 0 };
         let cpus = allowed_cpus().map_or(1, |cpus| cpus.len());
         let mut options = Options::new(&workload.load, cpus.saturating_sub(taken), pin);
+        options.topic = self.topic.clone().unwrap_or_default();
         if let System::External(external) = &self.system {
             options.other_brokers = external.broker_addresses();
         }
@@ -63,6 +64,7 @@ impl Cells<'_, '_> {
         let sampler =
             (spec.acks != Acks::None).then(start).transpose().map_err(RunError::Thread)?;
         let driven = Subscribers::new(load, spec, &tap, &self.system)
+            .on(&options.topic)
             .beside(|| self.drive_under_faults(spec, options, group))?;
         if let Some((sampler, watch)) = sampler.zip(self.watch.as_mut()) {
             let (samples, episodes) = (sampler.finish(), tap.stalls.take());
@@ -141,6 +143,7 @@ impl Cells<'_, '_> {
         spec: &CellSpec,
         options: Options,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
+        let cutoff = self.method().cutoff;
         let Cells { run: Run { progress, stop, .. }, system, cpu, watch, .. } = self;
         let deadline = Instant::now() + REGISTER_TIMEOUT;
         let bootstrap = system.bootstrap();
@@ -171,7 +174,8 @@ impl Cells<'_, '_> {
                     is_told = true;
                 }
                 let lost = setting_up && running.is_err();
-                halt.store(lost || stop.load(Ordering::Relaxed), Ordering::Relaxed);
+                let is_cut_off = cutoff.is_some_and(|it| it.is_reached(&spec, &now));
+                halt.store(lost || is_cut_off || stop.load(Ordering::Relaxed), Ordering::Relaxed);
             };
             let error = match observe_cell(bootstrap, &spec, &options, &halt, &mut show) {
                 Ok(outcome) => return Ok(outcome),

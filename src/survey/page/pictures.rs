@@ -4,18 +4,18 @@ use crate::report::document::Picture;
 use crate::report::html::chart::{
     Chart, Line, LinearScale, LogScale, Mark, Tick, dots, path, round_latency,
 };
+use crate::report::stalls;
 use crate::survey::estimate::Estimate;
 use crate::survey::outage::{Point, Timeline};
 use crate::survey::plan::REPLICAS;
-use crate::survey::pool::Pool;
-use crate::survey::questions::durability::{ALL, LOADS, Series, Writer};
-use crate::survey::questions::{mode_label, verdict};
+use crate::survey::questions::durability::{ALL, LOADS, ONE, Series, Writer};
+use crate::survey::questions::{drift, mode_label, tails, verdict};
 use crate::survey::stored::Survey;
 use crate::survey::workloads::{MODES, Part};
 
 /// Of the percentile curves: tenfold steps towards 100 %, and points in each.
 const DECADES: u32 = 3;
-const POINTS_PER_DECADE: u32 = 12;
+const POINTS_PER_DECADE: u32 = 6;
 
 /// Charts under one heading.
 pub(super) struct Gallery {
@@ -45,12 +45,11 @@ pub(super) fn of(survey: &Survey) -> Vec<Gallery> {
         Gallery {
             title: "Latency against throughput",
             note: "A line that turns upwards has met the mode's limit. Vertical bars are ranges.",
-            pictures: [false, true].into_iter().filter_map(|it| by_load(survey, it)).collect(),
+            pictures: Vec::from_iter(by_load(&[("", survey)])),
         },
         Gallery {
             title: "Latency by percentile",
-            note: "The gap between a dashed line and its solid one is what replication adds to the \
-                   disk and the host.",
+            note: "A line ends where its range becomes wider than 3x.",
             pictures: LOADS.into_iter().filter_map(|it| by_percentile(survey, it)).collect(),
         },
         Gallery {
@@ -63,6 +62,12 @@ pub(super) fn of(survey: &Survey) -> Vec<Gallery> {
     ];
     galleries.retain(|gallery| !gallery.pictures.is_empty());
     galleries
+}
+
+/// The latency of each paced unbroken run, with its stalls and storage events.
+pub(super) fn over_time(survey: &Survey) -> impl Iterator<Item = Picture> {
+    let runs = tails::runs(survey).into_iter();
+    runs.filter_map(|(title, cell)| Some(Picture { title, ..stalls::chart(cell)? }))
 }
 
 impl Curve {
@@ -141,62 +146,64 @@ fn series_by_rate(survey: &Survey, mode: &str) -> Vec<Series> {
     }
 }
 
-fn by_load(survey: &Survey, is_tail: bool) -> Option<Picture> {
-    let needed = survey.cells(Part::Need).iter().map(|cell| cell.factors.durability.as_str());
-    let modes = if survey.record.need.is_some() { needed.collect() } else { MODES.to_vec() };
-    let curve = |(index, mode): (usize, &str)| {
-        let figure = |series: &Series| {
-            let figure = if is_tail { series.p99() } else { series.p50() };
-            Some((survey.record.megabytes(series.slices.first()?.rate_per_s), figure?))
-        };
-        let figures: Vec<(f64, Estimate)> =
-            series_by_rate(survey, mode).iter().filter_map(figure).collect();
-        let points = figures.iter().map(|(at, it)| (*at, it.median)).collect();
-        let ranges = figures.iter().filter_map(|(at, it)| Some((*at, it.range?))).collect();
-        Curve {
-            ranges,
-            has_dots: true,
-            ..Curve::new(format!("m{index}"), mode_label(mode), points)
+/// The median against the load, for surveys with a suffix for their legend. Later ones are dashed.
+pub(in crate::survey) fn by_load(surveys: &[(&str, &Survey)]) -> Option<Picture> {
+    let mut curves = Vec::new();
+    for (dashes, (suffix, survey)) in surveys.iter().enumerate() {
+        let (record, drift) = (&survey.record, drift::of(survey));
+        let others = record.modes.iter().map(String::as_str).filter(|it| !MODES.contains(it));
+        for (index, mode) in MODES.into_iter().chain(others).enumerate() {
+            let figure = |series: &Series| {
+                let p50 = series.p50()?.widened(drift);
+                (!p50.is_too_noisy())
+                    .then_some((record.megabytes(series.slices.first()?.rate_per_s), p50))
+            };
+            let figures: Vec<(f64, Estimate)> =
+                series_by_rate(survey, mode).iter().filter_map(figure).collect();
+            let points = figures.iter().map(|(at, it)| (*at, it.median)).collect();
+            let ranges = figures.iter().filter_map(|(at, it)| Some((*at, it.range?))).collect();
+            let name = format!("{}{suffix}", mode_label(mode));
+            curves.push(Curve {
+                ranges,
+                has_dots: true,
+                ..Curve::new(format!("m{index} d{dashes}"), name, points)
+            });
         }
-    };
-    let mut curves = Vec::from_iter(modes.into_iter().enumerate().map(curve));
+    }
     curves.retain(|curve| !curve.points.is_empty());
     let x = Axis::linear("offered MB/s", curves.iter().flat_map(|it| &it.points).map(|it| it.0));
-    let need = survey.record.need.as_ref().filter(|_| !curves.is_empty());
-    if let Some(ms) = need.and_then(|need| need.p99_ms).filter(|_| is_tail) {
-        curves.push(Curve::new("max d2", "limit", vec![(0.0, ms), (f64::MAX, ms)]));
-    }
+    let need = surveys.first()?.1.record.need.as_ref();
     let at = need.map(|need| (x.share)(need.bytes_per_s / 1e6));
     let mark = at.map(|at| Mark { from: at, to: at, label: "need".to_owned(), level: 0 });
-    let acks = need.map_or("all", |need| &need.acks);
-    let title = format!("{} with acks={acks}", if is_tail { "p99" } else { "p50" });
+    let title = format!("p50 with acks={}", need.map_or("all", |need| &need.acks));
     Some(picture(title, &x, Axis::latency(&curves)?, &curves, Vec::from_iter(mark)))
 }
 
 fn by_percentile(survey: &Survey, (load, part): (&str, Part)) -> Option<Picture> {
+    let drift = drift::of(survey);
     let curve = |index: usize, writer: Writer| {
-        let pool = Pool::of(&Series::of(survey, part, MODES[index], writer).slices);
         let point = |step: u32| {
             let decades = f64::from(step) / f64::from(POINTS_PER_DECADE);
-            let quantile = 1.0 - 10_f64.powf(-decades);
-            Some((decades, pool.quantile_ms(quantile).filter(|_| pool.supports(quantile))?))
+            let figure =
+                tails::quantile(survey, part, MODES[index], writer, 1.0 - 10_f64.powf(-decades));
+            Some((decades, figure.widened(drift).sharp()?))
         };
-        let points = (1..=DECADES * POINTS_PER_DECADE).filter_map(point).collect();
-        let mode = mode_label(MODES[index]);
-        match writer {
-            Writer::Bare => {
-                Curve::new(format!("m{index} d1"), format!("{mode}, bare writer"), points)
-            }
-            Writer::Acks(_) => Curve::new(format!("m{index}"), mode, points),
-        }
+        let points =
+            (POINTS_PER_DECADE / 3..=DECADES * POINTS_PER_DECADE).map_while(point).collect();
+        let (dashes, acks) = if writer == ALL { (0, "all") } else { (1, "1") };
+        Curve::new(
+            format!("m{index} d{dashes}"),
+            format!("{}, acks={acks}", mode_label(MODES[index])),
+            points,
+        )
     };
-    let all = (0..MODES.len()).flat_map(|index| [ALL, Writer::Bare].map(|it| curve(index, it)));
+    let all = (0..MODES.len()).flat_map(|index| [ALL, ONE].map(|it| curve(index, it)));
     let curves = Vec::from_iter(all.filter(|curve| !curve.points.is_empty()));
     let share = |decades: f64| decades / f64::from(DECADES);
     let named = [(2_f64.log10(), "p50"), (1.0, "p90"), (2.0, "p99"), (3.0, "p99.9")];
     let ticks = named.map(|(decades, label)| Tick { at: share(decades), label: label.to_owned() });
     let x = Axis { title: "percentile (log)", ticks: ticks.into(), share: Box::new(share) };
-    let title = format!("acks=all at {load} load");
+    let title = format!("At {load} load");
     Some(picture(title, &x, Axis::latency(&curves)?, &curves, Vec::new()))
 }
 

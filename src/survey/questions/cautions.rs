@@ -1,42 +1,107 @@
-//! What a reader must know before believing the figures: the disturbances, why a figure is too
-//! noisy, and every warning of a cell.
+//! What a reader must know before believing the figures: the disturbances and the cells' warnings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::durability::{Series, Writer};
-use super::{counted, is_flat_out, mode_label};
-use crate::survey::estimate::ROUNDS_ENOUGH;
+use super::{counted, is_flat_out, is_marked, mode_label};
+use crate::results::schema::Cell;
 use crate::survey::slices::{CAUSES, Cause, disturbance, kept};
-use crate::survey::stored::Survey;
-use crate::survey::summary::{Entry, Section, TOO_NOISY};
+use crate::survey::stored::{Method, Survey};
+use crate::survey::summary::{Entry, Section};
 use crate::survey::workloads::{MODES, Part};
 
-/// Beginnings of the run warnings that belong on the screen.
+/// Beginnings of the run warnings that are cautions.
 const URGENT: [&str; 4] = ["oversubscribed", "virtual machine", "debug build", "a control group"];
 
-/// Those for the screen, and the runs' other warnings.
-pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<String>) {
-    let warnings: BTreeSet<&String> = survey.results.iter().flat_map(|it| &it.warnings).collect();
-    let (urgent, others): (Vec<String>, _) = warnings
-        .into_iter()
-        .cloned()
-        .partition(|warning| URGENT.iter().any(|start| warning.starts_with(start)));
-    let mut cautions = survey.record.notes.clone();
-    let disturbed = disturbances(survey);
-    let noise = noise(survey, sections, disturbed.is_some());
-    cautions.extend(disturbed.into_iter().chain(noise));
+/// The share of disturbed slices from which the screen says so.
+const DISTURBED_SHARE_NOTED: f64 = 0.1;
+
+/// Those that belong on the screen, in few words, the most important first.
+pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
+    let mut cautions = grave(survey);
+    let cells = || survey.results.iter().flat_map(|result| &result.cells);
+    let all = Vec::from_iter(cells().flat_map(|it| &it.repeats).map(|it| &it.contamination));
+    let unbroken = || cells().filter(|it| it.is_unbroken_run()).flat_map(|it| &it.repeats);
+    for cause in &CAUSES {
+        let is_hit = |seen: &Value| cause.level(seen) > 1.0;
+        let is_common = all.iter().filter(|it| is_hit(it)).count() as f64
+            > DISTURBED_SHARE_NOTED * all.len() as f64;
+        // The stalls of an unbroken run name the other causes, if they mattered.
+        if cause.applies(true) && (is_common || unbroken().any(|it| is_hit(&it.contamination))) {
+            cautions.push(format!("{}{}", cause.words, culprit(cause, &all)));
+        }
+    }
+    let hot = cells().flat_map(|it| &it.warnings).find(|it| it.ends_with("overheated"));
+    cautions.extend(hot.cloned());
+    let shown = [
+        Part::Light,
+        Part::Half,
+        Part::LightTails,
+        Part::HalfTails,
+        Part::Distant,
+        Part::Partitions,
+    ];
+    let marked = shown.into_iter().flat_map(|it| survey.cells(it)).find(|it| is_marked(Some(it)));
+    cautions
+        .extend(marked.map(|it| {
+            format!("*: did not run as asked ({}); see the page", it.marks().join(", "))
+        }));
+    let warnings = || survey.results.iter().flat_map(|it| &it.warnings);
+    let short = |start: &&str| {
+        let warning = warnings().find(|it| it.starts_with(start))?;
+        match *start {
+            "virtual machine" => Some("a virtual disk may ignore flushes"),
+            _ => warning.trim_start_matches("oversubscribed: ").split([',', ':']).next(),
+        }
+    };
+    cautions.extend(
+        Some(Vec::from_iter(URGENT.iter().filter_map(short)).join("; "))
+            .filter(|it| !it.is_empty()),
+    );
+    cautions
+}
+
+/// What puts all figures in doubt.
+fn grave(survey: &Survey) -> Vec<String> {
+    let record = &survey.record;
+    let mut cautions = record.notes.clone();
+    if record.method == Method::Slices {
+        cautions.push(
+            "measured in short slices by an earlier release: its tails miss most stalls".to_owned(),
+        );
+    }
     let mut cells = survey.results.iter().flat_map(|result| &result.cells);
-    if let Some(doubt) = cells.find_map(|cell| cell.power_loss_doubt.as_ref()) {
+    if record.drive.is_memory {
+        cautions.push("the data directory is in memory: no disk was measured".to_owned());
+    } else if let Some(doubt) = cells.find_map(|cell| cell.power_loss_doubt.as_ref()) {
         cautions.push(format!("syncs are not shown to survive power loss: {doubt}"));
     }
     for result in &survey.results {
         let name = &result.workload.name;
         cautions.extend(result.status_reason.iter().map(|why| format!("{name} is partial: {why}")));
     }
+    cautions
+}
+
+/// Whether it is about the errors that the survey's own faults are meant to cause.
+fn is_provoked(cell: &Cell, warning: &str) -> bool {
+    let is_refusal =
+        ["NOT_ENOUGH_REPLICAS", "NOT_LEADER", "DISCONNECTED"].iter().any(|it| warning.contains(it));
+    !cell.is_steady() && is_refusal
+}
+
+/// All cautions, and the runs' other warnings.
+pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<String>) {
+    let warnings: BTreeSet<&String> = survey.results.iter().flat_map(|it| &it.warnings).collect();
+    let (urgent, others): (Vec<String>, _) = warnings
+        .into_iter()
+        .cloned()
+        .partition(|warning| URGENT.iter().any(|start| warning.starts_with(start)));
+    let mut cautions = grave(survey);
+    cautions.extend(disturbances(survey));
     cautions.extend(of_cells(survey));
-    if on_screen(sections).any(|(_, entry)| entry.is_marked()) {
+    if main_entries(sections).any(|(_, entry)| entry.is_marked()) {
         cautions.push("*: that cell has one of the warnings above".to_owned());
     }
     cautions.extend(urgent);
@@ -44,8 +109,8 @@ pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<Str
 }
 
 /// Each entry with its column.
-pub(super) fn on_screen(sections: &[Section]) -> impl Iterator<Item = (&str, &Entry)> {
-    let tables = sections.iter().flat_map(|it| &it.tables).filter(|it| it.on_screen);
+pub(super) fn main_entries(sections: &[Section]) -> impl Iterator<Item = (&str, &Entry)> {
+    let tables = sections.iter().flat_map(|it| &it.tables).filter(|it| it.is_main);
     tables.flat_map(|table| {
         table.rows.iter().flat_map(|row| table.columns.iter().copied().zip(&row.entries))
     })
@@ -55,6 +120,7 @@ pub(super) fn on_screen(sections: &[Section]) -> impl Iterator<Item = (&str, &En
 fn disturbances(survey: &Survey) -> Option<String> {
     let cells = survey.results.iter().flat_map(|result| &result.cells);
     let mut series: Vec<(Vec<&Value>, bool)> = cells
+        .filter(|cell| !cell.is_unbroken_run())
         .map(|cell| (cell.repeats.iter().map(|it| &it.contamination).collect(), is_flat_out(cell)))
         .collect();
     for (slices, mode) in survey.record.bare.values().flat_map(|it| MODES.map(|mode| (it, mode))) {
@@ -83,39 +149,18 @@ fn disturbances(survey: &Survey) -> Option<String> {
 
 /// `other processes used … in 12 (mostly make)`
 fn describe(cause: &Cause, slices: &[&Value]) -> Option<String> {
-    let hit = Vec::from_iter(slices.iter().filter(|it| cause.level(it) > 1.0));
+    let hit = slices.iter().filter(|it| cause.level(it) > 1.0).count();
+    (hit > 0).then(|| format!("{} in {hit}{}", cause.words, culprit(cause, slices)))
+}
+
+fn culprit(cause: &Cause, slices: &[&Value]) -> String {
+    let hit = slices.iter().filter(|it| cause.level(it) > 1.0);
     let mut culprits: BTreeMap<&str, usize> = BTreeMap::new();
-    for name in hit.iter().filter_map(|it| it[cause.culprit?].as_str()) {
+    for name in hit.filter_map(|it| it[cause.culprit?].as_str()) {
         *culprits.entry(name).or_default() += 1;
     }
     let culprit = culprits.into_iter().max_by_key(|(_, count)| *count);
-    let culprit = culprit.map(|(name, _)| format!(" (mostly `{name}`)")).unwrap_or_default();
-    (!hit.is_empty()).then(|| format!("{} in {}{culprit}", cause.words, hit.len()))
-}
-
-/// Why the figures on the screen that are too noisy are so.
-fn noise(survey: &Survey, sections: &[Section], is_disturbed: bool) -> Option<String> {
-    let bare_has_stalls = [Part::Light, Part::Half].into_iter().any(|part| {
-        let p99 = |mode: &&str| Series::of(survey, part, mode, Writer::Bare).p99();
-        MODES.iter().filter_map(p99).any(|it| it.is_too_noisy())
-    });
-    let cause = |(column, entry): (&str, &Entry)| {
-        let estimate = entry.estimate().filter(|it| it.is_too_noisy())?;
-        Some(match (estimate.rounds < ROUNDS_ENOUGH, column.contains("p99"), bare_has_stalls) {
-            (true, ..) => "it has few slices",
-            (_, true, true) => {
-                "a few stalls of the disk or host, which the bare writer has too, set a p99"
-            }
-            (_, true, false) => "a few stalls set a p99",
-            (_, false, _) if is_disturbed => "the host was disturbed",
-            (_, false, _) => "the slices differ that much on a calm host",
-        })
-    };
-    let causes = Vec::from_iter(on_screen(sections).filter_map(cause).collect::<BTreeSet<_>>());
-    (!causes.is_empty()).then(|| {
-        let causes = causes.join(", or ");
-        format!("{TOO_NOISY}: the range is wider than 3x, because {causes}. Raise --budget.")
-    })
+    culprit.map(|(name, _)| format!(" (mostly `{name}`)")).unwrap_or_default()
 }
 
 /// Warnings that differ only in their numbers are said once, with the cells that have them.
@@ -126,7 +171,7 @@ fn of_cells(survey: &Survey) -> Vec<String> {
         for cell in &result.cells {
             let name =
                 format!("{} acks={}", mode_label(&cell.factors.durability), cell.factors.acks);
-            for warning in &cell.warnings {
+            for warning in cell.warnings.iter().filter(|it| !is_provoked(cell, it)) {
                 let kind = warning.replace(|c: char| c.is_ascii_digit(), "");
                 let (_, parts) = kinds.entry(kind).or_insert((warning, BTreeMap::new()));
                 parts.entry(part).or_default().push(name.clone());

@@ -1,6 +1,6 @@
 //! The headline ratios and the controller's cost with an emulated round trip between zones.
 
-use super::durability::{ALL, Series, ratio};
+use super::durability::{ALL, ratio};
 use super::{isr, mode_label};
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Row, Table, quantity};
@@ -11,9 +11,8 @@ pub(super) const METHOD: &str = "Distance is emulated with zone_rtt: the driver,
 
 /// One sentence and its figures; `None` if nothing was measured.
 pub(super) fn answer(survey: &Survey) -> Option<(String, Table)> {
-    let ratios = MODES[1..]
-        .iter()
-        .map(|mode| (mode_label(mode), ratio(survey, Part::Distant, mode, ALL, Series::p50)));
+    let ratios =
+        MODES[1..].iter().map(|mode| (mode_label(mode), ratio(survey, Part::Distant, mode, ALL)));
     let ratios = Vec::from_iter(ratios);
     let commit = isr::commit_ms(survey, Part::DistantGate);
     let costs =
@@ -36,8 +35,5 @@ pub(super) fn answer(survey: &Survey) -> Option<(String, Table)> {
         .chain([("controller commit, ms".to_owned(), commit)])
         .map(|(label, entry)| Row { label, entries: vec![entry] });
     let columns = vec!["light load"];
-    Some((
-        sentence,
-        Table { id: "distance", title, columns, rows: rows.collect(), on_screen: false },
-    ))
+    Some((sentence, Table { id: "distance", title, columns, rows: rows.collect(), is_main: false }))
 }

@@ -16,7 +16,7 @@ const SLICES_PER_PERIOD_MIN: usize = 3;
 
 /// The half-width that drift adds to a range, as a natural logarithm: two standard deviations. It is
 /// taken from the lower quartile of the cells, because the others' spread has more of their own noise.
-pub(super) fn of(survey: &Survey) -> f64 {
+pub(in crate::survey) fn of(survey: &Survey) -> f64 {
     let cells = [Part::Light, Part::Half].into_iter().flat_map(|part| survey.cells(part));
     let mut spreads = Vec::from_iter(cells.filter_map(spread));
     spreads.sort_by(f64::total_cmp);

@@ -1,17 +1,17 @@
 //! What fsync and O_DIRECT add to an acknowledgement, and how much of it a bare writer pays too.
 
-use super::{Rounds, counted, drift, find, is_marked, mode_label, rate_text};
+use super::{Rounds, counted, drift, find, is_marked, mode_label, rate_text, tails};
 use crate::survey::estimate::Estimate;
 use crate::survey::pool::Pool;
 use crate::survey::slices::{Slice, undisturbed};
 use crate::survey::stored::Survey;
-use crate::survey::summary::{Entry, Row, Section, TOO_NOISY, Table, number, quantity};
+use crate::survey::summary::{Entry, Row, Section, Table, number, quantity};
 use crate::survey::workloads::{MODES, Part};
 
 pub(in crate::survey) const LOADS: [(&str, Part); 2] =
     [("light", Part::Light), ("half", Part::Half)];
 pub(in crate::survey) const ALL: Writer = Writer::Acks("all");
-const ONE: Writer = Writer::Acks("1");
+pub(in crate::survey) const ONE: Writer = Writer::Acks("1");
 const BY_ACKS: [(&str, Part, Writer); 4] = [
     ("light, acks=1", Part::Light, ONE),
     ("light, acks=all", Part::Light, ALL),
@@ -26,8 +26,10 @@ const METHOD: &str = "Latency runs from the time a record was due to its acknowl
     slowest mode carried when the rates were chosen; their batches linger for 1 ms, which is part \
     of every latency. The bare writer is a thread for each replica and shard that appends and syncs \
     whatever is due, at the same pace and linger, with no broker or network; a record counts once \
-    all three replicas have it. A p50 is a robust mean of the slices' medians. A p99 is that of all \
-    their records together, and needs 1,000 batches.";
+    all three replicas have it. A p50 is a robust mean of the slices' medians. The higher percentiles come from one \
+    unbroken run of each cell, through rolls, write-back and retention, with segments scaled down \
+    where the load would not fill six. Light load gets such runs from --budget 10m on, or without \
+    half load; the bare writer gets none.";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::survey) enum Writer {
@@ -68,7 +70,7 @@ impl Series {
         Pool::of(&self.slices).estimate(0.99)
     }
 
-    pub(super) fn entry(&self, figure: Percentile) -> Entry {
+    pub(in crate::survey) fn entry(&self, figure: impl Fn(&Series) -> Option<Estimate>) -> Entry {
         Entry::from(figure(self)).marked_if(self.is_marked)
     }
 }
@@ -83,27 +85,14 @@ pub(super) type Percentile = fn(&Series) -> Option<Estimate>;
 
 pub(super) fn section(survey: &Survey) -> Section {
     let series = |part, mode: &str, writer| Series::of(survey, part, mode, writer);
-    let ratio = |part, mode: &str, writer, figure| ratio(survey, part, mode, writer, figure);
     let drift = drift::of(survey);
     let answer = |(name, part): (&str, Part)| {
-        let clauses = |figure: Percentile| {
-            let of_mode = |mode: &&'static str| {
-                let ratio = quantity(&ratio(part, mode, ALL, figure).estimate()?, "x");
-                Some((ratio, mode_label(mode)))
-            };
-            match &Vec::from_iter(MODES[1..].iter().filter_map(of_mode))[..] {
-                [] => None,
-                [(first, _), (second, _)] if [first, second] == [TOO_NOISY; 2] => {
-                    Some(format!("{TOO_NOISY} to compare"))
-                }
-                ratios => {
-                    let clauses = ratios.iter().map(|(ratio, mode)| format!("{ratio} with {mode}"));
-                    Some(Vec::from_iter(clauses).join(" and "))
-                }
-            }
+        let clause = |mode: &&str| {
+            let ratio = quantity(&ratio(survey, part, mode, ALL).estimate()?, "x");
+            Some(format!("{ratio} with {}", mode_label(mode)))
         };
-        let p99 = clauses(Series::p99).map(|it| format!("; its p99 is {it}")).unwrap_or_default();
-        Some(format!("At {name} load, acks=all's p50 is {}{p99}.", clauses(Series::p50)?))
+        let clauses = Vec::from_iter(MODES[1..].iter().filter_map(clause)).join(" and ");
+        (!clauses.is_empty()).then(|| format!("At {name} load, acks=all's p50 is {clauses}."))
     };
     let by_acks = |id, title: &str, modes: &[&str], of: &dyn Fn(Part, &str, Writer) -> Entry| {
         let row = |mode: &&str| Row {
@@ -112,7 +101,7 @@ pub(super) fn section(survey: &Survey) -> Section {
         };
         let columns = BY_ACKS.map(|(name, ..)| name).into();
         let rows = modes.iter().map(row).collect();
-        Table { id, title: title.to_owned(), columns, rows, on_screen: false }
+        Table { id, title: title.to_owned(), columns, rows, is_main: false }
     };
     Section {
         question: "What do fsync and O_DIRECT cost against the page cache?",
@@ -125,27 +114,30 @@ pub(super) fn section(survey: &Survey) -> Section {
                 "p50_ratio",
                 "Median latency as a multiple of the page cache's",
                 &MODES[1..],
-                &|part, mode, writer| ratio(part, mode, writer, Series::p50),
+                &|part, mode, writer| ratio(survey, part, mode, writer),
             ),
             by_acks("p99_ms", "99th percentile in ms", &MODES, &|part, mode, writer| {
-                series(part, mode, writer).entry(Series::p99).widened(drift)
+                tails::quantile(survey, part, mode, writer, 0.99).widened(drift)
             }),
             latencies(survey, drift),
+            Table {
+                is_main: true,
+                ..by_acks("p90_ms", "90th percentile in ms", &MODES, &|part, mode, writer| {
+                    tails::quantile(survey, part, mode, writer, 0.9).widened(drift)
+                })
+            },
+            by_acks("worst_ms", "The slowest record, in ms", &MODES, &|part, mode, writer| {
+                tails::worst(survey, part, mode, writer)
+            }),
         ],
         method: METHOD.to_owned(),
     }
 }
 
-/// To the page cache's figure.
-pub(super) fn ratio(
-    survey: &Survey,
-    part: Part,
-    mode: &str,
-    writer: Writer,
-    figure: Percentile,
-) -> Entry {
+/// Of its p50 to the page cache's.
+pub(super) fn ratio(survey: &Survey, part: Part, mode: &str, writer: Writer) -> Entry {
     let [own, cached] = [mode, MODES[0]].map(|mode| Series::of(survey, part, mode, writer));
-    let ratio = figure(&own).zip(figure(&cached)).map(|(own, cached)| own.over(cached));
+    let ratio = own.p50().zip(cached.p50()).map(|(own, cached)| own.over(cached));
     Entry::from(ratio).marked_if(own.is_marked || cached.is_marked)
 }
 
@@ -173,7 +165,10 @@ fn latencies(survey: &Survey, drift: f64) -> Table {
     let row = |mode: &str, writer: Writer| {
         let entries = LOADS.into_iter().flat_map(|(_, part)| {
             let series = Series::of(survey, part, mode, writer);
-            [series.entry(Series::p50).widened(drift), series.entry(Series::p99).widened(drift)]
+            [
+                series.entry(Series::p50).widened(drift),
+                tails::quantile(survey, part, mode, writer, 0.99).widened(drift),
+            ]
         });
         let label = match writer {
             Writer::Acks(acks) => format!("{}, acks={acks}", mode_label(mode)),
@@ -189,10 +184,10 @@ fn latencies(survey: &Survey, drift: f64) -> Table {
     Table {
         id: "latency_ms",
         title: format!(
-            "Latency in ms at light ({light}) and half load ({half}), from {slices} each"
+            "Latency in ms at light ({light}) and half load ({half}); each p50 from {slices}"
         ),
         columns: vec!["light, p50", "light, p99", "half, p50", "half, p99"],
         rows: rows.filter(has_figure).collect(),
-        on_screen: true,
+        is_main: true,
     }
 }

@@ -75,7 +75,7 @@ pub(super) fn section(survey: &Survey) -> Section {
         title: "From the fetch with which a follower has caught up, in ms".to_owned(),
         columns: REJOIN.iter().map(|it| it.0).chain(["its share, %"]).collect(),
         rows: rejoins.collect(),
-        on_screen: true,
+        is_main: true,
     };
     let headline = || {
         let [visible, .., share] = &rejoin.rows[0].entries[..] else { return None };
@@ -151,7 +151,7 @@ fn table(survey: &Survey, id: &'static str, title: String, columns: &[Column]) -
     };
     let rows = MODES[..2].iter().flat_map(|mode| [KIP, NO_GATE, NO_WAIT].map(|it| row(mode, it)));
     let columns = columns.iter().map(|it| it.0).collect();
-    Table { id, title, columns, rows: rows.collect(), on_screen: false }
+    Table { id, title, columns, rows: rows.collect(), is_main: false }
 }
 
 /// Rounds in which the ISR never fell below its minimum have no value.

@@ -1,14 +1,17 @@
 //! Answers a survey's questions from stored results alone.
 
-mod cautions;
+pub(super) mod cautions;
 mod distance;
-mod drift;
+pub(super) mod drift;
+pub(super) mod drive;
 pub(super) mod durability;
 mod isr;
-mod scale;
-mod throughput;
+pub(super) mod scale;
+pub(super) mod tails;
+pub(super) mod throughput;
 pub(super) mod verdict;
 
+use super::plan::REPLICAS;
 use super::slices::kept;
 use super::stored::Survey;
 use super::summary::{Section, Summary, number};
@@ -33,7 +36,7 @@ pub(crate) fn answer(survey: &Survey) -> Summary {
     };
     for section in &mut sections[usize::from(verdict.is_some())..] {
         section.tables.retain(|table| {
-            table.rows.iter().flat_map(|row| &row.entries).any(|it| it.estimate().is_some())
+            table.rows.iter().flat_map(|row| &row.entries).any(|it| !it.is_missing())
         });
         if section.tables.is_empty() && section.answers.is_empty() {
             let answers =
@@ -46,14 +49,15 @@ pub(crate) fn answer(survey: &Survey) -> Summary {
     let no_need =
         format!("For a verdict on your own load: ackmark survey {place} --need 50MB/s --p99 10ms");
     Summary {
-        host: survey.results.first().map(origin::host).unwrap_or_default(),
+        host: survey.results.first().map(origin::host).unwrap_or_else(|| drive::heading(survey)),
         setup: setup(survey),
         uncertainty: uncertainty(&sections),
         sections,
         cautions,
         warnings,
-        conclusion: verdict.as_ref().map_or(no_need, |it| verdict::conclusion(survey, it)),
+        conclusion: verdict.as_ref().map_or(no_need, verdict::conclusion),
         verdict,
+        slowdown: survey.record.drive.slowdown(),
     }
 }
 
@@ -88,11 +92,15 @@ fn setup(survey: &Survey) -> String {
 
 fn uncertainty(sections: &[Section]) -> String {
     let has = |is_ranged: bool| {
-        let mut figures = cautions::on_screen(sections).filter_map(|(_, entry)| entry.estimate());
+        let mut figures =
+            cautions::main_entries(sections).filter_map(|(_, entry)| entry.estimate());
         figures.any(|it| it.range.is_some() == is_ranged)
     };
     let sentences = [
-        (true, "In brackets: the range in which to expect another survey's figure."),
+        (
+            true,
+            "In brackets: the range in which to expect another survey's figure. A range wider than 3x stands alone.",
+        ),
         (false, "(?): the budget was too small to tell the uncertainty."),
     ];
     Vec::from_iter(sentences.into_iter().filter(|it| has(it.0)).map(|it| it.1)).join(" ")
@@ -123,7 +131,7 @@ fn is_marked(cell: Option<&Cell>) -> bool {
 }
 
 /// The rate that was asked of the cells of `part`.
-fn rate_text(survey: &Survey, part: Part) -> String {
+pub(super) fn rate_text(survey: &Survey, part: Part) -> String {
     let rate = survey.cells(part).first().and_then(|cell| cell.rate.asked_per_s);
     rate.map_or("not run".to_owned(), |it| format!("{} MB/s", number(survey.record.megabytes(it))))
 }
@@ -134,6 +142,12 @@ pub(super) fn mode_label(mode: &str) -> &str {
         "direct-dsync" => "O_DIRECT",
         other => other,
     }
+}
+
+/// How often the brokers counted `event`, for each log and repeat.
+fn per_log(cell: &Cell, event: &str) -> f64 {
+    let count = cell.storage.as_ref().and_then(|it| it.counts.get(event)).copied().unwrap_or(0);
+    count as f64 / f64::from(REPLICAS * cell.factors.partitions) / cell.repeats.len().max(1) as f64
 }
 
 fn counted(count: usize, noun: &str) -> String {

@@ -8,7 +8,7 @@ use crate::survey::plan::REPLICAS;
 use crate::survey::schedule::LARGE_BUDGET;
 use crate::survey::slices::Slice;
 use crate::survey::stored::Survey;
-use crate::survey::summary::{Row, Section, Table, number, quantity};
+use crate::survey::summary::{Entry, Row, Section, Table, number, quantity};
 use crate::survey::workloads::{MANY_PARTITIONS, Part};
 
 const QUESTION: &str = "What changes with distance, with many partitions, and in steady state?";
@@ -29,7 +29,7 @@ pub(super) fn section(survey: &Survey) -> Section {
 
 fn long_runs(survey: &Survey) -> Section {
     let plan = &survey.record.plan;
-    let steady = steady(survey);
+    let steady = steady(survey).map(|it| it.sentences());
     if steady.is_none() && survey.cells(Part::Partitions).is_empty() {
         let minutes = LARGE_BUDGET.as_secs() / 60;
         let answer = format!(
@@ -57,18 +57,49 @@ fn long_runs(survey: &Survey) -> Section {
     let table = Table {
         id: "partitions_ms",
         title: format!(
-            "Latency in ms with fsync and acks=all at {}",
+            "Latency in ms with fsync and acks=all at {}, from slices, whose p99 misses rare stalls",
             rate_text(survey, Part::Partitions)
         ),
         columns: vec!["segments, median", "journal, median", "segments, p99", "journal, p99"],
         rows: [plan.partitions(), MANY_PARTITIONS].map(row).into(),
-        on_screen: true,
+        is_main: true,
     };
     let answers = steady.unwrap_or_else(|| vec!["Steady state was not measured.".to_owned()]);
     Section { question: QUESTION, answers, tables: vec![table], method: METHOD.to_owned() }
 }
 
-fn steady(survey: &Survey) -> Option<Vec<String>> {
+/// The end of the long run.
+pub(in crate::survey) struct Steady {
+    seconds: u64,
+    gigabytes: String,
+    megabytes_per_s: Estimate,
+    /// Why it is still a burst, if it is.
+    doubt: Option<String>,
+}
+
+impl Steady {
+    fn sentences(&self) -> Vec<String> {
+        let Steady { seconds, gigabytes, megabytes_per_s, doubt } = self;
+        let rate = quantity(megabytes_per_s, " MB/s");
+        vec![
+            format!("After {seconds} s flat out and {gigabytes} GB, fsync carries {rate}."),
+            doubt.as_ref().map_or("That is a steady state.".to_owned(), |why| {
+                format!("That is still a burst: {why}.")
+            }),
+        ]
+    }
+
+    pub(in crate::survey) fn short(&self) -> String {
+        let (rate, _) = Entry::from(Some(self.megabytes_per_s)).texts();
+        let state = if self.doubt.is_some() { "not yet steady" } else { "steady" };
+        format!(
+            "fsync carries {rate} MB/s after {} s and {} GB: {state}",
+            self.seconds, self.gigabytes
+        )
+    }
+}
+
+pub(in crate::survey) fn steady(survey: &Survey) -> Option<Steady> {
     let cell = survey.cells(Part::Steady).first()?;
     let repeat = cell.repeats.first()?;
     let seconds = repeat.measured_s as u64;
@@ -79,18 +110,11 @@ fn steady(survey: &Survey) -> Option<Vec<String>> {
         let records: f64 = repeat.intervals.iter().filter(within).map(|it| it.records as f64).sum();
         Some(survey.record.megabytes(records / tenth as f64))
     };
-    let rate = quantity(&Estimate::of(&(1..=5).map(rate).collect::<Rounds>())?, " MB/s");
+    let megabytes_per_s = Estimate::of(&(1..=5).map(rate).collect::<Rounds>())?;
     let state = cell.steady_state.as_ref()?;
-    let verdict = match state.state.as_str() {
-        "steady" => "That is a steady state.".to_owned(),
-        _ => format!("That is still a burst: {}.", state.reasons.join("; ")),
-    };
+    let doubt = (state.state != "steady").then(|| state.reasons.join("; "));
     let seconds = seconds + cell.warmup_s().unwrap_or(0.0) as u64;
     let written = cell.storage.as_ref().and_then(|it| it.counts.get("payload_bytes")).copied();
     let written = written.unwrap_or(cell.counts.acknowledged_value_bytes * u64::from(REPLICAS));
-    let written = number(written as f64 / 1e9);
-    Some(vec![
-        format!("After {seconds} s flat out and {written} GB, fsync carries {rate}."),
-        verdict,
-    ])
+    Some(Steady { seconds, gigabytes: number(written as f64 / 1e9), megabytes_per_s, doubt })
 }

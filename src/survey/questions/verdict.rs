@@ -1,34 +1,47 @@
 //! Whether each mode carries the needed load, how much more or less it carries, and why.
 
-use super::throughput::Burst;
-use super::{find, mode_label};
+use super::throughput::Peak;
+use super::{find, mode_label, per_log};
+use crate::config::units::duration_from_str;
 use crate::measure::histogram::LatencyHistogram;
 use crate::results::schema::Cell;
-use crate::survey::need::{Finding, Ladder, Need, Outcome, Rung, SLICES_MIN};
+use crate::survey::estimate::Estimate;
+use crate::survey::judge::Run;
+use crate::survey::need::{Finding, Need, Outcome};
+use crate::survey::plan::REPLICAS;
+use crate::survey::search::{Ladder, Rung};
 use crate::survey::slices::Slice;
-use crate::survey::stored::Survey;
+use crate::survey::stored::{Method, Survey};
 use crate::survey::summary::{
-    Entry, ModeVerdict, Rebuilt, Row, Section, Table, Verdict, number, quantity,
+    Entry, ModeVerdict, Rebuilt, Row, Section, Table, UnbrokenRun, Verdict, number,
 };
+use crate::survey::tail::Tail;
 use crate::survey::workloads::{MODES, Part};
 
 /// From this share of its throughput on, a mode's latency is that of queueing behind its limit.
 const NEAR_PEAK: f64 = 0.7;
 /// A rebuild that met fewer batches says nothing about a p99.
 const REBUILD_BATCHES_MIN: u64 = 100;
+/// A run that is so many times as long as the mean time between two stalls meets one in 95 % of cases.
+const STALLS_EXPECTED: f64 = 3.0;
 
-const METHOD: &str = "A mode keeps up if it acknowledges 98 % of the load within its slices, or \
-    cannot be shown not to and carries 25 % more flat out. It holds if it keeps up and the \
-    whole range of its p99 is within the limit. It fails if the whole range of either is outside, \
-    and is inconclusive otherwise. A record that is never acknowledged counts as too slow. The page \
-    cache must also write the load back as fast as it comes. The highest rate is searched in steps \
-    of 25 % up to the mode's throughput, by the p99 of the slices at each rate, without a range. For \
+const METHOD: &str = "Each mode named by --durability runs the load once, without a break, through \
+    rolls, write-back and retention. Its p99 is within the limit if at most 1 % of the records \
+    exceed it; one that is never acknowledged counts as late. That share has 95 % bounds in which \
+    stalls, not records, are the independent events. A mode holds if the upper bound is within 1 %, \
+    fails if the lower bound is above it, and is inconclusive otherwise. It also fails if producers, \
+    followers or the write-back fall behind for good. The other modes get a brief look, which can \
+    fail but never holds. The highest rate is searched in steps of 25 % up to the mode's throughput, \
+    in slices that miss rare stalls: confirm it with --need. For \
     the rebuild, one broker is killed and restarted on an empty disk after a few seconds of load; \
     its p99 is that of the records due while that broker copies its replicas. Records that meet the \
     outage before it are left out. A longer log takes longer to copy.";
 
 pub(super) fn of(survey: &Survey, need: &Need) -> Verdict {
-    let modes = Vec::from_iter(survey.cells(Part::Need).iter().map(|it| mode(survey, need, it)));
+    if let (Method::Slices, Some(stored)) = (survey.record.method, &survey.record.summary.verdict) {
+        return stored.clone();
+    }
+    let modes = Vec::from_iter(survey.record.modes.iter().map(|it| mode(survey, need, it)));
     let outcome = |name: &String| {
         modes
             .iter()
@@ -39,34 +52,46 @@ pub(super) fn of(survey: &Survey, need: &Need) -> Verdict {
     Verdict { need: need.clone(), outcome, modes }
 }
 
+/// The cell of `mode` at the needed load.
+fn cell<'a>(survey: &'a Survey, mode: &str) -> Option<(Part, &'a Cell)> {
+    let of = |part| Some((part, find(survey, part, |it| it.durability == mode)?));
+    of(Part::Need).or_else(|| of(Part::OtherModes))
+}
+
+fn run<'a>(survey: &'a Survey, need: &'a Need, mode: &str) -> Option<Run<'a>> {
+    let (part, cell) = cell(survey, mode)?;
+    let workload = &survey.result(part)?.workload;
+    Some(Run {
+        need,
+        record: &survey.record,
+        cell,
+        repeat: cell.repeats.first()?,
+        tail: Tail::of(cell)?,
+        planned_s: duration_from_str(workload.load.get("duration")?.as_str()?).ok()?.as_secs_f64(),
+        segment_bytes: workload.cluster.get("segment_bytes")?.as_u64()?,
+    })
+}
+
 /// The slices of `mode` at every rate.
 pub(in crate::survey) fn ladder<'a>(survey: &Survey, need: &'a Need, mode: &str) -> Ladder<'a> {
-    let own =
-        Slice::all(find(survey, Part::Need, |it| it.durability == mode)).into_iter().flatten();
+    let own = Slice::all(cell(survey, mode).map(|(_, cell)| cell)).into_iter().flatten();
     let trials = survey.record.trials.iter().filter(|it| it.durability == mode).cloned();
     Ladder::new(need, own.chain(trials).collect(), peak_per_s(survey, need, mode))
 }
 
 /// The throughput of `mode` in records; the need, if it was not measured.
 fn peak_per_s(survey: &Survey, need: &Need, mode: &str) -> f64 {
-    let peak = Burst::of(survey, mode).and_then(|it| it.megabytes_per_s);
+    let peak = Peak::of(survey, mode).and_then(|it| it.megabytes_per_s);
     peak.map_or(need.records_per_s() as f64, |it| it.median / survey.record.megabytes(1.0))
 }
 
-fn mode(survey: &Survey, need: &Need, cell: &Cell) -> ModeVerdict {
-    let durability = cell.factors.durability.as_str();
-    let finding = need.judge(&Slice::all(Some(cell)), peak_per_s(survey, need, durability));
-    let (mut outcome, mut reason) = (finding.outcome, reason(need, &finding, cell.repeats.len()));
-    let burst = Burst::of(survey, durability);
-    let peak = burst.as_ref().and_then(|it| it.megabytes_per_s);
-    let needed = need.bytes_per_s / 1e6;
-    if let Some(peak) = peak.filter(|peak| durability == MODES[0] && peak.median < needed) {
-        let written_back = Outcome::of(Some(peak), |it| it >= needed);
-        if written_back > outcome {
-            outcome = written_back;
-            reason = format!("with its write-back it carries {}", quantity(&peak, " MB/s"));
-        }
-    }
+fn mode(survey: &Survey, need: &Need, durability: &str) -> ModeVerdict {
+    let run = run(survey, need, durability);
+    let finding = survey.record.foregone.clone().or_else(|| run.as_ref().map(Run::judge));
+    let Finding { outcome, reason, advice } =
+        finding.unwrap_or_else(|| Finding::inconclusive("it was not run"));
+    let flat_out = Peak::of(survey, durability);
+    let peak = flat_out.as_ref().and_then(|it| it.megabytes_per_s);
     let ladder = ladder(survey, need, durability);
     let (highest, exceeded) = ladder.found();
     let megabytes = |rung: &Rung| survey.record.megabytes(rung.rate_per_s);
@@ -74,14 +99,16 @@ fn mode(survey: &Survey, need: &Need, cell: &Cell) -> ModeVerdict {
         rung.keeps_up && peak.is_none_or(|peak| megabytes(rung) < NEAR_PEAK * peak.median)
     };
     let limited_by = match exceeded.filter(is_latency) {
-        Some(rung) => slowest_stage(rung, super::is_on_hosts(survey)),
-        None => burst.and_then(|it| it.limit()).map(|limit| limit.name().to_owned()),
+        Some(rung) => slowest_stage(&rung.slices, super::is_on_hosts(survey)),
+        None => flat_out.and_then(|it| it.limit()).map(|limit| limit.name().to_owned()),
     };
     ModeVerdict {
         durability: durability.to_owned(),
         outcome,
         reason,
-        p99_ms: finding.p99_ms,
+        advice,
+        p99_ms: run.as_ref().and_then(|it| it.tail.bounded(0.99)),
+        run: run.map(|it| described(survey, &it)),
         highest_bytes_per_s: highest.map(|it| 1e6 * megabytes(it)),
         exceeded_at_bytes_per_s: exceeded.map(|it| 1e6 * megabytes(it)),
         is_search_unfinished: !ladder.is_settled(),
@@ -91,24 +118,31 @@ fn mode(survey: &Survey, need: &Need, cell: &Cell) -> ModeVerdict {
     }
 }
 
-fn reason(need: &Need, finding: &Finding, slices: usize) -> String {
-    if let Some(share) = finding.shortfall {
-        return format!("it acknowledged {} % of the load", number(100.0 * share));
-    }
-    match (finding.outcome, finding.p99_ms.and_then(|it| it.range).zip(need.p99_ms)) {
-        (Outcome::Holds, Some(((_, high), _))) => format!("its p99 is at most {} ms", number(high)),
-        (Outcome::Holds, None) => "it keeps up".to_owned(),
-        (Outcome::Fails, Some(((low, _), _))) => format!("its p99 is at least {} ms", number(low)),
-        (_, Some(_)) if slices >= SLICES_MIN => {
-            "the range of its p99 includes the limit".to_owned()
-        }
-        _ => "it has too few slices or batches".to_owned(),
+fn described(survey: &Survey, run: &Run<'_>) -> UnbrokenRun {
+    let Run { cell, repeat, tail, .. } = run;
+    let late = run.need.p99_ms.map(|ms| tail.late(ms)).map(|late| Estimate {
+        median: late.share(),
+        range: Some((late.at_least(1.0), late.at_most(1.0))),
+        rounds: 1,
+    });
+    UnbrokenRun {
+        measured_s: repeat.measured_s,
+        late_percent: late.map(|it| it.map(|share| 100.0 * share)),
+        worst_ms: tail.worst_ms(),
+        cause: run.cause().map(|it| it.name().to_owned()),
+        slowest_stage: slowest_stage(&[Slice::of_repeat(cell, repeat)], super::is_on_hosts(survey)),
+        rarest_stall_s: repeat.measured_s / STALLS_EXPECTED,
+        written_bytes: f64::from(REPLICAS) * repeat.counts.sent_batch_bytes as f64,
+        rolls_per_log: per_log(cell, "rolls"),
+        deletions_per_log: per_log(cell, "deletions"),
+        segment_bytes: run.segment_bytes,
+        has_scaled_segments: run.segment_scale().is_some(),
     }
 }
 
 /// What the slowest records waited for in the slice with the highest latency.
-fn slowest_stage(rung: &Rung, is_on_hosts: bool) -> Option<String> {
-    let worst = rung.slices.iter().max_by_key(|it| it.latency.max_ns)?;
+fn slowest_stage(slices: &[Slice], is_on_hosts: bool) -> Option<String> {
+    let worst = slices.iter().max_by_key(|it| it.latency.max_ns)?;
     let words = match worst.slowest_stage.as_deref()? {
         // A follower fetches again only once it has synced.
         "follower_fetch_wait" if worst.durability != MODES[0] => "disk latency",
@@ -146,18 +180,19 @@ fn rebuilt(need: &Need, cell: &Cell) -> Option<Rebuilt> {
     Some(Rebuilt { outcome, p99_ms, took_s })
 }
 
-fn load(need: &Need) -> String {
+pub(in crate::survey) fn load(need: &Need) -> String {
     let limit = need.p99_ms.map(|ms| format!(" with a p99 of {ms} ms")).unwrap_or_default();
     format!("{} MB/s at acks={}{limit}", number(need.bytes_per_s / 1e6), need.acks)
 }
 
+pub(in crate::survey) fn sentence(it: &ModeVerdict) -> String {
+    let verb = if it.outcome == Outcome::Inconclusive { "is " } else { "" };
+    format!("{} {verb}{}: {}.", mode_label(&it.durability), it.outcome.name(), it.reason)
+}
+
 pub(super) fn section(survey: &Survey, verdict: &Verdict) -> Section {
-    let sentence = |it: &ModeVerdict| {
-        let verb = if it.outcome == Outcome::Inconclusive { "is " } else { "" };
-        format!("{} {verb}{}: {}.", mode_label(&it.durability), it.outcome.name(), it.reason)
-    };
     let row = |it: &ModeVerdict| {
-        let cell = find(survey, Part::Need, |factors| factors.durability == it.durability);
+        let cell = cell(survey, &it.durability).map(|(_, cell)| cell);
         Row {
             label: mode_label(&it.durability).to_owned(),
             entries: vec![
@@ -174,10 +209,13 @@ pub(super) fn section(survey: &Survey, verdict: &Verdict) -> Section {
         answers: verdict.modes.iter().map(sentence).collect(),
         tables: vec![Table {
             id: "verdict",
-            title: format!("{}; batches linger for {linger_ms} ms", load(&verdict.need)),
+            title: format!(
+                "{}; batches linger for {linger_ms} ms; the highest rate is an upper bound",
+                load(&verdict.need)
+            ),
             columns: vec!["p99, ms", "highest MB/s", "limited by", "while a replica is rebuilt"],
             rows: verdict.modes.iter().map(row).collect(),
-            on_screen: true,
+            is_main: true,
         }],
         method: METHOD.to_owned(),
     }
@@ -195,24 +233,20 @@ fn highest(it: &ModeVerdict) -> Entry {
     })
 }
 
-fn rebuild_text(it: &ModeVerdict) -> String {
+pub(in crate::survey) fn rebuild_text(it: &ModeVerdict) -> String {
     let Some(Rebuilt { outcome, p99_ms, took_s }) = it.during_rebuild else {
-        let why = if it.outcome == Outcome::Fails { "not tried" } else { "raise --budget" };
-        return why.to_owned();
+        return "not tried".to_owned();
     };
     let p99 = p99_ms.map(|ms| format!(", p99 {} ms", number(ms))).unwrap_or_default();
     let took = took_s.map_or(", unfinished".to_owned(), |s| format!(" for {} s", number(s)));
     format!("{}{p99}{took}", outcome.name())
 }
 
-pub(super) fn conclusion(survey: &Survey, verdict: &Verdict) -> String {
-    let subject = if super::is_on_hosts(survey) { "cluster" } else { "machine" };
-    let (modes, load) = (verdict.need.durability.join(" and "), load(&verdict.need));
-    match verdict.outcome {
-        Outcome::Holds => format!("HOLDS: this {subject} carries {load} under {modes}."),
-        Outcome::Fails => format!("FAILS: this {subject} does not carry {load} under {modes}."),
-        Outcome::Inconclusive => {
-            format!("INCONCLUSIVE for {load} under {modes}: raise --budget, or use a calmer host.")
-        }
-    }
+pub(super) fn conclusion(verdict: &Verdict) -> String {
+    let need = &verdict.need;
+    let modes = Vec::from_iter(need.durability.iter().map(|it| mode_label(it))).join(" and ");
+    let deciding = verdict.modes.iter().find(|it| need.is_decided_by(&it.durability));
+    let run = deciding.and_then(|it| it.run.as_ref()).filter(|_| verdict.outcome == Outcome::Holds);
+    let length = run.map(|it| format!(", for {:.0} s", it.measured_s)).unwrap_or_default();
+    format!("{}: {}, {modes}{length}.", verdict.outcome.name().to_uppercase(), load(need))
 }

@@ -3,6 +3,8 @@
 use crate::config::cells::Cell;
 use crate::config::workload::Workload;
 use crate::results::measured::Measured;
+use crate::scenario::session::Method;
+use crate::survey::budget::RUN_OVERHEAD_S;
 use crate::survey::plan::REPLICAS;
 use crate::survey::schedule::Cost;
 use crate::types::DurabilityMode;
@@ -12,10 +14,10 @@ const CELL_OVERHEAD_S: f64 = 0.1;
 const CLUSTER_OVERHEAD_S: f64 = 0.15;
 /// What a write that reaches the device is padded by, or rewrites.
 const BLOCK_BYTES: f64 = 4096.0;
-/// With a linger of 1 ms.
-const BATCHES_PER_S: f64 = 1_000.0;
+/// What a record takes in its batch beside its value.
+const FRAMING_BYTES: f64 = 10.0;
 
-fn load_s(workload: &Workload) -> f64 {
+pub(super) fn load_s(workload: &Workload) -> f64 {
     (workload.load.warmup + workload.load.duration).as_secs_f64()
 }
 
@@ -26,19 +28,37 @@ fn padding(mode: DurabilityMode) -> f64 {
 /// Of one cell. No load exceeds `peak_bytes_per_s`.
 pub(super) fn of_cell(workload: &Workload, cell: &Cell, peak_bytes_per_s: f64) -> Cost {
     let per_s = cell.pacing.rate_per_s().map_or(peak_bytes_per_s, |rate| {
-        let batches = (rate as f64).min(BATCHES_PER_S * f64::from(cell.partitions));
-        let bytes = rate as f64 * cell.record_bytes as f64 + batches * padding(cell.durability);
+        let batches =
+            (rate as f64).min(f64::from(cell.partitions) / workload.load.linger.as_secs_f64());
+        let bytes = rate as f64 * (cell.record_bytes as f64 + FRAMING_BYTES)
+            + batches * padding(cell.durability);
         bytes.min(2.0 * peak_bytes_per_s)
     });
     let seconds = load_s(workload);
     Cost { seconds: seconds + CELL_OVERHEAD_S, bytes: f64::from(REPLICAS) * per_s * seconds }
 }
 
-pub(super) fn guess(workload: &Workload, keeps_clusters: bool, peak_bytes_per_s: f64) -> Cost {
+pub(super) fn guess(workload: &Workload, method: Method, peak_bytes_per_s: f64) -> Cost {
     let cells = workload.cells();
-    let starts = if keeps_clusters { 0 } else { workload.matrix.durabilities.len() };
-    let start = Cost { seconds: starts as f64 * CLUSTER_OVERHEAD_S, bytes: 0.0 };
+    let seconds = match method {
+        Method { keeps_clusters: true, .. } => 0.0,
+        Method { cutoff: Some(_), .. } => cells.len() as f64 * RUN_OVERHEAD_S,
+        _ => workload.matrix.durabilities.len() as f64 * CLUSTER_OVERHEAD_S,
+    };
+    let start = Cost { seconds, bytes: 0.0 };
     cells.iter().map(|cell| of_cell(workload, cell, peak_bytes_per_s)).fold(start, Cost::plus)
+}
+
+/// How many records make all replicas write `bytes` when batches are full.
+pub(super) fn records_within(bytes: f64, record_bytes: u32) -> f64 {
+    bytes / f64::from(REPLICAS) / (f64::from(record_bytes) + FRAMING_BYTES)
+}
+
+/// The most that the logs of one repeat keep on the disks.
+pub(super) fn retained_bytes(workload: &Workload) -> f64 {
+    let logs: u32 = workload.cells().iter().map(|cell| REPLICAS * cell.partitions).sum();
+    let per_log = |limit| (limit + 2 * workload.cluster.segment_bytes) as f64;
+    f64::from(logs) * workload.cluster.retention_bytes.map_or(f64::INFINITY, per_log)
 }
 
 /// By all replicas, warm-up included.
@@ -48,7 +68,7 @@ pub(super) fn written_bytes(workload: &Workload, mode: DurabilityMode, it: &Meas
     // A run that is not steady discards windows, which are not in its counts.
     let all_s = match workload.load.until_steady {
         true => workload.load.duration_max.as_secs_f64(),
-        false => load_s(workload),
+        false => workload.load.warmup.as_secs_f64() + it.measured_s,
     };
     f64::from(REPLICAS) * bytes * all_s / it.measured_s.max(1e-3)
 }

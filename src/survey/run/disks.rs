@@ -6,17 +6,28 @@ use std::time::Duration;
 
 use super::{Request, SurveyError};
 use crate::environment::bare_writer::BareLoad;
-use crate::environment::host_facts::{Space, kernel_id};
+use crate::environment::host_facts::{HostFacts, Space, kernel_id};
 use crate::environment::monitor::Directory;
 use crate::environment::scratch::Scratch;
-use crate::environment::{direct_io, drop_cached, sequential, write_back};
+use crate::environment::sequential::Sequential;
+use crate::environment::{direct_io, drop_cached, write_back};
 use crate::results::measured::latency;
 use crate::scenario::interference::Interference;
 use crate::scenario::remote::SharedHosts;
 use crate::survey::plan::REPLICAS;
 use crate::survey::slices::Slice;
+use crate::types::DurabilityMode;
 
-pub(super) const PROBE_LENGTH: Duration = Duration::from_millis(600);
+pub(super) const PROBE_LENGTH: Duration = Duration::from_millis(400);
+/// Of each of the three probes of the sync rate, of which the fastest counts.
+const SYNC_PROBE_LENGTH: Duration = Duration::from_millis(120);
+/// What a follower fetches of a partition at once.
+const WRITE_BYTES: u64 = 1 << 20;
+const BLOCK_BYTES: u64 = 4096;
+const WRITERS_PER_REPLICA: u64 = 2;
+/// The least that a probe of the speed writes.
+pub(super) const PROBE_BYTES_MIN: f64 =
+    (REPLICAS as u64 * WRITERS_PER_REPLICA * WRITE_BYTES) as f64;
 
 pub(super) struct Disks {
     /// On this machine; not measured if there are hosts.
@@ -26,6 +37,8 @@ pub(super) struct Disks {
     pub(super) no_direct: Option<String>,
     /// By the probes and the bare writer.
     pub(super) written_bytes: f64,
+    /// The most that one probe may write.
+    pub(super) probe_bytes_max: f64,
 }
 
 impl Disks {
@@ -39,7 +52,13 @@ impl Disks {
             Some(hosts) => hosts.no_direct()?,
             None => directories.iter().find_map(|it| Some(direct_io(it).err()?.to_string())),
         };
-        Ok(Disks { scratch, hosts, no_direct, written_bytes: 0.0 })
+        Ok(Disks {
+            scratch,
+            hosts,
+            no_direct,
+            written_bytes: 0.0,
+            probe_bytes_max: PROBE_BYTES_MIN,
+        })
     }
 
     /// Brokers take the directories in turn.
@@ -72,17 +91,66 @@ impl Disks {
         least.unwrap_or(u64::MAX)
     }
 
-    /// Bytes per second and replica.
+    /// The host and the data directory of each replica.
+    pub(super) fn facts(&self) -> Vec<HostFacts> {
+        match &self.hosts {
+            Some(hosts) => hosts.facts().into_iter().cloned().collect(),
+            None => self.of_replicas().map(HostFacts::capture).collect(),
+        }
+    }
+
+    /// Bytes per second and replica, with as few syncs as reach the device.
     pub(super) fn probe(&mut self) -> Result<f64, SurveyError> {
         let is_direct = self.no_direct.is_none();
+        let mode = if is_direct { DurabilityMode::Direct } else { DurabilityMode::Fsync };
+        self.write(mode, WRITERS_PER_REPLICA, WRITE_BYTES, PROBE_LENGTH)
+    }
+
+    /// The same with the syncs of `mode`, and a writer for each of `logs`.
+    pub(super) fn probe_synced(
+        &mut self,
+        mode: DurabilityMode,
+        logs: u32,
+    ) -> Result<f64, SurveyError> {
+        let affordable = self.probe_bytes_max as u64 / u64::from(REPLICAS) / WRITE_BYTES;
+        self.write(mode, affordable.min(logs.into()), WRITE_BYTES, PROBE_LENGTH)
+    }
+
+    /// Small synced appends per second and replica, which both sync time and IOPS limit.
+    pub(super) fn probe_syncs(&mut self) -> Result<f64, SurveyError> {
+        let probe = |_| self.write(DurabilityMode::Fsync, 1, BLOCK_BYTES, SYNC_PROBE_LENGTH);
+        let rates: Vec<f64> = (0..3).map(probe).collect::<Result<_, _>>()?;
+        Ok(rates.into_iter().fold(0.0, f64::max) / BLOCK_BYTES as f64)
+    }
+
+    fn write(
+        &mut self,
+        mode: DurabilityMode,
+        writers_per_replica: u64,
+        write_bytes: u64,
+        length: Duration,
+    ) -> Result<f64, SurveyError> {
+        // The file system's journal writes a few blocks for each small sync.
+        let own_share = write_bytes as f64 / (write_bytes + 4 * BLOCK_BYTES) as f64;
+        let bytes_max = (own_share * self.probe_bytes_max) as u64 / u64::from(REPLICAS);
+        let probe = Sequential { mode, writers_per_replica, write_bytes, length, bytes_max };
         self.write_back()?;
-        let rate = match &self.hosts {
-            Some(hosts) => hosts.sequential(is_direct, PROBE_LENGTH)?,
-            None => sequential::rate_per_replica(&self.folders(), is_direct, PROBE_LENGTH)
-                .map_err(SurveyError::Probe)?,
+        let written = match &self.hosts {
+            Some(hosts) => hosts.sequential(probe)?,
+            None => probe.run(&self.folders()).map_err(SurveyError::Probe)?,
         };
-        self.written_bytes += rate * f64::from(REPLICAS) * PROBE_LENGTH.as_secs_f64();
-        Ok(rate)
+        self.written_bytes += written.bytes as f64 / own_share;
+        self.drop_cached(mode)?;
+        Ok(written.bytes_per_s)
+    }
+
+    /// Frees the memory that writing in `mode` took.
+    fn drop_cached(&self, mode: DurabilityMode) -> Result<(), SurveyError> {
+        match &self.hosts {
+            _ if mode.is_direct() => Ok(()),
+            Some(hosts) => Ok(hosts.drop_cached()?),
+            None => self.of_replicas().try_for_each(drop_cached).map_err(SurveyError::Probe),
+        }
     }
 
     pub(super) fn write_bare(&mut self, load: &BareLoad) -> Result<Slice, SurveyError> {
@@ -103,11 +171,7 @@ impl Disks {
         };
         let contamination = interference.finish();
         self.write_back()?;
-        match hosts {
-            _ if load.mode.is_direct() => {}
-            Some(hosts) => hosts.drop_cached()?,
-            None => self.of_replicas().try_for_each(drop_cached).map_err(SurveyError::Probe)?,
-        }
+        self.drop_cached(load.mode)?;
         let histogram = load.latency(&writes);
         Ok(Slice {
             durability: load.mode.name().to_owned(),

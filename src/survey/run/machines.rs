@@ -2,23 +2,45 @@
 
 use std::path::Path;
 
-use super::SurveyError;
 use super::disks::Disks;
+use super::feasible::is_beyond;
+use super::{Options, SurveyError};
 use crate::environment::host_facts::HostFacts;
-use crate::survey::plan::{Host, Plan, REPLICAS, Sizes};
+use crate::survey::drive::{Drive, Sample};
+use crate::survey::plan::{Host, Plan, Sizes};
+use crate::survey::settings;
 
-/// The machine that a plan is made for. `directory` is a local one.
-pub(super) fn host(directory: &Path, disks: &mut Disks) -> Result<Host, SurveyError> {
-    let (free_bytes, disk_bytes_per_s) = (disks.free_bytes(), disks.probe()?);
-    let local = HostFacts::capture(directory);
-    let replicas = disks.hosts.as_ref().map_or(vec![&local; REPLICAS as usize], |it| it.facts());
-    Ok(Host {
+/// Probes of the speed before a need is found to be beyond it.
+const FIRST_PROBES_MAX: usize = 5;
+
+/// Probes the machine that a plan is made for.
+pub(super) fn probe(options: &Options, disks: &mut Disks) -> Result<(Host, Drive), SurveyError> {
+    let (free_bytes, facts) = (disks.free_bytes(), disks.facts());
+    let syncs_per_s = disks.probe_syncs()?;
+    let mut drive = Drive {
+        environment: facts[0].environment.clone(),
+        is_memory: facts.iter().any(|it| it.environment["filesystem"]["storage_class"] == "memory"),
+        syncs_per_s: Some(syncs_per_s),
+        ..Drive::default()
+    };
+    // A stall during the probes must not size the plan, and still less fail a need.
+    let is_beyond = |drive: &Drive| options.need.as_ref().is_some_and(|it| is_beyond(it, drive));
+    while drive.probes.len() < if is_beyond(&drive) { FIRST_PROBES_MAX } else { 2 } {
+        drive
+            .probes
+            .push(Sample { written_bytes: disks.written_bytes, bytes_per_s: disks.probe()? });
+    }
+    let replicas = Vec::from_iter(&facts);
+    let host = Host {
         cores: pooled(&replicas, |it| it.cores.into()) as u32,
         cpus: pooled(&replicas, |it| it.cpus),
         memory_bytes: pooled(&replicas, |it| it.memory_bytes as f64) as u64,
         free_bytes,
-        disk_bytes_per_s,
-    })
+        disk_bytes_per_s: drive.fastest_bytes_per_s(),
+        syncs_per_s,
+        round_trip: settings::duration(&options.settings, "zone_rtt").unwrap_or_default(),
+    };
+    Ok((host, drive))
 }
 
 /// What one machine would need for every broker to get as much as the one with the least has.

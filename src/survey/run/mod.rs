@@ -1,7 +1,8 @@
-//! Measures a survey: rounds until the budget is spent, then the long run if there is one.
+//! Measures a survey: the runs of a verdict, rounds of slices, and then the other unbroken runs.
 
 mod cost;
 mod disks;
+pub(super) mod feasible;
 mod machines;
 mod steps;
 
@@ -13,12 +14,13 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant, SystemTime};
 use std::{io, thread};
 
-use self::disks::Disks;
-use self::steps::Steps;
+use self::disks::{Disks, PROBE_BYTES_MIN};
+use self::steps::{DELETION_SHARE, Steps};
+use super::budget::{self, Budget, VERDICT_S_MIN};
 use super::need::Need;
 use super::outage::Outage;
-use super::plan::{Plan, REPLICAS, Sizes};
-use super::schedule::{Cost, Schedule, Step, steady_share};
+use super::plan::{Plan, REPLICAS, Sizes, segment_mib};
+use super::schedule::{Cost, Schedule, Step};
 use super::stored::{Record, Survey};
 use super::summary::number;
 use super::workloads::{ALL_MODES, MODES, Site};
@@ -39,9 +41,15 @@ const WRITE_BYTES_MAX: f64 = 250e9;
 const WATCH_INTERVAL: Duration = Duration::from_millis(20);
 /// For stopping the clusters and storing the results.
 const WIND_DOWN: Duration = Duration::from_millis(800);
-/// Of the long run's time, for starting, warming up and deleting.
-const STEADY_OVERHEAD_S: u64 = 5;
-const STEADY_S_MIN: u64 = 5;
+/// Of the cap on writes, for one probe.
+const PROBE_SHARE: f64 = 0.015;
+const FIRST_PROBES_BYTES: f64 = 8.0 * PROBE_BYTES_MIN;
+/// About so many probes watch the drive between the steps.
+const WATCHING_PROBES: f64 = 5.0;
+/// A drive may stall for this long after a deletion, so none comes so shortly before a tail is measured.
+const DELETION_REST: Duration = Duration::from_secs(5);
+/// The multiple of its budget that a survey may take.
+const OVERRUN_MAX: f64 = 1.1;
 /// An announcement that was off by this factor is corrected.
 const CORRECTED_FROM: f64 = 1.5;
 
@@ -52,8 +60,8 @@ pub(crate) struct Request {
     pub(crate) directories: Vec<PathBuf>,
     pub(crate) budget: Duration,
     pub(crate) steps: Vec<Step>,
-    /// An earlier survey's path and plan.
-    pub(crate) earlier: Option<(PathBuf, Plan)>,
+    /// An earlier survey's path and record.
+    pub(crate) earlier: Option<(PathBuf, Record)>,
     pub(crate) executable: PathBuf,
     pub(crate) options: Options,
 }
@@ -66,7 +74,7 @@ pub(crate) struct Options {
     pub(crate) write_bytes_max: Option<u64>,
     /// How long the followers are paused, at least.
     pub(crate) outage: Duration,
-    /// Keys of `[cluster]`.
+    /// Keys of `[cluster]` and `[load]`.
     pub(crate) settings: BTreeMap<String, String>,
     /// Where the nodes run, if not on this machine.
     pub(crate) hosts: Option<HostFile>,
@@ -84,6 +92,8 @@ pub(crate) enum SurveyError {
     NoDirect(String, String),
     #[error("--max-write: {} GB is too little for this disk; the least is about {} GB", number(.0 / 1e9), number(1.1 * .1 / 1e9))]
     Wear(f64, f64),
+    #[error("--max-write: {} MB is too little; the least is about {} MB for the first probes alone", number(.0 / 1e6), number(1.1 * FIRST_PROBES_BYTES / 1e6))]
+    ProbeWear(f64),
     #[error("cannot write to the data directories")]
     Probe(#[source] io::Error),
     #[error("cannot delete {}", .0.display())]
@@ -103,7 +113,6 @@ struct Runner<'a> {
     interrupt: &'a AtomicBool,
     say: &'a dyn Fn(&str),
     started: Instant,
-    write_bytes_max: f64,
     steps: Steps<'a>,
 }
 
@@ -117,29 +126,47 @@ pub(crate) fn run(
     let Request { budget, options, .. } = request;
     let mut disks = Disks::open(request)?;
     let modes = modes(options.need.as_ref(), &disks)?;
-    let host = machines::host(&request.directories[0], &mut disks)?;
-    let own_plan = || {
-        let plan = Plan::new(&host, *budget, options.sizes);
-        machines::beside_driver(plan, options.sizes, &request.directories[0], &disks)
-    };
-    let plan = request.earlier.as_ref().map_or_else(own_plan, |it| it.1);
-    let no_direct = disks.no_direct.iter().map(|why| format!("O_DIRECT was not measured: {why}"));
-    let record = Record {
-        devices: disks.device_count()?,
-        disk_bytes_per_s: vec![host.disk_bytes_per_s],
+    let devices = disks.device_count()?;
+    let bytes = options.write_bytes_max.map_or(WRITE_BYTES_MAX * devices as f64, |it| it as f64);
+    if bytes < FIRST_PROBES_BYTES {
+        return Err(SurveyError::ProbeWear(bytes));
+    }
+    disks.probe_bytes_max = (PROBE_SHARE * bytes).max(PROBE_BYTES_MIN);
+    let (host, drive) = machines::probe(options, &mut disks)?;
+    let plan = Plan::new(&host, *budget, options.sizes);
+    let plan = machines::beside_driver(plan, options.sizes, &request.directories[0], &disks);
+    let earlier = request.earlier.as_ref().map(|(_, record)| record);
+    let loads = earlier.map_or(plan, |it| it.plan);
+    let no_direct = disks
+        .no_direct
+        .iter()
+        .filter(|_| !drive.is_memory)
+        .map(|why| format!("O_DIRECT was not measured: {why}"));
+    let mut record = Record {
+        devices,
+        disk_bytes_per_s: Vec::from_iter(drive.bytes_per_s()),
         notes: no_direct.collect(),
         settings: options.settings.clone(),
         need: options.need.clone(),
-        outage: Some(Outage::new(&plan, options.outage)),
+        outage: Some(Outage::new(&loads, options.outage, host.round_trip)),
+        modes: modes.iter().map(|mode| (*mode).to_owned()).collect(),
+        drive,
         ..Record::new(started_at, budget.as_secs_f64(), plan)
     };
-    let own_max = WRITE_BYTES_MAX * record.devices as f64;
-    let write_bytes_max = options.write_bytes_max.map_or(own_max, |bytes| bytes as f64);
-    let site = Site { modes, free_bytes: host.free_bytes, steady_s: STEADY_S_MIN };
-    let steps = Steps::new(request, disks, site, record, host.peak(plan.shards));
-    let mut runner = Runner { request, interrupt, say, started, write_bytes_max, steps };
-    let schedule = runner.prepare()?;
-    let measured = runner.measure(schedule);
+    let budget = Budget::new(Cost { seconds: budget.as_secs_f64(), bytes }, &request.steps);
+    let peak = host.peak(loads.shards);
+    let peak_s =
+        budget.run_s(Step::Throughput, modes.len(), f64::from(REPLICAS) * peak).unwrap_or(1.0);
+    record.plan.segment_mib = segment_mib(peak * peak_s / f64::from(record.partitions())).max(2);
+    if let Some(earlier) = earlier {
+        // The sizes of slices would not suit unbroken runs.
+        let speeds = record.drive.bytes_per_s().zip(earlier.drive.bytes_per_s());
+        record.plan = record.plan.with_loads_of(loads, speeds.map(|(own, other)| own / other));
+    }
+    let site = Site { modes, free_bytes: host.free_bytes, run_s: VERDICT_S_MIN };
+    let steps = Steps::new(request, disks, site, record, budget, peak);
+    let mut runner = Runner { request, interrupt, say, started, steps };
+    let measured = runner.prepare()?.map_or(Ok(()), |schedule| runner.measure(schedule));
     let error = measured.and(runner.steps.delete()).err();
     let notes = &mut runner.steps.record.notes;
     notes.extend(error.iter().map(|it| format!("ended early: {}", with_sources(it))));
@@ -155,7 +182,7 @@ fn modes(need: Option<&Need>, disks: &Disks) -> Result<Vec<&'static str>, Survey
     let mut modes = Vec::new();
     for mode in ALL_MODES {
         let name = mode.name();
-        let is_named = need.is_some_and(|need| need.durability.iter().any(|it| it == name));
+        let is_named = need.is_some_and(|need| need.is_decided_by(name));
         match disks.no_direct.as_ref().filter(|_| mode.is_direct()) {
             Some(why) if is_named => return Err(SurveyError::NoDirect(name.into(), why.clone())),
             None if is_named || MODES.contains(&name) => modes.push(name),
@@ -166,53 +193,119 @@ fn modes(need: Option<&Need>, disks: &Disks) -> Result<Vec<&'static str>, Survey
 }
 
 impl Runner<'_> {
-    /// Checks that every step fits the disks and the cap on writes, and announces the survey.
-    fn prepare(&mut self) -> Result<Schedule, SurveyError> {
-        let Request { steps, budget, .. } = self.request;
-        self.steps.site.steady_s = self.steady_s(steady_share(steps) * self.write_bytes_max);
+    /// Checks that every step fits the disks and the cap on writes, and announces the survey. `None`
+    /// if its verdict is known already.
+    fn prepare(&mut self) -> Result<Option<Schedule>, SurveyError> {
+        let Request { steps, budget, options, .. } = self.request;
+        let total = self.steps.budget.total;
+        self.steps.budget.steps.iter().try_for_each(|step| self.steps.parse(*step))?;
+        if let Some((need, run_s)) = options.need.as_ref().zip(self.steps.run_s(Step::Need)) {
+            let record = &mut self.steps.record;
+            record.foregone =
+                feasible::foregone(need, &record.drive, (total.seconds, total.bytes), run_s);
+            if record.foregone.is_some() {
+                return Ok(None);
+            }
+            if run_s < budget::verdict_s(total.seconds, need.durability.len()) {
+                record.notes.push(format!("--max-write shortened the deciding run to {run_s} s"));
+            }
+        }
+        let singles = self.planned(&[&Step::FIRST[..], &Step::LAST].concat());
+        let reserved = self.reserved(&singles);
+        let probe_bytes = self.steps.probe_cost().bytes;
         let allowed = Cost {
-            seconds: (1.0 - steady_share(steps)) * budget.as_secs_f64(),
-            bytes: self.write_bytes_max - self.steps.disks.written_bytes - self.steady_bytes(),
+            seconds: (total.seconds - reserved.seconds).max(1.0),
+            bytes: self.steps.bytes_left() - reserved.bytes - WATCHING_PROBES * probe_bytes,
         };
         let has_rates = self.steps.record.plan.half_per_s.is_some();
-        let schedule = Schedule::new(steps, has_rates, allowed, |step| self.steps.guess(step));
-        let steady = steps.iter().copied().filter(|step| *step == Step::Steady);
-        schedule.steps().chain(steady).try_for_each(|step| self.steps.check(step))?;
-        if schedule.least_bytes() > allowed.bytes {
-            let least = self.write_bytes_max - allowed.bytes + schedule.least_bytes();
-            return Err(SurveyError::Wear(self.write_bytes_max, least));
+        let mut schedule = Schedule::new(steps, has_rates, allowed, |step| self.steps.guess(step));
+        let all = Vec::from_iter(singles.iter().copied().chain(schedule.steps()));
+        for &step in &all {
+            match self.steps.check(step) {
+                // A verdict does not depend on the rounds.
+                Err(error) if options.need.is_some() && !singles.contains(&step) => {
+                    self.steps.record.notes.push(format!("{} was left out: {error}", step.label()));
+                    schedule.end(step);
+                }
+                checked => checked?,
+            }
         }
+        if options.need.is_none() && schedule.least_bytes() > allowed.bytes {
+            // The unbroken runs and the probes take their shares of a larger cap too.
+            return Err(SurveyError::Wear(
+                total.bytes,
+                (2.0 * schedule.least_bytes()).max(total.bytes - allowed.bytes),
+            ));
+        }
+        let expected = self.expected_bytes(&schedule);
+        let largest = all.iter().map(|step| self.steps.occupied_bytes(*step)).fold(0.0, f64::max);
+        let occupied = largest + schedule.round_bytes() + WATCHING_PROBES * probe_bytes;
         (self.say)(&format!(
-            "This takes {} and writes about {} GB (--max-write: {} GB), which is deleted again. \
-             Ctrl-C ends it early.",
+            "This takes {} and writes about {} GB (--max-write: {} GB), of which up to {} GB are on \
+             the disk at once. Ctrl-C ends it early.",
             show_duration(*budget),
-            number(self.expected_bytes(&schedule) / 1e9),
-            number(self.write_bytes_max / 1e9),
+            number(expected / 1e9),
+            number(total.bytes / 1e9),
+            number(occupied.min(expected) / 1e9),
         ));
-        Ok(schedule)
+        Ok(Some(schedule))
     }
 
-    /// The length of the long run if it may write so much.
-    fn steady_s(&self, bytes: f64) -> u64 {
-        let share_s = steady_share(&self.request.steps) * self.request.budget.as_secs_f64();
-        let worn_s = bytes / (f64::from(REPLICAS) * self.steps.peak_bytes_per_s());
-        let timed_s = ((0.95 * share_s) as u64).saturating_sub(STEADY_OVERHEAD_S);
-        timed_s.min(worn_s as u64).max(STEADY_S_MIN)
+    /// Those of the steps that run once that the budget has room for.
+    fn planned(&self, steps: &[Step]) -> Vec<Step> {
+        let is_planned =
+            |step: &Step| self.steps.budget.has(*step) && self.steps.run_s(*step).is_some();
+        steps.iter().copied().filter(is_planned).collect()
     }
 
-    fn steady_bytes(&self) -> f64 {
-        let per_s = f64::from(REPLICAS) * self.steps.peak_bytes_per_s();
-        let is_planned = self.request.steps.contains(&Step::Steady);
-        if is_planned { self.steps.site.steady_s as f64 * per_s } else { 0.0 }
+    fn reserved(&self, steps: &[Step]) -> Cost {
+        let cost = |step| self.steps.guess(step).plus(self.steps.probe_cost());
+        self.planned(steps).into_iter().map(cost).fold(Cost::default(), Cost::plus)
     }
 
     fn expected_bytes(&self, schedule: &Schedule) -> f64 {
-        (schedule.expected_bytes() + self.steady_bytes()).min(self.write_bytes_max)
+        let singles = self.reserved(&Step::FIRST).plus(self.reserved(&Step::LAST));
+        let probes = WATCHING_PROBES * self.steps.probe_cost().bytes;
+        (schedule.expected_bytes() + singles.bytes + probes).min(self.steps.budget.total.bytes)
     }
 
-    fn measure(&mut self, mut schedule: Schedule) -> Result<(), SurveyError> {
-        let Request { steps, budget, .. } = self.request;
-        let end = budget.mul_f64(1.0 - steady_share(steps));
+    fn measure(&mut self, schedule: Schedule) -> Result<(), SurveyError> {
+        self.run_once(&Step::FIRST)?;
+        self.run_rounds(schedule)?;
+        self.run_once(&Step::LAST)
+    }
+
+    /// These runs have their own length. No deadline breaks them off, which would lose them.
+    fn run_once(&mut self, steps: &[Step]) -> Result<(), SurveyError> {
+        self.steps.stop_clusters();
+        for step in self.planned(steps) {
+            if self.interrupt.load(Ordering::Relaxed) {
+                break;
+            }
+            let Cost { seconds, bytes } = self.steps.guess(step);
+            let left = self.request.budget.saturating_sub(self.started.elapsed());
+            let fits = bytes <= self.steps.bytes_left() && seconds / 2.0 <= left.as_secs_f64();
+            if !fits && step != Step::Need {
+                let note = format!("--budget or --max-write left no room for {}", step.label());
+                self.steps.record.notes.push(note);
+                continue;
+            }
+            if step == Step::Steady || self.is_short_of_space() {
+                self.steps.delete()?;
+            }
+            self.announce(step.label());
+            self.steps.repeat(step, self.interrupt)?;
+            self.watch_drive()?;
+        }
+        Ok(())
+    }
+
+    fn run_rounds(&mut self, mut schedule: Schedule) -> Result<(), SurveyError> {
+        let mut last = self.reserved(&Step::LAST);
+        let end = self
+            .request
+            .budget
+            .saturating_sub(Duration::from_secs_f64((1.0 + DELETION_SHARE) * last.seconds));
         let mut announced_bytes = Some(self.expected_bytes(&schedule));
         let mut turn = None;
         while let Some((round, step)) = schedule.next(self.left(end)) {
@@ -221,6 +314,7 @@ impl Runner<'_> {
             {
                 self.steps.calibrate();
                 schedule.revise(|step| self.steps.guess(step));
+                last = self.reserved(&Step::LAST);
                 let expected = self.expected_bytes(&schedule);
                 if (expected / announced).max(announced / expected) > CORRECTED_FROM {
                     let expected = number(expected / 1e9);
@@ -228,10 +322,14 @@ impl Runner<'_> {
                 }
                 continue;
             }
-            // Deleting can stall a disk for seconds. So it is done after the first round, to learn how
-            // long it takes, and then only when space is short.
-            let is_short = self.steps.disks.free_bytes() < self.steps.site.free_bytes / 2;
-            if is_short || (round > 1 && turn.is_some_and(|(last, _)| last == 1)) {
+            if schedule.unit(step).bytes + last.bytes > self.steps.bytes_left() {
+                schedule.end(step);
+                continue;
+            }
+            let has_ended = |(before, its_step)| before != round || its_step == Step::Throughput;
+            if self.is_short_of_space()
+                || (turn.is_some_and(has_ended) && self.left(end) > DELETION_REST)
+            {
                 self.steps.delete()?;
             }
             let (started, written) = (Instant::now(), self.steps.written_bytes());
@@ -239,7 +337,15 @@ impl Runner<'_> {
                 self.steps.stop_clusters();
                 self.announce(&format!("round {round}: {}", step.label()));
             }
-            match self.step_within(step, self.left(end))? {
+            // The first throughput may overrun, since all else depends on it.
+            let is_first =
+                (round, step) == (1, Step::Throughput) && self.request.options.need.is_none();
+            let until = if is_first { self.request.budget.mul_f64(OVERRUN_MAX) } else { end };
+            let has_measured = self.step_within(step, self.left(until))?;
+            if step == Step::Throughput {
+                self.watch_drive()?;
+            }
+            match has_measured {
                 None => break,
                 Some(false) => schedule.end(step),
                 Some(true) => {
@@ -251,14 +357,20 @@ impl Runner<'_> {
         if schedule.is_short_of_bytes() {
             self.steps.record.notes.push("--max-write left some figures fewer rounds".to_owned());
         }
-        if steps.contains(&Step::Steady) && !self.interrupt.load(Ordering::Relaxed) {
-            self.steps.delete()?;
-            self.steps.site.steady_s =
-                self.steady_s(self.write_bytes_max - self.steps.written_bytes());
-            self.announce(Step::Steady.label());
-            self.step_within(Step::Steady, budget.saturating_sub(self.started.elapsed()))?;
+        self.steps.calibrate();
+        if turn.is_some_and(|(_, step)| step != Step::Throughput) {
+            self.watch_drive()
+        } else {
+            Ok(())
         }
-        Ok(())
+    }
+
+    fn watch_drive(&mut self) -> Result<(), SurveyError> {
+        if self.interrupt.load(Ordering::Relaxed) { Ok(()) } else { self.steps.watch_drive() }
+    }
+
+    fn is_short_of_space(&self) -> bool {
+        self.steps.disks.free_bytes() < self.steps.site.free_bytes / 2
     }
 
     /// The time for measuring if everything is to be cleaned up by `end`.

@@ -11,22 +11,31 @@ use crate::config::cells::Cell;
 use crate::config::workload::Workload;
 use crate::environment::bare_writer::BareLoad;
 use crate::results::measured::Measured;
+use crate::results::observed::keeps_up;
 use crate::scenario::session::Session;
 use crate::scenario::subject::LaunchOptions;
-use crate::survey::need::{Ladder, Need, Outcome};
+use crate::survey::budget::Budget;
+use crate::survey::drive::{self, SLOW_SAMPLES, Sample};
+use crate::survey::need::Need;
 use crate::survey::outage::Timeline;
 use crate::survey::plan::REPLICAS;
 use crate::survey::schedule::{Cost, Step};
+use crate::survey::search::Ladder;
 use crate::survey::slices::{Slice, disturbance};
 use crate::survey::stored::{Record, Survey};
-use crate::survey::workloads::{Part, Site};
+use crate::survey::workloads::{ALL_MODES, Part, Site};
 use crate::types::median::median;
 use crate::types::{Acks, DurabilityMode};
 
 /// Until a deletion has been timed: how long it takes, as a share of the time spent writing.
-const DELETION_SHARE: f64 = 0.05;
+pub(super) const DELETION_SHARE: f64 = 0.05;
 /// Summarising and storing one repeat of a cell.
 const REPEAT_STORED_IN: Duration = Duration::from_millis(2);
+
+/// Spreads the probes that confirm a slowdown beyond the stalls that follow a deletion.
+const PROBE_PAUSE: Duration = Duration::from_millis(500);
+/// The bare writer runs beside one repeat in so many.
+const BARE_EVERY: usize = 3;
 
 pub(super) struct Steps<'a> {
     request: &'a Request,
@@ -35,6 +44,7 @@ pub(super) struct Steps<'a> {
     pub(super) disks: Disks,
     pub(super) site: Site,
     pub(super) record: Record,
+    pub(super) budget: Budget,
     guessed_peak: f64,
     trial_bytes: f64,
     deleted_at: Instant,
@@ -53,6 +63,7 @@ impl<'a> Steps<'a> {
         disks: Disks,
         site: Site,
         record: Record,
+        budget: Budget,
         guessed_peak: f64,
     ) -> Steps<'a> {
         let sessions = BTreeMap::new();
@@ -62,6 +73,7 @@ impl<'a> Steps<'a> {
             disks,
             site,
             record,
+            budget,
             guessed_peak,
             trial_bytes: 0.0,
             deleted_at: Instant::now(),
@@ -81,6 +93,46 @@ impl<'a> Steps<'a> {
         Ok(workload)
     }
 
+    /// The parts of `step` that have a mode to measure.
+    fn parts(&self, step: Step, site: &Site) -> Vec<Part> {
+        let has_mode = |part: &Part| !part.modes(self.record.need.as_ref(), &site.modes).is_empty();
+        step.parts().iter().copied().filter(has_mode).collect()
+    }
+
+    fn workloads(&self, step: Step, site: &Site) -> Vec<(Part, Workload)> {
+        let valid = |part| Some((part, self.workload(part, site).ok()?));
+        self.parts(step, site).into_iter().filter_map(valid).collect()
+    }
+
+    /// How many cells `step` has, and what one writes per second on average.
+    fn size(&self, step: Step) -> (usize, f64) {
+        let (mut cells, mut bytes_per_s) = (0, 0.0);
+        for (_, workload) in self.workloads(step, &self.site) {
+            for cell in workload.cells() {
+                let bytes = cost::of_cell(&workload, &cell, self.peak_bytes_per_s()).bytes;
+                cells += 1;
+                bytes_per_s += bytes / cost::load_s(&workload);
+            }
+        }
+        (cells, bytes_per_s / cells as f64)
+    }
+
+    /// The length of each unbroken run of `step`; `None` if it gets none.
+    pub(super) fn run_s(&self, step: Step) -> Option<f64> {
+        let (runs, bytes_per_s) = self.size(step);
+        self.budget.run_s(step, runs, bytes_per_s)
+    }
+
+    fn site_of(&self, step: Step) -> Site {
+        Site { run_s: self.run_s(step).unwrap_or(self.site.run_s), ..self.site.clone() }
+    }
+
+    /// Checks the user's settings in every workload of `step`.
+    pub(super) fn parse(&self, step: Step) -> Result<(), SurveyError> {
+        let parts = self.parts(step, &self.site);
+        parts.into_iter().try_for_each(|part| self.workload(part, &self.site).map(drop))
+    }
+
     fn launch(&self) -> LaunchOptions {
         LaunchOptions {
             data_dir: self.request.directories[0].clone(),
@@ -94,23 +146,58 @@ impl<'a> Steps<'a> {
 
     pub(super) fn check(&self, step: Step) -> Result<(), SurveyError> {
         let (launch, hosts) = (self.launch(), self.disks.hosts.as_ref());
-        let check =
-            |part: &Part| Ok(Session::check(&self.workload(*part, &self.site)?, &launch, hosts)?);
-        step.parts().iter().try_for_each(check)
+        let site = self.site_of(step);
+        let check = |part| Ok(Session::check(&self.workload(part, &site)?, &launch, hosts)?);
+        self.parts(step, &site).into_iter().try_for_each(check)
     }
 
     pub(super) fn guess(&self, step: Step) -> Cost {
         let peak = self.peak_bytes_per_s();
-        let of_part = |part: &Part| {
-            let workload = self.workload(*part, &self.site).ok()?;
-            let bare = bare_cells(*part, &workload).into_iter();
-            let own = cost::guess(&workload, part.method().keeps_clusters, peak);
-            Some(bare.map(|cell| cost::of_cell(&workload, &cell, peak)).fold(own, Cost::plus))
+        let of_part = |(part, workload): (Part, Workload)| {
+            let bare = bare_cells(part, &workload).into_iter().step_by(BARE_EVERY);
+            let own = cost::guess(&workload, part.method(f64::INFINITY), peak);
+            bare.map(|cell| cost::of_cell(&workload, &cell, peak)).fold(own, Cost::plus)
         };
-        let probe_s = if step == Step::Throughput { PROBE_LENGTH.as_secs_f64() } else { 0.0 };
-        let probe_bytes = probe_s * f64::from(REPLICAS) * self.record.disk_bytes_per_s[0];
-        let probe = Cost { seconds: probe_s, bytes: probe_bytes };
-        step.parts().iter().filter_map(of_part).fold(probe, Cost::plus)
+        let probes = vec![
+            self.probe_cost();
+            if step == Step::Throughput { self.site.modes.len() } else { 0 }
+        ];
+        let parts = self.workloads(step, &self.site_of(step)).into_iter().map(of_part);
+        parts.chain(probes).fold(Cost::default(), Cost::plus)
+    }
+
+    pub(super) fn probe_cost(&self) -> Cost {
+        let seconds = PROBE_LENGTH.as_secs_f64();
+        let bytes = seconds * f64::from(REPLICAS) * self.record.disk_bytes_per_s[0];
+        Cost { seconds, bytes: bytes.min(self.disks.probe_bytes_max) }
+    }
+
+    /// The space that one repeat of `step` takes.
+    pub(super) fn occupied_bytes(&self, step: Step) -> f64 {
+        let workloads = self.workloads(step, &self.site_of(step));
+        let retained: f64 = workloads.iter().map(|(_, it)| cost::retained_bytes(it)).sum();
+        retained.min(self.guess(step).bytes)
+    }
+
+    pub(super) fn bytes_left(&self) -> f64 {
+        self.budget.total.bytes - self.written_bytes()
+    }
+
+    /// Probes the drive's speed, and repeats that if it seems to have fallen.
+    pub(super) fn watch_drive(&mut self) -> Result<(), SurveyError> {
+        self.stop_clusters();
+        for _ in 0..SLOW_SAMPLES {
+            if self.bytes_left() < self.disks.probe_bytes_max {
+                break;
+            }
+            let (written_bytes, bytes_per_s) = (self.written_bytes(), self.disks.probe()?);
+            self.record.drive.probes.push(Sample { written_bytes, bytes_per_s });
+            if !self.record.drive.is_in_doubt() {
+                break;
+            }
+            std::thread::sleep(PROBE_PAUSE);
+        }
+        Ok(())
     }
 
     /// The median throughput of each mode so far, in records per second.
@@ -123,7 +210,8 @@ impl<'a> Steps<'a> {
 
     /// Of the slowest mode.
     pub(super) fn peak_bytes_per_s(&self) -> f64 {
-        let slowest = self.peaks().map(|(_, rate)| rate).reduce(f64::min);
+        let slowest =
+            self.peaks().map(|(mode, rate)| self.written_back(mode, rate)).reduce(f64::min);
         slowest.map_or(self.guessed_peak, |rate| 1e6 * self.record.megabytes(rate))
     }
 
@@ -168,19 +256,27 @@ impl<'a> Steps<'a> {
 
     /// Whether there was anything to measure.
     pub(super) fn repeat(&mut self, step: Step, stop: &AtomicBool) -> Result<bool, SurveyError> {
-        // The first round has the probe that sized the plan.
-        if step == Step::Throughput && self.sessions.contains_key(&Part::PeakSynced) {
-            self.record.disk_bytes_per_s.push(self.disks.probe()?);
+        if step == Step::Throughput {
+            self.probe_modes()?;
         }
         for &part in step.parts().iter().take_while(|_| !stop.load(Ordering::Relaxed)) {
-            let Some(open) = self.open(part)? else { return Ok(false) };
+            let written_before = self.written_bytes();
+            let Some(open) = self.open(step, part)? else { return Ok(false) };
             if part == Part::Search {
                 return self.search(stop);
             }
+            let repeat = open.session.cells().next().map_or(0, |(_, done)| done.len());
             open.session.repeat(stop)?;
             let workload = open.workload.clone();
+            if matches!(part, Part::PeakSynced | Part::Steady) {
+                let slowed_after = slowed_after_bytes(open, repeat);
+                self.record
+                    .drive
+                    .slowed_at_bytes
+                    .extend(slowed_after.map(|it| written_before + it));
+            }
             for cell in bare_cells(part, &workload) {
-                if !stop.load(Ordering::Relaxed) {
+                if repeat.is_multiple_of(BARE_EVERY) && !stop.load(Ordering::Relaxed) {
                     let slice = self.disks.write_bare(&bare_load(&workload, &cell))?;
                     self.record.bare.entry(part.name().to_owned()).or_default().push(slice);
                 }
@@ -189,34 +285,58 @@ impl<'a> Steps<'a> {
         Ok(true)
     }
 
+    /// Measures what the disks alone do in each mode, for one round of the throughput workloads.
+    fn probe_modes(&mut self) -> Result<(), SurveyError> {
+        let Record { drive, disk_bytes_per_s, plan, .. } = &mut self.record;
+        // The first round has the probe that sized the plan.
+        if self.sessions.contains_key(&Part::PeakCached) {
+            disk_bytes_per_s.extend(drive.probes.last().map(|it| it.bytes_per_s));
+        }
+        let is_measured = |mode: &DurabilityMode| self.site.modes.contains(&mode.name());
+        for mode in ALL_MODES.into_iter().filter(|mode| mode.is_synced()).filter(is_measured) {
+            let rate = self.disks.probe_synced(mode, plan.partitions())?;
+            drive.synced_bytes_per_s.entry(mode.name().to_owned()).or_default().push(rate);
+        }
+        Ok(())
+    }
+
     /// `None` if it has no mode to measure.
-    fn open(&mut self, part: Part) -> Result<Option<&mut Open>, SurveyError> {
+    fn open(&mut self, step: Step, part: Part) -> Result<Option<&mut Open>, SurveyError> {
         if !self.sessions.contains_key(&part) {
-            let mut site = self.site.clone();
+            let mut site = self.site_of(step);
             if let (Part::Rebuild, Some(need)) = (part, &self.record.need) {
-                site.modes.retain(|mode| !self.fails(need, mode));
+                site.modes.retain(|mode| self.was_within_limit(need, mode));
             }
-            if !site.modes.is_empty() {
+            if self.parts(step, &site).contains(&part) {
                 let workload = self.workload(part, &site)?;
+                let run_bytes =
+                    self.budget.bytes(step).min(self.bytes_left()) / self.size(step).0 as f64;
+                let method = part.method(match step {
+                    Step::Throughput => cost::records_within(run_bytes, self.record.record_bytes()),
+                    _ => f64::INFINITY,
+                });
                 let (launch, hosts) = (self.launch(), self.disks.hosts.as_ref());
-                let session = Session::open(workload.clone(), launch, part.method(), hosts)?;
+                let session = Session::open(workload.clone(), launch, method, hosts)?;
                 self.sessions.insert(part, Open { session, workload, site });
             }
         }
         Ok(self.sessions.get_mut(&part))
     }
 
-    fn need_slices(&self, need: &Need, mode: &str) -> Vec<Slice> {
-        let cells = self.sessions.get(&Part::Need).into_iter().flat_map(|it| it.session.cells());
-        let repeats = cells.filter(|(cell, _)| cell.durability.name() == mode).flat_map(|it| it.1);
-        repeats.map(|it| Slice::of(mode, need.records_per_s(), it)).collect()
+    /// The run of `mode` at the needed load.
+    fn need_run(&self, need: &Need, mode: &str) -> Option<Slice> {
+        let part = if need.is_decided_by(mode) { Part::Need } else { Part::OtherModes };
+        let mut cells = self.sessions.get(&part)?.session.cells();
+        let (_, repeats) = cells.find(|(cell, _)| cell.durability.name() == mode)?;
+        Some(Slice::of(mode, need.records_per_s(), repeats.first()?))
     }
 
-    fn fails(&self, need: &Need, mode: &str) -> bool {
-        let slices = Vec::from_iter(self.need_slices(need, mode).into_iter().map(Some));
-        let peak = self.peaks().find(|(it, _)| it.name() == mode);
-        need.judge(&slices, peak.map_or(0.0, |(mode, rate)| self.written_back(mode, rate))).outcome
-            == Outcome::Fails
+    fn was_within_limit(&self, need: &Need, mode: &str) -> bool {
+        self.need_run(need, mode).is_some_and(|run| {
+            let p99_ns = run.latency.percentiles_ns.get("p99");
+            keeps_up(run.achieved_per_s / run.rate_per_s)
+                && p99_ns.is_none_or(|ns| need.allows(*ns as f64 / 1e6))
+        })
     }
 
     /// One trial of each mode; whether any had a rate left to try.
@@ -224,14 +344,19 @@ impl<'a> Steps<'a> {
         let Some(need) = self.record.need.clone() else { return Ok(false) };
         let mut has_tried = false;
         for (mode, peak_per_s) in Vec::from_iter(self.peaks()) {
-            let mut slices = self.need_slices(&need, mode.name());
+            let mut slices = Vec::from_iter(self.need_run(&need, mode.name()));
             slices.extend(
                 self.record.trials.iter().filter(|it| it.durability == mode.name()).cloned(),
             );
             let next = Ladder::new(&need, slices, self.written_back(mode, peak_per_s)).next_per_s();
+            let left = cost::records_within(self.bytes_left(), need.record_bytes);
             let Some((rate, open)) = next.zip(self.sessions.get_mut(&Part::Search)) else {
                 continue;
             };
+            // Padding may double what the records take.
+            if 2.0 * rate as f64 * cost::load_s(&open.workload) > left {
+                continue;
+            }
             has_tried = true;
             if let Some(measured) = open.session.trial(mode, rate, stop)? {
                 self.trial_bytes += cost::written_bytes(&open.workload, mode, &measured);
@@ -241,7 +366,7 @@ impl<'a> Steps<'a> {
         Ok(has_tried)
     }
 
-    /// The part of a burst's rate that also reached the disk.
+    /// The part of a run's rate that also reached the disk.
     fn written_back(&self, mode: DurabilityMode, rate: f64) -> f64 {
         let cached =
             self.sessions.get(&Part::PeakCached).filter(|_| mode == DurabilityMode::PageCache);
@@ -272,6 +397,9 @@ impl<'a> Steps<'a> {
             let times = cached.session.write_backs();
             record.write_back_s = times.iter().map(Duration::as_secs_f64).collect();
         }
+        let of_need = [Part::Need, Part::OtherModes].into_iter().filter_map(|it| sessions.get(&it));
+        record.need_write_back_s =
+            of_need.flat_map(|it| it.session.write_backs()).next().map(Duration::as_secs_f64);
         let finished = sessions.into_iter().filter_map(|(part, Open { session, site, .. })| {
             let result = session.finish()?;
             let repeats = result.cells.iter().map(|cell| cell.repeats.len()).max()?;
@@ -280,6 +408,26 @@ impl<'a> Steps<'a> {
         let (results, workloads) = finished.unzip();
         (Survey { record, results }, workloads)
     }
+}
+
+/// What the runs of `repeat` had written when one of them slowed down, if one did.
+fn slowed_after_bytes(open: &Open, repeat: usize) -> Option<f64> {
+    let runs = open.session.cells().filter_map(|(cell, done)| Some((cell, done.get(repeat)?)));
+    let mut runs = Vec::from_iter(runs);
+    runs.sort_by_key(|(_, run)| run.measured_from_ns);
+    let mut total = 0.0;
+    runs.into_iter().find_map(|(cell, run)| {
+        total += cost::written_bytes(&open.workload, cell.durability, run);
+        let record_bytes = f64::from(REPLICAS) * cell.record_bytes as f64;
+        let mut written_bytes = total - record_bytes * run.counts.acknowledged_records as f64;
+        let seconds = run.intervals.iter().filter(|it| it.second < run.measured_s as u64);
+        let samples = Vec::from_iter(seconds.map(|second| {
+            let bytes_per_s = record_bytes * second.records as f64;
+            written_bytes += bytes_per_s;
+            Sample { written_bytes, bytes_per_s }
+        }));
+        Some(drive::slowdown(&samples)?.between_bytes.0)
+    })
 }
 
 /// The cells that a bare writer is measured beside: one for each mode.

@@ -1,12 +1,21 @@
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
+use super::drive::probed;
 use super::{assert_says, survey};
 use crate::measure::histogram::LatencyHistogram;
 use crate::results::measured::latency;
-use crate::survey::need::{Ladder, Need, Outcome};
+use crate::results::schema::{Cell, Counts, Interval};
+use crate::survey::drive::Drive;
+use crate::survey::need::{Need, Outcome};
 use crate::survey::pool::Pool;
 use crate::survey::questions::answer;
+use crate::survey::run::feasible::foregone;
+use crate::survey::search::Ladder;
 use crate::survey::slices::Slice;
+use crate::survey::stored::Survey;
+use crate::survey::tail::Tail;
 use crate::survey::workloads::Part;
 
 /// 10,000 records a second.
@@ -15,6 +24,7 @@ pub(super) fn need(p99_ms: f64) -> Need {
         bytes_per_s: 10_240_000.0,
         p99_ms: Some(p99_ms),
         partitions: None,
+        linger_us: None,
         record_bytes: 1024,
         acks: "all".to_owned(),
         durability: vec!["fsync".to_owned()],
@@ -37,10 +47,6 @@ fn slice(rate_per_s: f64, achieved_share: f64, stalled: u64) -> Slice {
     }
 }
 
-fn judge(need: &Need, count: usize, slice: impl Fn(usize) -> Slice) -> Outcome {
-    need.judge(&Vec::from_iter((0..count).map(slice).map(Some)), 1e4).outcome
-}
-
 #[test]
 fn a_tail_is_that_of_all_records_not_the_median_of_the_slices() {
     let slices =
@@ -50,52 +56,6 @@ fn a_tail_is_that_of_all_records_not_the_median_of_the_slices() {
     assert_eq!(pool.quantile_ms(0.98).map(f64::round), Some(1.0));
     assert!(pool.estimate(0.99).is_some_and(|it| it.is_too_noisy()));
     assert_eq!(pool.estimate(0.9999), None);
-}
-
-#[test]
-fn a_need_holds_or_fails_only_by_the_whole_range() {
-    let limit = need(10.0);
-    assert_eq!(judge(&limit, 8, |_| slice(1e4, 1.0, 5)), Outcome::Holds);
-    assert_eq!(judge(&limit, 8, |_| slice(1e4, 1.0, 20)), Outcome::Fails);
-    assert_eq!(
-        judge(&limit, 8, |at| slice(1e4, 1.0, if at == 0 { 70 } else { 0 })),
-        Outcome::Inconclusive
-    );
-    assert_eq!(judge(&limit, 3, |_| slice(1e4, 1.0, 0)), Outcome::Inconclusive);
-    assert_eq!(
-        judge(&limit, 8, |_| Slice { missing_records: 50, ..slice(1e4, 1.0, 0) }),
-        Outcome::Fails
-    );
-    let any = Need { p99_ms: None, ..limit };
-    assert_eq!(judge(&any, 8, |_| slice(1e4, 1.0, 900)), Outcome::Holds);
-    assert_eq!(judge(&any, 8, |_| slice(1e4, 0.5, 0)), Outcome::Fails);
-}
-
-#[test]
-fn a_noisy_rate_holds_only_with_throughput_to_spare() {
-    let slices = [0.85, 1.1, 0.9, 0.95].map(|share| Some(slice(1e4, share, 0)));
-    let outcomes = [1.1e4, 2e4].map(|peak| need(10.0).judge(&slices, peak).outcome);
-    assert_eq!(outcomes, [Outcome::Inconclusive, Outcome::Holds]);
-    let short = [0.4; 4].map(|share| Some(slice(1e4, share, 0)));
-    let outcomes = [1.1e4, 2e4].map(|peak| need(10.0).judge(&short, peak).outcome);
-    assert_eq!(outcomes, [Outcome::Fails, Outcome::Inconclusive]);
-}
-
-#[test]
-fn a_failure_by_latency_is_not_blamed_on_the_rate() {
-    let late = [0.4; 8].map(|share| Some(slice(1e4, share, 500)));
-    let findings = [1.1e4, 2e4].map(|peak| need(10.0).judge(&late, peak));
-    assert_eq!(findings.map(|it| it.outcome), [Outcome::Fails; 2]);
-    assert_eq!(findings.map(|it| it.shortfall.is_some()), [true, false]);
-}
-
-#[test]
-fn a_need_does_not_hold_on_the_calm_few_of_its_slices() {
-    let mostly_late = |index| match index {
-        0..5 => slice(1e4, 1.0, 0),
-        _ => Slice { contamination: json!({"timer_late_us": 90_000}), ..slice(1e4, 1.0, 500) },
-    };
-    assert_eq!(judge(&need(10.0), 15, mostly_late), Outcome::Inconclusive);
 }
 
 #[test]
@@ -115,26 +75,162 @@ fn the_search_brackets_the_highest_rate_from_either_side_of_the_need() {
     }
 }
 
-#[test]
-fn the_named_modes_decide_and_a_mode_that_was_not_measured_is_inconclusive() {
-    let mut survey = survey(Part::Need, |cells| {
-        cells.retain(|cell| cell.factors.acks == "all");
-        for (cell, stalled) in cells.iter_mut().zip([0, 200]) {
-            cell.repeats = vec![cell.repeats[0].clone(); 6];
-            cell.rate.asked_per_s = Some(1e4);
-            for repeat in &mut cell.repeats {
-                (repeat.acknowledged, repeat.achieved_per_s) =
-                    (slice(1e4, 1.0, stalled).latency, 1e4);
-            }
-        }
-    });
-    for (mode, outcome, words) in [
-        ("page-cache", Outcome::Holds, "HOLDS: this machine carries 10 MB/s at acks=all"),
-        ("direct-dsync", Outcome::Fails, "O_DIRECT fails: its p99 is at least 100 ms"),
-        ("fsync", Outcome::Inconclusive, "INCONCLUSIVE"),
-    ] {
-        survey.record.need = Some(Need { durability: vec![mode.to_owned()], ..need(10.0) });
-        assert_eq!(answer(&survey).verdict.map(|it| it.outcome), Some(outcome));
-        assert_says(&survey, &[words]);
+/// Makes `cell` a run of 10,000 records a second that take 1 ms, except that each second begins with
+/// a pause of so many ms.
+fn fill(cell: &mut Cell, pauses_ms: &[u64]) {
+    const MS: u64 = 1_000_000;
+    cell.repeats.truncate(1);
+    let (repeat, mut all) = (&mut cell.repeats[0], LatencyHistogram::new());
+    repeat.intervals.clear();
+    for (second, &pause) in (0..).zip(pauses_ms) {
+        all.record_n_ns(MS, 10 * (1_000 - pause));
+        (1..=pause).for_each(|ms| all.record_n_ns(ms * MS, 10));
+        let [p50_ns, p99_ns, max_ns] =
+            [500, 10, 0].map(|rank| Some(pause.saturating_sub(rank).max(1) * MS));
+        repeat.intervals.push(Interval { second, records: 10_000, p50_ns, p99_ns, max_ns });
     }
+    let records = all.count();
+    repeat.counts = Counts {
+        due_records: records,
+        acknowledged_records: records,
+        consumed_records: records,
+        ..Counts::default()
+    };
+    (repeat.measured_s, repeat.achieved_per_s) = (pauses_ms.len() as f64, 1e4);
+    (repeat.acknowledged, repeat.contamination) = (latency(&all), json!({}));
+    (cell.rate.asked_per_s, cell.isr) = (Some(1e4), None);
+}
+
+/// A verdict on `mode` within 30 ms, from 120 s with a pause of `pause_ms` once in `every_s`.
+fn verdict(mode: &str, pause_ms: u64, every_s: u64) -> Survey {
+    let mut survey = survey(Part::Need, |cells| {
+        cells.truncate(1);
+        mode.clone_into(&mut cells[0].factors.durability);
+        fill(
+            &mut cells[0],
+            &Vec::from_iter((0..120).map(|at| if at % every_s == 0 { pause_ms } else { 0 })),
+        );
+    });
+    let workload = &mut survey.results[0].workload;
+    workload.load.insert("duration".to_owned(), json!("2m"));
+    workload.cluster.insert("segment_bytes".to_owned(), json!(16 << 20));
+    survey.record.need = Some(Need { durability: vec![mode.to_owned()], ..need(30.0) });
+    (survey.record.modes, survey.record.drive) = (vec![mode.to_owned()], probed(&[200.0, 200.0]));
+    survey
+}
+
+fn assert_is(survey: &Survey, outcome: Outcome, phrases: &[&str]) {
+    assert_says(survey, phrases);
+    assert_eq!(answer(survey).verdict.map(|it| it.outcome), Some(outcome), "{phrases:?}");
+}
+
+fn observe(survey: &mut Survey, factor: &str) {
+    let seen = json!({"factor": factor, "asked": "", "verdict": "differs", "detail": ""});
+    survey.results[0].cells[0].observed.push(serde_json::from_value(seen).expect("an observation"));
+}
+
+#[test]
+fn stalls_and_not_records_are_the_events_that_decide() {
+    let calm = ["HOLDS: 10 MB/s", "for 120 s", "rarer than one in 40 s", "scaled down to 16MiB"];
+    assert_is(&verdict("fsync", 0, 1), Outcome::Holds, &calm);
+    // The same share of late records, in many stalls or in one.
+    assert_is(&verdict("fsync", 39, 2), Outcome::Holds, &["0.50 % of the records"]);
+    assert_is(
+        &verdict("fsync", 629, 120),
+        Outcome::Inconclusive,
+        &["0.50 % of the records", "--budget 30m"],
+    );
+    assert_is(
+        &verdict("fsync", 999, 15),
+        Outcome::Fails,
+        &["6.5 % of the records took over 30 ms"],
+    );
+}
+
+#[test]
+fn the_bounds_of_the_late_share_are_seldom_wrong() {
+    let (mut random, mut survey) = (ChaCha8Rng::seed_from_u64(1), verdict("fsync", 0, 1));
+    let cell = &mut survey.results[0].cells[0];
+    // Both have exactly 1 % of their records over 30 ms in the long run.
+    for (chance, excess_ms) in [(0.05, 400), (0.5, 40)] {
+        let (mut holds, mut fails) = (0, 0);
+        for _ in 0..100 {
+            let pause = |_| {
+                u64::from(random.random_bool(chance)) * (30 + random.random_range(0..=excess_ms))
+            };
+            fill(cell, &Vec::from_iter((0..120).map(pause)));
+            let late = Tail::of(cell).expect("records").late(30.5);
+            holds += u32::from(late.at_most(1.0) <= 0.01);
+            fails += u32::from(late.at_least(1.0) > 0.01);
+        }
+        assert!(holds <= 8 && fails <= 8, "{holds} held and {fails} failed");
+    }
+}
+
+#[test]
+fn a_backlog_that_grows_fails_and_a_stall_at_the_end_does_not() {
+    let behind = |records: fn(u64) -> u64| {
+        let mut survey = verdict("fsync", 0, 1);
+        let repeat = &mut survey.results[0].cells[0].repeats[0];
+        repeat.intervals.iter_mut().for_each(|it| it.records = records(it.second));
+        repeat.achieved_per_s = (0..120).map(records).sum::<u64>() as f64 / 120.0;
+        survey
+    };
+    assert_is(&behind(|_| 9_700), Outcome::Fails, &["acknowledged 97 %"]);
+    assert_is(&behind(|_| 9_900), Outcome::Inconclusive, &["1.2 s behind"]);
+    assert_is(
+        &behind(|at| if at < 116 { 10_000 } else { 0 }),
+        Outcome::Inconclusive,
+        &["4.0 s behind"],
+    );
+}
+
+#[test]
+fn a_load_that_followers_or_write_back_do_not_keep_up_with_never_holds() {
+    let mut survey = verdict("fsync", 0, 1);
+    survey.record.need = Some(Need { acks: "1".to_owned(), ..need(30.0) });
+    assert_is(&survey, Outcome::Holds, &[]);
+    survey.results[0].cells[0].repeats[0].counts.consumed_records /= 2;
+    assert_is(&survey, Outcome::Inconclusive, &["not seen to keep up"]);
+    observe(&mut survey, "followers");
+    assert_is(&survey, Outcome::Fails, &["followers fell behind"]);
+
+    let mut survey = verdict("page-cache", 0, 1);
+    survey.record.need_write_back_s = Some(1.0);
+    assert_is(&survey, Outcome::Holds, &[]);
+    survey.record.need_write_back_s = Some(30.0);
+    assert_is(&survey, Outcome::Fails, &["write-back ended 30 s after"]);
+}
+
+#[test]
+fn a_late_driver_fails_no_load() {
+    let mut survey = verdict("fsync", 999, 15);
+    observe(&mut survey, "driver");
+    assert_is(&survey, Outcome::Inconclusive, &["load generator itself was late"]);
+}
+
+#[test]
+fn the_named_modes_decide_and_a_brief_look_never_holds() {
+    let mut survey = verdict("page-cache", 0, 1);
+    survey.record.need = Some(need(30.0));
+    survey.record.modes.push("fsync".to_owned());
+    let phrases =
+        ["fsync is inconclusive: it was not run", "page cache is inconclusive: it had only"];
+    assert_is(&survey, Outcome::Inconclusive, &phrases);
+}
+
+#[test]
+fn what_is_known_beforehand_spends_no_budget() {
+    let drive = probed(&[200.0]);
+    let known = |bytes_per_s, drive: &Drive, budget_s, run_s| {
+        let finding = foregone(&Need { bytes_per_s, ..need(30.0) }, drive, (budget_s, 1e9), run_s)?;
+        Some(format!("{}: {}", finding.outcome.name(), finding.advice?))
+    };
+    assert_eq!(known(3e6, &drive, 40.0, 26.0), None);
+    assert_eq!(known(20_480.0, &drive, 30.0, 20.0).as_deref(), Some("inconclusive: --budget 80s"));
+    assert_eq!(known(20_480.0, &drive, 80.0, crate::survey::budget::verdict_s(80.0, 1)), None);
+    assert_eq!(known(5e7, &drive, 180.0, 4.0).as_deref(), Some("inconclusive: --max-write 3GB"));
+    assert!(known(9e9, &drive, 180.0, 1.0).is_some_and(|it| it.starts_with("fails")));
+    let memory = Drive { is_memory: true, ..drive };
+    assert!(known(3e6, &memory, 180.0, 120.0).is_some_and(|it| it.starts_with("inconclusive")));
 }

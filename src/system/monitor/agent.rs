@@ -81,11 +81,10 @@ pub(crate) enum HostRequest {
     Remove {
         prefix: String,
     },
-    /// As [`sequential::rate_per_replica`].
+    /// As [`sequential::Sequential::run`].
     Sequential {
         folders: Vec<usize>,
-        direct: bool,
-        length: Duration,
+        probe: sequential::Sequential,
     },
     /// As [`BareLoad::run`].
     Bare {
@@ -184,8 +183,8 @@ impl Agent {
                 self.entries(&prefix).iter().try_for_each(fs::remove_dir_all)?;
                 Value::Null
             }
-            HostRequest::Sequential { folders, direct, length } => {
-                sequential::rate_per_replica(&self.scratch(&folders)?, direct, length)?.into()
+            HostRequest::Sequential { folders, probe } => {
+                json!(probe.run(&self.scratch(&folders)?)?)
             }
             HostRequest::Bare { folders, load } => json!(load.run(&self.scratch(&folders)?)?),
         })

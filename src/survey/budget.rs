@@ -1,0 +1,121 @@
+//! Divides a survey's time and bytes between its unbroken runs and its rounds of slices.
+//!
+//! The lengths follow from the request alone, so that equal requests give comparable results. Only
+//! a cap on writes makes them depend on the drive.
+
+use super::need::Need;
+use super::schedule::{Cost, LARGE_BUDGET, Step};
+
+/// A verdict needs a run of at least this length.
+pub(super) const VERDICT_S_MIN: f64 = 10.0;
+/// A shorter run says no more about a tail than a slice does.
+const TAIL_S_MIN: f64 = 2.0;
+/// Of the budget, for the runs that decide a verdict.
+const VERDICT_SHARE: f64 = 2.0 / 3.0;
+/// For the first probes and for storing the results.
+const FIXED_S: f64 = 4.0;
+/// Starting a cluster, creating its topic and collecting the evidence of one run.
+pub(super) const RUN_OVERHEAD_S: f64 = 0.5;
+/// Kept for the first round of slices before the tails get their share.
+const FIRST_ROUND_S: f64 = 20.0;
+/// A survey of throughput alone has a round of all modes for every so many seconds.
+const THROUGHPUT_ROUND_S: f64 = 90.0;
+const WARM_UP_SHARE: f64 = 0.1;
+const WARM_UP_S_MAX: f64 = 2.0;
+/// Of the steady state's time, for starting, warming up and deleting.
+const STEADY_OVERHEAD_S: f64 = 5.0;
+const STEADY_S_MIN: f64 = 5.0;
+
+#[derive(Clone, Debug)]
+pub(super) struct Budget {
+    pub(super) total: Cost,
+    /// Those asked for, and the unbroken runs that give their tails.
+    pub(super) steps: Vec<Step>,
+}
+
+pub(super) fn warm_up_s(run_s: f64) -> f64 {
+    (WARM_UP_SHARE * run_s).min(WARM_UP_S_MAX)
+}
+
+/// The measured part of a load of `load_s`.
+fn measured_s(load_s: f64) -> f64 {
+    (load_s / (1.0 + WARM_UP_SHARE)).max(load_s - WARM_UP_S_MAX)
+}
+
+/// The length of the run of each deciding mode.
+pub(super) fn verdict_s(budget_s: f64, modes: usize) -> f64 {
+    let fitting = measured_s((budget_s - FIXED_S) / modes as f64 - RUN_OVERHEAD_S);
+    (VERDICT_SHARE * budget_s / modes as f64 + 1e-6).min(fitting).floor()
+}
+
+/// The least budget in which each deciding mode runs for `run_s`, as one would type it; `None`
+/// above two hours.
+pub(super) fn for_verdict(need: &Need, run_s: f64) -> Option<String> {
+    let mut budgets = (10..120).step_by(10).chain((120..=7_200).step_by(60));
+    let seconds = budgets.find(|it| verdict_s(f64::from(*it), need.durability.len()) >= run_s)?;
+    Some(if seconds < 120 { format!("{seconds}s") } else { format!("{}m", seconds / 60) })
+}
+
+impl Budget {
+    pub(super) fn new(total: Cost, asked: &[Step]) -> Budget {
+        let has_half = asked.contains(&Step::Half);
+        let has_time = !has_half || total.seconds >= LARGE_BUDGET.as_secs_f64();
+        let mut steps = asked.to_vec();
+        steps.extend(has_half.then_some(Step::HalfTails));
+        steps.extend((asked.contains(&Step::Light) && has_time).then_some(Step::LightTails));
+        Budget { total, steps }
+    }
+
+    pub(super) fn has(&self, step: Step) -> bool {
+        self.steps.contains(&step)
+    }
+
+    fn is_only(&self, step: Step) -> bool {
+        self.steps.iter().all(|it| *it == step)
+    }
+
+    /// What one repeat of a step of unbroken runs may write.
+    pub(super) fn bytes(&self, step: Step) -> f64 {
+        let beside_steady = if self.has(Step::Steady) { 0.6 } else { 1.0 };
+        let share = match step {
+            _ if self.is_only(step) => 0.8,
+            Step::Need => 0.8,
+            Step::Steady => 0.3,
+            Step::HalfTails => 0.35 * beside_steady,
+            Step::Throughput => 0.3 * beside_steady,
+            _ => 0.05,
+        };
+        share * self.total.bytes
+    }
+
+    /// The length of each of the `runs` of `step`, which write `bytes_per_s`. `None` if the step has
+    /// no unbroken runs, or they would be too short to tell anything.
+    pub(super) fn run_s(&self, step: Step, runs: usize, bytes_per_s: f64) -> Option<f64> {
+        let budget_s = self.total.seconds;
+        let beside_steady = if self.has(Step::Steady) { 0.7 } else { 1.0 };
+        let for_tails = beside_steady * (1.0 - FIRST_ROUND_S / budget_s);
+        let each = |share: f64| measured_s(share * budget_s / runs as f64 - RUN_OVERHEAD_S);
+        let timed = match step {
+            Step::Need => verdict_s(budget_s, runs),
+            Step::OtherModes => each(0.07),
+            Step::LightTails if self.has(Step::HalfTails) => each(0.12 * for_tails),
+            Step::HalfTails | Step::LightTails => each(0.42 * for_tails),
+            Step::Throughput if self.has(Step::Need) => budget_s / 60.0,
+            Step::Throughput if self.is_only(step) => {
+                each(0.75 / (budget_s / THROUGHPUT_ROUND_S).ceil().min(10.0) - FIXED_S / budget_s)
+            }
+            Step::Throughput => budget_s / 30.0 * beside_steady,
+            Step::Steady if self.is_only(step) => 0.95 * budget_s - STEADY_OVERHEAD_S,
+            Step::Steady => 0.28 * budget_s - STEADY_OVERHEAD_S,
+            _ => return None,
+        };
+        let run_s = timed.min(measured_s(self.bytes(step) / runs as f64 / bytes_per_s));
+        match step {
+            _ if runs == 0 => None,
+            Step::Throughput => Some(run_s.round().clamp(1.0, 60.0)),
+            Step::Steady => Some(run_s.floor().max(STEADY_S_MIN)),
+            Step::Need => Some(run_s.floor().max(1.0)),
+            _ => Some(run_s.round()).filter(|it| *it >= TAIL_S_MIN),
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! The workload keys that `--set` may change in all workloads of a survey.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use crate::config::units::duration_from_str;
+use crate::experiment::tables;
+
+/// The keys that a survey's sizes or sentences depend on, or that have no effect in it.
+const RESERVED: [&str; 18] = [
+    "brokers",
+    "replication_factor",
+    "min_isr",
+    "shards",
+    "buckets",
+    "kafka_heap_bytes",
+    "kafka_properties",
+    "mode",
+    "threads",
+    "warmup",
+    "duration",
+    "duration_max",
+    "repeats",
+    "level_window",
+    "saturation_probe",
+    "backlog_bytes",
+    "backlog_subscriptions",
+    "backlog_pace",
+];
+
+/// Each key of `[cluster]` and `[load]`, after the name of its table.
+static KEYS: LazyLock<Vec<(&str, &str)>> = LazyLock::new(|| {
+    let own = tables().into_iter().filter(|table| ["cluster", "load"].contains(&table.name));
+    own.flat_map(|table| table.rows.into_iter().map(move |row| (table.name, row.name))).collect()
+});
+
+fn settable() -> impl Iterator<Item = (&'static str, &'static str)> {
+    KEYS.iter().copied().filter(|(_, key)| !RESERVED.contains(key))
+}
+
+pub(super) fn is_of_load(key: &str) -> bool {
+    KEYS.iter().any(|it| *it == ("load", key))
+}
+
+/// The duration that the user gave `key`. The workload's parser reports one that is invalid.
+pub(crate) fn duration(settings: &BTreeMap<String, String>, key: &str) -> Option<Duration> {
+    duration_from_str(settings.get(key)?).ok()
+}
+
+/// The key that `typed` names, with or without its table; otherwise what is allowed.
+pub(crate) fn key(typed: &str) -> Result<&'static str, String> {
+    let is_it = |(table, key): &(&str, &str)| typed == *key || typed == format!("{table}.{key}");
+    settable().find(is_it).map(|(_, key)| key).ok_or_else(|| match typed.rsplit('.').next() {
+        Some("shards") => "use --shards".to_owned(),
+        Some("threads") => "use --driver-threads".to_owned(),
+        _ => format!(
+            "the key must be one of {}",
+            Vec::from_iter(settable().map(|it| it.1)).join(", ")
+        ),
+    })
+}

@@ -1,0 +1,166 @@
+//! The tail of an unbroken run: the share of its records over a limit, and how sure that share is.
+//!
+//! Late records come in stalls, so the stalls are the independent events. Their number is taken as
+//! Poisson distributed, and their weighted sum is bounded by Fay and Feuer's gamma interval. Unlike
+//! resampling, that has an answer when there were few stalls or none.
+
+use statrs::distribution::{ContinuousCDF, Gamma};
+
+use super::estimate::Estimate;
+use super::pool::Pool;
+use super::slices::Slice;
+use crate::results::schema::{Cell, Interval, Repeat};
+
+/// The chance that the true share lies beyond one of its bounds.
+const ERROR: f64 = 0.05;
+/// The lower bound is also tried without up to so many of the largest stalls.
+const DROPPED_MAX: usize = 3;
+/// The ends of a quantile's range are searched in steps of this factor.
+const STEP: f64 = 1.03;
+/// No workload runs longer, whatever a stored result claims.
+const SECONDS_MAX: u64 = 86_400;
+
+pub(super) struct Tail<'a> {
+    pub(super) records: Pool,
+    seconds: &'a [Interval],
+    pub(super) length_s: f64,
+}
+
+/// The records of a run that exceeded a limit or were never acknowledged.
+#[derive(Clone, Debug)]
+pub(super) struct Late {
+    /// Each stall's share of all records, the largest first.
+    stalls: Vec<f64>,
+    /// The share of one batch, which is the smallest possible stall.
+    batch: f64,
+}
+
+impl<'a> Tail<'a> {
+    /// Of the first repeat of a paced cell.
+    pub(super) fn of(cell: &'a Cell) -> Option<Tail<'a>> {
+        let repeat = cell.repeats.first().filter(|it| it.counts.due_records > 0)?;
+        let records = Pool::of([&Slice::of_repeat(cell, repeat)]);
+        Some(Tail { records, seconds: &repeat.intervals, length_s: repeat.measured_s })
+    }
+
+    pub(super) fn worst_ms(&self) -> f64 {
+        self.records.quantile_ms(1.0).unwrap_or(0.0)
+    }
+
+    /// The total is counted; its split into stalls is estimated from the percentiles of each second.
+    pub(super) fn late(&self, limit_ms: f64) -> Late {
+        let limit_ns = limit_ms * 1e6;
+        let (mut stalls, mut is_backlogged) = (Vec::new(), false);
+        for second in self.seconds {
+            let late = second.records as f64 * late_share(second, limit_ns);
+            let is_mostly_late = second.p50_ns.is_some_and(|ns| ns as f64 > limit_ns);
+            match stalls.last_mut().filter(|_| is_backlogged || is_mostly_late) {
+                Some(stall) => *stall += late,
+                None => stalls.push(late),
+            }
+            is_backlogged = is_mostly_late;
+        }
+        let missing = self.records.missing_share();
+        let (counted, estimated) =
+            (self.records.share_above(limit_ms) - missing, stalls.iter().sum::<f64>());
+        match estimated > 0.0 {
+            true => stalls.iter_mut().for_each(|stall| *stall *= counted / estimated),
+            false => stalls = vec![counted],
+        }
+        stalls.push(missing);
+        stalls.retain(|share| *share > 0.0);
+        stalls.sort_by(|a, b| b.total_cmp(a));
+        Late { stalls, batch: 1.0 / self.records.batches().max(1) as f64 }
+    }
+
+    /// The quantile in ms, with the limits that this run can neither confirm nor refute as its range.
+    pub(super) fn bounded(&self, quantile: f64) -> Option<Estimate> {
+        self.estimate(quantile, 1.0, 0.0)
+    }
+
+    /// The quantile in ms, with the range in which to expect another run's. That run may meet a
+    /// stall of `stall_ms` that this one did not.
+    pub(super) fn predicted(&self, quantile: f64, stall_ms: f64) -> Option<Estimate> {
+        // Half the length has twice the variance: that of this run and of the other.
+        self.estimate(quantile, 0.5, stall_ms)
+    }
+
+    fn estimate(&self, quantile: f64, scale: f64, stall_ms: f64) -> Option<Estimate> {
+        let median =
+            self.records.quantile_ms(quantile).filter(|_| self.records.supports(quantile))?;
+        let allowed = 1.0 - quantile;
+        let (fastest, slowest) = (self.records.quantile_ms(0.5)?, self.worst_ms().max(stall_ms));
+        let may_exceed = |ms: f64| {
+            let late = self.late(ms);
+            let unseen = (stall_ms - ms).max(0.0) / 1e3 / self.length_s;
+            late.at_most(scale).max(late.share() + unseen) > allowed
+        };
+        let (mut low, mut high) = (median, median);
+        while low > fastest && self.late(low).at_least(scale) <= allowed {
+            low = (low / STEP).max(fastest);
+        }
+        while high > 0.0 && high < slowest && may_exceed(high) {
+            high = (high * STEP).min(slowest);
+        }
+        Some(Estimate { median, range: Some((low, high)), rounds: self.seconds.len() })
+    }
+}
+
+/// The records that were acknowledged in each whole second of a run.
+pub(super) fn records_by_second(repeat: &Repeat) -> impl Iterator<Item = f64> {
+    (0..(repeat.measured_s as u64).min(SECONDS_MAX)).map(|second| {
+        let found = repeat.intervals.binary_search_by_key(&second, |it| it.second);
+        found.map_or(0.0, |at| repeat.intervals[at].records as f64)
+    })
+}
+
+/// Estimates the share of a second's records that exceeded `limit_ns`.
+fn late_share(second: &Interval, limit_ns: f64) -> f64 {
+    let Some(worst) = second.max_ns.map(|ns| ns as f64).filter(|ns| *ns > limit_ns) else {
+        return 0.0;
+    };
+    let known = [(second.p50_ns, 0.5_f64), (second.p99_ns, 0.01)];
+    let mut known = known.into_iter().filter_map(|(ns, share)| Some((ns? as f64, share)));
+    let Some(below) = known.clone().rfind(|(ns, _)| *ns <= limit_ns) else {
+        return if second.p50_ns.is_some() { 1.0 } else { (worst / 1e9).min(1.0) };
+    };
+    let slowest = (worst, 1.0 / second.records.max(1) as f64);
+    let above = known.find(|(ns, _)| *ns > limit_ns).unwrap_or(slowest);
+    let position = (limit_ns / below.0).ln() / (above.0 / below.0).ln();
+    // A pause makes every record late that is due before its last `limit_ns`.
+    let paused = (worst - limit_ns) / 1e9;
+    (below.1 * (above.1 / below.1).powf(position)).max(paused).min(below.1)
+}
+
+impl Late {
+    pub(super) fn share(&self) -> f64 {
+        self.stalls.iter().fold(0.0, |sum, share| sum + share)
+    }
+
+    /// The upper bound after a run like this one, `scale` times as long. It allows for one more
+    /// stall of the largest size.
+    pub(super) fn at_most(&self, scale: f64) -> f64 {
+        let largest =
+            self.stalls.first().map_or(self.batch, |it| it.max(self.batch)) / scale.max(1.0);
+        let variance = squares(&self.stalls) / scale + largest * largest;
+        gamma_quantile(self.share() + largest, variance, 1.0 - ERROR).min(1.0)
+    }
+
+    /// The lower bound, likewise. A huge stall adds more variance than weight, and must not hide
+    /// that the others already exceed a limit.
+    pub(super) fn at_least(&self, scale: f64) -> f64 {
+        let subsets = (0..=DROPPED_MAX).filter_map(|dropped| self.stalls.get(dropped..));
+        let bound = |it: &[f64]| gamma_quantile(it.iter().sum(), squares(it) / scale, ERROR);
+        subsets.map(bound).fold(0.0, f64::max)
+    }
+}
+
+fn squares(values: &[f64]) -> f64 {
+    values.iter().map(|it| it * it).sum()
+}
+
+fn gamma_quantile(mean: f64, variance: f64, probability: f64) -> f64 {
+    // A shape below one stands for less than one event.
+    let shape = (mean * mean / variance).clamp(1.0, 100.0);
+    Gamma::new(shape, 1.0).map_or(0.0, |it| it.inverse_cdf(probability) * mean / shape)
+}
