@@ -313,7 +313,11 @@ survey-limits: build
 survey-answers: build
 	scripts/survey/answers.py --ackmark $(ACKMARK) --data "$(DATA)"
 
-.PHONY: survey-hosts
+.PHONY: survey-hosts survey-long-run
+# check verdicts against ten-minute runs of the same load (32 minutes)
+survey-long-run: build
+	scripts/survey/long_run.py --ackmark $(ACKMARK) --data "$(DATA)"
+
 # survey three hosts in network namespaces, and check zone_rtt against delayed links; needs root
 survey-hosts: build
 	scripts/survey/hosts.py --ackmark $(ACKMARK) --data "$(DATA)"

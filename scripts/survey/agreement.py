@@ -3,7 +3,8 @@
 
 The second and third use the rates of the first. Exit status: 0 if 85 % of each survey's figures lie
 in the others' ranges, the median range of its four headline ratios spans at most 1.6x, and it took at
-most its budget plus 10 %; else 1.
+most its budget plus 10 %. Of all tails together, 85 % must lie in the others' ranges too, and the
+median range of a p90 must span at most 2x.
 """
 
 import argparse
@@ -11,12 +12,14 @@ import json
 import subprocess
 import sys
 import time
+from itertools import permutations
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
 INSIDE_MIN = 0.85
 SPAN_MAX = 1.6
+P90_SPAN_MAX = 2.0
 HEADLINES = [
     f"p50_ratio / {mode} / {load}, acks=all"
     for load in ("light", "half")
@@ -67,7 +70,23 @@ def agree(surveys: list[Path]) -> bool:
             print("  headline ratios:", ", ".join(str(own[name]) for name in HEADLINES if name in own))
             print(f"  median of upper / lower bound: {median(spans):.2f}")
             passed &= median(spans) <= SPAN_MAX
-    return passed
+    return tails_agree(each) and passed
+
+
+def tails_agree(each: list[dict[str, Figure]]) -> bool:
+    inside = [
+        other[name].low <= figure.median <= other[name].high
+        for own, other in permutations(each, 2)
+        for name, figure in own.items()
+        if name.startswith(("p90_ms", "p99_ms")) and name in other
+    ]
+    if not inside:
+        print("the surveys have no tails")
+        return True
+    span = median(it.high / it.low for own in each for name, it in own.items() if name.startswith("p90_ms"))
+    share = sum(inside) / len(inside)
+    print(f"tails: {share:.0%} of {len(inside)} lie in another's range; a p90's spans {span:.2f}x")
+    return share >= INSIDE_MIN and span <= P90_SPAN_MAX
 
 
 def measure(command: list[str], out: Path) -> tuple[list[Path], bool]:

@@ -15,7 +15,6 @@ import json
 import multiprocessing
 import os
 import random
-import re
 import subprocess
 import sys
 import tempfile
@@ -77,7 +76,7 @@ def fio_per_replica(folder: str) -> float:
     """The survey's pattern. Its buffers, like the brokers', are in huge pages."""
     job = (
         "--name=disk --numjobs=6 --thread --rw=write --bs=1m --size=128m --direct=1 --end_fsync=1 "
-        "--time_based --runtime=600ms --iomem=mmaphuge --hugepage-size=2m --output-format=json"
+        "--time_based --runtime=400ms --iomem=mmaphuge --hugepage-size=2m --output-format=json"
     )
     os.sync()
     command = ["fio", f"--directory={tempfile.mkdtemp(dir=folder)}", *job.split()]
@@ -123,14 +122,14 @@ def noise(bench: Bench) -> bool:
     for burner in burners:
         burner.start()
     try:
-        screen = bench.survey("--budget 3m").screen
+        survey = bench.survey("--budget 3m")
     finally:
         for burner in burners:
             burner.terminate()
-    print(screen)
-    ranges = [(float(a), float(b)) for a, b in re.findall(r"\(([\d.]+)-([\d.]+)\)", screen)]
-    # Each end is rounded to two digits.
-    return "`burner`" in screen and bool(ranges) and all(b <= 3.3 * a for a, b in ranges)
+    print(survey.screen)
+    figures = [it for row in survey.table("p50_ms").values() for it in row if it and it["range"]]
+    ranges = [it["range"] for it in figures if not it["too_noisy"]]
+    return "`burner`" in survey.screen and bool(ranges) and all(b <= 3 * a for a, b in ranges)
 
 
 def outage(bench: Bench) -> bool:

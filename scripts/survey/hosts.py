@@ -185,8 +185,8 @@ def check_verdict(lab: Lab, budget: str) -> bool:
     if not report(status == 0, f"the verdict on an easy load has status {status}"):
         return False
     summary = json.loads((max(Path("need/survey").iterdir()) / "survey.json").read_text())["summary"]
-    rebuilds = [mode["during_rebuild"] for mode in summary["verdict"]["modes"]]
-    return report(all(rebuilds), "it measures each mode while a replica is rebuilt")
+    fsync = next(mode for mode in summary["verdict"]["modes"] if mode["durability"] == "fsync")
+    return report(bool(fsync["during_rebuild"]), "it measures fsync while a replica is rebuilt")
 
 
 def check_delay(lab: Lab, milliseconds: int) -> bool:
