@@ -290,6 +290,10 @@ impl Io for DelayedIo<'_> {
         self.io.encrypt(tls);
     }
 
+    fn limit_responses(&mut self, frame_bytes_max: usize) {
+        self.io.limit_responses(frame_bytes_max);
+    }
+
     fn pause_reading(&mut self, connection: ConnectionId, paused: bool) {
         self.io.pause_reading(connection, paused);
     }

@@ -208,6 +208,8 @@ pub trait Io {
     /// Encrypts the connections that are asked for from now on. One is up once its peer has proved who
     /// it is.
     fn encrypt(&mut self, tls: Tls);
+    /// Replaces [`Limits::frame_bytes_max`] for the connections that are asked for from now on.
+    fn limit_responses(&mut self, _frame_bytes_max: usize) {}
     /// Sends one frame: the engine puts the length in front, then `head`, then `payload` in order.
     /// Ignored for a connection that is gone.
     ///
@@ -218,9 +220,10 @@ pub trait Io {
     /// Bytes queued because the socket did not take them.
     fn unsent_bytes(&self, connection: ConnectionId) -> usize;
     /// Stops or resumes reading from a connection (backpressure). Frames already read whole are
-    /// still delivered.
+    /// still delivered. While it is paused, a batch of events ends whenever its unsent bytes fall.
     fn pause_reading(&mut self, connection: ConnectionId, paused: bool);
-    /// Closes after what is queued was sent, or at once if the peer does not take it.
+    /// Closes after what is queued was sent, or once the peer has taken nothing for
+    /// [`Limits::half_frame_idle_max`].
     fn close(&mut self, connection: ConnectionId);
     /// Gives a file to the engine. `direct` says it was opened with O_DIRECT.
     fn register_file(&mut self, file: OwnedFd, direct: bool) -> FileId;

@@ -84,6 +84,7 @@ on_each_engine! {
         queues_for_a_slow_reader_and_drains
         sends_what_is_queued_before_it_closes
         closes_at_last_towards_a_peer_that_takes_nothing
+        closes_a_paused_connection_whose_peer_takes_nothing
         ends_a_connection_at_once_when_nothing_is_queued
         ignores_sends_to_a_connection_that_is_gone
         stops_reading_while_paused

@@ -38,6 +38,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
 
 pub(super) struct Connection {
     pub(super) id: ConnectionId,
+    frame_bytes_max: usize,
     /// For system calls glommio does not offer; set when the connection is up.
     socket: OnceCell<OwnedFd>,
     /// The same socket; there while the connection is up.
@@ -70,9 +71,10 @@ enum Progress {
 }
 
 impl Connection {
-    pub(super) fn new(id: ConnectionId) -> Connection {
+    pub(super) fn new(id: ConnectionId, frame_bytes_max: usize) -> Connection {
         Connection {
             id,
+            frame_bytes_max,
             socket: OnceCell::new(),
             stream: RefCell::new(None),
             queue: RefCell::new(SendQueue::new()),
@@ -328,7 +330,7 @@ pub(super) async fn accept(shard: Rc<Shard>, listener: OwnedFd) {
         let accepted = accepted.and_then(|stream| own_socket(&stream).map(|own| (stream, own)));
         match accepted {
             Ok((stream, socket)) => {
-                let connection = shard.add_connection();
+                let connection = shard.add_connection(shard.limits.frame_bytes_max);
                 let event = Event::Accepted { connection: connection.id };
                 connection.come_up(&shard, stream, socket, event);
             }
@@ -360,7 +362,7 @@ pub(super) async fn connect(shard: Rc<Shard>, connection: Rc<Connection>, addres
 
 /// Reads frames until the connection ends.
 async fn read(shard: Rc<Shard>, connection: Rc<Connection>) {
-    let mut reader = FrameReader::new(shard.limits.frame_bytes_max);
+    let mut reader = FrameReader::new(connection.frame_bytes_max);
     let is_encrypted = connection.tls.borrow().is_some();
     loop {
         let was_greeting = connection.is_greeting();
@@ -406,6 +408,10 @@ async fn write(shard: Rc<Shard>, connection: Rc<Connection>) {
             Progress::Moved { .. } => {
                 connection.is_blocked.set(false);
                 connection.flush(&shard);
+                // The app may have paused it because of its unsent bytes.
+                if connection.is_paused.get() {
+                    shard.push(Event::Woken);
+                }
             }
         }
     }

@@ -42,6 +42,8 @@ pub(super) struct Shard {
     deferred_sends: RefCell<Vec<Rc<Connection>>>,
     /// How those are encrypted that this side opens.
     tls: RefCell<Option<Tls>>,
+    /// The largest frame on those.
+    response_bytes_max: Cell<usize>,
     files: RefCell<BTreeMap<FileId, Rc<File>>>,
     files_opened: Cell<u64>,
     probed_devices: ProbedDevices,
@@ -69,6 +71,7 @@ impl Shard {
             connections_opened: Cell::new(0),
             deferred_sends: RefCell::default(),
             tls: RefCell::new(None),
+            response_bytes_max: Cell::new(limits.frame_bytes_max),
             files: RefCell::default(),
             files_opened: Cell::new(0),
             probed_devices: ProbedDevices::default(),
@@ -147,10 +150,10 @@ impl Shard {
 
     // --- connections -----------------------------------------------------------------------------
 
-    pub(super) fn add_connection(&self) -> Rc<Connection> {
+    pub(super) fn add_connection(&self, frame_bytes_max: usize) -> Rc<Connection> {
         let id = ConnectionId(self.connections_opened.get());
         self.connections_opened.set(id.0 + 1);
-        let connection = Rc::new(Connection::new(id));
+        let connection = Rc::new(Connection::new(id, frame_bytes_max));
         self.connections.borrow_mut().insert(id, Rc::clone(&connection));
         connection
     }
@@ -244,14 +247,15 @@ impl Shard {
     /// Ends every connection and task; waits for the disk operations in flight, whose buffers
     /// belong to the kernel.
     pub(super) async fn shut_down(self: &Rc<Self>) {
-        let connections = std::mem::take(&mut *self.connections.borrow_mut());
-        connections.values().for_each(|connection| connection.retire());
         // An accept in the ring would keep the port open after close(2).
         self.listeners.borrow().iter().for_each(socket::shut_down);
         let services = std::mem::take(&mut *self.services.borrow_mut());
         for service in services {
             service.cancel().await;
         }
+        // Only now: a connection that was accepted meanwhile would keep its task running.
+        let connections = std::mem::take(&mut *self.connections.borrow_mut());
+        connections.values().for_each(|connection| connection.retire());
         drop(self.helper.borrow_mut().take());
         poll_fn(|context| {
             if self.tasks_running.get() == 0 {
@@ -312,7 +316,7 @@ impl Io for Rc<Shard> {
     }
 
     fn connect(&mut self, address: SocketAddr) -> ConnectionId {
-        let connection = self.add_connection();
+        let connection = self.add_connection(self.response_bytes_max.get());
         let id = connection.id;
         let encrypted = match &*self.tls.borrow() {
             None => Ok(()),
@@ -327,6 +331,10 @@ impl Io for Rc<Shard> {
 
     fn encrypt(&mut self, tls: Tls) {
         *self.tls.borrow_mut() = Some(tls);
+    }
+
+    fn limit_responses(&mut self, frame_bytes_max: usize) {
+        self.response_bytes_max.set(frame_bytes_max);
     }
 
     fn send(&mut self, connection: ConnectionId, head: Bytes, payload: &[Bytes]) {

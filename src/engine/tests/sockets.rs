@@ -293,6 +293,18 @@ pub(super) fn closes_at_last_towards_a_peer_that_takes_nothing(engine: Run) {
     assert!(host.finish().is_empty());
 }
 
+pub(super) fn closes_a_paused_connection_whose_peer_takes_nothing(engine: Run) {
+    let limits = Limits { half_frame_idle_max: Duration::from_millis(50), ..LIMITS };
+    let mut host = Host::with_limits(engine, limits);
+    let (_peer, connection) = host.peer();
+    fill_up(&host, connection);
+    host.call(move |_, io| {
+        io.pause_reading(connection, true);
+        io.close(connection);
+    });
+    assert!(matches!(closed(&mut host, connection), CloseReason::Idle));
+}
+
 pub(super) fn ends_a_connection_at_once_when_nothing_is_queued(engine: Run) {
     let mut host = Host::start(engine);
     let (mut peer, connection) = host.peer();

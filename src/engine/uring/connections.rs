@@ -130,7 +130,7 @@ impl Uring {
             // SAFETY: a non-negative accept result is a new descriptor nobody else owns.
             let socket = unsafe { OwnedFd::from_raw_fd(result) };
             if socket::set_no_delay(&socket).is_ok() {
-                let connection = self.add_connection(socket, now);
+                let connection = self.add_connection(socket, self.limits.frame_bytes_max, now);
                 self.events.push_back(Event::Accepted { connection });
                 self.come_up(connection);
             }
@@ -145,7 +145,12 @@ impl Uring {
         }
     }
 
-    pub(super) fn add_connection(&mut self, socket: OwnedFd, now: MonotonicTime) -> ConnectionId {
+    pub(super) fn add_connection(
+        &mut self,
+        socket: OwnedFd,
+        frame_bytes_max: usize,
+        now: MonotonicTime,
+    ) -> ConnectionId {
         let slot = self.connections.iter().position(Option::is_none).unwrap_or_else(|| {
             self.connections.push(None);
             self.connections.len() - 1
@@ -155,7 +160,7 @@ impl Uring {
         self.connections[slot] = Some(Connection {
             id,
             socket,
-            reader: FrameReader::new(self.limits.frame_bytes_max),
+            reader: FrameReader::new(frame_bytes_max),
             queue: SendQueue::new(),
             tls: None,
             is_up: false,
@@ -186,7 +191,7 @@ impl Uring {
             }
         };
         let fd = stream.as_raw_fd();
-        let id = self.add_connection(stream, now);
+        let id = self.add_connection(stream, self.response_bytes_max, now);
         if let Some(tls) = self.tls.clone()
             && let Some(connection) = self.connection(id)
         {
@@ -282,7 +287,10 @@ impl Uring {
             self.finish_connection(id, CloseReason::Orderly);
             return;
         }
-        connection.last_progress = now;
+        // Only reading keeps a connection that is closing.
+        if !connection.closes_when_sent {
+            connection.last_progress = now;
+        }
         let was_greeting = connection.is_greeting();
         // SAFETY: the kernel has written `length` bytes into the spare room it was given.
         let taken_in = unsafe { connection.received(length) };
@@ -407,10 +415,9 @@ impl Uring {
     pub(super) fn close_idle(&mut self, now: MonotonicTime) {
         for slot in 0..self.connections.len() {
             let Some(connection) = &self.connections[slot] else { continue };
-            let is_stuck = connection.reader.is_mid_frame()
-                || connection.closes_when_sent
-                || connection.is_greeting();
-            if connection.is_closed || !is_stuck || connection.is_paused {
+            let owes_bytes = connection.reader.is_mid_frame() || connection.is_greeting();
+            let is_stuck = connection.closes_when_sent || (owes_bytes && !connection.is_paused);
+            if connection.is_closed || !is_stuck {
                 continue;
             }
             let (id, due) =

@@ -98,6 +98,8 @@ struct Uring {
     /// the read buffer can be reused.
     deferred_receives: Vec<ConnectionId>,
     tls: Option<Tls>,
+    /// The largest frame on connections that this side opens.
+    response_bytes_max: usize,
     /// Before `files`, since fields are dropped in order: its drop waits for the writes handed over,
     /// and their descriptors must stay open until then.
     helper: Option<HelperPool>,
@@ -123,6 +125,7 @@ impl Uring {
             deferred_sends: Vec::new(),
             deferred_receives: Vec::new(),
             tls: None,
+            response_bytes_max: limits.frame_bytes_max,
             files: Files::default(),
             events: VecDeque::with_capacity(256),
             waker,
@@ -341,6 +344,10 @@ impl Io for Uring {
 
     fn encrypt(&mut self, tls: Tls) {
         self.tls = Some(tls);
+    }
+
+    fn limit_responses(&mut self, frame_bytes_max: usize) {
+        self.response_bytes_max = frame_bytes_max;
     }
 
     fn send(&mut self, connection: ConnectionId, head: Bytes, payload: &[Bytes]) {
