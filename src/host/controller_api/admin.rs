@@ -1,6 +1,8 @@
 //! Converts admin requests and responses between wire and controller types: elections,
 //! reassignments and configs.
 
+use std::collections::BTreeSet;
+
 use kafka_protocol::messages::alter_partition_reassignments_request::ReassignableTopic;
 use kafka_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -176,6 +178,7 @@ fn resource_changes(resource: &AlterConfigsResource) -> Result<ResourceChanges, 
         }
     };
     let mut changes: Vec<(String, Option<String>)> = Vec::new();
+    let mut seen = BTreeSet::new();
     for config in &resource.configs {
         let key = config.name.to_string();
         let value = match (config.config_operation, &config.value) {
@@ -187,7 +190,7 @@ fn resource_changes(resource: &AlterConfigsResource) -> Result<ResourceChanges, 
                 return Err(invalid(message));
             }
         };
-        if changes.iter().any(|(known, _)| *known == key) {
+        if !seen.insert(config.name.as_str()) {
             return Err(invalid(format!("{key} is named twice")));
         }
         changes.push((key, value));

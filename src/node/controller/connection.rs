@@ -21,10 +21,14 @@ use crate::protocol::controller::{Request, Response};
 use crate::types::MonotonicTime;
 use crate::wire::{self, Listener, RequestHead, WireError};
 
-/// A frame that began must end within this.
+/// A client that sends no request for this long is disconnected: `connections.max.idle.ms`.
+const IDLE_MAX: Duration = Duration::from_secs(600);
+/// A frame that began to arrive must end within this, and one that is sent must make progress.
 const FRAME_TIME_MAX: Duration = Duration::from_secs(30);
 /// Read at a time; a frame's buffer grows with what arrives, not with what its length claims.
 const READ_BYTES: usize = 64 << 10;
+/// The peer must take this much of a frame within [`FRAME_TIME_MAX`].
+const WRITE_BYTES: usize = 1 << 20;
 
 /// A request on its way to the controller machine.
 #[derive(Debug)]
@@ -80,8 +84,15 @@ pub(super) enum Closed {
 pub(super) async fn serve(mut stream: TcpStream, service: Rc<Service>) -> Result<(), Closed> {
     stream.set_nodelay(true)?;
     let mut buffer = BytesMut::new();
-    while let Some(frame) = read_frame(&mut stream, &mut buffer, service.request_bytes_max).await? {
+    let mut idle_max = IDLE_MAX;
+    loop {
+        let next = read_frame(&mut stream, &mut buffer, service.request_bytes_max);
+        let Some(frame) = tokio::time::timeout(idle_max, next).await.unwrap_or(Ok(None))? else {
+            return Ok(());
+        };
         if is_raft_frame(&frame) {
+            // Voters that do not lead are silent until the next election.
+            idle_max = Duration::MAX;
             let answer = service.quorum.answer(&frame).await.ok_or(Closed::Voter)?;
             write_frame(&mut stream, &[answer]).await?;
             continue;
@@ -90,7 +101,6 @@ pub(super) async fn serve(mut stream: TcpStream, service: Rc<Service>) -> Result
         let pieces = service.answer(&head, request).await?;
         write_frame(&mut stream, &pieces).await?;
     }
-    Ok(())
 }
 
 impl Service {
@@ -190,5 +200,9 @@ pub(super) async fn write_frame(stream: &mut TcpStream, pieces: &[Bytes]) -> Res
     let mut frame = BytesMut::with_capacity(4 + size);
     frame.put_i32(i32::try_from(size).map_err(|_| io::Error::from(io::ErrorKind::InvalidData))?);
     pieces.iter().for_each(|piece| frame.extend_from_slice(piece));
-    Ok(stream.write_all(&frame).await?)
+    for chunk in frame.chunks(WRITE_BYTES) {
+        let written = tokio::time::timeout(FRAME_TIME_MAX, stream.write_all(chunk)).await;
+        written.map_err(|_| Closed::HalfFrame)??;
+    }
+    Ok(())
 }

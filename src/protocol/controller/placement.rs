@@ -9,7 +9,7 @@ use crate::protocol::metadata::{
 use crate::types::{BrokerId, ErrorCode, PartitionId};
 
 /// The partition limit of a new topic, so that one request cannot fill memory or the log.
-const PARTITION_COUNT_MAX: i32 = 10_000;
+pub(super) const PARTITION_COUNT_MAX: i32 = 10_000;
 
 /// Replicas of each partition, in order of partition ids.
 pub(super) type Assignment = Vec<Vec<BrokerId>>;

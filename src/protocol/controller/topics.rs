@@ -1,6 +1,8 @@
 //! CreateTopics and DeleteTopics.
 
-use super::placement::{Assignment, assignment, new_partition};
+use std::collections::BTreeMap;
+
+use super::placement::{Assignment, PARTITION_COUNT_MAX, assignment, new_partition};
 use super::{
     Controller, CreateTopics, CreatedTopic, DeletedTopic, NewTopic, Refusal, TopicSelector,
 };
@@ -9,17 +11,27 @@ use crate::types::{ErrorCode, PartitionId, TopicId, TopicPartition};
 
 /// Longest topic name, as Kafka has it.
 const NAME_LENGTH_MAX: usize = 249;
+/// The partitions of all topics in one request.
+const REQUEST_PARTITIONS_MAX: i32 = 1 << 18;
 
 impl Controller {
     pub(super) fn create_topics(
         &mut self,
         request: CreateTopics,
     ) -> Vec<(String, Result<CreatedTopic, Refusal>)> {
-        let names: Vec<String> = request.topics.iter().map(|topic| topic.name.clone()).collect();
+        let mut mentions: BTreeMap<String, usize> = BTreeMap::new();
+        for topic in &request.topics {
+            *mentions.entry(topic.name.clone()).or_default() += 1;
+        }
+        let mut partitions: i32 = 0;
         let create = |topic: NewTopic| {
-            let repeated = names.iter().filter(|name| **name == topic.name).count() > 1;
-            let outcome = if repeated {
+            let count = topic.partition_count.unwrap_or(1).clamp(1, PARTITION_COUNT_MAX);
+            partitions = partitions.saturating_add(count);
+            let outcome = if mentions[&topic.name] > 1 {
                 Err(refuse(ErrorCode::InvalidRequest, "the request names this topic twice"))
+            } else if partitions > REQUEST_PARTITIONS_MAX {
+                let message = format!("one request may create {REQUEST_PARTITIONS_MAX} partitions");
+                Err(Refusal::new(ErrorCode::PolicyViolation, message))
             } else {
                 self.create_topic(&topic, request.validate_only)
             };
