@@ -1,15 +1,23 @@
 //! Accepted connections: response order, backpressure and the idle timeout.
+//!
+//! A client at one of its limits is not read from. The requests that were already read are held
+//! back, undecoded, until it is below the limits again.
+
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 
 use super::env::ShardEnv;
+use super::limits::Cost;
 use super::response_queue::{ResponseQueue, Turn};
 use super::shard::Context;
 use super::slots::{Slot, Slots};
 use super::traffic::Peer;
 use crate::engine::{ConnectionId, Io};
 use crate::types::{BrokerId, IdMap, MonotonicTime};
-use crate::wire::{self, FrameEncoder, RequestHead, Response};
+use crate::wire::{
+    self, Decoded, FrameEncoder, RESPONSE_BYTES_MAX, Request, RequestHead, Response,
+};
 
 /// A client with more unread response bytes than this is not read from.
 const UNSENT_BYTES_MAX: usize = 8 << 20;
@@ -19,27 +27,59 @@ const UNSENT_BYTES_MAX: usize = 8 << 20;
 pub(super) struct RequestContext {
     client: Slot,
     turn: Turn,
+    cost: Cost,
     pub(super) connection: ConnectionId,
     pub(super) head: RequestHead,
     pub(super) received: MonotonicTime,
 }
+
+/// A frame, and when it arrived.
+type HeldRequest = (Bytes, MonotonicTime);
 
 struct Client {
     connection: ConnectionId,
     responses: ResponseQueue,
     encoder: FrameEncoder,
     peer: Peer,
-    /// When it connected or sent its last request.
+    /// Of its requests in flight.
+    cost: Cost,
+    held: VecDeque<HeldRequest>,
+    /// When it connected, or was last seen to be active.
     last_active: MonotonicTime,
+    /// If responses were unsent at the last idle check: how many bytes the socket had taken, and
+    /// since when that is known.
+    stalled: Option<(usize, MonotonicTime)>,
     is_paused: bool,
 }
 
 impl Client {
-    /// Whether it has too many requests in flight or responses unread, or the disk is behind.
-    fn must_pause<P: ShardEnv>(&self, cx: &Context<'_, P>, undurable_bytes: usize) -> bool {
+    /// Whether it has too much in flight or too many responses unread.
+    fn is_at_limit<P: ShardEnv>(&self, cx: &Context<'_, P>) -> bool {
         self.responses.in_flight() >= cx.shard.config.in_flight_requests_max
-            || undurable_bytes > cx.shard.config.undurable_bytes_max
+            || self.cost.is_at_limit(self.responses.queued_bytes(), &cx.shard.config)
             || cx.io.unsent_bytes(self.connection) > UNSENT_BYTES_MAX
+    }
+
+    fn has_ready<P: ShardEnv>(&self, cx: &Context<'_, P>) -> bool {
+        !self.held.is_empty() && !self.is_at_limit(cx)
+    }
+
+    fn must_pause<P: ShardEnv>(&self, cx: &Context<'_, P>, undurable_bytes: usize) -> bool {
+        !self.held.is_empty()
+            || undurable_bytes > cx.shard.config.undurable_bytes_max
+            || self.is_at_limit(cx)
+    }
+
+    /// While responses are unsent, only reading them counts as activity.
+    fn idle_since(&mut self, now: MonotonicTime, unsent_bytes: usize) -> MonotonicTime {
+        let taken = self.responses.sent_bytes().saturating_sub(unsent_bytes);
+        if self.stalled.take_if(|(before, _)| *before != taken).is_some() {
+            self.last_active = now;
+        }
+        if unsent_bytes > 0 {
+            return self.stalled.get_or_insert((taken, now)).1;
+        }
+        if self.responses.in_flight() == 0 && self.held.is_empty() { self.last_active } else { now }
     }
 }
 
@@ -49,6 +89,8 @@ pub(super) struct Clients {
     slots: Slots<Client>,
     by_connection: IdMap<ConnectionId, Slot>,
     paused: Vec<Slot>,
+    /// One of those has a held request that may start.
+    has_ready: bool,
     /// Earliest time at which a connection can be idle.
     idle_check: Option<MonotonicTime>,
 }
@@ -72,7 +114,10 @@ impl Clients {
             responses: ResponseQueue::default(),
             encoder: FrameEncoder::default(),
             peer: Peer::new(cx.env.traffic()),
+            cost: Cost::default(),
+            held: VecDeque::new(),
             last_active: cx.shard.now,
+            stalled: None,
             is_paused: false,
         };
         self.by_connection.insert(connection, self.slots.insert(|_| client));
@@ -97,23 +142,24 @@ impl Clients {
         io.close(connection);
     }
 
-    /// Counts a request of `frame_bytes` and reserves its turn. `replica` is the broker that sent it,
-    /// if any.
+    /// Counts a request of `frame_bytes` and reserves its turn.
     pub(super) fn begin_request<P: ShardEnv>(
         &mut self,
         cx: &Context<'_, P>,
         slot: Slot,
         head: RequestHead,
-        replica: Option<BrokerId>,
+        body: &Decoded<'_>,
         frame_bytes: usize,
         received: MonotonicTime,
     ) -> Option<RequestContext> {
         let client = self.slots.get_mut(slot)?;
-        client.last_active = received;
-        client.peer.identify(cx.shard, cx.env.traffic(), replica);
+        let cost = Cost::of(body, frame_bytes, &cx.shard.config);
+        client.cost += cost;
+        client.last_active = cx.shard.now;
+        client.peer.identify(cx.shard, cx.env.traffic(), replica(body));
         client.peer.count_request(head.api, frame_bytes);
         let (connection, turn) = (client.connection, client.responses.push_request());
-        Some(RequestContext { client: slot, turn, connection, head, received })
+        Some(RequestContext { client: slot, turn, cost, connection, head, received })
     }
 
     /// Responds with the frame that `encode` writes into the connection's buffer.
@@ -124,13 +170,22 @@ impl Clients {
         encode: impl FnOnce(&mut FrameEncoder, &RequestHead),
     ) {
         let Some(client) = self.slots.get_mut(request.client) else { return };
-        let RequestContext { turn, connection, head, .. } = request;
+        let RequestContext { turn, cost, connection, head, .. } = request;
+        client.cost -= cost;
         encode(&mut client.encoder, &head);
+        let mut is_too_large = false;
         client.encoder.finish(|pieces| {
+            is_too_large = pieces.iter().map(Bytes::len).sum::<usize>() > RESPONSE_BYTES_MAX;
+            if is_too_large {
+                return;
+            }
             client.peer.count_response(head.api, pieces);
             let send = |head, payload: &[Bytes]| io.send(connection, head, payload);
             client.responses.complete(turn, pieces, send);
         });
+        if is_too_large {
+            self.close(io, connection);
+        }
     }
 
     /// Responds with any message. Allocates.
@@ -141,8 +196,10 @@ impl Clients {
         response: &Response,
     ) {
         match wire::encode_response(&request.head, response) {
-            Ok(frame) => self.complete(io, request, &mut [frame]),
-            Err(_) => self.close(io, request.connection),
+            Ok(frame) if frame.len() <= RESPONSE_BYTES_MAX => {
+                self.complete(io, request, &mut [frame])
+            }
+            _ => self.close(io, request.connection),
         }
     }
 
@@ -153,6 +210,7 @@ impl Clients {
 
     fn complete(&mut self, io: &mut dyn Io, request: RequestContext, pieces: &mut [Bytes]) {
         let Some(client) = self.slots.get_mut(request.client) else { return };
+        client.cost -= request.cost;
         if !pieces.is_empty() {
             client.peer.count_response(request.head.api, pieces);
         }
@@ -178,13 +236,55 @@ impl Clients {
         }
     }
 
+    /// Returns the frame if its request may start now, and otherwise keeps it.
+    pub(super) fn admit<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        slot: Slot,
+        frame: Bytes,
+        received: MonotonicTime,
+    ) -> Option<Bytes> {
+        let client = self.slots.get_mut(slot)?;
+        if client.is_paused && (!client.held.is_empty() || client.is_at_limit(cx)) {
+            client.held.push_back((frame, received));
+            return None;
+        }
+        Some(frame)
+    }
+
+    pub(super) fn paused(&self, index: usize) -> Option<Slot> {
+        self.paused.get(index).copied()
+    }
+
+    /// A client's next held request, if it may start now.
+    pub(super) fn next_ready<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        slot: Slot,
+    ) -> Option<(ConnectionId, HeldRequest)> {
+        let client = self.slots.get_mut(slot).filter(|client| client.has_ready(cx))?;
+        Some((client.connection, client.held.pop_front()?))
+    }
+
+    /// A client's next held request, whatever its limits.
+    pub(super) fn next_held(&mut self, slot: Slot) -> Option<HeldRequest> {
+        self.slots.get_mut(slot)?.held.pop_front()
+    }
+
+    /// Whether [`Clients::resume_paused`] has found a held request that may start.
+    pub(super) fn has_ready(&self) -> bool {
+        self.has_ready
+    }
+
     pub(super) fn resume_paused<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         undurable_bytes: usize,
     ) {
+        self.has_ready = false;
         self.paused.retain(|&slot| {
             let Some(client) = self.slots.get_mut(slot) else { return false };
+            self.has_ready |= client.has_ready(cx);
             client.is_paused = client.must_pause(cx, undurable_bytes);
             if !client.is_paused {
                 cx.io.pause_reading(client.connection, false);
@@ -197,20 +297,37 @@ impl Clients {
         self.idle_check
     }
 
-    /// Closes connections that have had no request in flight for `connections_idle_max`.
+    /// Closes connections that have been idle, or have not read their responses, for
+    /// `connections_idle_max`.
     pub(super) fn tick<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         let now = cx.shard.now;
         if self.idle_check.is_none_or(|check| now < check) {
             return;
         }
         let idle_max = cx.shard.config.connections_idle_max;
-        let expiry = |client: &Client| match client.responses.in_flight() {
-            0 => client.last_active.plus(idle_max),
-            _ => now.plus(idle_max),
-        };
-        let idle = self.slots.values().filter(|client| expiry(client) <= now);
-        let idle: Vec<ConnectionId> = idle.map(|client| client.connection).collect();
+        let mut idle = Vec::new();
+        self.idle_check = None;
+        for client in self.slots.values_mut() {
+            let unsent_bytes = cx.io.unsent_bytes(client.connection);
+            match client.idle_since(now, unsent_bytes).plus(idle_max) {
+                expiry if expiry <= now => idle.push(client.connection),
+                expiry => {
+                    self.idle_check = MonotonicTime::earliest([self.idle_check, Some(expiry)])
+                }
+            }
+        }
         idle.into_iter().for_each(|connection| self.close(cx.io, connection));
-        self.idle_check = self.slots.values().map(expiry).min();
+    }
+}
+
+/// The broker that sent a request, if it names one.
+fn replica(request: &Decoded<'_>) -> Option<BrokerId> {
+    match request {
+        Decoded::Produce(_) => None,
+        Decoded::Fetch(fetch) => fetch.params.replica.map(|replica| replica.id),
+        Decoded::Other(other) => match &**other {
+            Request::OffsetForLeaderEpoch(body) => Some(BrokerId(body.replica_id.0)),
+            _ => None,
+        },
     }
 }

@@ -241,9 +241,7 @@ impl ControllerLink {
             self.requests.disconnect(cx.io, connection);
             self.current += 1;
             for pending in std::mem::take(&mut self.in_flight) {
-                if let Pending::Forward(part, ..) = pending {
-                    cx.shard.post(part.origin, Message::Forwarded(part, None));
-                }
+                pending.fail(cx.shard);
             }
             if self.to_resend.is_none() {
                 self.step_lifecycle(cx, LifecycleInput::Disconnected);

@@ -88,7 +88,10 @@ impl Shard {
             }
             Some(requested) => requested
                 .iter()
-                .filter(|requested| seen.insert((requested.name.clone(), requested.topic_id)))
+                .filter(|requested| {
+                    let name = requested.name.clone().filter(|_| requested.topic_id.is_nil());
+                    seen.insert((name, requested.topic_id))
+                })
                 .map(|requested| {
                     // To look up by id, Java clients send an empty name and others a null one.
                     let id = TopicId(requested.topic_id.into_bytes());

@@ -219,6 +219,19 @@ pub trait Log {
         Ok(true)
     }
 
+    /// Whether records may be appended. If not, the disk is full, which has been logged.
+    fn has_space(&mut self) -> bool {
+        true
+    }
+
+    /// The log gets no more appends, and is to write the remaining ones as fast as it can.
+    fn begin_close(&mut self) {}
+
+    /// The size of a disk read's buffer, if it is known. A large batch makes it exceed `bytes_max`.
+    fn disk_read_bytes(&self, _read: &Self::DiskRead) -> Option<usize> {
+        None
+    }
+
     /// Appends one batch, whole and valid; `stamp` writes base offset and leader epoch into it.
     ///
     /// # Errors

@@ -13,12 +13,14 @@ use self::full::FullFetches;
 use self::sessions::FetchSessions;
 use super::clients::{Clients, RequestContext};
 use super::env::ShardEnv;
+use super::limits;
 use super::message::{FetchPart, Fetched, Part, ResponseBudget};
 use super::replicas::Replicas;
-use super::shard::Context;
+use super::shard::{Context, Shard};
+use crate::engine::ConnectionId;
 use crate::protocol::fetch_session::{FetchKind, NO_SESSION};
 use crate::protocol::partition::{Fetch, Fetcher};
-use crate::types::{ClockId, MonotonicTime, Offset, PartitionId, TopicPartition};
+use crate::types::{ClockId, ErrorCode, MonotonicTime, Offset, PartitionId, TopicPartition};
 use crate::wire::{
     FetchParams, FetchPartition, FetchPartitionResponse, FetchResponse, FetchResponseTopics,
     FlatFetch, HighWatermarkTrace, Response,
@@ -48,6 +50,7 @@ impl Fetches {
         request: RequestContext,
         fetch: &mut FlatFetch,
     ) {
+        limits::clamp(&mut fetch.params);
         match self.sessions.classify(&request, &fetch.params) {
             Ok(FetchKind::Next) => self.sessions.start(cx, clients, replicas, request, fetch),
             Ok(FetchKind::Whole { opens }) => {
@@ -59,11 +62,14 @@ impl Fetches {
                     self.full.respond(cx, clients, &mut self.sessions, done);
                 }
             }
-            Err(error) => {
-                let response = FetchResponse { error, session_id: NO_SESSION, topics: Vec::new() };
-                clients.respond(cx.io, request, &Response::Fetch(response));
-            }
+            Err(error) => clients.respond(cx.io, request, &session_error(error)),
         }
+    }
+
+    /// Ends the session and the waiting fetches of a closed connection.
+    pub(super) fn abandon(&mut self, shard: &mut Shard, connection: ConnectionId) {
+        self.sessions.end(shard, connection);
+        self.full.abandon(shard, connection);
     }
 
     /// Handles the result of one partition of a full fetch.
@@ -81,7 +87,7 @@ impl Fetches {
 }
 
 /// A size from a request; a negative one counts as 0.
-fn bytes(size: i32) -> usize {
+pub(super) fn bytes(size: i32) -> usize {
     size.max(0).unsigned_abs() as usize
 }
 
@@ -130,13 +136,17 @@ fn partition_read(
     }
 }
 
+fn session_error(error: ErrorCode) -> Response {
+    Response::Fetch(FetchResponse { error, session_id: NO_SESSION, topics: Vec::new() })
+}
+
 /// One partition of a response.
 fn partition_response(
     partition: PartitionId,
     fetched: Fetched,
     clock: ClockId,
 ) -> FetchPartitionResponse {
-    let Fetched { answer, records, objects, steps } = fetched;
+    let Fetched { answer, records, objects, steps, .. } = fetched;
     let known = |offset: Offset| (offset >= Offset::ZERO).then_some(offset);
     FetchPartitionResponse {
         partition,

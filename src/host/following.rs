@@ -91,6 +91,9 @@ impl Following {
         replicas: &mut Replicas<P::Log>,
     ) {
         self.deadline = None;
+        if cx.shard.is_stopping {
+            return;
+        }
         let mut index = 0;
         while let Some(leader) = replicas.followed.leader(index) {
             index += 1;

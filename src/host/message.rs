@@ -3,6 +3,7 @@
 //! A request is split by partition into [`Part`]s. Each goes to the shard that owns its partition,
 //! and exactly one response comes back.
 
+mod budget;
 mod fetch;
 mod part;
 
@@ -11,8 +12,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub(super) use self::budget::{Reservation, ResponseBudget};
+pub(super) use self::fetch::InSession;
 pub use self::fetch::{FetchPart, Fetched, SessionRead};
-pub(super) use self::fetch::{InSession, ResponseBudget};
 pub use self::part::Part;
 pub(super) use self::part::Sender;
 use super::remote_wal::StoreEvent;

@@ -4,7 +4,7 @@
 //!
 //! To follow an `acks=all` record, read in this order:
 //!
-//! 1. [`Host::on_event`] and `requests`: a frame is decoded into reused lists.
+//! 1. [`Host::on_event`] and `requests`: a frame is decoded into reused lists, within `limits`.
 //! 2. `produce` submits each batch to its partition: by a call on this shard, or by a [`Message`].
 //! 3. `replicas` steps the partition's state machine, which appends and wakes parked fetches.
 //! 4. [`Host::on_batch_end`] responds to the followers (`fetch`), and starts the writes.
@@ -30,6 +30,7 @@ mod fetch;
 mod following;
 mod groups;
 mod isr_watch;
+mod limits;
 mod log_dirs;
 mod log_info;
 mod mail;
@@ -93,6 +94,10 @@ use crate::wire::RequestDecoder;
 
 /// How soon another batch of events begins if the end of one has left work behind.
 const LEFTOVER_DELAY: Duration = Duration::from_micros(100);
+
+/// The largest response that is read from a leader or controller. `request_bytes_max` must not apply:
+/// a follower that refuses a response would ask for the same one again.
+const PEER_RESPONSE_BYTES_MAX: usize = 1 << 30;
 
 /// Borrows the [`Context`] from a host.
 macro_rules! cx {
@@ -203,6 +208,7 @@ impl<P: ShardEnv> Host<P> {
     /// Starts the shard. Shard 0 binds the port, then the others listen on it too.
     pub fn start(&mut self, io: &mut dyn Io) {
         self.shard.now = io.now();
+        io.limit_responses(PEER_RESPONSE_BYTES_MAX);
         if self.shard.is_first() {
             let address = self.shard.config.listen;
             self.listen(io, address);
@@ -269,6 +275,7 @@ impl<P: ShardEnv> Host<P> {
         self.shard.now = io.now();
         self.is_in_batch = false;
         self.resume_waiting(io);
+        self.start_held_requests(io);
         // Followers write while the leader does.
         if self.serve_fetches(io, Priority::BeforeWrites) {
             io.submit_now();
@@ -278,8 +285,8 @@ impl<P: ShardEnv> Host<P> {
         self.read_mail(io);
         self.serve_after_writes(io);
         self.following.send_fetches(cx!(self, io), &mut self.replicas);
-        self.clients.resume_paused(cx!(self, io), self.replicas.overview.undurable_bytes);
         self.read_mail(io);
+        self.clients.resume_paused(cx!(self, io), self.replicas.overview.undurable_bytes);
         self.replicas.refresh_overview();
         if self.stopping.is_draining() {
             before_close(self);
@@ -326,7 +333,9 @@ impl<P: ShardEnv> Host<P> {
         }
         let link = self.link.as_ref().and_then(ControllerLink::deadline);
         let uploads = self.remote_wal.as_ref().and_then(RemoteWal::deadline);
-        let has_leftover = self.replicas.needs_batch_end() || self.fetches.sessions.has_changes();
+        let has_leftover = self.replicas.needs_batch_end()
+            || self.fetches.sessions.has_changes()
+            || self.clients.has_ready();
         MonotonicTime::earliest([
             has_leftover.then(|| self.shard.now.plus(LEFTOVER_DELAY)),
             self.replicas.deadline(),
@@ -375,7 +384,9 @@ impl<P: ShardEnv> Host<P> {
         if self.must_hold(connection) {
             self.hold(io, connection, frame, received);
         } else if let Some(client) = self.clients.slot(connection) {
-            self.on_request(io, connection, client, &frame, received);
+            if let Some(frame) = self.clients.admit(cx!(self, io), client, frame, received) {
+                self.on_request(io, connection, client, &frame, received);
+            }
         } else if let Some(leader) = self.following.leader_of(connection) {
             self.following.on_response(cx!(self, io), &mut self.replicas, leader, frame, received);
         } else if let Some(link) = &mut self.link {
@@ -385,7 +396,8 @@ impl<P: ShardEnv> Host<P> {
 
     #[cold]
     fn closed(&mut self, io: &mut dyn Io, connection: ConnectionId) {
-        self.fetches.sessions.end(&mut self.shard, connection);
+        self.start_held_produces(io, connection);
+        self.fetches.abandon(&mut self.shard, connection);
         if self.clients.remove(connection) {
             return self.requests.abandon(&mut self.shard, connection);
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::clients::{Clients, RequestContext};
 use super::describe::is_internal;
 use super::env::ShardEnv;
+use super::limits::REUSED_ENTRIES_MAX;
 use super::message::{Part, ProducePart, Sender};
 use super::replicas::Replicas;
 use super::shard::Context;
@@ -142,6 +143,9 @@ impl Produces {
         } else {
             // Without a response, only closing the connection reports the error.
             clients.close(cx.io, request.connection);
+        }
+        if pending.response.entries().max(pending.names.len()) > REUSED_ENTRIES_MAX {
+            *pending = PendingProduce::default();
         }
         pending.names.clear();
         pending.response.clear();

@@ -209,6 +209,10 @@ impl<L: Log> Replicas<L> {
         }
     }
 
+    pub(super) fn begin_close(&mut self) {
+        self.slots.values_mut().for_each(|replica| replica.log.begin_close());
+    }
+
     /// Whether nothing waits for the disk.
     pub(super) fn is_quiet(&self) -> bool {
         let mut logs = self.slots.values().map(|replica| &replica.log);

@@ -8,12 +8,13 @@ use kafka_protocol::messages::{
 
 use super::clients::{Clients, RequestContext};
 use super::env::ShardEnv;
+use super::limits::{self, REPEATS_MAX};
 use super::scatter::Requests;
 use super::shard::{Context, Shard};
 use super::slots::Slot;
 use super::{Host, controller_api, cx, groups, log_dirs, log_info, offsets, producer_ids};
 use crate::engine::{ConnectionId, Io};
-use crate::types::{BrokerId, ErrorCode, MonotonicTime};
+use crate::types::{ErrorCode, MonotonicTime};
 use crate::wire::{self, ApiKey, Decoded, Listener, Request, RequestHead, Response};
 
 impl<P: ShardEnv> Host<P> {
@@ -35,7 +36,15 @@ impl<P: ShardEnv> Host<P> {
                 return clients.close(cx.io, connection);
             }
         };
-        let request = clients.begin_request(cx, slot, head, replica(&body), frame.len(), received);
+        if limits::is_repetitive(&body) {
+            let api = head.api;
+            cx.env.on_protocol_error(format_args!(
+                "{api} request: more than {REPEATS_MAX} entries repeat an earlier one"
+            ));
+            self.decoder.clear();
+            return clients.close(cx.io, connection);
+        }
+        let request = clients.begin_request(cx, slot, head, &body, frame.len(), received);
         let Some(request) = request else {
             return cx.shard.fail_invariant("a client connection has no state");
         };
@@ -47,17 +56,29 @@ impl<P: ShardEnv> Host<P> {
         self.decoder.clear();
         clients.pause_if_needed(cx, slot, replicas.overview.undurable_bytes);
     }
-}
 
-/// The broker that sent a request, if it names one.
-fn replica(request: &Decoded<'_>) -> Option<BrokerId> {
-    match request {
-        Decoded::Produce(_) => None,
-        Decoded::Fetch(fetch) => fetch.params.replica.map(|replica| replica.id),
-        Decoded::Other(other) => match &**other {
-            Request::OffsetForLeaderEpoch(body) => Some(BrokerId(body.replica_id.0)),
-            _ => None,
-        },
+    /// Starts the held requests of clients that are below their limits again.
+    pub(super) fn start_held_requests(&mut self, io: &mut dyn Io) {
+        let mut index = 0;
+        while let Some(slot) = self.clients.paused(index) {
+            index += 1;
+            while let Some((connection, (frame, received))) =
+                self.clients.next_ready(cx!(self, io), slot)
+            {
+                self.on_request(io, connection, slot, &frame, received);
+                self.read_mail(io);
+            }
+        }
+    }
+
+    /// A producer with `acks=0` may disconnect as soon as it has sent its last batch.
+    pub(super) fn start_held_produces(&mut self, io: &mut dyn Io, connection: ConnectionId) {
+        let Some(slot) = self.clients.slot(connection) else { return };
+        while let Some((frame, received)) = self.clients.next_held(slot) {
+            if frame.starts_with(&ApiKey::Produce.code().to_be_bytes()) {
+                self.on_request(io, connection, slot, &frame, received);
+            }
+        }
     }
 }
 

@@ -15,6 +15,10 @@ pub(super) struct ResponseQueue {
     first: u64,
     /// Head and payload of the responses that wait for an earlier one.
     entries: VecDeque<Option<(Bytes, Vec<Bytes>)>>,
+    /// The size of those responses.
+    queued_bytes: usize,
+    /// Of all responses that were passed on, with their length prefixes.
+    sent_bytes: usize,
 }
 
 impl ResponseQueue {
@@ -34,11 +38,13 @@ impl ResponseQueue {
         let head = pieces.first_mut().map(std::mem::take).unwrap_or_default();
         let payload = pieces.get(1..).unwrap_or_default();
         if turn.0 > self.first {
+            self.queued_bytes += frame_bytes(&head, payload);
             self.entries[(turn.0 - self.first) as usize] = Some((head, payload.to_vec()));
             return;
         }
         self.pop(head, payload, &mut send);
         while let Some((head, payload)) = self.entries.front_mut().and_then(Option::take) {
+            self.queued_bytes -= frame_bytes(&head, &payload);
             self.pop(head, &payload, &mut send);
         }
     }
@@ -47,6 +53,7 @@ impl ResponseQueue {
         self.first += 1;
         self.entries.pop_front();
         if !head.is_empty() {
+            self.sent_bytes += frame_bytes(&head, payload);
             send(head, payload);
         }
     }
@@ -54,6 +61,18 @@ impl ResponseQueue {
     pub(super) fn in_flight(&self) -> usize {
         self.entries.len()
     }
+
+    pub(super) fn queued_bytes(&self) -> usize {
+        self.queued_bytes
+    }
+
+    pub(super) fn sent_bytes(&self) -> usize {
+        self.sent_bytes
+    }
+}
+
+fn frame_bytes(head: &Bytes, payload: &[Bytes]) -> usize {
+    size_of::<i32>() + head.len() + payload.iter().map(Bytes::len).sum::<usize>()
 }
 
 #[cfg(test)]

@@ -60,6 +60,8 @@ pub struct Shard {
     /// This broker's epoch; `None` until it is registered.
     pub(super) epoch: Option<BrokerEpoch>,
     pub(super) failure: Option<HostError>,
+    /// The logs are about to close, and take no more records.
+    pub(super) is_stopping: bool,
     pub(super) damaged: DamagedLogs,
     /// Emptied record lists of sent fetch responses, which reads reuse instead of allocating.
     pub(super) spare_records: Spares<Bytes>,
@@ -82,6 +84,7 @@ impl Shard {
             deleted_topics: DeletedTopics::default(),
             epoch: None,
             failure: None,
+            is_stopping: false,
             now: MonotonicTime::ZERO,
             spare_records: Spares::default(),
             spare_steps: Spares::default(),

@@ -1,5 +1,6 @@
-//! Clean shutdown. Each shard closes its logs once no disk operation is outstanding. Shard 0 waits
-//! for the others and then writes the clean shutdown marker.
+//! Clean shutdown. Each shard stops fetching from its leaders and refuses produces, so that its writes
+//! come to an end, and then closes its logs. Shard 0 waits for the others and then
+//! writes the clean shutdown marker.
 
 use super::env::ShardEnv;
 use super::message::{Message, ShardId};
@@ -37,6 +38,7 @@ impl Stopping {
                 shard.post_others(|| Message::Stop);
             }
             self.state = State::Draining;
+            shard.is_stopping = true;
         }
     }
 
@@ -59,8 +61,11 @@ impl Stopping {
         cx: &mut Context<'_, P>,
         replicas: &mut Replicas<P::Log>,
     ) {
-        if self.state != State::Draining || !replicas.is_quiet() {
+        if self.state != State::Draining {
             return;
+        }
+        if !replicas.is_quiet() {
+            return replicas.begin_close();
         }
         let closed = replicas.close(cx);
         self.closed_logs.extend(closed);

@@ -3,6 +3,7 @@
 mod batching;
 mod cold_reads;
 mod kafka_parity;
+mod limits;
 mod snapshots;
 
 use std::cell::Cell;
@@ -48,6 +49,8 @@ struct Frames {
     sent: Vec<(ConnectionId, Bytes)>,
     closed: Vec<ConnectionId>,
     reads: Vec<OperationId>,
+    /// Its frames count as unsent until the test takes them.
+    not_reading: Option<ConnectionId>,
     now: MonotonicTime,
 }
 
@@ -68,8 +71,11 @@ impl Io for Frames {
     fn send(&mut self, connection: ConnectionId, head: Bytes, payload: &[Bytes]) {
         self.sent.push((connection, [&[head], payload].concat().concat().into()));
     }
-    fn unsent_bytes(&self, _: ConnectionId) -> usize {
-        0
+    fn unsent_bytes(&self, connection: ConnectionId) -> usize {
+        if self.not_reading != Some(connection) {
+            return 0;
+        }
+        self.sent.iter().filter(|(to, _)| *to == connection).map(|(_, it)| 4 + it.len()).sum()
     }
     fn pause_reading(&mut self, _: ConnectionId, _: bool) {}
     fn close(&mut self, connection: ConnectionId) {
@@ -323,6 +329,7 @@ impl Leader {
             sent: Vec::new(),
             closed: Vec::new(),
             reads: Vec::new(),
+            not_reading: None,
             now: MonotonicTime(1_000_000_000),
         };
         let mut leader = Leader { host, io };
@@ -399,9 +406,13 @@ impl Leader {
 
 /// A request with one record.
 fn produce_frame(acks: i16, partition: i32) -> Vec<u8> {
+    produce_value(acks, partition, b"value")
+}
+
+fn produce_value(acks: i16, partition: i32, value: &[u8]) -> Vec<u8> {
     let mut batch = BatchBuilder::default();
     batch.start(0);
-    batch.push(0, None, b"value");
+    batch.push(0, None, value);
     let (partition, records) = (PartitionId(partition), batch.finish());
     let request = ProduceRequest {
         transactional_id: None,

@@ -34,7 +34,7 @@ impl Log {
         &self.log
     }
 
-    /// Logs once why it gets no files.
+    /// Logs once why it takes no records.
     fn refuse(&mut self, why: &dyn fmt::Display) {
         if !std::mem::replace(&mut self.has_refused, true) {
             let directory = self.log.directory().display();
@@ -62,6 +62,22 @@ impl host::Log for Log {
         self.log.make_files()?;
         self.counted = Some(self.open.one());
         Ok(true)
+    }
+
+    fn has_space(&mut self) -> bool {
+        let has_space = storage::reserve::replenish();
+        if !has_space {
+            self.refuse(&capacity::full_disk());
+        }
+        has_space
+    }
+
+    fn begin_close(&mut self) {
+        self.log.begin_close();
+    }
+
+    fn disk_read_bytes(&self, read: &DiskRead) -> Option<usize> {
+        Some(read.length)
     }
 
     fn append(

@@ -17,10 +17,10 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crate::measure::atomic_file;
 use crate::types::{LeaderEpoch, Offset, TopicId};
 
-use super::StorageError;
 use super::device::{sync_all, sync_directory};
 use super::segment::remove_if_there;
 use super::trailer::{Key, Trailers};
+use super::{StorageError, reserve, space};
 
 pub(super) const METADATA_FILE: &str = "partition.metadata";
 pub(super) const METADATA_VERSION: u32 = 1;
@@ -48,7 +48,8 @@ fn replace_with(
     let mut name = path.as_os_str().to_owned();
     name.push(TEMPORARY_SUFFIX);
     let temporary = Path::new(&name);
-    atomic_file::replace_via(path, temporary, bytes, sync)
+    let write = || atomic_file::replace_via(path, temporary, bytes, sync);
+    reserve::with_space(path, space::is_full, write)
         .map_err(StorageError::io("replace the checkpoint", temporary))
 }
 

@@ -18,8 +18,16 @@ pub(super) const CLEAN_SHUTDOWN_FILE: &str = "clean-shutdown";
 /// Logs that [`close_all`] closes at once. Each takes a file more meanwhile, which a broker near
 /// its limit on open files must still have.
 const CLOSING_THREADS_MAX: usize = 16;
+/// The largest `commit_pipeline_depth`.
+const CLOSING_GROUPS_MAX: usize = 64;
 
 impl PartitionLog {
+    /// Lets the remaining commit groups overlap, so that a backlog does not delay the close by one
+    /// sync after another.
+    pub(crate) fn begin_close(&mut self) {
+        self.writes.groups_max = self.writes.groups_max.max(CLOSING_GROUPS_MAX);
+    }
+
     /// Makes what was appended durable for the next start, so that it needs no scan, and lets the
     /// files go. The log takes and gives nothing afterwards. Gives the files as they lie there.
     ///

@@ -15,7 +15,7 @@
 //! | `segments` layout | `write`, `commit`, `flushing`, `submit`, `mode` |
 //! | `journal` layout | `journaled`, `journal`, `shard` |
 //! | rolling and shortening | `segments`, `segment`, `cut`, `retention`, `delete`, `unwritten` |
-//! | background threads | `background`, `queue`, `tasks`, `preparer`, `allocation`, `space`, `reclaim`, `recycle` |
+//! | background threads | `background`, `queue`, `tasks`, `preparer`, `allocation`, `space`, `reserve`, `reclaim`, `recycle` |
 //! | start and stop | `open`, `recovery`, `scan`, `group_scan`, `rest`, `leftovers`, `close`, `stored_files`, `versions` |
 //! | small files | `index`, `checkpoint`, `log_start`, `producer_state` |
 //! | simulated disk | `simulated`, `substitute` |
@@ -52,6 +52,7 @@ mod read;
 mod reclaim;
 mod recovery;
 mod recycle;
+pub(crate) mod reserve;
 mod rest;
 mod retention;
 mod scan;
@@ -89,6 +90,7 @@ pub use read::{DiskRead, Read};
 pub use recovery::Recovery;
 pub use retention::SegmentSummary;
 pub(crate) use shard::{ShardStorage, StorageOptions};
+pub(crate) use space::is_full;
 pub use stored::{StoredBatch, StoredBatches};
 pub use stored_files::{distrust, forget_close, is_log, look_again, topic_of};
 pub(crate) use versions::check_versions;

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use crossbeam::channel::{Sender, unbounded};
 
-use super::StorageError;
 use super::checkpoint::TEMPORARY_SUFFIX;
 use super::segment::{index_path, remove_if_there, remove_segment};
+use super::{StorageError, reserve, space};
 use crate::measure::storage::{Counter, StorageCounters};
 use crate::measure::threads;
 
@@ -46,13 +46,16 @@ impl Reclaimer {
         Ok(Reclaimer(Some(sender)))
     }
 
-    /// Removes the segment at `path`; its space follows.
+    /// Removes the segment at `path`; its space follows, at once if the disk is full.
     pub(super) fn remove(&self, path: &Path) -> Result<(), StorageError> {
-        let Some(paths) = &self.0 else { return remove_segment(path) };
+        let Some(paths) = self.0.as_ref().filter(|_| !reserve::is_short()) else {
+            return remove_segment(path);
+        };
         remove_if_there(&index_path(path))?;
         let deleted = path.with_extension(format!("deleted{TEMPORARY_SUFFIX}"));
         match fs::rename(path, &deleted) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            Err(error) if space::is_full(&error) => return remove_segment(path),
             renamed => renamed.map_err(StorageError::io("remove the file", path))?,
         }
         // The thread outlives every sender.

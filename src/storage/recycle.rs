@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use super::allocation::SegmentSpec;
 use super::preparer::{Prepared, prepared_path};
 use super::segment::{index_path, remove_if_there};
-use super::{StorageError, device};
+use super::{StorageError, device, reserve, space};
 
 /// An expired segment under a prepared file's name. A log has at most one.
 #[derive(Clone, Debug)]
@@ -27,9 +27,11 @@ pub(super) struct Spare {
 
 impl Spare {
     /// Renames the segment at `path`. `None` if it does not exist, has a second name (a backup's),
-    /// or is larger than segments now are.
+    /// is larger than segments now are, or if a full disk needs its space.
     pub(super) fn take(path: &Path, spec: SegmentSpec) -> Result<Option<Spare>, StorageError> {
-        let usable = |it: &fs::Metadata| it.nlink() == 1 && it.len() <= spec.capacity_bytes;
+        let usable = |it: &fs::Metadata| {
+            it.nlink() == 1 && it.len() <= spec.capacity_bytes && !reserve::is_short()
+        };
         let (Some(metadata), Some(directory)) =
             (fs::metadata(path).ok().filter(usable), path.parent())
         else {
@@ -37,7 +39,8 @@ impl Spare {
         };
         remove_if_there(&index_path(path))?;
         let spare = Spare { path: prepared_path(directory), bytes: metadata.len() };
-        fs::rename(path, &spare.path).map_err(StorageError::io("recycle the segment", path))?;
+        reserve::with_space(path, space::is_full, || fs::rename(path, &spare.path))
+            .map_err(StorageError::io("recycle the segment", path))?;
         Ok(Some(spare))
     }
 

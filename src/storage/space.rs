@@ -46,7 +46,7 @@ impl Drop for Promise {
 
 /// Whether `bytes` are free beside what was promised. A file system without a limit states a size
 /// of zero.
-fn fits(space: &StatVfs, bytes: u64) -> bool {
+pub(super) fn fits(space: &StatVfs, bytes: u64) -> bool {
     let logs = PROMISED_LOGS.load(Ordering::Relaxed) + RACING_LOGS;
     let promised = PROMISED_BYTES.load(Ordering::Relaxed) + logs * BLOCKS_PER_LOG * space.f_frsize;
     let has_blocks = space.f_bavail.saturating_mul(space.f_frsize) >= promised + bytes;
@@ -90,7 +90,7 @@ pub(super) fn no_space() -> io::Error {
     io::Error::from_raw_os_error(libc::ENOSPC)
 }
 
-pub(super) fn is_full(error: &io::Error) -> bool {
+pub(crate) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 

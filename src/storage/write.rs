@@ -36,7 +36,7 @@ const WRITEBACK_STALL: Duration = Duration::from_millis(1);
 pub(super) struct Writes {
     plan: Plan,
     /// Commit groups in flight at most.
-    groups_max: usize,
+    pub(super) groups_max: usize,
     pub(super) tail: Tail,
     commits: Commits,
     flushing: Flushing,

@@ -3,7 +3,7 @@
 use kafka_protocol::protocol::{Decodable, Encodable};
 
 use super::ApiKey;
-use super::bounds::{self, Shape};
+use super::bounds::{self, RESPONSE_BYTES_MAX, Shape};
 use super::error::{Direction, Problem, WireError};
 use super::reader::Reader;
 use super::writer::Writer;
@@ -43,7 +43,7 @@ impl<'a> Body<'a> {
     pub(super) fn decode<T: Decodable>(&mut self, shape: &'static Shape) -> Result<T, WireError> {
         let Body { api, direction, version, .. } = *self;
         let mut body = self.reader.rest();
-        bounds::walk(&mut self.reader, shape, version)
+        bounds::walk(&mut self.reader, shape, version, direction)
             .and_then(|()| self.finish())
             .map_err(|problem| self.malformed(problem))?;
         T::decode(&mut body, version).map_err(|source| WireError::Undecodable {
@@ -110,6 +110,13 @@ impl Encoder {
 
     pub(super) fn encode<T: Encodable>(&mut self, message: &T) -> Result<(), WireError> {
         let Encoder { api, direction, version, .. } = *self;
+        if matches!(direction, Direction::Response)
+            && let Ok(bytes) = message.compute_size(version)
+            && bytes > RESPONSE_BYTES_MAX
+        {
+            let source = format!("{bytes} bytes: at most {RESPONSE_BYTES_MAX} are sent").into();
+            return Err(WireError::Unencodable { api, direction, version, source });
+        }
         message.encode(self.writer.buffer(), version).map_err(|source| WireError::Unencodable {
             api,
             direction,

@@ -4,11 +4,17 @@
 //! process (spec/kafka-wire.md MUST 1). After this walk every length and count is known to lie
 //! within the bytes, and the number of elements within a fixed limit. Values are not looked at.
 
-use super::error::Problem;
+use super::error::{Direction, Problem};
 use super::reader::Reader;
 
 /// The last version there will ever be.
 pub(super) const NEWEST: i16 = i16::MAX;
+
+/// The largest response that a node sends, except for a controller's snapshot.
+pub(crate) const RESPONSE_BYTES_MAX: usize = 256 << 20;
+
+/// Above the length of a legal topic name.
+const NAME_BYTES: usize = 256;
 
 /// The shape of a value. Null is let through wherever the encoding has one: the decoder knows
 /// better where it is allowed.
@@ -34,59 +40,82 @@ pub(super) struct Field(pub(super) i16, pub(super) i16, pub(super) Shape);
 #[derive(Debug)]
 pub(super) struct Tag(pub(super) u32, pub(super) i16, pub(super) Shape);
 
+/// Handlers copy a topic's or group's name for each element that a request lists under it. Under a
+/// name of this length, each element therefore counts this many times more.
+pub(super) fn name_weight(name_bytes: usize) -> usize {
+    name_bytes / NAME_BYTES
+}
+
 /// Checks that `reader` holds a value of `shape` as of `version`, and moves past it.
 pub(super) fn walk(
     reader: &mut Reader<'_>,
     shape: &'static Shape,
     version: i16,
+    direction: Direction,
 ) -> Result<(), Problem> {
-    match shape {
-        Shape::Fixed(size) => reader.skip(*size),
-        Shape::String => reader.skip_string(),
-        Shape::Array(element) => walk_array(reader, element, version),
-        Shape::Struct(fields, tags) => walk_struct(reader, fields, tags, version),
-        Shape::NullableStruct(fields) => match reader.i8()? {
-            1 => walk_struct(reader, fields, &[], version),
-            -1 => Ok(()),
-            other => Err(Problem::Presence(other)),
-        },
-    }
+    let is_request = matches!(direction, Direction::Request);
+    Walk { version, is_request, weight: 1 }.value(reader, shape)
 }
 
-fn walk_array(
-    reader: &mut Reader<'_>,
-    element: &'static Shape,
+#[derive(Clone, Copy)]
+struct Walk {
     version: i16,
-) -> Result<(), Problem> {
-    if let Shape::Fixed(size) = element {
-        // Numbers take the same memory decoded: no limit but the bytes themselves.
-        let count = reader.nullable_count(*size)?;
-        return reader.skip(count.unwrap_or(0) * size);
-    }
-    let count = reader.nullable_count(1)?.unwrap_or(0);
-    reader.spend(count)?;
-    for _ in 0..count {
-        walk(reader, element, version)?;
-    }
-    Ok(())
+    is_request: bool,
+    /// What an element counts towards the limit.
+    weight: usize,
 }
 
-fn walk_struct(
-    reader: &mut Reader<'_>,
-    fields: &'static [Field],
-    tags: &'static [Tag],
-    version: i16,
-) -> Result<(), Problem> {
-    for Field(first, last, shape) in fields {
-        if *first <= version && version <= *last {
-            walk(reader, shape, version)?;
+impl Walk {
+    fn value(self, reader: &mut Reader<'_>, shape: &'static Shape) -> Result<(), Problem> {
+        match shape {
+            Shape::Fixed(size) => reader.skip(*size),
+            Shape::String => reader.skip_string(),
+            Shape::Array(element) => self.array(reader, element),
+            Shape::Struct(fields, tags) => self.fields(reader, fields, tags),
+            Shape::NullableStruct(fields) => match reader.i8()? {
+                1 => self.fields(reader, fields, &[]),
+                -1 => Ok(()),
+                other => Err(Problem::Presence(other)),
+            },
         }
     }
-    reader.tags(|number, inside| {
-        let known = tags.iter().find(|Tag(tag, first, _)| *tag == number && *first <= version);
-        match known {
-            Some(Tag(_, _, shape)) => walk(inside, shape, version).map(|()| true),
-            None => Ok(false),
+
+    fn array(self, reader: &mut Reader<'_>, element: &'static Shape) -> Result<(), Problem> {
+        if let Shape::Fixed(size) = element {
+            let count = reader.nullable_count(*size)?.unwrap_or(0);
+            // Numbers take the same memory decoded, but each of a request may get its own result.
+            if self.is_request && *size > 1 {
+                reader.spend(count * self.weight)?;
+            }
+            return reader.skip(count * size);
         }
-    })
+        let count = reader.nullable_count(1)?.unwrap_or(0);
+        reader.spend(count * self.weight)?;
+        (0..count).try_for_each(|_| self.value(reader, element))
+    }
+
+    fn fields(
+        mut self,
+        reader: &mut Reader<'_>,
+        fields: &'static [Field],
+        tags: &'static [Tag],
+    ) -> Result<(), Problem> {
+        let version = self.version;
+        for Field(first, last, shape) in fields {
+            if *first <= version && version <= *last {
+                let start = reader.position();
+                self.value(reader, shape)?;
+                if self.is_request && matches!(shape, Shape::String) {
+                    self.weight += name_weight(reader.position() - start);
+                }
+            }
+        }
+        reader.tags(|number, inside| {
+            let known = tags.iter().find(|Tag(tag, first, _)| *tag == number && *first <= version);
+            match known {
+                Some(Tag(_, _, shape)) => self.value(inside, shape).map(|()| true),
+                None => Ok(false),
+            }
+        })
+    }
 }

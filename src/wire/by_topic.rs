@@ -58,6 +58,11 @@ impl<T, P> ByTopic<T, P> {
         &self.partitions
     }
 
+    /// The number of topics and partitions.
+    pub(crate) fn entries(&self) -> usize {
+        self.iter().len() + self.partitions().len()
+    }
+
     pub(crate) fn partitions_mut(&mut self) -> &mut [P] {
         &mut self.partitions
     }

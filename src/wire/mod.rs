@@ -53,6 +53,7 @@ pub(crate) use apis::{
     ProduceParams, ProduceResults, decode_fetch_response, decode_produce_response, storage_report,
     storage_request, with_storage_report,
 };
+pub(crate) use bounds::RESPONSE_BYTES_MAX;
 pub(crate) use by_topic::ByTopic;
 pub(crate) use embedded_protocol::subscribed_topics;
 pub use embedded_protocol::{

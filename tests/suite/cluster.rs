@@ -329,7 +329,7 @@ impl Cluster {
         let process = &mut self.brokers[id as usize - 1];
         let pid = process.child.id().to_string();
         assert!(Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());
-        let status = process.child.wait().unwrap();
+        let status = client::wait_for("the broker's exit", || process.child.try_wait().unwrap());
         assert!(status.success(), "broker {id}: {status}");
     }
 
@@ -366,6 +366,13 @@ impl Cluster {
         let file = self.broker_file(id);
         let text = std::fs::read_to_string(&file).unwrap();
         std::fs::write(&file, format!("fault_control = true\n{text}")).unwrap();
+    }
+
+    /// Changes a broker's file for its next start.
+    pub fn configure_broker(&self, id: i32, change: impl FnOnce(&mut BrokerConfig)) {
+        let mut config = broker_config(self, id);
+        change(&mut config);
+        std::fs::write(self.broker_file(id), config.to_toml().unwrap()).unwrap();
     }
 
     /// A broker's log directory.

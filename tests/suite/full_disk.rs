@@ -12,6 +12,9 @@ use crate::client::{command, committed_values, produce, wait_for};
 use crate::cluster::{Cluster, Shape, wait};
 use crate::log_rules::{list_offset, produce_batch};
 
+/// Without this file, as after an upgrade, a full disk keeps logs from being opened.
+const RESERVE: &str = "disk-reserve";
+
 /// Runs `test` with broker 1 on an empty ext4 of 32 MiB, where it has the `partitions` of topic `t`.
 fn on_small_disk(mode: DurabilityMode, partitions: usize, test: impl FnOnce(&mut Cluster)) {
     if let Err(error) = enter_mount_namespace() {
@@ -42,7 +45,9 @@ fn create(cluster: &Cluster, topic: &str, partitions: usize) {
 fn fill(path: &Path) {
     let file = File::create(path).unwrap();
     let mut length = 0;
-    for step in [1 << 20, 1 << 10] {
+    for step in [1 << 20, 1 << 10, 1 << 10] {
+        // A sync gives back what the file system held for delayed allocations.
+        rustix::fs::syncfs(&file).unwrap();
         while rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), length, step)
             .is_ok()
         {
@@ -69,6 +74,7 @@ fn a_direct_mode_starts_on_a_full_disk_and_removes_a_deleted_topic() {
             wait_for(topic, || produce(cluster.address(1), topic, Acks::All, "value").ok());
         }
         cluster.stop_broker(1);
+        fs::remove_file(cluster.data_dir(1).join(RESERVE)).unwrap();
         // Temporary files of logs are not part of what a clean stop vouches for.
         fill(&cluster.data_dir(1).join("large-0/filler.tmp"));
         command(cluster.address(2), &["topics", "--delete", "--topic", "large"]);
@@ -86,6 +92,7 @@ fn a_partition_that_a_full_disk_kept_closed_is_served_once_there_is_space() {
     on_small_disk(DurabilityMode::DirectDsync, 1, |cluster| {
         wait_for("a record", || produce(cluster.address(1), "t", Acks::All, "before").ok());
         cluster.stop_broker(1);
+        fs::remove_file(cluster.data_dir(1).join(RESERVE)).unwrap();
         let filler = cluster.data_dir(1).join("filler");
         fill(&filler);
         cluster.restart_broker(1);
@@ -98,4 +105,46 @@ fn a_partition_that_a_full_disk_kept_closed_is_served_once_there_is_space() {
         assert!(cluster.data_dir(1).join(".kafka_cleanshutdown").exists());
         cluster.restart_broker(1);
     });
+}
+
+#[test]
+fn lowering_retention_frees_a_full_disk_also_after_a_kill() {
+    for (mode, setting, is_killed) in [
+        (DurabilityMode::PageCache, "retention.bytes=1000000", false),
+        (DurabilityMode::Fsync, "retention.ms=1", false),
+        (DurabilityMode::DirectDsync, "retention.bytes=1000000", true),
+    ] {
+        on_small_disk(mode, 1, |cluster| {
+            let append = |cluster: &Cluster| {
+                produce(cluster.address(1), "t", Acks::All, &"x".repeat(500_000))
+            };
+            for _ in 0..17 {
+                append(cluster).unwrap();
+            }
+            if is_killed {
+                // The clean stop frees what is preallocated, which recovery could use otherwise.
+                cluster.stop_broker(1);
+                cluster.restart_broker(1);
+                wait_for("a leader", || list_offset(cluster.address(1), -1));
+                cluster.kill_broker(1);
+            }
+            fill(&cluster.data_dir(1).join("filler"));
+            if is_killed {
+                cluster.restart_broker(1);
+                assert_eq!(wait_for("a leader", || list_offset(cluster.address(1), -1)), 17);
+                assert_eq!(append(cluster), Err(ErrorCode::KafkaStorageError));
+            }
+            command(
+                cluster.address(2),
+                &["topics", "--alter", "--topic", "t", "--config", setting],
+            );
+            wait("free space", || {
+                assert!(cluster.is_running(1), "{}", cluster.said_by_broker(1));
+                let disk = rustix::fs::statvfs(cluster.data_dir(1)).unwrap();
+                disk.f_bavail * disk.f_frsize > 3 << 20
+            });
+            assert_eq!(wait_for("an append", || append(cluster).ok()).0, 17);
+            assert_eq!(fs::metadata(cluster.data_dir(1).join(RESERVE)).unwrap().len(), 1 << 20);
+        });
+    }
 }

@@ -36,6 +36,7 @@ mod metrics;
 mod moves;
 mod object_store;
 mod observed;
+mod overload;
 mod published;
 mod quorum;
 mod rebalance;

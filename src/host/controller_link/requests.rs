@@ -6,7 +6,7 @@ use super::ControllerLink;
 use super::messages::{checked, is_not_controller, partition_results};
 use crate::host::env::ShardEnv;
 use crate::host::message::{Message, Part};
-use crate::host::shard::Context;
+use crate::host::shard::{Context, Shard};
 use crate::protocol::broker::{IsrProposalsInput, LifecycleInput};
 use crate::protocol::controller::HeartbeatReply;
 use crate::types::{BrokerEpoch, MonotonicTime};
@@ -26,6 +26,13 @@ pub(super) enum Pending {
 }
 
 impl Pending {
+    /// There will be no response, so a client must not wait for it.
+    pub(super) fn fail(self, shard: &mut Shard) {
+        if let Pending::Forward(part, ..) = self {
+            shard.post(part.origin, Message::Forwarded(part, None));
+        }
+    }
+
     fn api(&self) -> (ApiKey, i16) {
         match self {
             Pending::Registration => (ApiKey::BrokerRegistration, REGISTRATION_VERSION),
@@ -45,7 +52,10 @@ impl ControllerLink {
         frame: Bytes,
     ) -> bool {
         let (api, version) = pending.api();
-        let Ok((_, response)) = wire::parse_response(api, version, frame) else { return false };
+        let Ok((_, response)) = wire::parse_response(api, version, frame) else {
+            pending.fail(cx.shard);
+            return false;
+        };
         if is_not_controller(&response)
             && let Some(connection) = self.requests.up()
         {
@@ -99,7 +109,10 @@ impl ControllerLink {
                 self.in_flight.push_back(pending);
                 cx.send_to_controller(connection, frame);
             }
-            Err(_) => cx.io.close(connection),
+            Err(_) => {
+                pending.fail(cx.shard);
+                cx.io.close(connection);
+            }
         }
     }
 }

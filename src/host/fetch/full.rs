@@ -7,10 +7,12 @@ use bytes::Bytes;
 use super::min_bytes::Accumulator;
 use super::sessions::FetchSessions;
 use super::{TOPIC_IDS_FROM, bytes, partition_read, partition_response, send_response};
+use crate::engine::ConnectionId;
 use crate::host::clients::{Clients, RequestContext};
 use crate::host::env::ShardEnv;
+use crate::host::limits::REUSED_ENTRIES_MAX;
 use crate::host::message::{
-    FetchPart, Fetched, Message, Part, PartitionRequest, ResponseBudget, Sender,
+    FetchPart, Fetched, Message, Part, PartitionRequest, Reservation, ResponseBudget, Sender,
 };
 use crate::host::replicas::Replicas;
 use crate::host::shard::{Context, Shard};
@@ -51,6 +53,8 @@ struct Lists {
     /// The partition of each read without a result.
     reading: Vec<Option<TopicPartition>>,
     budget: Arc<ResponseBudget>,
+    /// Covers the records in `response`.
+    reservation: Reservation,
 }
 
 impl FullFetches {
@@ -65,7 +69,7 @@ impl FullFetches {
     ) -> Option<FullFetch> {
         let (params, mut lists) = (fetch.params, self.spare.pop().unwrap_or_default());
         std::mem::swap(&mut lists.requested, &mut fetch.topics);
-        lists.budget.reset(bytes(params.max_bytes).max(1));
+        lists.budget.set_limit(bytes(params.max_bytes).max(1));
         for (topic, partitions) in lists.requested.iter() {
             let id = resolve(&cx.shard.metadata, request.head.version, topic);
             lists.response.push_topic(topic.clone());
@@ -117,6 +121,7 @@ impl FullFetches {
         let is_satisfied = full.add(index, fetched, shard.clock);
         if has_records
             && !is_satisfied
+            && !full.is_finishing
             && let Some(next) = full.read_on(index, id).filter(|next| next.deadline > shard.now)
         {
             shard.post_to_owner(id, Message::Ask(part, PartitionRequest::Fetch(next)));
@@ -127,13 +132,18 @@ impl FullFetches {
         if full.waiting == 0 {
             return self.pending.remove(&part.ticket);
         }
-        if is_satisfied && !full.is_finishing {
-            full.is_finishing = true;
-            for (index, id) in full.unfinished() {
-                shard.post_to_owner(id, Message::Finish(part.with_index(index)));
-            }
+        if is_satisfied {
+            full.finish(shard, part.ticket);
         }
         None
+    }
+
+    /// Ends the wait of a closed connection's requests.
+    pub(super) fn abandon(&mut self, shard: &mut Shard, connection: ConnectionId) {
+        let own = self.pending.iter_mut().filter(|(_, it)| it.request.connection == connection);
+        let mut own: Vec<_> = own.collect();
+        own.sort_unstable_by_key(|(ticket, _)| **ticket);
+        own.into_iter().for_each(|(&ticket, full)| full.finish(shard, ticket));
     }
 
     /// Responds to a request whose reads are done, and opens its session if it wants one.
@@ -159,13 +169,26 @@ impl FullFetches {
             false => NO_SESSION,
         };
         send_response(cx, clients, request, session_id, response);
-        lists.requested.clear();
-        lists.reading.clear();
-        self.spare.push(lists);
+        if lists.requested.entries() <= REUSED_ENTRIES_MAX {
+            lists.requested.clear();
+            lists.reading.clear();
+            lists.reservation = Reservation::default();
+            self.spare.push(lists);
+        }
     }
 }
 
 impl FullFetch {
+    /// Tells the reads without a result not to wait any longer.
+    fn finish(&mut self, shard: &mut Shard, ticket: u64) {
+        if !std::mem::replace(&mut self.is_finishing, true) {
+            let part = Part::new(shard.id, Sender::FullFetch, ticket);
+            for (index, id) in self.unfinished() {
+                shard.post_to_owner(id, Message::Finish(part.with_index(index)));
+            }
+        }
+    }
+
     /// Index and partition of each read without a result.
     fn unfinished(&self) -> impl Iterator<Item = (usize, TopicPartition)> {
         self.lists.reading.iter().enumerate().filter_map(|(index, id)| Some((index, (*id)?)))
@@ -184,11 +207,12 @@ impl FullFetch {
     }
 
     /// Adds a result. Returns whether the other reads need not wait any longer.
-    fn add(&mut self, index: usize, fetched: Fetched, clock: ClockId) -> bool {
+    fn add(&mut self, index: usize, mut fetched: Fetched, clock: ClockId) -> bool {
         if let Some(accumulator) = &mut self.accumulator {
             accumulator.add(index, fetched);
             return accumulator.is_complete();
         }
+        self.lists.reservation.absorb(&mut fetched.reservation);
         let completes_fetch = fetched.completes_fetch();
         let response = &mut self.lists.response.partitions_mut()[index];
         *response = partition_response(response.partition, fetched, clock);

@@ -35,7 +35,7 @@ impl<K: Ord> Accumulator<K> {
         self.missing_bytes == 0
     }
 
-    pub(super) fn add(&mut self, key: K, new: Fetched) {
+    pub(super) fn add(&mut self, key: K, mut new: Fetched) {
         let bytes = new.record_bytes();
         let last = new.records.last().and_then(|chunk| record::batches(chunk).flatten().last());
         let has_more = bytes > 0 && last.is_none_or(|(it, _)| it.end_offset() != new.answer.until);
@@ -52,6 +52,7 @@ impl<K: Ord> Accumulator<K> {
             Some(held) if held.bytes + bytes > held.bytes_max => self.missing_bytes = 0,
             Some(held) => {
                 held.bytes += bytes;
+                held.fetched.reservation.absorb(&mut new.reservation);
                 held.fetched.answer = new.answer;
                 held.fetched.records.extend(new.records);
                 held.fetched.steps.extend(new.steps);

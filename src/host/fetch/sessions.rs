@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::min_bytes::Accumulator;
-use super::{bytes, deadline, partition_read, partition_response, send_response};
+use super::{bytes, deadline, partition_read, partition_response, send_response, session_error};
 use crate::engine::ConnectionId;
 use crate::host::clients::{Clients, RequestContext};
 use crate::host::env::ShardEnv;
@@ -21,7 +21,9 @@ use crate::protocol::fetch_session::{
     ReadOutcome,
 };
 use crate::types::{ErrorCode, MonotonicTime, TopicPartition};
-use crate::wire::{FetchParams, FetchPartition, FetchResponseTopics, FetchTopics, FlatFetch};
+use crate::wire::{
+    ELEMENTS_MAX, FetchParams, FetchPartition, FetchResponseTopics, FetchTopics, FlatFetch,
+};
 
 /// Kafka's `max.incremental.fetch.session.cache.slots`, which a broker's shards divide.
 const CACHE_SLOTS: usize = 1000;
@@ -162,11 +164,17 @@ impl FetchSessions {
             self.end(cx.shard, request.connection);
             return send_response(cx, clients, request, NO_SESSION, &mut self.response);
         }
+        if session.partitions.len() > ELEMENTS_MAX {
+            // No full fetch could list so many.
+            self.end(cx.shard, request.connection);
+            let evicted = session_error(ErrorCode::FetchSessionIdNotFound);
+            return clients.respond(cx.io, request, &evicted);
+        }
         let (params, deadline) = (fetch.params, deadline(&fetch.params, request.received));
         if deadline > request.received {
             self.timers.set(slot, &mut session.timer, deadline);
         }
-        session.budget.reset(bytes(params.max_bytes).max(1));
+        session.budget.set_limit(bytes(params.max_bytes).max(1));
         let (required, accumulator) = (0..0, Accumulator::of(&params));
         session.waiting =
             Some(WaitingRequest { request, params, deadline, required, missing: 0, accumulator });

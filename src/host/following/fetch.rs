@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::engine::ConnectionId;
-use crate::host::env::ShardEnv;
+use crate::host::env::{Log, ShardEnv};
 use crate::host::replicas::{FetchedBatch, Replica, Replicas};
 use crate::host::shard::{Context, Shard};
 use crate::protocol::fetch_session::{NO_SESSION, SESSIONLESS};
@@ -131,9 +131,13 @@ impl BatchLists {
         if checked.is_ok() && (!self.batches.is_empty() || response.diverging.is_some()) {
             checked = replica.require_files(cx.shard);
         }
-        if let Err(error) = checked {
-            replicas.step(cx, slot, Input::FetchFailed { request_leader_epoch, error });
-        } else {
+        if checked.is_ok() {
+            // On a full disk only the leader's offsets are taken: retention needs them to free space.
+            if !self.batches.is_empty() && !replica.log.has_space() {
+                self.batches.clear();
+                self.spans.clear();
+                checked = Err(ErrorCode::KafkaStorageError);
+            }
             let fetched = Fetched {
                 request_offset: fetch.offset,
                 request_leader_epoch,
@@ -143,6 +147,9 @@ impl BatchLists {
                 diverging: response.diverging,
             };
             replicas.step_fetched(cx, slot, &fetched, &self.batches, data.received);
+        }
+        if let Err(error) = checked {
+            replicas.step(cx, slot, Input::FetchFailed { request_leader_epoch, error });
         }
         self.batches.clear();
         self.spans.clear();

@@ -1,11 +1,10 @@
 //! One partition's share of a fetch, and its result.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 
-use super::{Message, Part, PartitionResponse};
+use super::{Message, Part, PartitionResponse, Reservation, ResponseBudget};
 use crate::host::slots::Slot;
 use crate::protocol::fetch_session::LogOffsets;
 use crate::protocol::partition::{Fetch, FetchAnswer};
@@ -64,7 +63,7 @@ impl FetchPart {
             fetch,
             deadline,
             bytes_max,
-            budget: Arc::new(ResponseBudget(AtomicUsize::new(bytes_max))),
+            budget: ResponseBudget::new(bytes_max),
             received,
             session: None,
             follower_stamps: None,
@@ -82,33 +81,6 @@ impl FetchPart {
     }
 }
 
-/// The bytes of records that a response may still take. Its reads share it, on whichever shards
-/// they run.
-#[derive(Debug, Default)]
-pub(in crate::host) struct ResponseBudget(AtomicUsize);
-
-impl ResponseBudget {
-    pub(in crate::host) fn reset(&self, bytes: usize) {
-        self.0.store(bytes, Ordering::Relaxed);
-    }
-
-    pub(in crate::host) fn is_spent(&self) -> bool {
-        self.0.load(Ordering::Relaxed) == 0
-    }
-
-    /// Takes `bytes`, or as many as are left.
-    pub(in crate::host) fn take(&self, bytes: usize) -> usize {
-        let take = |left: usize| Some(left - left.min(bytes));
-        let left = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
-        left.unwrap_or_default().min(bytes)
-    }
-
-    /// Returns what a read took but did not use.
-    pub(in crate::host) fn refund(&self, bytes: usize) {
-        self.0.fetch_add(bytes, Ordering::Relaxed);
-    }
-}
-
 /// The result of a [`FetchPart`].
 #[derive(Debug)]
 pub struct Fetched {
@@ -118,11 +90,25 @@ pub struct Fetched {
     /// The locations of such batches, instead of `records`.
     pub(in crate::host) objects: Vec<Location>,
     pub(in crate::host) steps: Vec<HighWatermarkStep>,
+    /// Covers `records` until they are sent or discarded.
+    pub(in crate::host) reservation: Reservation,
 }
 
 impl Fetched {
     pub(in crate::host) fn empty(answer: FetchAnswer) -> Fetched {
-        Fetched { answer, records: Vec::new(), objects: Vec::new(), steps: Vec::new() }
+        let (records, objects, steps, reservation) = Default::default();
+        Fetched { answer, records, objects, steps, reservation }
+    }
+
+    /// Charges the records to the response's budget. If a batch is larger than what was reserved and
+    /// no longer fits, discards them and returns `false`.
+    pub(in crate::host) fn charge(&mut self, mut reservation: Reservation) -> bool {
+        let fits = reservation.resize(self.record_bytes());
+        match fits {
+            true => self.reservation = reservation,
+            false => self.records.clear(),
+        }
+        fits
     }
 
     /// An error, with unknown offsets.

@@ -13,7 +13,8 @@ use crate::host::slots::Slot;
 use crate::protocol::partition::{Input, Partition, Sequence};
 use crate::record::{self, BatchHeader};
 use crate::types::{
-    ErrorCode, KnownProducer, Offset, ProducerEpoch, ProducerId, TopicId, TopicPartition,
+    Acks, ErrorCode, KnownProducer, MonotonicTime, Offset, ProducerEpoch, ProducerId, TopicId,
+    TopicPartition,
 };
 
 impl<L: Log> Replicas<L> {
@@ -100,6 +101,10 @@ impl<L: Log> Replicas<L> {
         part: Part,
         produce: &ProducePart,
     ) -> Result<(), ErrorCode> {
+        if cx.shard.is_stopping {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        let (acks, deadline) = self.completion(cx.shard, part, produce);
         let replica = self.get_mut(slot).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let bytes_max = replica.retention.admit(cx.shard.config.log.message_bytes_max)?;
         let header = record::validate_produced(&produce.records, bytes_max)
@@ -107,16 +112,19 @@ impl<L: Log> Replicas<L> {
         let append_started = if produce.wants_stamps { cx.read_clock() } else { cx.shard.now };
         if replica.machine.is_leader() {
             replica.retention.check_timestamps(&header, cx.env)?;
+            if !replica.log.has_space() {
+                return Err(ErrorCode::KafkaStorageError);
+            }
             replica.roll_if_old(append_started);
             replica.require_files(cx.shard)?;
         }
         let sequence = sequence(cx.shard, replica.id.topic, &replica.log, &header);
         let input = Input::Produce {
             request: part.into(),
-            acks: produce.acks,
+            acks,
             record_count: header.record_count.unsigned_abs(),
             sequence,
-            deadline: produce.deadline,
+            deadline,
         };
         let input_data = InputData::Produced {
             part: produce,
@@ -125,6 +133,24 @@ impl<L: Log> Replicas<L> {
         };
         self.step_with(cx, slot, input, &input_data);
         Ok(())
+    }
+
+    /// What a produce waits for, and until when. Another shard does not see that this one's disk is
+    /// behind, so its `acks=0` batches then stay in flight until they are durable. That holds their
+    /// connection back.
+    fn completion(
+        &self,
+        shard: &Shard,
+        part: Part,
+        produce: &ProducePart,
+    ) -> (Acks, MonotonicTime) {
+        if produce.acks == Acks::None
+            && part.origin != shard.id
+            && self.overview.undurable_bytes > shard.config.undurable_bytes_max
+        {
+            return (Acks::Leader, shard.now.plus(shard.config.connections_idle_max));
+        }
+        (produce.acks, produce.deadline)
     }
 
     fn offset(&self, id: TopicPartition, query: OffsetQuery) -> Result<OffsetFound, ErrorCode> {

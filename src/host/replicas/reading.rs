@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use super::{Replica, Replicas, check};
 use crate::engine::OperationId;
 use crate::host::env::{Log, LogRead, ReadRange, ShardEnv};
-use crate::host::message::{FetchPart, Fetched, Part};
+use crate::host::message::{FetchPart, Fetched, Part, Reservation};
 use crate::host::shard::Context;
 use crate::host::slots::Slot;
 use crate::protocol::partition::{FetchAnswer, Fetcher, RequestId};
@@ -30,8 +30,7 @@ pub(super) struct DiskFetch<L: Log> {
     answer: FetchAnswer,
     slot: Slot,
     read: L::DiskRead,
-    /// Taken from the response's budget.
-    bytes_max: usize,
+    reservation: Reservation,
 }
 
 impl<L: Log> Replicas<L> {
@@ -55,25 +54,31 @@ impl<L: Log> Replicas<L> {
             let operation = self.serving.next_read();
             // Without budget, the partition comes first in the next response.
             if let Some(replica) = self.readable(slot, &mut fetched.answer)
-                && let bytes_max = active.fetch.budget.take(active.fetch.bytes_max.max(1))
-                && bytes_max > 0
+                && let Some(mut reservation) =
+                    active.fetch.budget.reserve(active.fetch.bytes_max.max(1))
             {
+                let bytes_max = reservation.bytes();
                 fetched.records = cx.shard.spare_records.take();
                 let range = ReadRange { from: answer.offset, until: answer.until, bytes_max };
                 let read = replica.log.read(cx.io, operation, range, &mut fetched.records);
                 cx.shard.spare_records.reclaim_if_empty(&mut fetched.records);
                 match check(cx.shard, read) {
                     None => return,
-                    Some(LogRead::Done(reached)) => end = reached,
+                    Some(LogRead::Done(reached)) => {
+                        if fetched.charge(reservation) {
+                            end = reached;
+                        }
+                    }
                     Some(LogRead::Started(read)) => {
-                        let waiting = DiskFetch { request, answer, slot, read, bytes_max };
+                        // If this fails, the completion tries again.
+                        reservation.resize(replica.log.disk_read_bytes(&read).unwrap_or(bytes_max));
+                        let waiting = DiskFetch { request, answer, slot, read, reservation };
                         self.serving.disk_reads.insert(operation, waiting);
                         active.waits_for_disk = true;
                         self.serving.active.insert(request, active);
                         return;
                     }
                 }
-                active.fetch.budget.refund(bytes_max.saturating_sub(fetched.record_bytes()));
             }
         }
         self.send_fetched(cx, slot, request.into(), &active.fetch, fetched, end);
@@ -89,7 +94,7 @@ impl<L: Log> Replicas<L> {
         let Some(waiting) = self.serving.disk_reads.remove(&operation) else {
             return self.continue_search(cx, operation, result);
         };
-        let DiskFetch { request, answer, slot, read, bytes_max } = waiting;
+        let DiskFetch { request, answer, slot, read, reservation } = waiting;
         let Some(active) = self.serving.active.remove(&request) else { return };
         let (mut fetched, mut end) = (Fetched::empty(answer), answer.offset);
         if let Some(replica) = self.readable(slot, &mut fetched.answer) {
@@ -98,7 +103,9 @@ impl<L: Log> Replicas<L> {
                 None => fetched.answer.error = ErrorCode::KafkaStorageError,
             }
         }
-        active.fetch.budget.refund(bytes_max.saturating_sub(fetched.record_bytes()));
+        if !fetched.charge(reservation) {
+            end = answer.offset;
+        }
         self.send_fetched(cx, slot, request.into(), &active.fetch, fetched, end);
     }
 

@@ -161,6 +161,12 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
     let events = config.events_file.as_deref().map(EventWriter::start).transpose()?;
     let open_replicas = OpenReplicas::new(&config);
     let (ended, ends) = mpsc::channel();
+    if let Err(error) = storage::reserve::open(&config.data_dir, config.log.segment_bytes) {
+        let directory = config.data_dir.display();
+        tell(format_args!(
+            "{directory}: no space is reserved for retention on a full disk: {error}"
+        ));
+    }
     let storages = open_storage(&config, &preparer)?;
     // The pools have their huge pages; any later one would be cleared on an event loop.
     crate::measure::pages::avoid_huge_pages();

@@ -19,7 +19,7 @@ use crate::object_storage;
 use crate::object_storage::service::{Reply, Service};
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::controller::Resources;
-use crate::storage::{ShardStorage, StorageError};
+use crate::storage::{self, ShardStorage, StorageError, reserve};
 use crate::types::{BrokerEpoch, MonotonicTime, Offset, TopicPartition};
 
 /// Connections closed for what they sent of which a shard tells.
@@ -179,7 +179,8 @@ impl ShardEnv for Process {
         if !self.storage.open_replicas().are_complete() {
             return Ok(());
         }
-        clean_shutdown::write_marker(&self.config.data_dir, epoch, logs)
+        let write = || clean_shutdown::write_marker(&self.config.data_dir, epoch, logs);
+        reserve::with_space(&self.config.data_dir, storage::is_full, write)
             .map_err(|source| self.directory_error(source))
     }
 

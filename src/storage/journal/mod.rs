@@ -199,6 +199,11 @@ impl Journal {
         Ok(Chunk::new(capacity, device::memory_alignment(block_bytes)))
     }
 
+    /// Follows the pipeline depth of a log, which rises before it closes.
+    pub(super) fn raise_depth(&mut self, groups_max: usize) {
+        self.in_flight_max = self.in_flight_max.max(groups_max);
+    }
+
     /// Submits the groups that may be in flight now.
     pub(super) fn submit(&mut self, io: &mut dyn Io) -> Result<(), StorageError> {
         let counters = StorageCounters::global();

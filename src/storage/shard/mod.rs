@@ -237,6 +237,7 @@ impl ShardStorage {
         };
         log.health.check()?;
         log.poll_background()?;
+        journal.raise_depth(log.writes.groups_max);
         let before = log.durable_offset();
         if let Some(sequence) = log.append_to_journal(journal)? {
             self.awaiting.push_back((sequence, id));

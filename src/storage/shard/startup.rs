@@ -15,7 +15,7 @@ use crate::config::storage::StorageConfig;
 use crate::storage::journal::NewJournal;
 use crate::storage::journal::location::Location;
 use crate::storage::journal::replay::Replay;
-use crate::storage::{Preparer, StorageError, delete, device, error, space};
+use crate::storage::{Preparer, StorageError, delete, device, error, reserve, space};
 use crate::types::{LogLayout, MonotonicTime, TopicPartition};
 
 /// Between attempts, unless a log was deleted: a shard opens thousands of logs in a row.
@@ -121,7 +121,9 @@ impl Startup {
         let is_journaled = self.storage.layout.under(mode) == LogLayout::Journal;
         let count = if is_journaled { self.shards } else { 0 };
         let paths = location.assign(count, &mut self.warnings)?;
-        let direct_block_bytes = checked.or_else(|_| check_direct())?;
+        let direct_block_bytes = checked.or_else(|_| {
+            reserve::with_space(data_directory, StorageError::is_disk_full, check_direct)
+        })?;
         let shard = |index: usize| {
             let journal = paths.get(index).map(|path| self.create_journal(path)).transpose()?;
             let file_system = if is_journaled { FileSystem::open(data_directory)? } else { None };

@@ -44,6 +44,26 @@ fn the_journal_commits_all_logs_with_one_write() {
 }
 
 #[test]
+fn a_closing_log_does_not_wait_for_one_sync_after_another() {
+    for layout in [LogLayout::Segments, LogLayout::Journal] {
+        let (root, settings) = fsync(layout);
+        let mut rig = Rig::start(root.path(), &settings);
+        let mut written = fill(&mut rig, 1);
+        for _ in 0..2 {
+            written.extend(rig.append(0, EPOCH, b"value"));
+            rig.turn([0]);
+        }
+        assert_eq!(rig.disk.pending.len(), 1);
+        rig.replicas[0].log.begin_close();
+        rig.turn([0]);
+        assert_eq!(rig.disk.pending.len(), 2);
+        rig.settle();
+        rig.close();
+        assert_eq!(Rig::start(root.path(), &settings).read(0).unwrap(), written);
+    }
+}
+
+#[test]
 fn a_checkpoint_of_many_logs_takes_few_syncs_and_covers_them_all() {
     let (root, settings) = fsync(LogLayout::Journal);
     let settings = Settings { logs: 40, ..settings };

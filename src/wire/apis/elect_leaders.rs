@@ -5,6 +5,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::prelude::*;
 use crate::types::{BrokerId, ErrorCode, PartitionId};
+use crate::wire::bounds::name_weight;
 
 pub(super) type Request = ElectLeadersRequest;
 pub(super) type Response = ElectLeadersResponse;
@@ -100,6 +101,7 @@ fn read_request(reader: &mut Reader<'_>, version: i16) -> Result<ElectLeadersReq
     let topics = reader.nullable_array_of(3, |reader| {
         let name = reader.string()?;
         let partitions = reader.array_of(4, |reader| reader.i32().map(PartitionId))?;
+        reader.spend(partitions.len() * name_weight(name.len()))?;
         let desired_leaders = if version >= DESIRED_LEADERS_FROM {
             reader.nullable_array_of(4, |reader| reader.i32().map(BrokerId))?
         } else {
