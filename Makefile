@@ -271,6 +271,11 @@ model:
 zone-check: build
 	scripts/zone_check.py --ackmark $(ACKMARK) --data "$(DATA)" --kafka "$(KAFKA)"
 
+.PHONY: stall-check
+# inject five causes of stalls and count how often each is named (one minute); needs root
+stall-check: build
+	scripts/stall_check.py --ackmark $(ACKMARK)
+
 # random faults for ten minutes: nothing acknowledged may be lost; SEED=n
 torture: build
 	$(ACKMARK) torture --minutes 10 --seed $(SEED) --data "$(DATA)"

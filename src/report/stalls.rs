@@ -74,7 +74,7 @@ pub(crate) fn table(cells: &[(&str, &Cell)], rows: usize) -> Option<Table> {
         }
     }
     let count = cells.iter().map(|(_, cell)| cell.stall_count()).fold(0, u64::saturating_add);
-    let title = format!("The worst {} of {count}, with their causes", rows.len());
+    let title = format!("The worst {} of {count} periods of late records", rows.len());
     Some(table.titled(title).with_note(advice.join("\n")))
 }
 
