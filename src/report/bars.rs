@@ -1,11 +1,7 @@
 //! The bars of an experiment: what was expected, what was measured, met or short.
 
-use comfy_table::{ContentArrangement, Table};
-
+use super::document::{self, Table, WIDTH};
 use crate::results::schema::Cell;
-
-/// Widest line of the table, in columns.
-const WIDTH: u16 = 120;
 
 /// One expectation and what came of it.
 #[derive(Clone, Debug, PartialEq)]
@@ -27,18 +23,11 @@ pub fn bar(cell: &Cell, expected: String, measured: String, is_met: bool) -> Opt
 
 /// A row for each, lines ended with `\n`; empty without any.
 pub fn table(bars: &[Bar]) -> String {
-    if bars.is_empty() {
-        return String::new();
-    }
-    let mut table = Table::new();
-    table.load_style(comfy_table::presets::NOTHING);
-    table.set_content_arrangement(ContentArrangement::Dynamic).set_width(WIDTH);
-    table.set_header(["", "expected", "measured", "of"]);
+    let mut table = Table::new(&[""]).words(&["expected", "measured", "of"]);
     for Bar { of, expected, measured, is_met } in bars {
-        table.add_row([if *is_met { "met" } else { "short" }, expected, measured, of]);
+        table.push([if *is_met { "met" } else { "short" }, expected, measured, of]);
     }
-    let lines: Vec<String> = table.lines().map(|line| format!("{}\n", line.trim_end())).collect();
-    lines.concat()
+    document::text(&[table.into()], WIDTH)
 }
 
 #[cfg(test)]
@@ -57,7 +46,7 @@ mod tests {
         };
         let text = table(&[bar(true), bar(false)]);
         assert!(text.lines().any(|line| line.trim_start().starts_with("short")), "{text}");
-        assert!(text.lines().all(|line| line.chars().count() <= WIDTH.into()), "{text}");
+        assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
         assert_eq!(table(&[]), "");
     }
 }

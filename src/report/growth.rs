@@ -6,8 +6,8 @@
 use crate::experiment::replication::factors::Factors;
 use crate::results::schema::{Cell, RunResult};
 
+use super::document::{self, Block, Table, WIDTH};
 use super::scale::{cpu_us, memory_bytes};
-use super::table::laid_out;
 
 /// Fewer values make no curve.
 const VALUES_MIN: usize = 3;
@@ -131,21 +131,21 @@ pub fn shown(exponent: Option<f64>) -> String {
 
 /// For people; empty where nothing varies enough.
 pub fn text(result: &RunResult) -> String {
-    let growths = growths(result);
-    if growths.is_empty() {
-        return String::new();
+    document::text(&[section(result)], WIDTH)
+}
+
+pub(super) fn section(result: &RunResult) -> Block {
+    let mut table = Table::new(&["grows\nwith", "\nof"]);
+    for measure in &MEASURES {
+        table = table.numbers(&[&measure.heading.join("\n")]);
     }
-    let rows = growths.iter().map(|growth| {
+    for growth in growths(result) {
         let ends = [growth.cells.first(), growth.cells.last()];
         let ends = ends.map(|end| end.map_or(String::new(), |(count, _)| count.to_string()));
         let over = format!("{} {}", growth.over, ends.join(" to "));
-        [over, growth.name.clone()].into_iter().chain(growth.exponents.map(shown)).collect()
-    });
-    let headings = MEASURES.map(|measure| measure.heading.join("\n"));
-    let header = ["grows\nwith".to_owned(), "\nof".to_owned()].into_iter().chain(headings);
-    let table =
-        laid_out(header.collect::<Vec<_>>(), rows.collect::<Vec<Vec<_>>>(), |column| column > 1);
-    format!("growth exponents: 0 is constant, 1 is linear\n{table}")
+        table.push([over, growth.name].into_iter().chain(growth.exponents.map(shown)));
+    }
+    Block::section("growth exponents: 0 is constant, 1 is linear", vec![table.into()])
 }
 
 #[cfg(test)]

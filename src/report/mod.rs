@@ -1,11 +1,14 @@
 //! Terminal and HTML reports. They depend only on [`crate::results`], so any report can be rebuilt
 //! from a result folder.
+//!
+//! `topics` describes a run in the blocks of `document`. [`terminal`] prints them, and [`html`] adds
+//! charts and the details of each cell.
 
 pub mod bars;
 pub(crate) mod claims;
 pub mod cost;
-mod devices;
 pub(crate) mod document;
+mod entries;
 pub mod faults;
 pub mod growth;
 pub mod html;
@@ -13,13 +16,12 @@ pub mod isr;
 mod memory;
 pub mod numbers;
 pub mod origin;
-mod readers;
 pub mod rebalance;
 pub mod scale;
 pub mod stages;
 pub(crate) mod stalls;
-mod storage;
 pub mod table;
 pub(crate) mod targets;
 pub mod terminal;
+mod topics;
 pub mod traffic;

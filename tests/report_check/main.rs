@@ -121,7 +121,7 @@ const OVERLAPS: &str = "(() => { const bad = []; \
             bad.push(a + ' and ' + b); })); \
         boxes.forEach(([a, p]) => { if (p.left < 0 || p.right > innerWidth) bad.push(a + ' is cut'); }); \
       } } \
-    for (const table of document.querySelectorAll('.ladder')) \
+    for (const table of document.querySelectorAll('table:has(.added)')) \
       if (innerWidth > 1000 && table.offsetWidth > table.parentNode.clientWidth + 1) \
         bad.push('a ladder is cut'); \
     if (document.documentElement.scrollWidth > innerWidth) \
@@ -174,9 +174,9 @@ fn a_keyboard_reaches_and_unfolds() {
     let mut page = Page::open(&written.file, 1280, Scheme::Light);
     page.press("Tab");
     assert_eq!(page.evaluate("document.activeElement.className"), "skip");
-    let open = "document.querySelector('.cell').open";
+    let open = "document.querySelector('#r0-c0').open";
     assert_eq!(page.evaluate(open), false);
-    page.evaluate("document.querySelector('.cell summary').focus()");
+    page.evaluate("document.querySelector('#r0-c0 summary').focus()");
     page.press("Enter");
     assert_eq!(page.evaluate(open), true);
     let unreachable =
@@ -212,7 +212,7 @@ fn store_pictures(folder: &Path) {
             let mut page = Page::open(&written.file, width, scheme);
             if *name == "events" {
                 page.evaluate(
-                    "document.querySelectorAll('.cell').forEach((e, i) => e.open = i < 2)",
+                    "document.querySelectorAll('#r0-c0, #r0-c1').forEach(e => e.open = true)",
                 );
             }
             for (tile, picture) in page.screenshots().into_iter().enumerate() {

@@ -18,7 +18,7 @@ use crate::synthetic;
 const BYTES_MAX: usize = 3_000_000;
 
 /// Elements without an end tag.
-const VOID: [&str; 2] = ["meta", "link"];
+const VOID: [&str; 3] = ["meta", "link", "br"];
 
 fn paced() -> RunResult {
     folder::load(Path::new("fixtures/results/v1/paced.json")).unwrap()

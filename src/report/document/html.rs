@@ -6,16 +6,31 @@ use super::table::{Bar, Entry, Kind, MISSING, Table};
 use super::{Block, Picture, Section};
 use crate::report::html::chart::percent;
 
+/// Longer texts in a table wrap, but keep a readable width.
+const SHORT_TEXT_BYTES_MAX: usize = 24;
+
+/// Both fields are markup.
 #[derive(Template)]
 #[template(path = "document.html")]
-struct Page<'a> {
-    title: &'a str,
+struct Page {
+    title: String,
     body: String,
 }
 
 /// A whole page, with `title` as its first heading.
 pub(crate) fn page(title: &str, blocks: &[Block]) -> String {
-    Page { title, body: plain("h1", "", title) + &fragment(blocks, 2) }.to_string()
+    Page { title: escaped(title), body: plain("h1", "", title) + &fragment(blocks, 2) }.to_string()
+}
+
+/// A whole page whose `blocks` bring their own first headings, as an [`article`] does.
+pub(crate) fn page_of_articles(title: &str, blocks: &[Block]) -> String {
+    Page { title: escaped(title), body: fragment(blocks, 2) }.to_string()
+}
+
+/// Markup for [`Block::Html`]: a report whose stored entries point into the file `source`.
+pub(crate) fn article(id: &str, source: &str, title: &str, blocks: &[Block]) -> String {
+    let content = plain("h1", "", title) + &fragment(blocks, 2);
+    element("article", &[("class", "run"), ("id", id), ("data-run", source)], &content)
 }
 
 /// The outermost sections get headings of `level`.
@@ -35,10 +50,14 @@ fn block(block: &Block, level: usize) -> String {
             };
             element("dl", &[], &String::from_iter(items.iter().map(item)))
         }
-        Block::Warnings(items) => {
-            let items = String::from_iter(items.iter().map(|item| plain("li", "", item)));
-            element("ul", &[("class", "notes")], &items)
+        Block::List(items) => list("", items),
+        Block::Warnings(items) => list("notes", items),
+        Block::Verbatim(text) => element("pre", &[("tabindex", "0")], &escaped(text)),
+        Block::Links(links) => {
+            let links = String::from_iter(links.iter().map(|(id, text)| link(id, &escaped(text))));
+            element("nav", &[], &links)
         }
+        Block::Legend(keys) => legend(keys),
         Block::Table(it) => table(it),
         Block::Picture(it) => picture(it),
         Block::Gallery(blocks) => element("div", &[("class", "gallery")], &fragment(blocks, level)),
@@ -59,28 +78,45 @@ fn section(section: &Section, level: usize) -> String {
     element("details", &[("class", "cell"), ("id", id), ("open", open)], &content)
 }
 
+fn list(class: &str, items: &[String]) -> String {
+    let items = String::from_iter(items.iter().map(|item| plain("li", "", item)));
+    element("ul", &[("class", class)], &items)
+}
+
+fn link(id: &str, markup: &str) -> String {
+    element("a", &[("href", &format!("#{id}"))], markup)
+}
+
 fn picture(picture: &Picture) -> String {
-    let keys = picture.legend.iter().map(|(class, name)| key(class) + &escaped(name));
-    let legend = String::from_iter(keys.map(|key| element("span", &[], &key)));
     let caption = plain("figcaption", "", &picture.title);
-    format!("<figure>{caption}{}<p class=\"legend\">{legend}</p></figure>", picture.chart)
+    format!("<figure>{caption}{}{}</figure>", picture.chart, legend(&picture.legend))
+}
+
+fn legend(keys: &[(String, String)]) -> String {
+    let keys =
+        keys.iter().map(|(class, name)| element("span", &[], &(key(class) + &escaped(name))));
+    element("p", &[("class", "legend")], &String::from_iter(keys))
 }
 
 /// A sample of the line or the dots that are drawn with `class`.
 fn key(class: &str) -> String {
-    let shape = if class.contains("point") { "" } else { "swatch " };
+    let shape = if class.contains("point") || class.contains("box") { "" } else { "swatch " };
     element("i", &[("class", &format!("{shape}{class}"))], "")
 }
 
 fn table(table: &Table) -> String {
+    // Rows that share the first row's pointer inherit it, which keeps large pages small.
+    let shared = table.rows.first().map_or("", |row| row.at.as_str());
     let mut rows = String::new();
     for row in &table.rows {
         let cells =
             row.entries.iter().zip(&table.columns).map(|(it, column)| cell(it, column.kind));
-        rows += &element("tr", &[("data-at", &row.at)], &String::from_iter(cells));
+        let at = if row.at == shared { "" } else { row.at.as_str() };
+        rows += &element("tr", &[("data-at", at)], &String::from_iter(cells));
     }
-    let grid = format!("<table>{}<tbody>{rows}</tbody></table>", head(table));
-    let scrolling = [("class", "scroll"), ("role", "group"), ("tabindex", "0")];
+    let grid =
+        element("table", &[("data-at", shared)], &(head(table) + &element("tbody", &[], &rows)));
+    let scrolling = [("class", "scroll"), ("tabindex", "0")];
     let content = plain("figcaption", "", &table.title)
         + &element("div", &scrolling, &grid)
         + &plain("p", "note", &table.note);
@@ -98,11 +134,11 @@ fn head(table: &Table) -> String {
     if table.columns.iter().any(|column| !column.heading.is_empty()) {
         let headings = table.columns.iter().map(|column| {
             let class = if column.kind == Kind::Number { "" } else { "t" };
-            element("th", &[("class", class)], &escaped(&column.heading).replace('\n', " "))
+            element("th", &[("class", class)], &escaped(&column.heading).replace('\n', "<br>"))
         });
         rows += &element("tr", &[], &String::from_iter(headings));
     }
-    element("thead", &[], &rows)
+    if rows.is_empty() { rows } else { element("thead", &[], &rows) }
 }
 
 fn cell(entry: &Entry, kind: Kind) -> String {
@@ -111,7 +147,7 @@ fn cell(entry: &Entry, kind: Kind) -> String {
         content = format!("{number} µs");
     }
     if !entry.link.is_empty() {
-        content = element("a", &[("href", &format!("#{}", entry.link))], &content);
+        content = link(&entry.link, &content);
     }
     if !entry.swatch.is_empty() {
         content = key(&entry.swatch) + &content;
@@ -121,10 +157,12 @@ fn cell(entry: &Entry, kind: Kind) -> String {
     }
     content.extend(entry.bar.as_ref().map(bar));
     let (path, value) = entry.source.clone().unwrap_or_default();
-    let (name, class) = match kind {
-        Kind::Label => ("th", ""),
-        Kind::Number => ("td", ""),
-        Kind::Words => ("td", "t"),
+    let name = if kind == Kind::Label { "th" } else { "td" };
+    let class = match kind {
+        _ if matches!(entry.bar, Some(Bar::Stacked(_) | Bar::Span { .. })) => "bar",
+        Kind::Label | Kind::Words if entry.text.len() > SHORT_TEXT_BYTES_MAX => "t long",
+        Kind::Words => "t",
+        Kind::Label | Kind::Number => "",
     };
     let attributes: [(&str, &str); 4] =
         [("class", class), ("data-of", &path), ("data-value", &value), ("title", &entry.hint)];
@@ -143,7 +181,11 @@ fn bar(bar: &Bar) -> String {
                 let style = format!("width:{}", length(share));
                 element("i", &[("class", class), ("style", &style)], "")
             });
-            element("span", &[("class", "bar")], &String::from_iter(parts))
+            parts.collect()
+        }
+        Bar::Span { class, start, width } => {
+            let style = format!("margin-left:{};width:{}", length(start), length(width));
+            element("i", &[("class", class), ("style", &style)], "")
         }
     }
 }

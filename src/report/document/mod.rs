@@ -3,7 +3,6 @@
 //! A topic returns [`Block`]s. [`text()`] lays them out for a terminal, and [`page`] as an HTML page.
 //! All strings are plain text, which the renderers wrap and escape. Both leave out empty blocks, so
 //! a topic need not check whether it has anything to say.
-#![allow(dead_code, reason = "not all reports use the model yet")]
 
 mod html;
 mod table;
@@ -11,9 +10,9 @@ mod table;
 mod tests;
 mod text;
 
-pub(crate) use self::html::page;
+pub(crate) use self::html::{article, page, page_of_articles};
 pub(crate) use self::table::{Bar, Entry, Table};
-pub(crate) use self::text::{hanging, text};
+pub(crate) use self::text::{UNLIMITED, WIDTH, hanging, text};
 use super::html::chart::Chart;
 
 #[derive(Debug)]
@@ -26,7 +25,14 @@ pub(crate) enum Block {
     Note(String),
     /// Paragraphs that each stand beside a label.
     Labelled(Vec<(String, String)>),
+    List(Vec<String>),
     Warnings(Vec<String>),
+    /// Lines that are never wrapped, such as those that scripts read.
+    Verbatim(String),
+    /// The id of a section and the text of a link to it. Shown on pages only.
+    Links(Vec<(String, String)>),
+    /// The key to a table's bars, in the form of [`Picture::legend`]. Shown on pages only.
+    Legend(Vec<(String, String)>),
     Table(Table),
     /// Shown on pages only.
     Picture(Box<Picture>),
@@ -58,7 +64,7 @@ pub(crate) struct Fold {
 pub(crate) struct Picture {
     pub(crate) title: String,
     pub(crate) chart: Chart,
-    /// The CSS classes and the name of each line. With the class `point`, the key is a dot.
+    /// The CSS classes and the name of each line. The class `point` or `box` changes its symbol.
     pub(crate) legend: Vec<(String, String)>,
 }
 
@@ -94,9 +100,10 @@ impl Block {
             Block::Headline(text)
             | Block::Paragraph(text)
             | Block::Note(text)
+            | Block::Verbatim(text)
             | Block::Html(text) => text.is_empty(),
-            Block::Labelled(items) => items.is_empty(),
-            Block::Warnings(items) => items.is_empty(),
+            Block::Labelled(items) | Block::Links(items) | Block::Legend(items) => items.is_empty(),
+            Block::List(items) | Block::Warnings(items) => items.is_empty(),
             Block::Table(table) => table.rows.is_empty(),
             Block::Picture(_) => false,
         }

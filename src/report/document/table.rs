@@ -61,8 +61,14 @@ pub(crate) enum Bar {
         low: f64,
         high: f64,
     },
-    /// The CSS classes and the length of each part. A part without a class is a gap.
+    /// The CSS classes and the length of each part.
     Stacked(Vec<(String, f64)>),
+    /// One step of a waterfall.
+    Span {
+        class: String,
+        start: f64,
+        width: f64,
+    },
 }
 
 impl Table {
@@ -128,6 +134,12 @@ impl Entry {
     /// A number that result.json holds at `path`, from the pointer of its row.
     pub(crate) fn stored(text: String, path: &str, value: impl ToString) -> Entry {
         Entry { source: Some((path.to_owned(), value.to_string())), ..text.into() }
+    }
+}
+
+impl From<Bar> for Entry {
+    fn from(bar: Bar) -> Entry {
+        Entry { bar: Some(bar), ..Entry::default() }
     }
 }
 

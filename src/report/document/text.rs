@@ -3,6 +3,12 @@
 use super::Block;
 use super::table::{Column, Entry, Kind, Table};
 
+/// The width of most reports.
+pub(crate) const WIDTH: usize = 120;
+
+/// The width for output that scripts read by the line.
+pub(crate) const UNLIMITED: usize = usize::MAX;
+
 /// Blanks between columns.
 const GAP: usize = 2;
 
@@ -28,6 +34,9 @@ fn parts(blocks: &[Block], indent: &str, width: usize) -> Vec<String> {
 
 /// `indent` sets lists off from the title above them.
 fn block(block: &Block, indent: &str, width: usize) -> String {
+    let list = |bullet: char, items: &[String]| -> String {
+        items.iter().map(|item| hanging(&format!("{indent}{bullet} "), item, width)).collect()
+    };
     match block {
         Block::Section(section) => {
             let indent = if section.title.is_empty() { indent } else { "  " };
@@ -39,13 +48,13 @@ fn block(block: &Block, indent: &str, width: usize) -> String {
             hanging("", text, width)
         }
         Block::Labelled(items) => labelled(items, indent, width),
-        Block::Warnings(items) => {
-            items.iter().map(|item| hanging(&format!("{indent}! "), item, width)).collect()
-        }
+        Block::List(items) => list('-', items),
+        Block::Warnings(items) => list('!', items),
+        Block::Verbatim(text) => format!("{text}\n"),
         Block::Table(it) => {
             hanging("", &it.title, width) + &table(it, width) + &hanging("", &it.note, width)
         }
-        Block::Picture(_) | Block::Html(_) => String::new(),
+        Block::Picture(_) | Block::Links(_) | Block::Legend(_) | Block::Html(_) => String::new(),
     }
 }
 
@@ -138,7 +147,7 @@ fn table(table: &Table, width: usize) -> String {
     text + &grid(&part)
 }
 
-/// Sizes the columns. Those of text are wrapped, from the right, while the table is too wide.
+/// Sizes the columns. If the table is too wide, the widest columns of text are wrapped.
 fn strips(table: &Table, width: usize) -> Vec<Strip<'_>> {
     let shown = |entry: &Entry| match entry.aside.as_str() {
         "" => entry.text.clone(),
@@ -155,12 +164,13 @@ fn strips(table: &Table, width: usize) -> Vec<Strip<'_>> {
     for group in strips.chunk_by_mut(|a, b| a.shares_group_with(b)) {
         group[0].width += length(&group[0].column.group).saturating_sub(span(group));
     }
-    for index in (0..strips.len()).rev() {
-        let excess = span(&strips).saturating_sub(width);
-        let strip = &mut strips[index];
-        if excess > 0 && strip.column.kind != Kind::Number {
-            let limit = strip.width.saturating_sub(excess).max(WRAPPED_WIDTH_MIN);
-            strip.width = strip.width_if_wrapped_to(limit);
+    let excess = span(&strips).saturating_sub(width);
+    let wrappable = Vec::from_iter(strips.iter_mut().filter(|it| it.column.kind != Kind::Number));
+    let saved = |limit| wrappable.iter().map(|it| it.width.saturating_sub(limit)).sum::<usize>();
+    if excess > 0 {
+        let limit = (WRAPPED_WIDTH_MIN..width).rfind(|limit| saved(*limit) >= excess);
+        for strip in wrappable {
+            strip.width = strip.width_if_wrapped_to(limit.unwrap_or(WRAPPED_WIDTH_MIN));
         }
     }
     strips

@@ -1,38 +1,16 @@
 //! Latency by percentile, one line per series: how much slower the unlucky are.
 
+use crate::report::document::{self, Block, Picture, Table};
+use crate::report::entries;
 use crate::results::curve::{self, Point};
 use crate::results::schema::Cell;
 
+use super::cells;
 use super::chart::{Chart, Line, LogScale, Tick, path, round_latency};
-use super::figure::Figure;
 use super::groups::{Entry, Slice};
 
 /// The percentile axis is at least this long: up to p99.
 const DECADES_MIN: f64 = 2.0;
-
-/// A chart and the numbers of its lines.
-pub struct CurvesView {
-    /// The chart.
-    pub chart: Chart,
-    /// A row a line.
-    pub rows: Vec<CurveRow>,
-}
-
-/// The numbers of one line.
-pub struct CurveRow {
-    /// Of its line.
-    pub class: String,
-    /// Series name.
-    pub name: String,
-    /// Where the figures stand.
-    pub at: String,
-    /// The cell's place on the page: `r0-c3`, without the run.
-    pub cell: usize,
-    /// p50, p99, p99.9, longest.
-    pub figures: Vec<Figure>,
-    /// Samples.
-    pub count: u64,
-}
 
 /// One latency axis for all of a run's curves, so that charts can be compared at a glance; `None`
 /// without samples.
@@ -51,7 +29,7 @@ fn points(cell: &Cell) -> Vec<Point> {
 }
 
 /// The curves of a slice; `None` if none of its cells has samples enough.
-pub fn view(slice: &Slice<'_>, scale: &LogScale) -> Option<CurvesView> {
+pub fn block(run: &str, slice: &Slice<'_>, scale: &LogScale) -> Option<Block> {
     let curves: Vec<(&Entry<'_>, Vec<Point>)> =
         slice.entries.iter().map(|entry| (entry, points(entry.cell))).collect();
     let deepest = curves
@@ -69,41 +47,35 @@ pub fn view(slice: &Slice<'_>, scale: &LogScale) -> Option<CurvesView> {
     };
     let names: Vec<&str> =
         slice.entries.iter().map(|entry| slice.series(entry).name.as_str()).collect();
-    Some(CurvesView {
-        chart: Chart {
-            description: format!(
-                "Acknowledgement latency by percentile for {}, {}; the table below has the numbers",
-                names.join(", "),
-                slice.label()
-            ),
-            y_title: "latency, intended send to acknowledged (log)".to_owned(),
-            x_title: "percentile (log: each step has a tenth of the records beyond it)".to_owned(),
-            y_ticks: scale.y_ticks(round_latency),
-            x_ticks: percentile_ticks(deepest),
-            lines: curves.iter().map(line).collect(),
-            marks: Vec::new(),
-        },
-        rows: slice.entries.iter().map(|entry| row(slice, entry)).collect(),
-    })
+    let chart = Chart {
+        description: format!(
+            "Acknowledgement latency by percentile for {}, {}; the table below has the numbers",
+            names.join(", "),
+            slice.label()
+        ),
+        y_title: "latency, intended send to acknowledged (log)".to_owned(),
+        x_title: "percentile (log: each step has a tenth of the records beyond it)".to_owned(),
+        y_ticks: scale.y_ticks(round_latency),
+        x_ticks: percentile_ticks(deepest),
+        lines: curves.iter().map(line).collect(),
+        marks: Vec::new(),
+    };
+    let picture = Picture { title: "Latency by percentile".to_owned(), chart, legend: Vec::new() };
+    Some(Block::group(vec![picture.into(), key(run, slice)]))
 }
 
-fn row(slice: &Slice<'_>, entry: &Entry<'_>) -> CurveRow {
-    let cell = entry.cell;
-    let acknowledged = &cell.latency.acknowledged;
-    let percentile = |name: &str| Figure::percentile(acknowledged, name, "");
-    CurveRow {
-        class: slice.series(entry).class.clone(),
-        name: slice.series(entry).name.clone(),
-        at: format!("/cells/{}/latency/acknowledged", cell.index),
-        cell: cell.index,
-        figures: vec![
-            percentile("p50"),
-            percentile("p99"),
-            percentile("p99.9"),
-            Figure::latency(acknowledged.max_ns, "max_ns"),
-        ],
-        count: acknowledged.count,
+/// The name and the numbers of each line.
+fn key(run: &str, slice: &Slice<'_>) -> Block {
+    let names = ["p50", "p99", "p99.9", "max", "samples"];
+    let mut table = Table::new(&["line"]).numbers(&names);
+    for entry in &slice.entries {
+        let (cell, series) = (entry.cell, slice.series(entry));
+        let (swatch, link) = (series.class.clone(), cells::id(run, cell));
+        let mut row = vec![document::Entry { swatch, link, ..series.name.clone().into() }];
+        row.extend(names.map(|name| entries::acknowledged(cell, name)));
+        table.push_at(entries::pointer(cell), row);
     }
+    table.with_note("A line ends where fewer than ten independent events lie beyond it.").into()
 }
 
 /// The x axis: tenfold steps towards 100 %.

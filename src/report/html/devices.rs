@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::chart::{Chart, Line, LinearScale, Mark, Tick, path, thin_labels};
 use super::timeline;
+use crate::report::document::{Block, Picture};
 use crate::results::devices::{DIRTY, TEMPERATURE, THROTTLED, TimeSeries, UTILISATION, WRITTEN};
 use crate::results::schema::Cell;
 
@@ -18,26 +19,16 @@ const CHARTS: [(&str, &str, &str, f64); 4] = [
 const POINTS_MAX: usize = 120;
 const POINTS_OF_ALL_MAX: usize = 2_000;
 
-/// One metric, with a line per device or host.
-pub struct MetricView {
-    /// The figure's caption.
-    pub title: &'static str,
-    /// Class and source of each line.
-    pub legend: Vec<(String, String)>,
-    /// Times of throttling are marked.
-    pub chart: Chart,
-}
-
 /// The charts of a cell, one of `cells`. A metric without two seconds in a repeat has none.
-pub fn views(cell: &Cell, cells: usize) -> Vec<MetricView> {
-    CHARTS.into_iter().filter_map(|chart| view(cell, cells, chart)).collect()
+pub fn pictures(cell: &Cell, cells: usize) -> Vec<Block> {
+    CHARTS.into_iter().filter_map(|chart| picture(cell, cells, chart)).collect()
 }
 
-fn view(
+fn picture(
     cell: &Cell,
     cells: usize,
     (metric, title, unit, factor): (&'static str, &'static str, &str, f64),
-) -> Option<MetricView> {
+) -> Option<Block> {
     let starts = timeline::starts(&cell.repeats);
     let x = LinearScale { high: starts.last()?.max(1.0) };
     let points_max = (POINTS_OF_ALL_MAX / cells.max(1)).clamp(12, POINTS_MAX);
@@ -85,5 +76,5 @@ fn view(
         lines: legend.iter().map(line).collect(),
         marks,
     };
-    Some(MetricView { title, legend, chart })
+    Some(Picture { title: title.to_owned(), legend, chart }.into())
 }

@@ -1,33 +1,20 @@
-//! Latency against what there is more of, with the exponents of [`crate::report::growth`].
+//! Charts of latency against the number of partitions, connections or shards.
 
-use crate::report::growth::{Growth, MEASURES, growths, shown};
+use crate::report::document::{Block, Picture};
+use crate::report::growth::{Growth, growths};
 use crate::report::numbers;
 use crate::results::schema::RunResult;
 
 use super::chart::{Chart, Line, LogScale, Tick, between, path, round_latency, thin_labels};
 use super::ladder::p;
 
-/// One row of cells.
-pub struct GrowthView {
-    /// What it is over, and what the cells agree in.
-    pub title: String,
-    /// p50 and p99.
-    pub chart: Chart,
-    /// By the name of their figure.
-    pub exponents: Vec<(String, String)>,
-}
-
-/// Those with a latency to draw.
-pub fn views(result: &RunResult) -> Vec<GrowthView> {
-    let view = |growth: Growth<'_>| {
-        let names = MEASURES.iter().map(|measure| measure.heading.join(" "));
-        Some(GrowthView {
-            title: format!("{}: {}", growth.over, growth.name),
-            chart: chart(&growth)?,
-            exponents: names.zip(growth.exponents.map(shown)).collect(),
-        })
+pub fn pictures(result: &RunResult) -> Block {
+    let picture = |growth: Growth<'_>| {
+        let title = format!("{}: {}", growth.over, growth.name);
+        let legend = ["p50", "p99"].map(|name| (name.to_owned(), name.to_owned())).into();
+        Some(Block::from(Picture { title, chart: chart(&growth)?, legend }))
     };
-    growths(result).into_iter().filter_map(view).collect()
+    Block::Gallery(growths(result).into_iter().filter_map(picture).collect())
 }
 
 fn chart(growth: &Growth<'_>) -> Option<Chart> {

@@ -1,9 +1,10 @@
 //! What each durability mode adds over the one below it: modes ordered by what they promise.
 
+use crate::report::document::{Bar, Block, Entry, Table};
+use crate::report::entries;
 use crate::results::schema::{Cell, Repeat};
 
-use super::chart::percent;
-use super::figure::{Figure, difference};
+use super::figure::difference;
 use super::groups::Slice;
 
 /// A mode's rung. Modes that promise the same share one: they differ in how the promise is kept.
@@ -19,38 +20,11 @@ const RUNGS: [(&str, u8); 6] = [
 /// The rung whose modes have been through a device flush before they acknowledge.
 const SYNCED: u8 = 3;
 
-/// Rung by rung.
-pub struct LadderView {
-    /// Lowest promise first.
-    pub rows: Vec<LadderRow>,
-}
+const TITLE: &str = "Durability ladder: what each promise adds to the one below";
 
-/// One mode.
-pub struct LadderRow {
-    /// Durability mode.
-    pub mode: String,
-    /// Of its line.
-    pub class: String,
-    /// What it promises.
-    pub promise: String,
-    /// Where the figures stand.
-    pub at: String,
-    /// p50.
-    pub p50: Figure,
-    /// p50 over that of the rung below; empty on the lowest. `≈` in front if single repeats of the
-    /// two modes overlap: then the difference may be noise.
-    pub adds_p50: String,
-    /// p99.
-    pub p99: Figure,
-    /// As `adds_p50`.
-    pub adds_p99: String,
-    /// The mode it is set against; empty on the lowest rung.
-    pub over: String,
-    /// CSS width of the part it shares with the rung below.
-    pub base_width: String,
-    /// CSS width of what it adds.
-    pub added_width: String,
-}
+const LEGEND: &str = "Modes are grouped by durability guarantee and compared with the fastest mode \
+    of the next weaker group. Grey: that mode's p50. ≈: single repeats of the two modes overlap, so \
+    the difference may be noise.";
 
 /// The rung of a mode; a mode of a later release has none.
 pub fn rung(durability: &str) -> Option<u8> {
@@ -64,7 +38,7 @@ pub fn is_synced(durability: &str) -> bool {
 
 /// The ladder of a slice; `None` if it has fewer than two modes with a median, or they ran at
 /// different rates.
-pub fn view(slice: &Slice<'_>) -> Option<LadderView> {
+pub fn table(slice: &Slice<'_>) -> Option<Block> {
     if !slice.is_of_one_rate() {
         return None;
     }
@@ -89,12 +63,14 @@ pub fn view(slice: &Slice<'_>) -> Option<LadderView> {
         let there = lower.filter(|(other, _, _)| *other == next).map(|(_, cell, _)| *cell);
         there.min_by_key(|cell| p(cell, "p50"))
     };
-    let rows = steps.iter().map(|(rung, cell, class)| row(cell, class, below(*rung), longest));
-    Some(LadderView { rows: rows.collect() })
+    let mut table = Table::new(&["mode"]).numbers(&["", "p50", "adds", "p99", "adds"]);
+    for (rung, cell, class) in &steps {
+        table.push_at(entries::pointer(cell), row(cell, class, below(*rung), longest));
+    }
+    Some(table.titled(TITLE).with_note(LEGEND).into())
 }
 
-fn row(cell: &Cell, class: &str, below: Option<&Cell>, longest_ns: u64) -> LadderRow {
-    let figure = |name: &str| Figure::percentile(&cell.latency.acknowledged, name, "");
+fn row(cell: &Cell, class: &str, below: Option<&Cell>, longest_ns: u64) -> Vec<Entry> {
     let adds = |name: &str| {
         let sides = p(cell, name).zip(below.and_then(|below| p(below, name)));
         let noise = below.is_some_and(|below| overlap(range(cell, name), range(below, name)));
@@ -103,20 +79,17 @@ fn row(cell: &Cell, class: &str, below: Option<&Cell>, longest_ns: u64) -> Ladde
     };
     let own_ns = p(cell, "p50").unwrap_or(0);
     let base_ns = below.and_then(|below| p(below, "p50")).unwrap_or(0).min(own_ns);
-    let width = |value_ns: u64| percent(value_ns as f64 / longest_ns.max(1) as f64);
-    LadderRow {
-        mode: cell.factors.durability.clone(),
-        class: class.to_owned(),
-        promise: cell.guarantee.clone(),
-        at: format!("/cells/{}/latency/acknowledged", cell.index),
-        p50: figure("p50"),
-        adds_p50: adds("p50"),
-        p99: figure("p99"),
-        adds_p99: adds("p99"),
-        over: below.map_or(String::new(), |below| below.factors.durability.clone()),
-        base_width: width(base_ns),
-        added_width: width(own_ns - base_ns),
-    }
+    let parts = [("base".to_owned(), base_ns), (format!("added {class}"), own_ns - base_ns)];
+    let parts = parts.map(|(class, part_ns)| (class, part_ns as f64 / longest_ns.max(1) as f64));
+    let aside = below.map_or(String::new(), |below| format!("over {}", below.factors.durability));
+    vec![
+        Entry { aside, hint: cell.guarantee.clone(), ..cell.factors.durability.clone().into() },
+        Bar::Stacked(parts.into()).into(),
+        entries::acknowledged(cell, "p50"),
+        adds("p50").into(),
+        entries::acknowledged(cell, "p99"),
+        adds("p99").into(),
+    ]
 }
 
 /// The acknowledgement latency at a percentile.

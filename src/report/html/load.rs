@@ -1,38 +1,16 @@
-//! Latency against offered rate, what each line sustains, and its knee. Both stand in the result.
+//! Charts of latency against the offered rate, with the knee of each line.
 
+use crate::report::document::{Block, Picture};
 use crate::report::numbers;
 use crate::results::schema::Cell;
 use crate::results::sweeps::Sweep;
 
 use super::chart::{Chart, Line, LogScale, Tick, between, dots, path, round_latency, thin_labels};
-use super::figure::{Figure, micros};
 use super::groups::Group;
 use super::ladder::p;
 
 /// With more rates than this, round values mark the axis instead of the rates.
 const RATE_TICKS_MAX: usize = 10;
-
-/// One percentile against the rate, and the knees.
-pub struct LoadView {
-    /// p50, then p99 where there is one.
-    pub charts: Vec<(String, Chart)>,
-    /// A row a series.
-    pub rows: Vec<LoadRow>,
-}
-
-/// Where one series bends.
-pub struct LoadRow {
-    /// Of its line.
-    pub class: String,
-    /// Series name.
-    pub name: String,
-    /// Where its figures stand.
-    pub at: String,
-    /// The rate at the knee, if there is one.
-    pub knee_per_s: Option<u64>,
-    /// What it sustains, the knee's rate, mean latency there; where there is no knee, why.
-    pub figures: Vec<Figure>,
-}
 
 /// One rate of one series.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -45,7 +23,7 @@ struct Point {
 
 /// The load curves of a group of the result that has these `sweeps`; `None` with fewer than two
 /// rates.
-pub fn view(group: &Group<'_>, sweeps: &[Sweep]) -> Option<LoadView> {
+pub fn section(group: &Group<'_>, sweeps: &[Sweep]) -> Option<Block> {
     let series: Vec<Vec<Point>> =
         (0..group.series.len()).map(|series| points(group, series)).collect();
     let mut rates: Vec<f64> = series.iter().flatten().map(|point| point.offered).collect();
@@ -54,62 +32,29 @@ pub fn view(group: &Group<'_>, sweeps: &[Sweep]) -> Option<LoadView> {
     if rates.len() < 2 {
         return None;
     }
-    let found: Vec<Option<(usize, &Sweep)>> =
-        series.iter().map(|points| sweep_of(points, sweeps)).collect();
-    let knees: Vec<Option<usize>> =
-        found.iter().map(|found| Some((*found)?.1.knee?.cell)).collect();
-    let charts = [("p50", Point::p50 as fn(&Point) -> Option<u64>), ("p99", Point::p99)]
-        .into_iter()
-        .filter_map(|(name, of)| {
-            Some((name.to_owned(), chart(group, name, of, &series, &knees, &rates)?))
-        })
-        .collect();
-    let rows = group.series.iter().zip(&found).filter_map(|(series, found)| {
-        let (index, sweep) = (*found)?;
-        Some(LoadRow {
-            class: series.class.clone(),
-            name: series.name.clone(),
-            at: format!("/sweeps/{index}"),
-            knee_per_s: sweep.knee.map(|knee| knee.rate_per_s),
-            figures: figures(sweep),
-        })
-    });
-    Some(LoadView { charts, rows: rows.collect() })
-}
-
-/// The sweep that these cells are of, and its place.
-fn sweep_of<'s>(points: &[Point], sweeps: &'s [Sweep]) -> Option<(usize, &'s Sweep)> {
-    let cell = points.first()?.cell;
-    sweeps.iter().enumerate().find(|(_, sweep)| sweep.cells.contains(&cell))
-}
-
-fn figures(sweep: &Sweep) -> Vec<Figure> {
-    let none = || Figure::shown("–");
-    let rate = |rate_per_s: u64, of: &str| {
-        Figure::stored(numbers::count(rate_per_s as f64), of, rate_per_s)
+    let knees = Vec::from_iter(series.iter().map(|it| Some(sweep_of(it, sweeps)?.knee?.cell)));
+    let picture = |name: &str, of: fn(&Point) -> Option<u64>| {
+        Some(Block::from(Picture {
+            title: name.to_owned(),
+            chart: chart(group, name, of, &series, &knees, &rates)?,
+            legend: group.series.iter().map(|it| (it.class.clone(), it.name.clone())).collect(),
+        }))
     };
-    let sustained = sweep.saturation.as_ref().and_then(|saturation| saturation.rate_per_s);
-    let sustained = sustained.map_or_else(none, |found| rate(found, "saturation/rate_per_s"));
-    match (sweep.knee, &sweep.knee_absent_reason) {
-        (Some(knee), _) => {
-            let mean = Figure::stored(micros(knee.mean_ns as u64), "knee/mean_ns", knee.mean_ns);
-            vec![sustained, rate(knee.rate_per_s, "knee/rate_per_s"), mean]
-        }
-        (None, reason) => {
-            let reason = reason.clone().unwrap_or_default();
-            vec![sustained, Figure::shown("none").with_hint(reason), none()]
-        }
-    }
+    let pictures = picture("p50", |it| it.p50).into_iter().chain(picture("p99", |it| it.p99));
+    Some(Block::section("Latency against offered rate", vec![Block::Gallery(pictures.collect())]))
 }
 
-impl Point {
-    fn p50(&self) -> Option<u64> {
-        self.p50
-    }
+/// The name of each series that has a knee, and the rate there.
+pub fn knees<'a>(group: &'a Group<'_>, sweeps: &[Sweep]) -> Vec<(&'a str, u64)> {
+    let knees = group.series.iter().enumerate().filter_map(|(index, series)| {
+        Some((series.name.as_str(), sweep_of(&points(group, index), sweeps)?.knee?.rate_per_s))
+    });
+    knees.collect()
+}
 
-    fn p99(&self) -> Option<u64> {
-        self.p99
-    }
+fn sweep_of<'s>(points: &[Point], sweeps: &'s [Sweep]) -> Option<&'s Sweep> {
+    let cell = points.first()?.cell;
+    sweeps.iter().find(|sweep| sweep.cells.contains(&cell))
 }
 
 /// A series by rate, ascending.

@@ -1,9 +1,7 @@
 //! One HTML file that shows results to a colleague: no script, no network, no second file.
 //!
-//! Reading order: `groups` (which cells belong on one chart), [`chart`] (axes and lines), then a file
-//! per part of the page: `summary`, `doubts`, `curves`, `ladder`, `load`, `breakdown`, `isr`,
-//! `rebalance`, `growth`, `timeline`, `traffic`, `cells`, `environment`. The page's own text is in
-//! `templates/`.
+//! The page has the topics of the terminal report, and adds a summary, charts and the details of each
+//! cell. `groups` decides which cells share a chart, and [`chart`] draws axes and lines.
 //!
 //! Every figure names its place in result.json: the JSON pointer is the nearest `data-at` plus
 //! `data-of`, and `data-value` is the number found there. `make report-check` follows them all.
@@ -13,23 +11,20 @@ mod cells;
 pub mod chart;
 mod curves;
 mod devices;
-pub(in crate::report) mod doubts;
 mod environment;
 mod figure;
 mod groups;
 mod growth;
-mod isr;
 mod ladder;
 mod load;
 mod rebalance;
 mod summary;
 pub(super) mod timeline;
-mod traffic;
 
-use askama::Template;
-
+use crate::report::document::{self, Block, Fold, Section};
 use crate::report::origin;
-use crate::results::schema::{RunResult, Status};
+use crate::report::topics::{self, overview, warnings};
+use crate::results::schema::{Cell, RunResult};
 
 use self::groups::Group;
 
@@ -46,124 +41,107 @@ pub struct Source<'a> {
 /// the load curve.
 const SLICES_OPEN_MAX: usize = 2;
 
-#[derive(Template)]
-#[template(path = "page.html")]
-struct Page {
-    title: String,
-    runs: Vec<Run>,
-}
+/// With more cells than this, the topics start folded.
+const CELLS_OPEN_MAX: usize = 24;
 
-#[derive(Template)]
-#[template(path = "run.html")]
-struct Run {
-    id: String,
-    name: String,
-    source: String,
-    started_at: String,
-    host: String,
-    shape: String,
-    partial: Option<String>,
-    /// Place on the page, name and number of events of each cell that has any.
-    eventful: Vec<(String, String, usize)>,
-    doubts: Vec<String>,
-    groups: Vec<GroupView>,
-    overview: cells::Overview,
-    stages: Vec<(String, String)>,
-    rebalances: Option<rebalance::RebalancesView>,
-    growths: Vec<growth::GrowthView>,
-    cells: Vec<cells::CellView>,
-    environment: environment::EnvironmentView,
-}
+const COLUMNS: &str = "ack: from the intended send time to the acknowledgement. commit: until the \
+    high watermark passed the record. x page-cache: ack p50 over that of the same cell with \
+    page-cache. x floor: ack p50 from the actual send, over a lower bound measured in this run.";
 
-/// Everything about the cells that share all factors but rate and series.
-struct GroupView {
-    id: String,
-    label: String,
-    sentences: Vec<String>,
-    load: Option<load::LoadView>,
-    slices: Vec<SliceView>,
-}
-
-/// One rate of a group.
-struct SliceView {
-    label: String,
-    open: bool,
-    curves: Option<curves::CurvesView>,
-    ladder: Option<ladder::LadderView>,
-    breakdown: Option<breakdown::StackView>,
-}
+const FOOTER: &str = "Made by ackmark from result files alone. Numbers carry their place in \
+    result.json in the attributes data-at and data-of.";
 
 /// The whole page.
 pub fn render(sources: &[Source<'_>]) -> String {
-    let names: Vec<&str> =
-        sources.iter().map(|source| source.result.workload.name.as_str()).collect();
-    let page = Page {
-        title: format!("ackmark: {}", names.join(", ")),
-        runs: sources.iter().enumerate().map(|(index, source)| run(index, source)).collect(),
+    let names = Vec::from_iter(sources.iter().map(|source| source.result.workload.name.as_str()));
+    let link = |(index, source): (usize, &Source<'_>)| {
+        (format!("r{index}"), format!("{}, {}", names[index], started_at(source.result)))
     };
-    page.render().expect("the templates only format text in memory")
+    let links = sources.iter().enumerate().filter(|_| sources.len() > 1).map(link);
+    let mut blocks = vec![Block::Links(links.collect())];
+    blocks.extend(sources.iter().enumerate().map(|(index, it)| Block::Html(article(index, it))));
+    blocks.push(Block::note(FOOTER));
+    document::page_of_articles(&format!("ackmark: {}", names.join(", ")), &blocks)
 }
 
 /// The report of one result, for a page that has the style sheet; `index` keeps its ids apart.
 pub(crate) fn article(index: usize, source: &Source<'_>) -> String {
-    run(index, source).to_string()
+    let (result, run) = (source.result, format!("r{index}"));
+    let sections = sections(&run, result);
+    let mut blocks = vec![
+        Block::paragraph(overview::shape(result)),
+        Block::note(format!("{} · {}", started_at(result), origin::host(result))),
+        Block::note(source.name),
+        overview::status(result),
+        Block::Links(sections.iter().map(|it| (it.id.clone(), it.title.clone())).collect()),
+    ];
+    blocks.extend(sections.into_iter().map(Block::Section));
+    document::article(&run, source.name, &result.workload.name, &blocks)
 }
 
-fn run(index: usize, source: &Source<'_>) -> Run {
-    let result = source.result;
-    let id = format!("r{index}");
-    let groups = groups::of(&result.cells);
-    let scale = curves::scale(&result.cells);
-    Run {
-        name: result.workload.name.clone(),
-        source: source.name.to_owned(),
-        started_at: result.started_at.replace('T', " ").replace('Z', " UTC"),
-        host: origin::host(result),
-        shape: environment::shape(result),
-        partial: (result.status == Status::Partial).then(|| {
-            result.status_reason.clone().unwrap_or("not all cells were measured".to_owned())
-        }),
-        eventful: cells::eventful(&id, result),
-        doubts: doubts::of(result),
-        groups: groups
-            .iter()
-            .enumerate()
-            .map(|(number, group)| {
-                let load = load::view(group, &result.sweeps);
-                group_view(&id, number, group, load, scale.as_ref())
-            })
-            .collect(),
-        overview: cells::overview(&id, result),
-        stages: breakdown::meanings(&result.cells),
-        rebalances: rebalance::view(result),
-        growths: growth::views(result),
-        cells: result.cells.iter().map(|cell| cells::view(&id, result, cell)).collect(),
-        environment: environment::view(result),
-        id,
-    }
+fn started_at(result: &RunResult) -> String {
+    result.started_at.replace('T', " ").replace('Z', " UTC")
 }
 
-fn group_view(
-    run: &str,
-    number: usize,
-    group: &Group<'_>,
-    load: Option<load::LoadView>,
-    scale: Option<&chart::LogScale>,
-) -> GroupView {
-    let slices = group.slices();
-    let open_all = slices.len() <= SLICES_OPEN_MAX;
-    let slice_view = |(index, slice): (usize, &groups::Slice<'_>)| SliceView {
-        label: slice.label(),
-        open: open_all || index == 0,
-        curves: scale.and_then(|scale| curves::view(slice, scale)),
-        ladder: ladder::view(slice),
-        breakdown: breakdown::stacks(slice),
+fn sections(run: &str, result: &RunResult) -> Vec<Section> {
+    let mut sections = Vec::new();
+    let mut add = |id: &str, title: &str, blocks: Vec<Block>| {
+        if !blocks.iter().all(Block::is_empty) {
+            let (id, title) = (format!("{run}-{id}"), title.to_owned());
+            sections.push(Section { title, id, fold: None, blocks });
+        }
     };
-    GroupView {
-        id: format!("{run}-g{number}"),
-        label: group.label.clone(),
-        sentences: summary::sentences(group, load.as_ref()),
-        slices: slices.iter().enumerate().map(slice_view).collect(),
-        load,
+    let groups = groups::of(&result.cells);
+    let summaries = groups.iter().map(|group| {
+        let text = summary::sentences(group, &load::knees(group, &result.sweeps)).join(" ");
+        Block::section(&group.label, vec![Block::Paragraph(text)])
+    });
+    add("summary", "Summary", summaries.chain([cells::eventful(run, result)]).collect());
+    add("doubts", "Warnings", vec![Block::Warnings(warnings::of(result))]);
+    let table = overview::table(result, Some(&|cell: &Cell| cells::id(run, cell)));
+    add("overview", "All cells", vec![table, Block::note(COLUMNS), overview::legend(result)]);
+    add("growth", "Growth", vec![growth::pictures(result)]);
+    let scale = curves::scale(&result.cells);
+    for (number, group) in groups.iter().enumerate() {
+        let mut blocks = Vec::from_iter(load::section(group, &result.sweeps));
+        blocks.extend(slices(run, group, scale.as_ref()));
+        add(&format!("g{number}"), &group.label, blocks);
     }
+    add("details", "Details", details(result));
+    let stages = Block::Labelled(breakdown::meanings(&result.cells));
+    let mut cells = vec![Block::folded("What the stages are", vec![stages])];
+    cells.extend(result.cells.iter().map(|cell| cells::section(run, result, cell)));
+    add("cells", "Cell by cell", cells);
+    add("environment", "Environment", environment::blocks(result));
+    sections
+}
+
+fn details(result: &RunResult) -> Vec<Block> {
+    let mut topics = topics::details(result);
+    for topic in &mut topics {
+        if let Block::Section(section) = topic
+            && !section.title.is_empty()
+        {
+            let is_open = result.cells.len() <= CELLS_OPEN_MAX;
+            section.fold = Some(Fold { is_open, ..Fold::default() });
+        }
+    }
+    topics
+}
+
+/// A section for each rate of `group`.
+fn slices(run: &str, group: &Group<'_>, scale: Option<&chart::LogScale>) -> Vec<Block> {
+    let slices = group.slices();
+    let section = |(index, slice): (usize, &groups::Slice<'_>)| {
+        let curves = scale.and_then(|scale| curves::block(run, slice, scale));
+        let bars = ladder::table(slice).into_iter().chain(breakdown::stacks(slice)).collect();
+        let is_open = index == 0 || slices.len() <= SLICES_OPEN_MAX;
+        Block::Section(Section {
+            title: slice.label(),
+            fold: Some(Fold { is_open, ..Fold::default() }),
+            blocks: vec![Block::Gallery(curves.into_iter().chain([Block::group(bars)]).collect())],
+            ..Section::default()
+        })
+    };
+    slices.iter().enumerate().map(section).collect()
 }

@@ -1,7 +1,7 @@
-//! What rebalances cost: a table of the run, and for each cell who had which partition when.
+//! A chart of which group member had which partition when.
 
-use crate::report::rebalance::{self, COLUMNS, EventRow};
-use crate::results::schema::{Cell, GroupRepeat, PartitionTimeline, RunResult};
+use crate::report::document::{Block, Picture};
+use crate::results::schema::{Cell, GroupRepeat, PartitionTimeline};
 
 use super::chart::{Chart, Line, LinearScale, LogScale, Mark, Tick, path, stagger, thin_labels};
 
@@ -14,42 +14,8 @@ const DELAY_ROOM: f64 = 0.45;
 /// Between two values of a partition's delay, seconds.
 const DELAY_STEP_S: f64 = 0.25;
 
-/// All events of a run.
-pub struct RebalancesView {
-    /// Of the figures.
-    pub columns: Vec<String>,
-    /// Cell, event, figures.
-    pub rows: Vec<(String, String, Vec<String>)>,
-    /// Skipped and doubly processed records, by cell.
-    pub delivery: Vec<String>,
-}
-
-/// `None` without a consumer group.
-pub fn view(result: &RunResult) -> Option<RebalancesView> {
-    let rows = rebalance::rows(&result.cells);
-    let row = |row: &EventRow<'_>| (row.cell.name.clone(), row.kind.to_owned(), row.figures());
-    (!rows.is_empty()).then(|| RebalancesView {
-        columns: COLUMNS
-            .iter()
-            .map(|column| column.replace("-\n", "").replace('\n', " "))
-            .collect(),
-        rows: rows.iter().map(row).collect(),
-        delivery: rebalance::delivery(&result.cells),
-    })
-}
-
-/// Who had which partition, over one repeat.
-pub struct OwnersView {
-    /// A row a partition.
-    pub chart: Chart,
-    /// Colour and number of each member.
-    pub members: Vec<(String, u32)>,
-    /// What is shown.
-    pub caption: String,
-}
-
 /// The first repeat of `cell` that has one.
-pub fn owners(cell: &Cell) -> Option<OwnersView> {
+pub fn owners(cell: &Cell) -> Option<Block> {
     let (repeat, group) =
         cell.repeats.iter().find_map(|one| Some((one.repeat, one.group.as_ref()?)))?;
     let shown = &group.partitions[..group.partitions.len().min(PARTITIONS_MAX)];
@@ -65,19 +31,19 @@ pub fn owners(cell: &Cell) -> Option<OwnersView> {
     lines.push(pauses(shown, &x, row));
     lines.extend(delays(shown, &x, row));
     let y_ticks = (0..shown.len()).map(|index| Tick { at: row(index), label: index.to_string() });
-    Some(OwnersView {
-        chart: Chart {
-            description: format!("Owners of the partitions of {}", cell.name),
-            y_title: "partition".to_owned(),
-            x_title: "seconds since the measured part began".to_owned(),
-            y_ticks: y_ticks.collect(),
-            x_ticks: thin_labels(x.x_ticks(|value| value.to_string())),
-            lines,
-            marks: marks(group, &x),
-        },
-        members: members.into_iter().map(|member| (colour(member), member)).collect(),
-        caption: caption(repeat, group, shown.len()),
-    })
+    let chart = Chart {
+        description: format!("Owners of the partitions of {}", cell.name),
+        y_title: "partition".to_owned(),
+        x_title: "seconds since the measured part began".to_owned(),
+        y_ticks: y_ticks.collect(),
+        x_ticks: thin_labels(x.x_ticks(|value| value.to_string())),
+        lines,
+        marks: marks(group, &x),
+    };
+    let mut legend = Vec::from_iter(members.iter().map(|it| (colour(*it), format!("member {it}"))));
+    legend.push(("pause".to_owned(), "pause".to_owned()));
+    let picture = Picture { title: "Who read which partition".to_owned(), chart, legend };
+    Some(Block::group(vec![picture.into(), Block::Note(caption(repeat, group, shown.len()))]))
 }
 
 fn colour(member: u32) -> String {

@@ -6,7 +6,6 @@ use super::breakdown;
 use super::figure::micros;
 use super::groups::{Entry, Group, Slice};
 use super::ladder::{is_synced, p};
-use super::load::LoadView;
 use crate::report::numbers;
 
 /// Stages named in the sentence on where the time went.
@@ -16,7 +15,7 @@ const STAGES_NAMED: usize = 2;
 const STAGE_SHARE_MIN: f64 = 0.1;
 
 /// Two to four sentences: what it costs, where that goes, how far it scales, what went wrong.
-pub fn sentences(group: &Group<'_>, load: Option<&LoadView>) -> Vec<String> {
+pub fn sentences(group: &Group<'_>, knees: &[(&str, u64)]) -> Vec<String> {
     let slices = group.slices();
     let measured = slices
         .iter()
@@ -26,7 +25,7 @@ pub fn sentences(group: &Group<'_>, load: Option<&LoadView>) -> Vec<String> {
     };
     let mut sentences = vec![cost(slice)];
     sentences.extend(spent(slice));
-    sentences.extend(load.and_then(scaling));
+    sentences.extend(scaling(knees));
     sentences.extend(troubles(group));
     sentences
 }
@@ -136,13 +135,12 @@ fn as_noun(label: &str) -> String {
 }
 
 /// Where the lines bend; lines that bend at the same rate share a clause.
-fn scaling(load: &LoadView) -> Option<String> {
+fn scaling(knees: &[(&str, u64)]) -> Option<String> {
     let mut clauses: Vec<(u64, Vec<&str>)> = Vec::new();
-    for row in &load.rows {
-        let Some(knee_per_s) = row.knee_per_s else { continue };
+    for &(name, knee_per_s) in knees {
         match clauses.iter_mut().find(|(known, _)| *known == knee_per_s) {
-            Some((_, names)) => names.push(&row.name),
-            None => clauses.push((knee_per_s, vec![&row.name])),
+            Some((_, names)) => names.push(name),
+            None => clauses.push((knee_per_s, vec![name])),
         }
     }
     let clause = |(knee_per_s, names): &(u64, Vec<&str>)| {

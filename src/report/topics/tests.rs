@@ -1,4 +1,7 @@
 use super::*;
+use crate::report::document::{WIDTH, text};
+use crate::report::entries::statistic;
+use crate::results::schema::Latency;
 
 #[test]
 fn a_percentile_without_samples_enough_says_how_many_it_needs() {
@@ -15,10 +18,10 @@ fn a_percentile_without_samples_enough_says_how_many_it_needs() {
         percentiles_absent: [("p99".to_owned(), "7 words that nobody reads".to_owned())].into(),
         histogram_v2_deflate_base64: None,
     };
-    assert_eq!(percentile(&latency, "p50"), "74.0 us");
-    assert_eq!(percentile(&latency, "p99"), "n/a (1k)");
+    assert_eq!(statistic(&latency, "p50", "").text, "74.0 us");
+    assert_eq!(statistic(&latency, "p99", "").text, "n/a (1k)");
     latency.count = 0;
-    assert_eq!(percentile(&latency, "p99"), NONE);
+    assert_eq!(statistic(&latency, "p99", "").text, "-");
 }
 
 /// Two equal cells, but for `change` to the second.
@@ -33,7 +36,8 @@ fn twins(change: impl FnOnce(&mut Cell)) -> RunResult {
 #[test]
 fn tables_by_cell_have_a_durability_column_where_it_varies() {
     let table = |result: RunResult| {
-        by_cell(&result, &["x"], result.cells.iter().map(|it| (it, vec!["1".into()])).collect())
+        let rows = result.cells.iter().map(|it| (it, vec!["1".into()])).collect();
+        text(&[by_cell(&result, &["x"], rows).into()], WIDTH)
     };
     let varied = table(twins(|cell| cell.factors.durability = "direct-dsync".to_owned()));
     assert!(varied.contains("durability") && varied.contains("direct-dsync"), "{varied}");
@@ -58,8 +62,11 @@ fn the_floor_legend_explains_only_the_symbols_in_use() {
     let symbols = |formula: &str| {
         let mut result = twins(|cell| cell.floor.as_mut().unwrap().formula = formula.to_owned());
         result.cells.remove(0);
-        let legend = notes::floors(&result);
-        let symbols = legend.lines().skip(2).filter_map(|line| line.split_whitespace().next());
+        let legend = text(&[notes::floors(&result)], WIDTH);
+        let symbols = legend
+            .lines()
+            .skip(2)
+            .filter_map(|line| line.strip_prefix("  ")?.split_whitespace().next());
         Vec::from_iter(symbols).join(" ")
     };
     assert_eq!(symbols("R + D(brokers)"), "R D(n)");

@@ -1,12 +1,12 @@
-//! Devices and steady state: a table for the terminal, and facts for the HTML report.
+//! The devices and the data directories.
 
 use serde_json::Value;
 
-use super::numbers;
-use super::storage::wrapped;
-use super::table::laid_out;
+use super::listing;
+use crate::report::document::{Block, Entry, Table};
+use crate::report::numbers;
 use crate::results::devices::DeviceUse;
-use crate::results::schema::{Cell, RunResult};
+use crate::results::schema::RunResult;
 
 const UNKNOWN: &str = "unknown";
 const COLUMNS: [&str; 6] =
@@ -26,37 +26,21 @@ fn figures(device: &DeviceUse) -> [String; 6] {
 }
 
 /// A row per cell and device; empty without counters.
-pub(super) fn text(result: &RunResult) -> String {
-    let mut rows: Vec<Vec<String>> = Vec::new();
+pub(super) fn section(result: &RunResult) -> Block {
+    let mut table = Table::new(&["cell", "device"]).numbers(&COLUMNS);
     for cell in &result.cells {
-        let mut name = wrapped(&cell.name);
+        let mut name = cell.name.clone();
         for device in &cell.devices {
-            let names = [std::mem::take(&mut name), device.name.clone()];
-            rows.push(names.into_iter().chain(figures(device)).collect());
+            let used_by = Entry { hint: device.nodes.join(", "), ..device.name.clone().into() };
+            let labels = [std::mem::take(&mut name).into(), used_by];
+            table.push(labels.into_iter().chain(figures(device).map(Entry::from)));
         }
     }
-    if rows.is_empty() {
-        return String::new();
-    }
-    let header: Vec<&str> = ["cell", "device"].into_iter().chain(COLUMNS).collect();
-    let table = laid_out(header, rows, |column| column > 1);
-    format!("devices during the measured part, other processes included\n{table}")
-}
-
-/// Labels and values of one cell.
-pub(super) fn facts(cell: &Cell) -> Vec<(String, String)> {
-    let fact = |device: &DeviceUse| {
-        let labelled = COLUMNS.iter().zip(figures(device));
-        let words: Vec<String> = labelled.map(|(name, it)| format!("{name} {it}")).collect();
-        let label = format!("{} ({})", device.name, device.nodes.join(", "));
-        (label, words.join(", ").replace('\n', " "))
-    };
-    let state = cell.steady_state.iter().map(|it| ("burst or steady".to_owned(), it.summary()));
-    state.chain(cell.devices.iter().map(fact)).collect()
+    Block::section("devices during the measured part, other processes included", vec![table.into()])
 }
 
 /// Path and probe of each data directory; nothing for a single one that was not preconditioned.
-pub(super) fn directories(result: &RunResult) -> Vec<(String, String)> {
+pub(super) fn directories(result: &RunResult) -> Block {
     let all = result.environment["data_directories"].as_array().map_or(&[][..], Vec::as_slice);
     let describe = |it: &Value| {
         let nodes: Vec<&str> = it["nodes"].as_array()?.iter().filter_map(Value::as_str).collect();
@@ -72,5 +56,5 @@ pub(super) fn directories(result: &RunResult) -> Vec<(String, String)> {
         let path = it["path"].as_str().filter(|_| all.len() > 1 || fill.is_some())?;
         Some((path.to_owned(), parts.join("; ")))
     };
-    all.iter().filter_map(describe).collect()
+    listing("data directories", all.iter().filter_map(describe).collect(), "")
 }

@@ -1,20 +1,18 @@
-//! Subscriptions, drains and rebuilds: lines for the terminal, and facts for the HTML report.
+//! Subscriptions, drains and rebuilds.
 
-use super::numbers::{self, megabytes};
+use super::listing;
+use crate::report::document::Block;
+use crate::report::numbers::{self, megabytes};
 use crate::results::readers::{CatchUpLatency, Drain, Rebuild};
 use crate::results::schema::{Cell, Latency, RunResult};
 
-pub(super) fn text(result: &RunResult) -> String {
-    let mut lines = Vec::new();
-    for cell in result.cells.iter().filter(|cell| cell.readers.is_some()) {
-        lines.push(format!("readers of {}\n", cell.name));
-        lines.extend(facts(cell).iter().map(|(label, value)| format!("  {label}: {value}\n")));
-    }
-    lines.concat()
+pub(super) fn section(result: &RunResult) -> Block {
+    let of_cell = |cell: &Cell| listing(&format!("readers of {}", cell.name), facts(cell), "");
+    Block::group(result.cells.iter().map(of_cell).collect())
 }
 
 /// Labels and values.
-pub(super) fn facts(cell: &Cell) -> Vec<(String, String)> {
+fn facts(cell: &Cell) -> Vec<(String, String)> {
     let Some(readers) = &cell.readers else { return Vec::new() };
     let mut facts = Vec::new();
     if !readers.subscriptions.is_empty() {

@@ -1,7 +1,7 @@
 //! What a reader must know before believing a figure: what the run said of itself, and what its
 //! cells show.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::results::schema::{Cell, Repeat, RunResult, Status};
 
@@ -13,19 +13,14 @@ const NAMED_MAX: usize = 3;
 
 /// All of them, the run's own first.
 pub fn of(result: &RunResult) -> Vec<String> {
-    let mut doubts = result.warnings.clone();
-    doubts.extend(of_cells(result));
-    doubts.extend(interference(result));
-    doubts.extend(clock(result));
-    doubts.extend(overflow(result));
-    doubts.extend(samples(result));
-    doubts.extend(repeats(result));
-    doubts
-}
-
-/// What others took from the processes while they were measured.
-pub fn interference(result: &RunResult) -> Vec<String> {
-    steal(result).into_iter().chain(throttled(result)).collect()
+    let mut warnings = result.warnings.clone();
+    warnings.extend(of_cells(result));
+    warnings.extend(steal(result));
+    warnings.extend(throttled(result));
+    warnings.extend(clock(result));
+    warnings.extend(overflow(result));
+    warnings.extend(repeats(result));
+    warnings
 }
 
 /// The cells' own warnings; one shared by several is said once.
@@ -123,35 +118,6 @@ fn overflow(result: &RunResult) -> Option<String> {
             whose(&cells, result.cells.len())
         )
     })
-}
-
-/// Percentiles of the overview that some sample is too small for.
-fn samples(result: &RunResult) -> Option<String> {
-    let mut missing: BTreeMap<u64, BTreeSet<&str>> = BTreeMap::new();
-    let mut cells: Vec<&Cell> = Vec::new();
-    let measured = result.cells.iter().filter(|cell| cell.latency.acknowledged.count > 0);
-    for cell in measured {
-        for name in ["p50", "p99", "p99.9"] {
-            let Some(needed) = cell.latency.acknowledged.events_needed(name) else {
-                continue;
-            };
-            missing.entry(needed).or_default().insert(name);
-            if !cells.iter().any(|known| std::ptr::eq(*known, cell)) {
-                cells.push(cell);
-            }
-        }
-    }
-    let fewest = cells.iter().map(|cell| cell.latency.acknowledged.events()).min()?;
-    let need = |(needed, names): (&u64, &BTreeSet<&str>)| {
-        let names: Vec<&str> = names.iter().copied().collect();
-        format!("{} needs {needed} independent events", names.join(" and "))
-    };
-    let needs: Vec<String> = missing.iter().map(need).collect();
-    Some(format!(
-        "{}: too few independent events for a percentile shown as n/a: {}; the fewest are {fewest}",
-        whose(&cells, result.cells.len()),
-        needs.join(", ")
-    ))
 }
 
 /// One repeat says nothing about noise.
