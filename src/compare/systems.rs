@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::measure::histogram::{PERCENTILES, Percentile};
 use crate::report::bars::Bar;
-use crate::report::table::laid_out;
+use crate::report::document::{self, Table, UNLIMITED};
 use crate::report::targets::{Measured, TARGETS};
 use crate::report::{claims, numbers};
 use crate::results::schema::{Cell, Factors, Failover, Repeat, RunResult};
@@ -17,8 +17,6 @@ use super::interval::{self, Figure};
 
 const ENDPOINTS: [(Endpoint, &str); 2] =
     [(Endpoint::Acknowledged, "ack"), (Endpoint::Consumed, "consumed")];
-const HEADER: [&str; 6] =
-    ["cell", "figure", "ackmark", "kafka", "kafka / ackmark", "95 % interval"];
 /// Percentiles that are shown.
 const SHOWN: [&str; 3] = ["p50", "p99", "p99.9"];
 
@@ -200,11 +198,12 @@ fn after_detection(failover: &Failover) -> Option<f64> {
 /// The table for the terminal; empty unless both systems ran.
 pub fn text(result: &RunResult, seed: u64) -> String {
     let rows = compared(result, seed);
-    if rows.is_empty() {
-        return String::new();
-    }
+    let mut table = Table::new(&["cell", "figure"])
+        .numbers(&["ackmark", "kafka", "kafka / ackmark"])
+        .words(&["95 % interval"])
+        .titled("Apache Kafka beside ackmark, in the same run");
     let mut last = "";
-    let lines = rows.iter().map(|Compared { row, ratios, objection }| {
+    for Compared { row, ratios, objection } in &rows {
         let shown = |value: f64| match row.is_latency {
             true => numbers::latency(value as u64),
             false => numbers::count(value),
@@ -225,15 +224,8 @@ pub fn text(result: &RunResult, seed: u64) -> String {
         };
         let name = if row.cell == last { String::new() } else { row.cell.replace(" ackmark", "") };
         last = &row.cell;
-        [
-            name,
-            format!("{} {}", row.figure, row.percentile),
-            shown(row.own),
-            shown(row.kafka),
-            ratio,
-            remark,
-        ]
-    });
-    let table = laid_out(HEADER, lines, |column| (2..5).contains(&column));
-    format!("Apache Kafka beside ackmark, in the same run\n{table}")
+        let figure = format!("{} {}", row.figure, row.percentile);
+        table.push([name, figure, shown(row.own), shown(row.kafka), ratio, remark]);
+    }
+    document::text(&[table.into()], UNLIMITED)
 }

@@ -1,7 +1,7 @@
-//! A report and a judgement for people, in 120 columns.
+//! A report and a judgement as text. Each figure stays on one line, so that logs can be searched.
 
+use crate::report::document::{self, Block, Table, UNLIMITED};
 use crate::report::numbers;
-use crate::report::table::laid_out;
 
 use super::blocks::Endpoint;
 use super::gate::{Decision, Judged, Judgement};
@@ -14,40 +14,37 @@ const COLUMNS: [&str; 3] = ["p50", "p99", "p99.9"];
 
 /// The whole comparison, lines ended with `\n`.
 pub fn report(report: &Report) -> String {
-    let mut text = heading(report);
-    text.push('\n');
-    text.push_str(&table(report));
-    text.push('\n');
-    text.push_str(&legend(report));
-    text
+    document::text(&[heading(report), table(report), legend(report)], UNLIMITED)
 }
 
-fn heading(report: &Report) -> String {
+fn heading(report: &Report) -> Block {
     let side = |label: &str, side: &Side| {
         let runs = match side.run_ids.len() {
             1 => String::new(),
             count => format!(", {count} runs"),
         };
         let (name, started, version) = (&side.workload, &side.started_at, &side.version);
-        format!("{label} {name}, {started}{runs}, ackmark {version}\n")
+        Block::Paragraph(format!("{label} {name}, {started}{runs}, ackmark {version}"))
     };
-    let mut text = side("base", &report.base) + &side("new ", &report.new);
-    for obstacle in &report.allowed {
-        text.push_str(&format!("  ! allowed, {obstacle}\n"));
-    }
-    text
+    let allowed =
+        Block::Warnings(report.allowed.iter().map(|it| format!("allowed, {it}")).collect());
+    Block::group(vec![side("base", &report.base), side("new ", &report.new), allowed])
 }
 
-fn table(report: &Report) -> String {
-    let mut header = vec!["new / base".to_owned(), "latency".to_owned()];
-    header.extend(COLUMNS.map(|name| format!("{name}  (95 %)")));
-    let rows = report.cells.iter().flat_map(|cell| {
-        let latencies = Endpoint::ALL.into_iter().filter_map(|of| latency_row(cell, of));
-        let rate = cell.rows.iter().find(|row| row.metric == Metric::Rate);
-        latencies
-            .chain(rate.map(|rate| vec![cell.name.clone(), "records/s".to_owned(), shown(rate)]))
-    });
-    laid_out(header, rows, |_| false)
+fn table(report: &Report) -> Block {
+    let mut table = Table::new(&["new / base", "latency"]);
+    for name in COLUMNS {
+        table = table.words(&[&format!("{name}  (95 %)")]);
+    }
+    for cell in &report.cells {
+        for row in Endpoint::ALL.into_iter().filter_map(|of| latency_row(cell, of)) {
+            table.push(row);
+        }
+        if let Some(rate) = cell.rows.iter().find(|row| row.metric == Metric::Rate) {
+            table.push([cell.name.clone(), "records/s".to_owned(), shown(rate)]);
+        }
+    }
+    table.into()
 }
 
 fn latency_row(cell: &CellReport, of: Endpoint) -> Option<Vec<String>> {
@@ -90,41 +87,32 @@ fn bound(value: f64) -> String {
     }
 }
 
-fn legend(report: &Report) -> String {
+fn legend(report: &Report) -> Block {
     let percent = 100.0 * report.same_within;
     let blocks = if report.paired { "rounds" } else { "repeats" };
-    let mut text = format!(
+    let mut lines = vec![format!(
         "Brackets: 95 % confidence interval of the ratio, from the variation between {blocks}.\n\
          better, WORSE: the whole interval is beyond {percent:.0} %. same: it is within {percent:.0} %. \
-         noisy: neither.\n(?), (too few), n/a: too few samples or {blocks} for an interval.\n"
-    );
+         noisy: neither.\n(?), (too few), n/a: too few samples or {blocks} for an interval."
+    )];
     for (side, cells) in [("base", &report.only_in_base), ("new", &report.only_in_new)] {
         if !cells.is_empty() {
-            text.push_str(&format!("only in {side}: {}\n", cells.join("; ")));
+            lines.push(format!("only in {side}: {}", cells.join("; ")));
         }
     }
     for cell in &report.cells {
         let is_shown = |row: &&Row| {
             row.metric == Metric::Rate || COLUMNS.iter().any(|name| row.name.ends_with(name))
         };
-        for row in cell
-            .rows
-            .iter()
-            .filter(is_shown)
-            .filter(|row| row.estimate.is_some() && row.is_too_wide())
-        {
-            text.extend(
-                row.reason.iter().map(|why| format!("{}: {}:\n  {why}\n", cell.name, row.name)),
-            );
+        let is_wide = |row: &&Row| row.estimate.is_some() && row.is_too_wide();
+        for Row { name, reason, .. } in cell.rows.iter().filter(is_shown).filter(is_wide) {
+            lines.extend(reason.iter().map(|why| format!("{}: {name}:\n  {why}", cell.name)));
         }
     }
-    let calls = |verdict| changes(report, verdict);
-    for (label, lines) in [("worse", calls(Verdict::Worse)), ("better", calls(Verdict::Better))] {
-        for line in lines {
-            text.push_str(&format!("{label}: {line}\n"));
-        }
+    for (label, verdict) in [("worse", Verdict::Worse), ("better", Verdict::Better)] {
+        lines.extend(changes(report, verdict).iter().map(|line| format!("{label}: {line}")));
     }
-    text
+    Block::group(lines.into_iter().map(Block::Paragraph).collect())
 }
 
 fn changes(report: &Report, verdict: Verdict) -> Vec<String> {
@@ -155,7 +143,7 @@ fn change(row: &Row) -> String {
 
 /// The judgement: one line a figure, the outcome last.
 pub fn judgement(judgement: &Judgement) -> String {
-    let mut text = heading(&judgement.report);
+    let mut text = document::text(&[heading(&judgement.report)], UNLIMITED);
     let mut rows = judgement.report.cells.iter().flat_map(|cell| &cell.rows);
     text.extend(judgement.figures.iter().map(|judged| figure(judged, rows.next().map(change))));
     for cell in &judgement.report.only_in_new {

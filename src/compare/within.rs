@@ -6,6 +6,7 @@
 
 use crate::measure::histogram::{PERCENTILES, Percentile};
 use crate::report::claims::is_informative;
+use crate::report::document::{self, Table, UNLIMITED};
 use crate::results::schema::{Cell, Factors, RunResult};
 
 use super::blocks::{Blocks, Endpoint, per_repeat};
@@ -118,19 +119,15 @@ pub(super) fn range(bound: &Bound, ratios: &[f64]) -> String {
 
 /// For people; empty without a pair of cells.
 pub fn text(result: &RunResult, seed: u64) -> String {
-    let bounds = gate_with_ratios(result, seed);
-    let line = |(bound, ratios): &(Bound, Vec<f64>)| {
-        let (name, range) =
-            (format!("{:<40} {:<10}", bound.cell, bound.figure), range(bound, ratios));
-        let (within, pairs) = (100.0 * bound.within(), bound.blocks);
-        match is_informative(bound.interval) {
-            true => format!("  {name}  within {within:>4.1} %  ({range}, {pairs} pairs)\n"),
-            false => format!("  {name}  {range}\n"),
-        }
-    };
-    let lines: String = bounds.iter().map(line).collect();
-    if lines.is_empty() {
-        return String::new();
+    let title = "what the gate costs while every ISR is whole: kip966 over legacy, 95 % sure";
+    let mut table = Table::new(&["", ""]).words(&[""]).titled(title);
+    for (bound, ratios) in gate_with_ratios(result, seed) {
+        let (within, range, pairs) = (100.0 * bound.within(), range(&bound, &ratios), bound.blocks);
+        let cost = match is_informative(bound.interval) {
+            true => format!("within {within:>4.1} %  ({range}, {pairs} pairs)"),
+            false => range,
+        };
+        table.push([bound.cell, bound.figure, cost]);
     }
-    format!("what the gate costs while every ISR is whole: kip966 over legacy, 95 % sure\n{lines}")
+    document::text(&[table.into()], UNLIMITED)
 }

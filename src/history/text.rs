@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::report::document::{self, Block, UNLIMITED};
 use crate::report::numbers;
 
 use super::changes::RUNS_MIN;
@@ -18,27 +19,32 @@ pub fn render(workload: &str, series: &[Series]) -> String {
 
 /// As [`render`], with drifts and changes of environment.
 pub(crate) fn render_trends(workload: &str, trends: &[Trend]) -> String {
+    document::text(&[summary(workload, trends)], UNLIMITED)
+}
+
+/// What changed, for the terminal and the top of the page.
+pub(super) fn summary(workload: &str, trends: &[Trend]) -> Block {
     let runs = trends.iter().map(|trend| trend.series.points.len()).max().unwrap_or(0);
-    let mut text = format!("{workload}: {} series, up to {runs} runs\n", trends.len());
-    for trend in trends.iter().filter(|trend| !trend.is_steady()) {
+    let mut blocks =
+        vec![Block::Paragraph(format!("{workload}: {} series, up to {runs} runs", trends.len()))];
+    for trend in trends {
         let Series { cell, figure, machine_name, .. } = &trend.series;
-        text.push_str(&format!("{cell}: {figure} ({machine_name})\n"));
-        text.extend(findings(trend).into_iter().map(|(_, words)| format!("  {words}\n")));
+        blocks.push(Block::section(format!("{cell}: {figure} ({machine_name})"), findings(trend)));
     }
-    text.extend(marks(trends).into_iter().map(|words| words + "\n"));
+    blocks.extend(marks(trends).into_iter().map(Block::Paragraph));
     let (long, short): (Vec<&Trend>, Vec<&Trend>) =
         trends.iter().partition(|trend| trend.series.is_long_enough());
     let steady = long.iter().filter(|trend| trend.is_steady()).count();
-    text.push_str(&format!("{steady} series without a step or drift\n"));
+    blocks.push(Block::Paragraph(format!("{steady} series without a step or drift")));
     if !short.is_empty() {
-        let count = short.len();
-        text.push_str(&format!("{count} series too short: detection needs {RUNS_MIN} runs\n"));
+        let text = format!("{} series too short: detection needs {RUNS_MIN} runs", short.len());
+        blocks.push(Block::Paragraph(text));
     }
-    text
+    Block::group(blocks)
 }
 
-/// Steps and drifts in order of time, each with whether it is for the worse.
-pub(super) fn findings(trend: &Trend) -> Vec<(bool, String)> {
+/// Steps and drifts in order of time. Those for the worse are warnings.
+fn findings(trend: &Trend) -> Vec<Block> {
     let series = &trend.series;
     let steps = series.steps.iter().zip(&trend.step_ranges);
     let steps = steps.map(|(step, range)| (step.at, step.is_worse, ranged(series, step, range)));
@@ -50,11 +56,15 @@ pub(super) fn findings(trend: &Trend) -> Vec<(bool, String)> {
     });
     let mut all = Vec::from_iter(steps.chain(of_environment).chain(drifts));
     all.sort_by_key(|(at, ..)| *at);
-    all.into_iter().map(|(_, is_worse, words)| (is_worse, words)).collect()
+    let block = |(_, is_worse, words)| match is_worse {
+        true => Block::Warnings(vec![words]),
+        false => Block::List(vec![words]),
+    };
+    all.into_iter().map(block).collect()
 }
 
 /// Each change of method or environment once.
-pub(super) fn marks(trends: &[Trend]) -> BTreeSet<String> {
+fn marks(trends: &[Trend]) -> BTreeSet<String> {
     let mut marks = BTreeSet::new();
     for Trend { series, environment_changes, .. } in trends {
         let methods = series.method_changes.iter();

@@ -1,7 +1,7 @@
 //! Formats costs and predictions for a terminal of 120 columns.
 
+use crate::report::document::{self, Block, Table, WIDTH};
 use crate::report::numbers;
-use crate::report::table::laid_out;
 
 use super::costs::{Costs, Estimate, Refusal, beyond};
 use super::load::{KEYS, Load};
@@ -15,56 +15,44 @@ const BUSY: f64 = 0.7;
 /// Below this share of the offered rate, a cell is saturated.
 const KEPT_UP: f64 = 0.95;
 
-/// Columns of the prediction table.
-const HEADER: [&str; 6] = ["", "predicted", "95 %", "measured", "error", ""];
+const SATURATED: &str = "some cells did not reach the offered rate, so the fit is unreliable: a \
+    process was saturated or the host was busy; lower matrix.rate or use an idle host";
 
 /// The fitted costs of a group and their validation. Each line ends with `\n`.
 pub fn group(group: &Group, costs: &Costs, predictions: &[Prediction]) -> String {
-    let mut text = format!("{}: CPU costs fitted to {} cells\n", group.name, group.seen.len());
+    let title = format!("{}: CPU costs fitted to {} cells", group.name, group.seen.len());
+    let mut blocks = vec![Block::Headline(title)];
     let mut cells = group.seen.iter().chain(&group.held_out);
     if cells.any(|cell| cell.demand.records < KEPT_UP * cell.load.rate) {
-        text.push_str(
-            "! some cells did not reach the offered rate, so the fit is unreliable: a process was \
-             saturated or the host\n  was busy; lower matrix.rate or use an idle host\n",
-        );
+        blocks.push(Block::Warnings(vec![SATURATED.to_owned()]));
     }
-    text.push('\n');
-    text.push_str(&prices(costs));
+    blocks.push(prices(costs));
     if predictions.is_empty() {
-        text.push_str(
-            "\nNot validated: holding cells out needs a matrix key with three or more values.\n",
-        );
-        return text;
+        let why = "Not validated: holding cells out needs a matrix key with three or more values.";
+        blocks.push(Block::paragraph(why));
+    } else {
+        blocks.extend([held_out(group, predictions), Block::Headline(verdict(predictions))]);
     }
-    let by = match group.held_out_by.as_slice() {
-        [] => String::new(),
-        keys => format!(" (the largest value of {})", keys.join(", of ")),
-    };
-    text.push_str(&format!("\nHeld out{by}: predicted and measured broker CPU\n\n"));
-    text.push_str(&table_of(group, predictions));
-    text.push_str(&verdict(predictions));
-    text
+    document::text(&blocks, WIDTH)
 }
 
-fn prices(costs: &Costs) -> String {
-    let price = |estimate: Estimate| {
-        let time = |seconds: f64| numbers::latency((seconds * 1e9).round() as u64);
-        [time(estimate.value), format!("{} to {}", time(estimate.low), time(estimate.high))]
-    };
-    let rows = costs.prices().into_iter().map(|(term, estimate)| {
-        let [value, range] = price(estimate);
-        vec![term.name.to_owned(), value, range]
-    });
-    let mut text = laid_out(["broker CPU time", "", "95 %"], rows, |column| column > 0);
-    for term in costs.untold() {
-        let Term { name, key, .. } = term;
-        text.push_str(&format!("{name}: cannot be separated from the other costs; vary {key}\n"));
+fn prices(costs: &Costs) -> Block {
+    let time = |seconds: f64| numbers::latency((seconds * 1e9).round() as u64);
+    let mut table = Table::new(&["broker CPU time"]).numbers(&["", "95 %"]);
+    for (term, Estimate { value, low, high }) in costs.prices() {
+        table.push([term.name.to_owned(), time(value), format!("{} to {}", time(low), time(high))]);
     }
-    text
+    let mut blocks = vec![table.into()];
+    for Term { name, key, .. } in costs.untold() {
+        let note = format!("{name}: cannot be separated from the other costs; vary {key}");
+        blocks.push(Block::Note(note));
+    }
+    Block::group(blocks)
 }
 
-fn table_of(group: &Group, predictions: &[Prediction]) -> String {
-    let rows = predictions.iter().map(|one| {
+fn held_out(group: &Group, predictions: &[Prediction]) -> Block {
+    let mut table = Table::new(&[""]).numbers(&["predicted", "95 %", "measured", "error", ""]);
+    for one in predictions {
         let (show, unit): (fn(f64) -> String, _) = match one.figure {
             Figure::Cpus => (|value| format!("{value:.3}"), "CPUs"),
             Figure::Saturation => (numbers::count, "/s at most"),
@@ -78,14 +66,19 @@ fn table_of(group: &Group, predictions: &[Prediction]) -> String {
         let error = one.error().map(percent).unwrap_or_default();
         let verdict = if one.is_right() { "" } else { "WRONG" };
         let measured = format!("{} {unit}", show(one.measured));
-        vec![name(group, &one.load, one.figure), said, range, measured, error, verdict.to_owned()]
-    });
-    let mut text = laid_out(HEADER, rows, |column| column > 0);
+        let name = name(group, &one.load, one.figure);
+        table.push([name, said, range, measured, error, verdict.to_owned()]);
+    }
     let mut refusals: Vec<&Refusal> =
         predictions.iter().filter_map(|one| one.said.as_ref().err()).collect();
     refusals.dedup();
-    refusals.iter().for_each(|refusal| text.push_str(&format!("n/a: {refusal}\n")));
-    text
+    let mut blocks = vec![table.into()];
+    blocks.extend(refusals.iter().map(|refusal| Block::Note(format!("n/a: {refusal}"))));
+    let by = match group.held_out_by.as_slice() {
+        [] => String::new(),
+        keys => format!(" (the largest value of {})", keys.join(", of ")),
+    };
+    Block::section(format!("Held out{by}: predicted and measured broker CPU"), blocks)
 }
 
 fn verdict(predictions: &[Prediction]) -> String {
@@ -99,7 +92,7 @@ fn verdict(predictions: &[Prediction]) -> String {
     };
     let [median, largest] = [errors[errors.len() / 2], errors[errors.len() - 1]].map(share);
     format!(
-        "\n{}: {right} of {} predictions are within {:.0} %; median error {median}, largest {largest}\n",
+        "{}: {right} of {} predictions are within {:.0} %; median error {median}, largest {largest}",
         if right == predictions.len() { "met" } else { "SHORT" },
         predictions.len(),
         100.0 * ERROR_MAX,
@@ -111,34 +104,30 @@ pub fn answer(group: &Group, costs: &Costs, load: &Load) -> String {
     let said: Vec<String> =
         KEYS.iter().map(|key| format!("{}={}", key.name, (key.show)((key.of)(load)))).collect();
     let demand = load.demand();
-    let mut text = format!(
-        "\nAt {}:\n  {} batches/s, records per batch: {:.0}; {}/s of values per replica\n",
-        said.join(" "),
+    let mut lines = vec![format!(
+        "{} batches/s, records per batch: {:.0}; {}/s of values per replica",
         numbers::count(demand.batches),
         load.batch_records(),
         numbers::megabytes(demand.bytes),
-    );
-    match costs.needed(&demand, BUSY) {
-        Err(refusal) => text.push_str(&format!("  no prediction: {refusal}\n")),
+    )];
+    lines.push(match costs.needed(&demand, BUSY) {
+        Err(refusal) => format!("no prediction: {refusal}"),
         Ok(Estimate { value, low, high }) => {
             let [value, low, high] = [value, low, high].map(numbers::significant);
-            text.push_str(&format!(
-                "  {value} CPUs ({low} to {high}) for all brokers, {:.0} % busy\n",
-                100.0 * BUSY
-            ));
+            format!("{value} CPUs ({low} to {high}) for all brokers, {:.0} % busy", 100.0 * BUSY)
         }
-    }
+    });
     let beyond = beyond(load, &group.seen);
     if !beyond.is_empty() {
         let times =
             beyond.iter().map(|(key, times)| format!("{key} {}x", numbers::significant(*times)));
-        let times: Vec<String> = times.collect();
-        text.push_str(&format!(
-            "  extrapolated: {}. The interval covers noise, not extrapolation error\n",
-            times.join(", ")
+        let times = Vec::from_iter(times).join(", ");
+        lines.push(format!(
+            "extrapolated: {times}. The interval covers noise, not extrapolation error"
         ));
     }
-    text
+    let section = Block::section(format!("At {}:", said.join(" ")), vec![Block::List(lines)]);
+    format!("\n{}", document::text(&[section], WIDTH))
 }
 
 /// Names `load` by the keys that vary within the group.
