@@ -15,7 +15,8 @@ const IMPORTS: [(&str, &str); 30] = [
     ("object_storage", "types measure"),
     ("experiment", "types"),
     ("config", "types experiment"),
-    ("environment", "types measure storage engine config"),
+    // Here and in `scenario`, `report` is for the document model.
+    ("environment", "types measure storage engine config report"),
     // Of `engine` and `storage` it knows what an event loop is asked for, and how logs fail.
     ("host", "types record protocol wire measure engine storage object_storage config"),
     ("log_manager", "types protocol engine storage config host"),
@@ -47,7 +48,7 @@ const IMPORTS: [(&str, &str); 30] = [
     (
         "scenario",
         "types record wire engine storage object_storage config environment node client driver checker \
-         faults system measure results",
+         faults system measure results report",
     ),
     ("survey", "types measure experiment config environment results report scenario"),
     ("api", "types config results compare scenario system survey"),

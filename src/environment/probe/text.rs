@@ -1,33 +1,26 @@
 //! A probe for a person: facts, then figures, then what to make of them.
 
-use std::fmt::Write;
-
 use super::super::text::shown;
 use super::super::{DeviceFacts, Environment};
-use super::{PacedCell, Probe, ProbeCell};
-
-/// Between two columns.
-const GAP: &str = "  ";
+use super::Probe;
+use crate::report::document::{self, Block, Table, UNLIMITED};
 
 pub(super) fn render(probe: &Probe) -> String {
-    let mut out = String::new();
-    facts(&mut out, &probe.environment);
-    section(&mut out, "Tight loop, one writer, zero-filled file (microseconds)");
-    table(&mut out, &tight_head(probe), probe.cells.iter().map(ProbeCell::row).collect());
-    section(&mut out, &paced_title(probe));
-    let paced_head = ["mode", "p50", "p90"].map(str::to_owned);
-    table(&mut out, &paced_head, probe.paced.iter().map(PacedCell::row).collect());
-    section(&mut out, "Sequential 1 MiB writes (MiB/s)");
-    table(&mut out, &["path", "rate"].map(str::to_owned), probe.bandwidth.rows());
-    notes(&mut out, probe);
-    out
-}
-
-fn tight_head(probe: &Probe) -> Vec<String> {
-    let ours = ["mode", "length", "IOPS", "write p50", "p99", "sync p50", "p99", "both p50", "p99"];
-    let fio = ["fio IOPS", "p50", "p99", "IOPS / fio"];
-    let fio = fio.iter().filter(|_| probe.fio_version.is_some());
-    ours.iter().chain(fio).map(|name| (*name).to_owned()).collect()
+    let mut tight = Table::new(&["mode"])
+        .numbers(&["length", "IOPS", "write p50", "p99", "sync p50", "p99", "both p50", "p99"])
+        .titled("Tight loop, one writer, zero-filled file (microseconds)");
+    if probe.fio_version.is_some() {
+        tight = tight.numbers(&["fio IOPS", "p50", "p99", "IOPS / fio"]);
+    }
+    probe.cells.iter().for_each(|cell| tight.push(cell.row()));
+    let mut paced = Table::new(&["mode"]).numbers(&["p50", "p90"]).titled(paced_title(probe));
+    probe.paced.iter().for_each(|cell| paced.push(cell.row()));
+    let mut rates =
+        Table::new(&["path"]).numbers(&["rate"]).titled("Sequential 1 MiB writes (MiB/s)");
+    probe.bandwidth.rows().into_iter().for_each(|row| rates.push(row));
+    let blocks =
+        [facts(&probe.environment), tight.into(), paced.into(), rates.into(), notes(probe)];
+    document::text(&blocks, UNLIMITED)
 }
 
 fn paced_title(probe: &Probe) -> String {
@@ -41,7 +34,7 @@ fn paced_title(probe: &Probe) -> String {
     }
 }
 
-fn facts(out: &mut String, environment: &Environment) {
+fn facts(environment: &Environment) -> Block {
     let (cpu, kernel) = (&environment.cpu, &environment.kernel);
     let files = &environment.filesystem;
     let mount = files.mount.as_ref();
@@ -102,38 +95,25 @@ fn facts(out: &mut String, environment: &Environment) {
             ),
         ),
         ("fingerprint", environment.fingerprint()),
+        ("device", shown(environment.device.as_ref().map(device))),
     ];
-    for (name, value) in rows {
-        line(out, name, &value);
-    }
-    device(out, environment.device.as_ref());
+    Block::Labelled(rows.map(|(name, value)| (name.to_owned(), value)).into())
 }
 
-fn device(out: &mut String, device: Option<&DeviceFacts>) {
-    let Some(device) = device else { return line(out, "device", "unknown") };
-    line(
-        out,
-        "device",
-        &format!(
-            "{}, driver {}, model {}, rotational {}, scheduler {}",
-            device.name,
-            shown(device.driver.as_ref()),
-            shown(device.model.as_ref()),
-            shown(device.rotational),
-            shown(device.scheduler.as_ref()),
-        ),
-    );
-    line(
-        out,
-        "",
-        &format!(
-            "write cache {}, FUA {}, blocks {}/{} bytes",
-            shown(device.write_cache.as_ref()),
-            shown(device.force_unit_access),
-            shown(device.logical_block_bytes),
-            shown(device.physical_block_bytes),
-        ),
-    );
+fn device(device: &DeviceFacts) -> String {
+    format!(
+        "{}, driver {}, model {}, rotational {}, scheduler {}\n\
+         write cache {}, FUA {}, blocks {}/{} bytes",
+        device.name,
+        shown(device.driver.as_ref()),
+        shown(device.model.as_ref()),
+        shown(device.rotational),
+        shown(device.scheduler.as_ref()),
+        shown(device.write_cache.as_ref()),
+        shown(device.force_unit_access),
+        shown(device.logical_block_bytes),
+        shown(device.physical_block_bytes),
+    )
 }
 
 fn direct_io(environment: &Environment) -> String {
@@ -156,71 +136,36 @@ fn uring(environment: &Environment) -> String {
     }
 }
 
-fn notes(out: &mut String, probe: &Probe) {
-    section(out, "Notes");
+fn notes(probe: &Probe) -> Block {
+    let mut notes = Vec::new();
     let mut doubts: Vec<_> = (probe.cells.iter())
         .filter_map(|cell| Some((cell.mode, cell.power_loss_doubt.as_ref()?)))
         .collect();
     doubts.dedup_by_key(|(mode, _)| *mode);
     for (mode, doubt) in doubts {
-        note(out, &format!("! {mode} is NOT SHOWN to survive power loss: {doubt}"));
+        notes.push(format!("! {mode} is NOT SHOWN to survive power loss: {doubt}"));
     }
     for (mode, reason) in &probe.skipped {
-        note(out, &format!("{mode} was left out: {reason}"));
+        notes.push(format!("{mode} was left out: {reason}"));
     }
     for warning in probe.environment.warnings(1) {
-        note(out, &warning.to_string());
+        notes.push(warning.to_string());
     }
     if let Some(sent) = &probe.device_counters {
-        note(
-            out,
-            &format!(
-                "the device was sent {} writes ({} MiB) and {} flushes meanwhile",
-                sent.writes,
-                sent.written_bytes >> 20,
-                shown(sent.flushes),
-            ),
-        );
+        notes.push(format!(
+            "the device was sent {} writes ({} MiB) and {} flushes meanwhile",
+            sent.writes,
+            sent.written_bytes >> 20,
+            shown(sent.flushes),
+        ));
     }
     let steal = probe.contamination.steal_percent.map(|percent| format!("{percent:.1} %"));
-    note(out, &format!("CPU time stolen by the hypervisor: {}", shown(steal)));
+    notes.push(format!("CPU time stolen by the hypervisor: {}", shown(steal)));
     if let Some(version) = &probe.fio_version {
-        note(
-            out,
-            &format!(
-                "{version} ran in turn with the probe: io_uring for the direct modes, psync for the \
+        notes.push(format!(
+            "{version} ran in turn with the probe: io_uring for the direct modes, psync for the \
              others; its sync and write percentiles are added as independent"
-            ),
-        );
+        ));
     }
-}
-
-/// Writing to a `String` cannot fail.
-fn line(out: &mut String, name: &str, value: &str) {
-    let _ = writeln!(out, "{name:<12} {value}");
-}
-
-fn section(out: &mut String, title: &str) {
-    let _ = writeln!(out, "\n{title}");
-}
-
-fn note(out: &mut String, text: &str) {
-    let _ = writeln!(out, "- {text}");
-}
-
-/// The first column to the left, the others to the right.
-fn table(out: &mut String, head: &[String], rows: Vec<Vec<String>>) {
-    let all: Vec<&[String]> = std::iter::once(head).chain(rows.iter().map(Vec::as_slice)).collect();
-    let width = |column: usize| {
-        all.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max()
-    };
-    let widths: Vec<usize> = (0..head.len()).map(|column| width(column).unwrap_or(0)).collect();
-    for row in all {
-        let cells =
-            row.iter().zip(&widths).enumerate().map(|(column, (cell, width))| match column {
-                0 => format!("{cell:<width$}"),
-                _ => format!("{cell:>width$}"),
-            });
-        let _ = writeln!(out, "{GAP}{}", cells.collect::<Vec<_>>().join(GAP));
-    }
+    Block::section("Notes", vec![Block::List(notes)])
 }

@@ -1,46 +1,17 @@
 //! The comparison for a person, ending with the verdict.
 
-use std::fmt::Write;
-
-use comfy_table::{CellAlignment, Table, presets};
-
 use super::{BenchCell, BenchFloor, GLOMMIO_ROUNDS, IOPS_RATIO_MIN, P99_RATIO_MAX, Side};
-
-const HEAD: [&str; 15] = [
-    "mode",
-    "length",
-    "route",
-    "uring IOPS",
-    "p50",
-    "p99",
-    "fio IOPS",
-    "p50",
-    "p99",
-    "IOPS x fio",
-    "p99 x fio",
-    "glommio IOPS",
-    "p50",
-    "p99",
-    "IOPS x fio",
-];
-
-/// Columns that hold words.
-const WORDS: [usize; 2] = [0, 2];
+use crate::report::document::{self, Block, Table, UNLIMITED};
 
 /// The table, what it was measured with, and `floor: PASS` or `floor: SHORT (...)` as last line.
 pub fn render(bench: &BenchFloor) -> String {
-    let mut table = Table::new();
-    table.load_style(presets::NOTHING).set_header(HEAD);
-    table.add_rows(bench.cells.iter().map(row));
-    for (index, column) in table.column_iter_mut().enumerate() {
-        if !WORDS.contains(&index) {
-            column.set_cell_alignment(CellAlignment::Right);
-        }
-    }
-    let mut out = String::new();
-    // Writing to a `String` cannot fail.
-    let _ = write!(out, "{table}\n\n{}\n{}\n", notes(bench), verdict(bench));
-    out
+    let mut table = Table::new(&["mode", "length", "route"])
+        .numbers(&["uring IOPS", "p50", "p99"])
+        .numbers(&["fio IOPS", "p50", "p99", "IOPS x fio", "p99 x fio"])
+        .numbers(&["glommio IOPS", "p50", "p99", "IOPS x fio"]);
+    bench.cells.iter().for_each(|cell| table.push(row(cell)));
+    let blocks = [table.into(), Block::Note(notes(bench)), Block::Headline(verdict(bench))];
+    document::text(&blocks, UNLIMITED)
 }
 
 fn row(cell: &BenchCell) -> Vec<String> {
