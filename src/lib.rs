@@ -53,7 +53,8 @@ mod log_manager;
 mod survey;
 
 pub use self::api::{
-    Error, Runner, SurveyResult, compare_results, load_result, load_workload, save_result,
+    Error, ErrorKind, Runner, SurveyResult, compare_results, load_result, load_workload,
+    save_result,
 };
 #[doc(inline)]
 pub use self::config::workload::Workload;

@@ -1,27 +1,70 @@
 //! The error type of the entry points.
 
+use std::error::Error as StdError;
 use std::fmt;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 
 use crate::scenario::reason::with_sources;
 
-/// Why an entry point failed. The message includes its causes.
+/// Why an entry point failed. The message includes its causes; [`source`](StdError::source) gives
+/// them as values.
 #[derive(Clone, Debug)]
-pub struct Error(String);
+pub struct Error {
+    kind: ErrorKind,
+    message: String,
+    /// The wrapper keeps `Error` unwind safe. That is sound because a source is only read.
+    source: Option<Arc<AssertUnwindSafe<Box<dyn StdError + Send + Sync>>>>,
+}
+
+/// What an [`Error`] is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// A workload cannot be read, or a key, value or override is not allowed.
+    Workload,
+    /// The executable, Kafka's jars, the budget or the number of data directories is unusable.
+    Setup,
+    /// A run or a survey failed, for example because of a data directory or a node.
+    Run,
+    /// The stop flag ended a survey before its first measurement.
+    Stopped,
+    /// A result is missing, damaged or from a newer release, or cannot be written.
+    ResultFile,
+    /// Two results differ in a way that was not allowed.
+    NotComparable,
+}
 
 impl Error {
-    pub(super) fn new(message: String) -> Error {
-        Error(message)
+    /// What the error is about.
+    pub fn kind(&self) -> ErrorKind {
+        self.kind
     }
 
-    pub(super) fn caused_by(error: impl std::error::Error) -> Error {
-        Error(with_sources(&error))
+    pub(super) fn new(kind: ErrorKind, message: String) -> Error {
+        Error { kind, message, source: None }
+    }
+
+    /// A function for `map_err` that keeps its argument as the source.
+    pub(super) fn wrap<E: StdError + Send + Sync + 'static>(
+        kind: ErrorKind,
+    ) -> impl Fn(E) -> Error {
+        move |source| Error::new(kind, with_sources(&source)).caused_by(source.into())
+    }
+
+    pub(super) fn caused_by(self, source: Box<dyn StdError + Send + Sync>) -> Error {
+        Error { source: Some(Arc::new(AssertUnwindSafe(source))), ..self }
     }
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.message)
     }
 }
 
-impl std::error::Error for Error {}
+impl StdError for Error {
+    fn source(&self) -> Option<&(dyn StdError + 'static)> {
+        Some(&*self.source.as_ref()?.0)
+    }
+}

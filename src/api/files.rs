@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use super::Error;
+use super::{Error, ErrorKind};
 use crate::compare::comparable::{self, Kind};
 use crate::compare::method;
 use crate::compare::report::{self, Options, Report};
@@ -26,11 +26,12 @@ const SEED: u64 = 1;
 /// If the workload cannot be read, or a key or value is not allowed.
 pub fn load_workload(name: impl AsRef<Path>, overrides: &[&str]) -> Result<Workload, Error> {
     let parse = |text: &&str| {
-        text.parse::<Override>().map_err(|why| Error::new(format!("override {text:?}: {why}")))
+        text.parse::<Override>()
+            .map_err(|why| Error::new(ErrorKind::Workload, format!("override {text:?}: {why}")))
     };
     let overrides = overrides.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
     let read = Input::open(name.as_ref()).and_then(|input| input.read(&overrides));
-    read.map(|(workload, _)| workload).map_err(Error::caused_by)
+    read.map(|(workload, _)| workload).map_err(Error::wrap(ErrorKind::Workload))
 }
 
 /// Loads a result of this or an earlier release from its folder or its `result.json`.
@@ -38,7 +39,7 @@ pub fn load_workload(name: impl AsRef<Path>, overrides: &[&str]) -> Result<Workl
 /// # Errors
 /// If the file is missing, damaged or from a newer release.
 pub fn load_result(path: impl AsRef<Path>) -> Result<RunResult, Error> {
-    folder::load(path.as_ref()).map_err(Error::caused_by)
+    folder::load(path.as_ref()).map_err(Error::wrap(ErrorKind::ResultFile))
 }
 
 /// Stores `result` in the new folder `OUT/NAME/TIME` and returns that folder.
@@ -47,7 +48,7 @@ pub fn load_result(path: impl AsRef<Path>) -> Result<RunResult, Error> {
 /// If it cannot be written. No partial result is left behind.
 pub fn save_result(result: &RunResult, out: impl AsRef<Path>) -> Result<PathBuf, Error> {
     let time = time::folder_name(SystemTime::now());
-    folder::write(out.as_ref(), &time, result).map_err(Error::caused_by)
+    folder::write(out.as_ref(), &time, result).map_err(Error::wrap(ErrorKind::ResultFile))
 }
 
 /// Compares two results as `ackmark compare` does: the ratio of each percentile of each cell, with
@@ -63,14 +64,18 @@ pub fn compare_results(base: &RunResult, new: &RunResult, allow: &[Kind]) -> Res
     let refused = obstacles.iter().filter(|obstacle| !allow.contains(&obstacle.kind));
     let refused: Vec<String> = refused.map(ToString::to_string).collect();
     if !refused.is_empty() {
-        return Err(Error::new(format!(
-            "the results are not comparable: {}; list the differences to accept in `allow`",
-            refused.join("; ")
-        )));
+        return Err(Error::new(
+            ErrorKind::NotComparable,
+            format!(
+                "the results are not comparable: {}; list the differences to accept in `allow`",
+                refused.join("; ")
+            ),
+        ));
     }
     obstacles.extend(method::changes(base, new));
     let options = Options::everything(SAME_WITHIN, SEED);
-    let mut report = report::compare(base, new, &options).map_err(Error::caused_by)?;
+    let mut report =
+        report::compare(base, new, &options).map_err(Error::wrap(ErrorKind::ResultFile))?;
     report.allowed = obstacles;
     Ok(report)
 }

@@ -7,7 +7,7 @@ mod files;
 mod runner;
 mod survey;
 
-pub use error::Error;
+pub use error::{Error, ErrorKind};
 pub use files::{compare_results, load_result, load_workload, save_result};
 pub use runner::Runner;
 pub use survey::SurveyResult;

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use super::Error;
+use super::{Error, ErrorKind};
 use crate::config::workload::Workload;
 use crate::results::schema::RunResult;
 use crate::scenario::progress::Progress;
@@ -95,7 +95,7 @@ impl Runner {
         // Without a receiver, progress updates are dropped.
         let (updates, _) = crossbeam::channel::unbounded();
         let mut result = run::run(&settings, &self.stop, &mut Progress::new(updates, false))
-            .map_err(Error::caused_by)?;
+            .map_err(Error::wrap(ErrorKind::Run))?;
         result.warnings.push(origin);
         Ok(result)
     }
@@ -104,13 +104,17 @@ impl Runner {
     /// `tool` describes only this library.
     pub(super) fn origin(&self) -> Result<String, Error> {
         let unusable = |problem: String| {
-            Error::new(format!(
-                "executable {}: {problem}; pass the path of the ackmark program to Runner::new",
-                self.executable.display()
-            ))
+            Error::new(
+                ErrorKind::Setup,
+                format!(
+                    "executable {}: {problem}; pass the path of the ackmark program to Runner::new",
+                    self.executable.display()
+                ),
+            )
         };
         let output = Command::new(&self.executable).arg("--version").stdin(Stdio::null()).output();
-        let output = output.map_err(|error| unusable(format!("cannot run it: {error}")))?;
+        let output = output
+            .map_err(|error| unusable(format!("cannot run it: {error}")).caused_by(error.into()))?;
         let stdout = String::from_utf8_lossy(&output.stdout);
         match stdout.lines().next() {
             Some(version) if version.starts_with("ackmark ") => Ok(format!(
@@ -127,8 +131,11 @@ impl Runner {
         }
         let directory = self.kafka.as_deref().ok_or_else(|| {
             let name = &workload.name;
-            Error::new(format!("{name}: matrix.system = \"kafka\": needs Runner::kafka"))
+            Error::new(
+                ErrorKind::Setup,
+                format!("{name}: matrix.system = \"kafka\": needs Runner::kafka"),
+            )
         })?;
-        Jars::find(directory).map(Some).map_err(Error::caused_by)
+        Jars::find(directory).map(Some).map_err(Error::wrap(ErrorKind::Setup))
     }
 }

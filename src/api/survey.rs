@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
-use super::{Error, Runner};
+use super::{Error, ErrorKind, Runner};
 use crate::config::units::show_duration;
 use crate::results::schema::RunResult;
 use crate::results::time;
@@ -34,7 +34,10 @@ impl Runner {
     /// was completed. For a later failure, see [`SurveyResult::error`].
     pub fn survey(&self, budget: Duration) -> Result<SurveyResult, Error> {
         let refused = |problem: &str| {
-            Error::new(format!("survey budget {}: {problem}", show_duration(budget)))
+            Error::new(
+                ErrorKind::Setup,
+                format!("survey budget {}: {problem}", show_duration(budget)),
+            )
         };
         if !run::BUDGETS.contains(&budget) {
             return Err(refused("must be 10s to 2h"));
@@ -42,7 +45,7 @@ impl Runner {
         let count = self.data_dirs.len();
         if count > DATA_DIRS_MAX {
             let message = format!("{count} data directories: a survey takes 1 to {DATA_DIRS_MAX}");
-            return Err(Error::new(message));
+            return Err(Error::new(ErrorKind::Setup, message));
         }
         let origin = self.origin()?;
         let request = Request {
@@ -53,11 +56,15 @@ impl Runner {
             executable: self.executable.clone(),
             options: run::Options::default(),
         };
-        let outcome = run::run(&request, &self.stop, &|_| {}).map_err(Error::caused_by)?;
-        let (mut survey, error) = (outcome.survey, outcome.error.map(Error::caused_by));
+        let outcome =
+            run::run(&request, &self.stop, &|_| {}).map_err(Error::wrap(ErrorKind::Run))?;
+        let (mut survey, error) = (outcome.survey, outcome.error.map(Error::wrap(ErrorKind::Run)));
         if survey.results.is_empty() {
             return Err(error.unwrap_or_else(|| match self.stop.load(Ordering::Relaxed) {
-                true => Error::new("stopped before the first measurement ended".to_owned()),
+                true => Error::new(
+                    ErrorKind::Stopped,
+                    "stopped before the first measurement ended".to_owned(),
+                ),
                 false => refused("too small for one measurement on this machine"),
             }));
         }
@@ -89,6 +96,8 @@ impl SurveyResult {
     pub fn save(&mut self, out: impl AsRef<Path>) -> Result<PathBuf, Error> {
         let summary = questions::answer(&self.survey);
         let time = time::folder_name(SystemTime::now());
-        self.survey.save(out.as_ref(), &time, &summary, &self.workloads).map_err(Error::caused_by)
+        self.survey
+            .save(out.as_ref(), &time, &summary, &self.workloads)
+            .map_err(Error::wrap(ErrorKind::ResultFile))
     }
 }

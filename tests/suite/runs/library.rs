@@ -125,3 +125,25 @@ fn bad_arguments_are_named_before_anything_starts() {
     }
     assert_eq!(fs::read_dir(data.path()).unwrap().count(), 0);
 }
+
+#[test]
+fn an_error_has_a_kind_and_keeps_its_source() {
+    use std::error::Error as _;
+    use std::{io, panic};
+
+    use ackmark::ErrorKind;
+
+    let data = tempfile::tempdir().unwrap();
+    let absent = data.path().join("absent");
+    let workload = load_workload("default", &[]).unwrap();
+    assert_eq!(load_workload("default", &["repeats=0"]).unwrap_err().kind(), ErrorKind::Workload);
+    assert_eq!(Runner::new(ACKMARK, &absent).run(&workload).unwrap_err().kind(), ErrorKind::Run);
+    let unread = load_result(&absent).unwrap_err();
+    assert_eq!((unread.kind(), unread.source().is_some()), (ErrorKind::ResultFile, true));
+
+    let error = Runner::new(&absent, data.path()).run(&workload).unwrap_err();
+    let source = error.source().and_then(|source| source.downcast_ref::<io::Error>());
+    assert_eq!(source.map(io::Error::kind), Some(io::ErrorKind::NotFound));
+    // This compiles only while the error is unwind safe.
+    assert_eq!(panic::catch_unwind(|| error.kind()).unwrap(), ErrorKind::Setup);
+}
