@@ -52,7 +52,7 @@ BROWSER_FLAGS = (
     "--window-size=1100,1290",
 )
 # The README has the answers as text, so its picture shows the charts below them.
-CHARTS_ONLY = "<style>main>:is(dl,.notes,.headline){display:none}</style>"
+CHARTS_ONLY = "<style>main>:not(h1,.note,:has(>.gallery)){display:none}</style>"
 
 
 class NotMeasured(Exception):
