@@ -253,7 +253,7 @@ clean:
 	$(CARGO) clean
 
 ## Long tests
-.PHONY: sim model zone-check torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits survey-answers history-calibration gate-calibration
+.PHONY: sim model miri zone-check torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits survey-answers history-calibration gate-calibration
 
 # simulate clusters under seeded faults and check the replication rules: SEEDS=10000 make sim
 sim: build
@@ -266,6 +266,10 @@ sim: build
 # search the exhaustive model in wider bounds than `make test` has time for
 model:
 	MODEL=wide $(CARGO) test --release --test model exhaustive::kip966
+
+# check the log's shared memory for undefined behaviour; needs nightly Rust with Miri
+miri:
+	scripts/miri.sh
 
 # check emulated distance: precision, round trips per path and CPU cost (three minutes)
 zone-check: build

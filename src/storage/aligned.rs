@@ -13,11 +13,10 @@
 //! units, whose bits are set (acquiring) when it is taken and cleared (releasing) by its last owner,
 //! so no two chunks share a byte.
 //!
-//! Views do not allocate: they are slices of one `Bytes` that spans the allocation, is never read
-//! and never leaves the chunk. Creating it takes a `&[u8]` of the whole allocation, which ends
-//! before the chunk can be written again; `Bytes` keeps only a raw pointer. Miri's experimental
-//! aliasing models reject reading later appends through that pointer, although no live reference
-//! is ever written behind.
+//! A `Bytes` reads through the pointer of the slice that its owner gave it, and a write anywhere in
+//! that slice would invalidate the pointer there. So an owner exposes only the bytes that were
+//! filled when it was made. The first view after an append allocates a new owner, which the views
+//! share until the next append. `make miri` checks this file under both of Miri's aliasing models.
 
 use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
 use std::fmt;
@@ -127,21 +126,21 @@ impl Drop for Memory {
     }
 }
 
-/// Owns an allocation on behalf of all its views.
-struct Whole {
+/// Owns the first `length` bytes of an allocation on behalf of their views.
+struct Filled {
     memory: Arc<Memory>,
-    capacity: usize,
+    length: usize,
 }
 
-impl AsRef<[u8]> for Whole {
+impl AsRef<[u8]> for Filled {
     fn as_ref(&self) -> &[u8] {
-        // SAFETY: the allocation has `capacity` initialised bytes. Only `Bytes::from_owner` calls
-        // this, once, while `Chunk::view` borrows the only writer.
-        unsafe { std::slice::from_raw_parts(self.memory.start.as_ptr(), self.capacity) }
+        // SAFETY: these bytes were filled when `self` was made, and are not written again while it
+        // shares the memory.
+        unsafe { std::slice::from_raw_parts(self.memory.start.as_ptr(), self.length) }
     }
 }
 
-/// Spans a chunk's allocation. Only its slices below `filled` may be read.
+/// All that a chunk holds, once a view has been made since it last changed.
 #[derive(Default)]
 struct Views(OnceLock<Bytes>);
 
@@ -244,8 +243,8 @@ impl Chunk {
     pub(super) fn view(&self, range: Range<usize>) -> Bytes {
         assert!(range.start <= range.end && range.end <= self.filled, "{range:?} is not filled");
         let Some(memory) = &self.memory else { return Bytes::new() };
-        let whole = || Whole { memory: Arc::clone(memory), capacity: self.capacity };
-        self.views.0.get_or_init(|| Bytes::from_owner(whole())).slice(range)
+        let owner = || Filled { memory: Arc::clone(memory), length: self.filled };
+        self.views.0.get_or_init(|| Bytes::from_owner(owner())).slice(range)
     }
 
     /// Empties the chunk if no view of it is alive; says whether it did.
@@ -261,6 +260,7 @@ impl Chunk {
     /// The next `length` bytes above `filled`.
     fn unfilled(&mut self, length: usize) -> &mut [u8] {
         assert!(length <= self.capacity() - self.filled, "{length} bytes do not fit the chunk");
+        self.views = Views::default();
         let memory = self.memory.get_or_insert_with(|| {
             let pooled = self.pool.as_ref().and_then(|pool| pool.take(self.capacity));
             Arc::new(pooled.unwrap_or_else(|| Memory::allocate(self.capacity, self.alignment)))
@@ -287,6 +287,24 @@ mod tests {
         chunk.append(&[7; 4000], |_| ());
         assert_eq!(reader.join().expect("reader"), u64::from(b'x') + 98 + 99);
         assert_eq!(&chunk.view(0..4)[..], b"xbc\x07");
+    }
+
+    #[test]
+    fn no_view_is_backed_by_bytes_that_are_still_to_be_written() {
+        let mut chunk = Chunk::new(4096, MEMORY_ALIGNMENT_BYTES);
+        let mut views = Vec::new();
+        for byte in 1..=3 {
+            let range = chunk.append(&[byte], |_| ());
+            views.push(chunk.view(range.clone()));
+            chunk.pad_to(range.end + 1);
+            views.push(chunk.view(range.end..range.end + 1));
+            assert_eq!(chunk.views.0.get().map(Bytes::len), Some(chunk.filled()));
+        }
+        assert_eq!(views.concat(), [1, 0, 2, 0, 3, 0]);
+        drop(views);
+        chunk.edit()[1] = 9;
+        assert_eq!(chunk.view(0..3), chunk.bytes(0..3));
+        assert_eq!(chunk.bytes(0..3), [1, 9, 2]);
     }
 
     #[test]

@@ -1,5 +1,8 @@
 //! Allocations of real brokers' event loops per produced batch, with the fetches of two followers and a
 //! consumer. The nodes are threads of this process, so that its allocator sees them.
+//!
+//! Each batch is a commit group of its own here, and so costs one allocation: the handle through
+//! which the log shares its new bytes. The limits leave another 0.05 to the growth of the log.
 
 use std::cell::Cell;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -20,6 +23,8 @@ use ackmark::system::child::free_addresses;
 use ackmark::types::BrokerId;
 
 const BROKERS: usize = 3;
+/// Allocations per second that are left to timers, so that a slow machine gives the same count.
+const PER_SECOND: f64 = 30.0;
 const PAGE_CACHE: &str = "[log]\ndurability = 'page-cache'";
 
 /// By shard thread, in the order of their starts, over all clusters of this process.
@@ -84,9 +89,8 @@ fn start_cluster(folder: &Path, shards: usize, settings: &str) -> SocketAddr {
     addresses[1]
 }
 
-/// Each shard's allocations per batch, in ascending order. They are rounded, because heartbeats and
-/// growing logs allocate now and then.
-fn allocations(shards: usize, partitions: u64, settings: &str) -> Vec<u64> {
+/// Each shard's allocations per batch, in ascending order.
+fn allocations(shards: usize, partitions: u64, settings: &str) -> Vec<f64> {
     let _alone = CLUSTER.lock().unwrap_or_else(PoisonError::into_inner);
     let folder = tempfile::tempdir().expect("a working cluster");
     let first_shard = SHARDS.load(Ordering::Relaxed);
@@ -101,13 +105,13 @@ fn allocations(shards: usize, partitions: u64, settings: &str) -> Vec<u64> {
     );
     let workload = Workload::from_text(Path::new("t.toml"), &text).expect("a working cluster");
     let spec = cell::spec(&workload, &workload.cells()[0], 0).expect("a working cluster");
-    let (warm_up, batches) = (70 * partitions, 1_000.max(50 * partitions));
-    let (stop, mut samples) = (AtomicBool::new(false), Vec::<(u64, Vec<u64>)>::new());
+    let (warm_up, batches) = (70 * partitions, 3_000.max(50 * partitions));
+    let (stop, mut samples) = (AtomicBool::new(false), Vec::<(u64, Instant, Vec<u64>)>::new());
     let mut sample = |now: Progress<'_>| {
         if now.phase == Phase::Measuring && now.records_acknowledged > warm_up {
             let counts = counters.iter().map(|count| count.load(Ordering::Relaxed));
             if !stop.load(Ordering::Relaxed) {
-                samples.push((now.records_acknowledged, counts.collect()));
+                samples.push((now.records_acknowledged, Instant::now(), counts.collect()));
             }
             stop.store(now.records_acknowledged >= samples[0].0 + batches, Ordering::Relaxed);
         }
@@ -115,41 +119,50 @@ fn allocations(shards: usize, partitions: u64, settings: &str) -> Vec<u64> {
     let counts = run_cell(address, &spec, &stop, &mut sample).expect("a working cluster").counts;
     assert_eq!(counts.batches_acknowledged, counts.records_acknowledged);
 
-    let ((first, before), (last, after)) = (&samples[0], &samples[samples.len() - 1]);
+    let ((first, began, before), (last, ended, after)) = (&samples[0], &samples[samples.len() - 1]);
     let per_batch = |(after, before): (&u64, &u64)| (after - before) as f64 / (last - first) as f64;
     let mut each: Vec<f64> = after.iter().zip(before).map(per_batch).collect();
     each.sort_by(f64::total_cmp);
-    eprintln!("allocations per batch: {each:.3?}");
-    each.into_iter().map(|count| count.round() as u64).collect()
+    let of_timers = PER_SECOND * (*ended - *began).as_secs_f64() / (last - first) as f64;
+    eprintln!("allocations per batch: {each:.3?}, less {of_timers:.3} for timers");
+    each.into_iter().map(|count| count - of_timers).collect()
+}
+
+#[track_caller]
+fn assert_at_most(each: &[f64], limits: &[f64]) {
+    let is_within = |(count, limit): (&f64, &f64)| count <= limit;
+    assert_eq!(each.len(), limits.len());
+    assert!(each.iter().zip(limits).all(is_within), "{each:.3?} exceeds {limits:?}");
 }
 
 #[test]
-fn brokers_do_not_allocate_per_request() {
-    assert_eq!(allocations(1, 1, PAGE_CACHE), [0; BROKERS]);
+fn brokers_allocate_once_per_commit() {
+    assert_at_most(&allocations(1, 1, PAGE_CACHE), &[1.05; BROKERS]);
+}
+
+/// These logs stay short, and each begins a chunk of memory every 60 batches.
+#[test]
+fn brokers_allocate_once_per_commit_with_100_partitions() {
+    assert_at_most(&allocations(1, 100, PAGE_CACHE), &[1.15; BROKERS]);
 }
 
 #[test]
-fn brokers_do_not_allocate_per_request_with_100_partitions() {
-    assert_eq!(allocations(1, 100, PAGE_CACHE), [0; BROKERS]);
-}
-
-#[test]
-fn pipelined_followers_and_their_leader_do_not_allocate_per_request() {
+fn pipelined_followers_and_their_leader_allocate_once_per_commit() {
     let settings = format!("{PAGE_CACHE}\n[replica]\nfetch_pipeline = 'pipelined'");
-    assert_eq!(allocations(1, 1, &settings), [0; BROKERS]);
+    assert_at_most(&allocations(1, 1, &settings), &[1.05; BROKERS]);
 }
 
-/// The one allocation is the handle through which a commit group is written.
+/// The journal writes through a handle of its own. Only the leader also shares its log at once.
 #[test]
 fn the_journal_allocates_once_per_commit() {
     let settings = "[log]\ndurability = 'fsync'\nlayout = 'journal'\njournal_bytes = '16MiB'";
-    assert_eq!(allocations(1, 1, settings), [1; BROKERS]);
+    assert_at_most(&allocations(1, 1, settings), &[1.1, 1.1, 2.1]);
 }
 
 /// The kernel picks each connection's shard. A read for another shard allocates its list of records,
-/// and a consumer's also its list of high watermark steps: four lists at most.
+/// and a consumer's also its list of high watermark steps: four lists at most. The channels between
+/// the leader's shards allocate a block for every 31 messages.
 #[test]
 fn with_two_shards_only_the_partitions_owner_allocates() {
-    let each = allocations(2, 1, PAGE_CACHE);
-    assert!(each[..5] == [0; 5] && each[5] <= 4, "{each:?}");
+    assert_at_most(&allocations(2, 1, PAGE_CACHE), &[0.05, 0.05, 0.2, 1.05, 1.05, 5.2]);
 }
