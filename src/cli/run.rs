@@ -90,8 +90,7 @@ pub fn run(arguments: &RunArguments) -> Result<Exit, Failure> {
     let hosts = arguments.hosts.as_deref().map(HostFile::from_file).transpose();
     let hosts = hosts.map_err(|error| Failure::usage(&error))?;
     if let Some(file) = &hosts {
-        let distances = workload.cluster.zones.distances().clone();
-        workload.cluster.zones = file.zones().with_distances(distances);
+        workload.cluster.set_zones(file.zones());
     }
     arguments.live.check(workload.cluster.brokers + workload.cluster.controllers)?;
     folder::prepare(&arguments.out, &workload.name).map_err(|error| Failure::usage(&error))?;

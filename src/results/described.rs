@@ -77,7 +77,7 @@ fn group_event(event: &GroupEvent) -> Value {
 /// Without what the matrix says.
 fn described_cluster(cluster: &Cluster) -> Described {
     let mut described = cluster.described();
-    described.extend(cluster.zones.distances().described());
+    described.extend(cluster.later_settings().described());
     described.retain(|key, _| !Matrix::KEYS.contains(&key.as_str()));
     // In words, unlike other sizes, since the first version of the schema.
     let fetch_bytes_max = show_size(cluster.replica_fetch_bytes_max as u64);

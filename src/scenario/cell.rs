@@ -132,7 +132,7 @@ pub(super) fn topic_configs(workload: &Workload, cell: &Cell) -> Vec<(String, St
     let strategy = workload.cluster.unclean_recovery;
     let elects_uncleanly = strategy == UncleanRecovery::Proactive;
     let republish = (REPUBLISH, cell.republish.name().to_owned());
-    let local_retention = workload.cluster.zones.distances().local_retention;
+    let local_retention = workload.cluster.later_settings().local_retention;
     let local_retention = local_retention.map(|it| (LOCAL_RETENTION, it.as_millis().to_string()));
     let has_store = cell.cluster.replication.has_store();
     let of_store = [Some(republish), local_retention].into_iter().flatten().filter(|_| has_store);

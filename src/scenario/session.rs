@@ -69,7 +69,7 @@ impl Session {
         hosts: Option<&SharedHosts>,
     ) -> Result<Session, RunError> {
         if let Some(hosts) = hosts {
-            workload.cluster.zones = hosts.file.zones();
+            workload.cluster.set_zones(hosts.file.zones());
         }
         let run_id = uuid::Uuid::new_v4().to_string();
         let directory = &launch.data_dir;

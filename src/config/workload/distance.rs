@@ -6,8 +6,8 @@ use super::Workload;
 use crate::config::read::ConfigError;
 use crate::config::typed::Reader;
 use crate::config::units::show_duration;
-use crate::experiment::replication::distance::{Distances, OWN_ZONE};
-use crate::experiment::replication::zones::Site;
+use crate::experiment::replication::later_settings::LaterSettings;
+use crate::experiment::replication::zones::{OWN_ZONE, Site};
 use crate::types::BrokerId;
 
 impl Workload {
@@ -17,7 +17,7 @@ impl Workload {
     }
 
     fn shortest_distance(&self) -> Option<Duration> {
-        let controller_rtt = &self.cluster.zones.distances().controller_rtt;
+        let controller_rtt = &self.cluster.later_settings().controller_rtt;
         let all = self.matrix.zone_rtts.iter().chain([controller_rtt]);
         all.copied().filter(|round_trip| !round_trip.is_zero()).min()
     }
@@ -25,11 +25,11 @@ impl Workload {
 
 /// Also notes where cells will differ in something that the matrix does not name.
 pub(super) fn check(
-    reader: &Reader<'_, Distances>,
+    reader: &Reader<'_, LaterSettings>,
     workload: &mut Workload,
 ) -> Result<(), ConfigError> {
     let (zones, brokers) = (&workload.cluster.zones, workload.cluster.brokers);
-    let Distances { zone_jitter, driver_zone, .. } = zones.distances();
+    let LaterSettings { zone_jitter, driver_zone, .. } = workload.cluster.later_settings();
     let shortest = workload.shortest_distance();
     if *zone_jitter > shortest.unwrap_or_default() {
         let problem = match shortest.map(show_duration) {

@@ -13,8 +13,8 @@ use crate::config::{defaults, election, units};
 use crate::experiment::keys::Table;
 use crate::experiment::rebalance::group::{Group, OffsetsTopic};
 use crate::experiment::rebalance::varied::Varied;
-use crate::experiment::replication::distance::Distances;
 use crate::experiment::replication::election::ElectionConfig;
+use crate::experiment::replication::later_settings::LaterSettings;
 use crate::experiment::replication::load::FlushTable;
 use crate::experiment::replication::matrix::RECORD_BYTES_MIN;
 use crate::types::{Acks, DurabilityMode, Replication, UncleanRecovery};
@@ -52,7 +52,7 @@ struct ClusterTable;
 
 impl Known for ClusterTable {
     fn keys() -> Vec<String> {
-        Cluster::KEYS.iter().chain(Distances::KEYS).map(|&key| key.to_owned()).collect()
+        Cluster::KEYS.iter().chain(LaterSettings::KEYS).map(|&key| key.to_owned()).collect()
     }
 }
 
@@ -72,10 +72,13 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     let election = Reader { source: &source, prefix: "election.", raw: &raw.election };
     let cluster = cluster(&source, &raw.cluster, election::checked(&election)?)?;
     let offsets_topic = group::offsets_topic(&source, &raw.offsets_topic, &cluster)?;
-    let distances =
-        Reader { source: &source, prefix: "cluster.", raw: &raw.cluster.within::<Distances>("") };
-    let zones = cluster.zones.clone().with_distances(Distances::read(&distances)?);
-    let cluster = Cluster { offsets_topic, zones, ..cluster };
+    let later = Reader {
+        source: &source,
+        prefix: "cluster.",
+        raw: &raw.cluster.within::<LaterSettings>(""),
+    };
+    let mut cluster = Cluster { offsets_topic, ..cluster };
+    cluster.set_later_settings(LaterSettings::read(&later)?);
     let load = load(&source, &raw)?;
     if load.batch_bytes > cluster.message_bytes_max {
         let problem =
@@ -124,7 +127,7 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
         workload.notes.extend(strategy_note(&workload));
     }
     check_journal_directory(&source, &raw.cluster, &workload)?;
-    super::distance::check(&distances, &mut workload)?;
+    super::distance::check(&later, &mut workload)?;
     super::backlog::check(&Reader { source: &source, prefix: "load.", raw: &raw.load }, &workload)?;
     Ok(workload)
 }
@@ -324,7 +327,7 @@ fn matrix(
     let flush = FlushTable::read(&flush)?.flush();
     let cluster_reader = (
         Reader { source, prefix: "cluster.", raw: &raw.cluster.within::<Cluster>("") },
-        Reader { source, prefix: "cluster.", raw: &raw.cluster.within::<Distances>("") },
+        Reader { source, prefix: "cluster.", raw: &raw.cluster.within::<LaterSettings>("") },
     );
     let reader = MatrixReader {
         source,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::cluster::Cluster;
-use super::distance::Distances;
+use super::later_settings::LaterSettings;
 use super::load::{Arrival, FlushTable, Load, Pacing};
 use crate::experiment::keys::{Described, Key, ReadLists, Row, Table, key, name_of};
 use crate::experiment::rebalance::group::Group;
@@ -201,7 +201,7 @@ matrix! {
         /// As cluster.log_layout, varied.
         log_layout in log_layouts: LogLayout = Cluster::log_layout();
         /// As cluster.zone_rtt, varied.
-        zone_rtt in zone_rtts: Duration = Distances::zone_rtt();
+        zone_rtt in zone_rtts: Duration = LaterSettings::zone_rtt();
     }
     cell {
         /// Whether the high watermark waits for min ISR as KIP-966 asks, and for which ISR.

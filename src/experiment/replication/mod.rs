@@ -4,10 +4,10 @@
 mod backlog;
 pub mod buckets;
 pub mod cluster;
-pub(crate) mod distance;
 pub mod election;
 pub mod factors;
 mod kafka;
+pub(crate) mod later_settings;
 pub mod load;
 pub mod matrix;
 mod storage;
@@ -17,9 +17,9 @@ use super::keys::{Row, Table};
 use super::{Kind, TableRows};
 use crate::experiment::factor::Factor;
 use cluster::Cluster;
-use distance::Distances;
 use election::ElectionConfig;
 use factors::Factors;
+use later_settings::LaterSettings;
 use load::{FlushTable, Load};
 use matrix::Matrix;
 
@@ -32,7 +32,7 @@ impl Kind for Replication {
 
     fn tables() -> Vec<TableRows> {
         let mut varied = Matrix::rows();
-        let cluster = Vec::from_iter(Cluster::rows().into_iter().chain(Distances::rows()));
+        let cluster = Vec::from_iter(Cluster::rows().into_iter().chain(LaterSettings::rows()));
         for row in varied.iter_mut().filter(|row| cluster.iter().any(|it| it.name == row.name)) {
             row.default_shown = format!("`{}.{}`", Cluster::NAME, row.name);
         }

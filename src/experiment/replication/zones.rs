@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::distance::{Distances, OWN_ZONE};
+use super::later_settings::Holder;
 use crate::experiment::units::{self, Scalar};
 use crate::experiment::values::Values;
 use crate::types::BrokerId;
 
+/// The `driver_zone` without brokers.
+pub(crate) const OWN_ZONE: &str = "own";
 const ALLOWED: &str = "must be names of zones with commas between them, such as \"a,b,c\"; letters, \
                        digits, . _ and - make a name";
 
@@ -27,33 +29,36 @@ pub struct Zones {
     names: Vec<String>,
     /// Where the load is, unless that is in the first.
     load: Option<String>,
-    distances: Distances,
+    /// Stored here for the cluster, which cannot gain a field: see [`super::later_settings`].
+    pub(super) later: Holder,
 }
 
 impl Zones {
     /// No zones.
-    pub const NONE: Zones = Zones { names: Vec::new(), load: None, distances: Distances::NONE };
+    pub const NONE: Zones = Zones { names: Vec::new(), load: None, later: Holder::EMPTY };
 
     /// Those of nodes on hosts of their own, which brokers and controllers take in turn, and of the load
     /// on another.
     pub fn of_hosts(names: Vec<String>, load: String) -> Zones {
-        Zones { names, load: Some(load), distances: Distances::NONE }
+        Zones { names, load: Some(load), later: Holder::EMPTY }
     }
 
-    pub(crate) fn with_distances(self, distances: Distances) -> Zones {
-        Zones { distances, ..self }
+    /// The round trip that is added between brokers and controllers, if not that of their zones.
+    pub(crate) fn controller_rtt(&self) -> Duration {
+        self.later.get().controller_rtt
     }
 
-    /// Their `zone_rtt` is that of `[cluster]`; a cell has its own.
-    pub(crate) fn distances(&self) -> &Distances {
-        &self.distances
+    /// How much each emulated round trip varies.
+    pub(crate) fn jitter(&self) -> Duration {
+        self.later.get().zone_jitter
     }
 
     /// The zone of `site`. Without names, each broker is a zone and so is the driver.
     pub(crate) fn name(&self, site: Site) -> String {
         let (name, number) = match site {
             Site::Driver => {
-                let chosen = Some(self.distances.driver_zone.as_str()).filter(|it| !it.is_empty());
+                let chosen =
+                    Some(self.later.get().driver_zone.as_str()).filter(|it| !it.is_empty());
                 return chosen.or(self.first()).unwrap_or(OWN_ZONE).to_owned();
             }
             Site::Broker(id) => (self.of(id), i64::from(id.0)),
@@ -77,7 +82,7 @@ impl Zones {
     /// The round trip that is added between two processes in a cell with `zone_rtt`.
     pub(crate) fn round_trip(&self, one: Site, other: Site, zone_rtt: Duration) -> Duration {
         let is_controller = |site| matches!(site, Site::Controller(_));
-        let controller_rtt = self.distances.controller_rtt;
+        let controller_rtt = self.controller_rtt();
         if is_controller(one) != is_controller(other) && !controller_rtt.is_zero() {
             return controller_rtt;
         }
@@ -92,7 +97,7 @@ impl Zones {
 
     /// Where the load is.
     pub fn home(&self) -> Option<&str> {
-        let chosen = Some(self.distances.driver_zone.as_str()).filter(|it| !it.is_empty());
+        let chosen = Some(self.later.get().driver_zone.as_str()).filter(|it| !it.is_empty());
         self.load.as_deref().or(self.first().map(|first| chosen.unwrap_or(first)))
     }
 
@@ -100,9 +105,7 @@ impl Zones {
     pub fn of_controllers(&self, count: usize) -> Option<&str> {
         let is_one_zone = self.load.is_none() && self.names.iter().all(|it| *it == self.names[0]);
         let first = self.first().filter(|_| count == 1 || is_one_zone);
-        first.map(
-            |first| if self.distances.controller_rtt.is_zero() { first } else { "controllers" },
-        )
+        first.map(|first| if self.controller_rtt().is_zero() { first } else { "controllers" })
     }
 
     fn first(&self) -> Option<&str> {

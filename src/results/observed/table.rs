@@ -124,7 +124,7 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
         ("driver", "load on schedule".to_owned()),
     ];
     let scope = linger_scope(workload, factors).map(|name| ("linger_scope", name.to_owned()));
-    let controller_rtt = cluster.zones.distances().controller_rtt;
+    let controller_rtt = cluster.later_settings().controller_rtt;
     let distant =
         (!controller_rtt.is_zero()).then(|| ("controller_rtt", show_duration(controller_rtt)));
     of_factors

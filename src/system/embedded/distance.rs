@@ -40,7 +40,7 @@ impl Distance {
     }
 
     pub(super) fn is_zero(&self) -> bool {
-        self.zone_rtt.is_zero() && self.zones.distances().controller_rtt.is_zero()
+        self.zone_rtt.is_zero() && self.zones.controller_rtt().is_zero()
     }
 
     /// Takes note of the brokers' addresses, and delays this process's connections to them.
@@ -77,7 +77,7 @@ impl Distance {
 
     fn delay(&self, one: Site, other: Site) -> Delay {
         let round_trip = self.zones.round_trip(one, other, self.zone_rtt);
-        Delay { round_trip, jitter: self.zones.distances().zone_jitter }
+        Delay { round_trip, jitter: self.zones.jitter() }
     }
 
     fn routes(&self, from: Site, controllers: &[SocketAddr]) -> Vec<Route> {

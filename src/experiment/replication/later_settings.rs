@@ -1,0 +1,114 @@
+//! The keys of `[cluster]` that came after the fields of [`Cluster`] were released.
+//!
+//! Programs may build or destructure a `Cluster` in full, so it cannot gain a field, not even a
+//! private one. These keys are therefore stored in its one opaque member, [`Zones`], and read
+//! through [`Cluster::later_settings`]. A new key is one row below. The parser, the schema, the
+//! reference and results derive from it, and at its default it continues a history's series.
+
+#![allow(dead_code, reason = "`keys!` also declares what only node files need")]
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::cluster::Cluster;
+use super::zones::Zones;
+use crate::experiment::keys::{key, keys};
+use crate::experiment::units::{Scalar, show_duration};
+use crate::experiment::values::{Values, time, words};
+
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
+
+keys! {
+    /// The keys of `[cluster]` that are not fields of [`Cluster`].
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct LaterSettings in "cluster" {
+        /// Round trip added to everything that crosses a zone. Without zones, each broker is one.
+        zone_rtt: Duration = key(Duration::ZERO, RoundTrip);
+        /// Each emulated round trip varies by up to this much, either way; at most zone_rtt.
+        zone_jitter: Duration = key(Duration::ZERO, RoundTrip);
+        /// The driver's zone under zone_rtt; own is one without brokers. By default the first of
+        /// zones, or own without them.
+        driver_zone: String = key(String::new(), words("one of zones (without them `broker-1`, …), or `own`"));
+        /// Round trip between every broker and every controller; with 0, that of their zones.
+        controller_rtt: Duration = key(Duration::ZERO, RoundTrip);
+        /// remote-wal: local.retention.ms of the cells' topics. Comprehensive republishing into
+        /// another zone's bucket skips older segments; nothing is deleted.
+        local_retention: Option<Duration> = key(None, super::storage::TimeLimit);
+    }
+    besides {}
+}
+
+static DEFAULTS: LazyLock<LaterSettings> = LazyLock::new(LaterSettings::plain);
+
+/// Holds nothing while every key has its default, so that a constant need not repeat the rows.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Holder(Option<Box<LaterSettings>>);
+
+impl Holder {
+    pub(super) const EMPTY: Holder = Holder(None);
+
+    pub(super) fn get(&self) -> &LaterSettings {
+        self.0.as_deref().unwrap_or(&DEFAULTS)
+    }
+}
+
+impl Cluster {
+    /// As `[cluster]` has them; a cell has its own `zone_rtt`.
+    pub(crate) fn later_settings(&self) -> &LaterSettings {
+        self.zones.later.get()
+    }
+
+    pub(crate) fn set_later_settings(&mut self, settings: LaterSettings) {
+        self.zones.later = Holder((settings != *DEFAULTS).then(|| Box::new(settings)));
+    }
+
+    /// Replaces the zones. An assignment to the field would reset the later settings.
+    pub(crate) fn set_zones(&mut self, zones: Zones) {
+        let replaced = std::mem::replace(&mut self.zones, zones);
+        self.zones.later = replaced.later;
+    }
+}
+
+struct RoundTrip;
+
+impl Values for RoundTrip {
+    type Value = Duration;
+
+    fn read(&self, written: &Scalar) -> Result<Duration, String> {
+        match time().read(written)? {
+            duration if duration <= ROUND_TRIP_MAX => Ok(duration),
+            _ => Err(format!("must be {}", self.allowed())),
+        }
+    }
+
+    fn write(&self, value: &Duration) -> Scalar {
+        time().write(value)
+    }
+
+    fn schema(&self) -> Value {
+        time().schema()
+    }
+
+    fn allowed(&self) -> String {
+        format!("0 to {}", show_duration(ROUND_TRIP_MAX))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn later_settings_outlive_a_change_of_zones_and_their_defaults_leave_no_trace() {
+        let mut cluster = Cluster::plain();
+        cluster.set_later_settings(LaterSettings::plain());
+        assert_eq!(cluster.zones, Zones::NONE);
+        let local_retention = Some(Duration::from_secs(3));
+        cluster.set_later_settings(LaterSettings { local_retention, ..LaterSettings::plain() });
+        cluster.set_zones(Zones::of_hosts(vec!["a".to_owned()], "b".to_owned()));
+        assert_eq!(cluster.zones.home(), Some("b"));
+        assert_eq!(cluster.later_settings().local_retention, local_retention);
+    }
+}
