@@ -3,6 +3,7 @@
 mod batching;
 mod cold_reads;
 mod kafka_parity;
+mod leader_offsets;
 mod limits;
 mod snapshots;
 
@@ -65,8 +66,8 @@ impl Io for Frames {
         unreachable!("it leads everything")
     }
 
-    fn connect(&mut self, _: SocketAddr) -> ConnectionId {
-        unreachable!("it leads everything")
+    fn connect(&mut self, address: SocketAddr) -> ConnectionId {
+        ConnectionId(address.port().into())
     }
     fn send(&mut self, connection: ConnectionId, head: Bytes, payload: &[Bytes]) {
         self.sent.push((connection, [&[head], payload].concat().concat().into()));
@@ -199,8 +200,9 @@ impl Log for Counted {
         self.look();
         Ok(())
     }
-    fn truncate(&mut self, _: &mut dyn Io, _: Offset) -> Result<Offset, StorageError> {
-        unreachable!("it leads everything")
+    fn truncate(&mut self, _: &mut dyn Io, to: Offset) -> Result<Offset, StorageError> {
+        assert!(self.batches.is_empty(), "it follows only with empty logs");
+        Ok(to)
     }
     fn restart(&mut self, _: &mut dyn Io, _: Offset) -> Result<(), StorageError> {
         unreachable!("it leads everything")

@@ -140,3 +140,6 @@ fn towards_designated_election(options: &mut Options) {
     options.faults.outage_max = MS(300);
     options.faults.designates = true;
 }
+
+#[cfg(test)]
+mod tests;

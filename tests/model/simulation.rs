@@ -80,27 +80,3 @@ fn changes_of_settings_leave_eligible_members_behind_under_kafka() {
     let failure = sim::find(0..2000, Profile::ShippedSettings, "maximal_isr_covers_eligible");
     report(&failure.expect("no seed found the counterexample").to_string());
 }
-
-/// A requested balanced recovery finds equal logs, and the one outside the ELR has since crashed.
-#[test]
-fn an_elr_member_wins_a_tie_between_logs() {
-    sim::run_seed(1089, Profile::Kip966).unwrap_or_else(|failure| panic!("{failure}"));
-}
-
-/// A follower below the log start has to ask two leaders in turn for their offsets.
-#[test]
-fn a_request_for_offsets_survives_a_change_of_leader() {
-    sim::run_seed(1205, Profile::Kip966).unwrap_or_else(|failure| panic!("{failure}"));
-}
-
-/// A batch expires before its producer hears of it, and the next leader has restarted behind it.
-#[test]
-fn only_the_retry_of_an_expired_batch_may_be_refused() {
-    sim::run_seed(672, Profile::Kip966).unwrap_or_else(|failure| panic!("{failure}"));
-}
-
-/// A stopping leader's last write commits a batch, which a consumer gets in the same step.
-#[test]
-fn a_commit_in_the_last_step_of_a_leader_counts() {
-    sim::run_seed(4959, Profile::Kip966).unwrap_or_else(|failure| panic!("{failure}"));
-}
