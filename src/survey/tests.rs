@@ -1,4 +1,5 @@
 mod drive;
+mod releases;
 mod verdict;
 
 use std::collections::BTreeMap;

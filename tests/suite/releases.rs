@@ -9,6 +9,7 @@ use std::process::Command;
 use ackmark::history::{self, entry::Entry};
 use ackmark::record::{self, BatchBuilder};
 use ackmark::results::folder;
+use ackmark::storage::StoredBatches;
 use ackmark::system::child::free_addresses;
 use ackmark::system::kept::{LocalCluster, Plan};
 use ackmark::types::{Acks, Offset, PartitionId};
@@ -18,11 +19,9 @@ use tempfile::TempDir;
 use crate::client::{ackmark, fetch, produce, try_command_json, wait_for};
 use crate::runs::Run;
 
-const RELEASES: [&str; 3] = ["1722c1f", "e2c5aed", "ce0d03a"];
-/// Those from this index on have journals and retention.
-const FIRST_WITH_STORAGE: usize = 2;
-/// The log end offset of their `retained-*` topics.
-const RETAINED_END: i64 = 905;
+const RELEASES: [&str; 4] = ["1722c1f", "e2c5aed", "ce0d03a", "be93aa37"];
+/// Those with journals and retention, and the log end offset of their `retained-*` topics.
+const WITH_STORAGE: [(&str, i64); 2] = [("ce0d03a", 905), ("be93aa37", 1805)];
 /// Record counts, as in `scripts/compat/record_release.py`.
 const TOPICS: [(&str, i64); 6] = [
     ("only-1", 300),
@@ -184,7 +183,7 @@ fn a_killed_cluster_of_every_release_serves_every_record() {
 /// is outside its data directory, and has moved with the folder.
 #[test]
 fn journals_and_log_starts_of_every_release_are_taken_over() {
-    for release in &RELEASES[FIRST_WITH_STORAGE..] {
+    for (release, end) in WITH_STORAGE {
         for name in ["storage-killed", "storage-stopped"] {
             println!("{release} {name}");
             let folder = unpack(release, name);
@@ -193,7 +192,7 @@ fn journals_and_log_starts_of_every_release_are_taken_over() {
             assert_eq!(starts.len(), 3);
             let cluster = Upgraded::start(&folder);
             for (topic, start) in &starts {
-                cluster.assert_continues(topic, *start, RETAINED_END);
+                cluster.assert_continues(topic, *start, end);
                 let leader = wait_for(topic, || cluster.leader(topic));
                 let expired = fetch(leader, topic, PartitionId(0), Offset(start - 1));
                 assert!(*start > 0 && expired.is_none(), "{topic}");
@@ -201,6 +200,20 @@ fn journals_and_log_starts_of_every_release_are_taken_over() {
             assert_eq!(cluster.0.stop(), Vec::<String>::new());
         }
     }
+}
+
+/// Broker 2 was killed while it overwrote an expired segment. The test above starts it again.
+#[test]
+fn a_recycled_log_ends_before_its_stale_records() {
+    let folder = unpack("be93aa37", "storage-killed");
+    let log = folder.path().join("broker-2/retained-2-0");
+    let batches = Vec::from_iter(StoredBatches::open(&log).unwrap().map(Result::unwrap));
+    assert_eq!(batches.last().unwrap().header.end_offset(), Offset(1805));
+    let active = fs::read(with_extension(&log, "log").last().unwrap()).unwrap();
+    let active = String::from_utf8_lossy(&active);
+    let values = regex_lite::Regex::new("([0-9]+)xxxx").unwrap();
+    let last_value: i64 = values.captures_iter(&active).last().unwrap()[1].parse().unwrap();
+    assert!(last_value < batches[0].header.base_offset.0, "{last_value} has not expired");
 }
 
 /// Every file below `path` with its checksum, except for locks.
@@ -274,7 +287,7 @@ fn results_and_histories_of_every_release_are_read() {
         let (folder, file) = (file.parent().unwrap().to_str().unwrap(), file.to_str().unwrap());
         for command in [
             &["report", file][..],
-            &["compare", file, file],
+            &["compare", file, file, "--allow", "debug-build"],
             &["trend", "--history", folder, "--json"],
         ] {
             let output = ackmark(command);
@@ -294,6 +307,10 @@ fn a_new_run_continues_a_released_history_series() {
     let history = history::file::load(&fixture("e2c5aed", "release.jsonl")).unwrap();
     let series = &history.entries[0].cells[0].settings;
     assert_eq!(&Entry::new(&result, "new").unwrap().cells[0].settings, series);
+    for release in &RELEASES[2..] {
+        let later = history::file::load(&fixture(release, "release.jsonl")).unwrap();
+        assert_eq!(&later.entries[0].cells[0].settings, series, "{release}");
+    }
     result.workload.load.insert("a_later_setting".to_owned(), true.into());
     assert_ne!(&Entry::new(&result, "new").unwrap().cells[0].settings, series);
 }

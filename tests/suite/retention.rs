@@ -96,7 +96,10 @@ fn delete_records(
 
 /// Waits until a broker's files hold exactly so many batches.
 fn await_stored(cluster: &Cluster, id: i32, batches: usize) {
-    let stored = || StoredBatches::open(&cluster.data_dir(id).join("t-0")).map(Iterator::count);
+    let stored = || {
+        let mut read = StoredBatches::open(&cluster.data_dir(id).join("t-0"))?;
+        read.try_fold(0, |count, batch| batch.map(|_| count + 1))
+    };
     wait(&format!("{batches} batches on broker {id}"), || stored().is_ok_and(|it| it == batches));
 }
 

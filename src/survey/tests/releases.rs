@@ -1,0 +1,71 @@
+//! A survey that a release stored gives the figures and the verdict that it gave then.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::survey::questions::answer;
+use crate::survey::stored::Survey;
+
+/// The summary that be93aa37 stored, and the one made now from the same files.
+fn summaries(name: &str) -> (Value, Value) {
+    let folder = Path::new("fixtures/releases/be93aa37").join(name).join("survey/stored");
+    let stored = fs::read(folder.join("survey.json")).unwrap();
+    let mut stored: Value = serde_json::from_slice(&stored).unwrap();
+    let survey = Survey::load(&folder).unwrap();
+    assert_eq!(survey.results.len(), list(&stored["results"]).len());
+    (stored["summary"].take(), serde_json::to_value(answer(&survey)).unwrap())
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().unwrap()
+}
+
+/// Every figure by table id, row and column.
+fn figures(summary: &Value) -> BTreeMap<String, f64> {
+    let mut figures = BTreeMap::new();
+    for table in list(&summary["sections"]).iter().flat_map(|section| list(&section["tables"])) {
+        for row in list(&table["rows"]) {
+            for (column, entry) in list(&table["columns"]).iter().zip(list(&row["entries"])) {
+                let name = format!("{} {} {column}", table["id"], row["label"]);
+                figures.extend(entry["median"].as_f64().map(|figure| (name, figure)));
+            }
+        }
+    }
+    figures
+}
+
+fn assert_same_figures(then: &Value, now: &Value, count: usize) {
+    let (then, now) = (figures(then), figures(now));
+    assert_eq!(then.len(), count);
+    let differs = |(name, stored): &(&String, &f64)| {
+        now.get(*name).is_none_or(|figure| (figure - *stored).abs() > 1e-9 * stored.abs())
+    };
+    let describe =
+        |(name, stored): (&String, _)| format!("{name}: {stored}, now {:?}", now.get(name));
+    let changed = Vec::from_iter(then.iter().filter(differs).map(describe));
+    assert!(changed.is_empty(), "{}", changed.join("\n"));
+}
+
+#[test]
+fn a_released_survey_keeps_every_figure() {
+    let (then, now) = summaries("surveys");
+    assert_same_figures(&then, &now, 102);
+}
+
+#[test]
+fn a_released_verdict_keeps_its_outcomes_and_figures() {
+    let (then, now) = summaries("verdicts");
+    assert_same_figures(&then, &now, 20);
+    let (then, now) = (&then["verdict"], &now["verdict"]);
+    for (key, value) in then["need"].as_object().unwrap() {
+        assert_eq!(&now["need"][key], value, "{key}");
+    }
+    assert_eq!(now["outcome"].as_str().unwrap(), then["outcome"]);
+    for mode in list(&then["modes"]) {
+        let same = list(&now["modes"]).iter().find(|it| it["durability"] == mode["durability"]);
+        assert_eq!(same.unwrap()["outcome"], mode["outcome"], "{}", mode["durability"]);
+    }
+}
