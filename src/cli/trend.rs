@@ -19,6 +19,7 @@ use super::input::Input;
 /// Each result is appended once to HISTORY/NAME.jsonl. Different hardware, clusters and settings
 /// form separate series; a new kernel, firmware or mount option is marked on the same series.
 #[derive(Debug, Args)]
+#[command(mut_arg("seed", |seed| seed.help("Has no effect: trends are found without resampling")))]
 pub struct TrendArguments {
     /// Results to add: run folders (results/NAME/TIME), result.json files or survey folders
     #[arg(value_name = "RESULT")]

@@ -144,7 +144,7 @@ pub enum Event {
     Written {
         /// As given.
         operation: OperationId,
-        /// A short write is an error here, never a silent success.
+        /// Success means that every byte was written: engines continue a short write.
         result: io::Result<()>,
         /// When the completion was seen.
         completed: MonotonicTime,

@@ -169,7 +169,8 @@ pub trait ShardEnv {
     /// Sink for ISR events.
     fn events(&mut self) -> &mut Self::Events;
 
-    /// Writes a line to the broker's log.
+    /// Writes a line to the broker's log. Implement this: `host` does no I/O, so by default the
+    /// line is discarded.
     fn log(&mut self, line: fmt::Arguments<'_>) {
         self.tell(line);
     }
