@@ -40,7 +40,7 @@ fn settable() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 pub(super) fn is_of_load(key: &str) -> bool {
-    KEYS.iter().any(|it| *it == ("load", key))
+    KEYS.as_slice().contains(&("load", key))
 }
 
 /// The duration that the user gave `key`. The workload's parser reports one that is invalid.
