@@ -342,7 +342,8 @@ fn a_signal_while_the_result_is_written_leaves_the_run_complete() {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    until("a result", || results(folder.path()).pop());
+    // Before the run, a file appears there briefly to show that the folder is writable.
+    until("a result", || results(folder.path()).into_iter().find(|path| path.is_dir()));
     assert_eq!(process.try_wait().unwrap(), None);
     signal("INT", process.id());
     report.read_to_end(&mut Vec::new()).unwrap();
