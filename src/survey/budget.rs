@@ -99,12 +99,12 @@ impl Budget {
             Step::Need => verdict_s(budget_s, runs),
             Step::OtherModes => each(0.07),
             Step::LightTails if self.has(Step::HalfTails) => each(0.12 * for_tails),
-            Step::HalfTails | Step::LightTails => each(0.42 * for_tails),
+            Step::HalfTails | Step::LightTails => each(0.39 * for_tails),
             Step::Throughput if self.has(Step::Need) => budget_s / 60.0,
             Step::Throughput if self.is_only(step) => {
                 each(0.75 / (budget_s / THROUGHPUT_ROUND_S).ceil().min(10.0) - FIXED_S / budget_s)
             }
-            Step::Throughput => budget_s / 30.0 * beside_steady,
+            Step::Throughput => budget_s / 36.0 * beside_steady,
             Step::Steady if self.is_only(step) => 0.95 * budget_s - STEADY_OVERHEAD_S,
             Step::Steady => 0.28 * budget_s - STEADY_OVERHEAD_S,
             _ => return None,

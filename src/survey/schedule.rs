@@ -10,7 +10,7 @@ use super::workloads::Part;
 
 /// From this budget on, a survey includes many partitions and steady state.
 pub(super) const LARGE_BUDGET: Duration = Duration::from_secs(600);
-const ROUND_S: f64 = 28.0;
+const ROUND_S: f64 = 36.0;
 /// The most repeats that a workload may have.
 const UNITS_MAX: u32 = 1_000;
 

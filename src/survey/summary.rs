@@ -221,9 +221,13 @@ impl Entry {
         self.estimate().filter(|it| !it.is_too_noisy()).map(|it| it.median)
     }
 
-    /// The first of its [texts](Entry::texts); `None` if it is missing.
+    /// Its text without a range; of a wide range, the lower bound. `None` if it is missing.
     pub(super) fn short(&self) -> Option<String> {
-        (!self.is_missing()).then(|| self.texts().0)
+        let mark = if self.is_marked() { "*" } else { "" };
+        match self.estimate().filter(Estimate::is_too_noisy).and_then(|it| it.range) {
+            Some((low, _)) => Some(format!("{}+{mark}", number(low))),
+            None => (!self.is_missing()).then(|| self.texts().0),
+        }
     }
 
     /// The value, and its range or nothing. A wide range stands in place of the value.

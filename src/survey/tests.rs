@@ -412,7 +412,8 @@ fn a_range_wider_than_three_stands_in_place_of_its_figure_and_is_not_drawn() {
     let entry = summary.entry("p50_ms", "O_DIRECT", "light, acks=all").expect("a figure");
     let (low, high) = entry.estimate().and_then(|it| it.range).expect("a range");
     let [low, high] = [low, high].map(super::summary::number);
-    assert!(screen_of(&survey).contains(&format!(" {low}-{high}")));
+    assert!(screen_of(&survey).contains(&format!(" {low}+")));
+    assert_says(&survey, &[&format!(" {low}-{high}")]);
     assert!(page::pictures::by_load(&[("", &survey)]).is_none());
 }
 

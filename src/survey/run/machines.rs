@@ -10,7 +10,9 @@ use crate::survey::drive::{Drive, Sample};
 use crate::survey::plan::{Host, Plan, Sizes};
 use crate::survey::settings;
 
-/// Probes of the speed before a need is found to be beyond it.
+/// The speed is probed until most probes are within this factor of the fastest.
+const AGREEMENT: f64 = 2.0;
+/// A need is found to be beyond the drive only after so many.
 const FIRST_PROBES_MAX: usize = 5;
 
 /// Probes the machine that a plan is made for.
@@ -25,7 +27,12 @@ pub(super) fn probe(options: &Options, disks: &mut Disks) -> Result<(Host, Drive
     };
     // A stall during the probes must not size the plan, and still less fail a need.
     let is_beyond = |drive: &Drive| options.need.as_ref().is_some_and(|it| is_beyond(it, drive));
-    while drive.probes.len() < if is_beyond(&drive) { FIRST_PROBES_MAX } else { 2 } {
+    let agree = |drive: &Drive| {
+        let least = drive.fastest_bytes_per_s() / AGREEMENT;
+        let agreeing = drive.probes.iter().filter(|it| it.bytes_per_s >= least).count();
+        agreeing >= 2 && 2 * agreeing > drive.probes.len()
+    };
+    while drive.probes.len() < FIRST_PROBES_MAX && (!agree(&drive) || is_beyond(&drive)) {
         drive
             .probes
             .push(Sample { written_bytes: disks.written_bytes, bytes_per_s: disks.probe()? });

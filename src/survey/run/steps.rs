@@ -28,7 +28,7 @@ use crate::types::median::median;
 use crate::types::{Acks, DurabilityMode};
 
 /// Until a deletion has been timed: how long it takes, as a share of the time spent writing.
-pub(super) const DELETION_SHARE: f64 = 0.05;
+pub(super) const DELETION_SHARE: f64 = 0.08;
 /// Summarising and storing one repeat of a cell.
 const REPEAT_STORED_IN: Duration = Duration::from_millis(2);
 

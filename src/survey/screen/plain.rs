@@ -111,11 +111,11 @@ fn legend(survey: &Survey, summary: &Summary, load: Part) -> Option<String> {
     let error = median(errors).map(|it| format!(" A p50 repeats within {:.0} %.", 100.0 * it));
     let run = tails::unbroken(load).and_then(|it| survey.cells(it).first()?.repeats.first());
     let tails = match run {
-        Some(run) => format!(" Tails are from runs of {:.0} s.", run.measured_s),
+        Some(run) => format!(" Tails: runs of {:.0} s.", run.measured_s),
         None if summary.table("p90_ms").is_some() => String::new(),
-        None => " Tails need a larger --budget.".to_owned(),
+        None => " Tails: raise --budget.".to_owned(),
     };
-    Some(format!("Latency in ms.{}{tails}", error.unwrap_or_default()))
+    Some(format!("In ms; + means or more.{}{tails}", error.unwrap_or_default()))
 }
 
 fn zones(survey: &Survey) -> Option<String> {
