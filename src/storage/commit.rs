@@ -20,11 +20,13 @@ struct Group {
 
 /// The groups from the first that is not done on.
 ///
-/// Invariants: end offsets do not fall from front to back; the front group is not done.
+/// Invariants: end offsets do not fall from front to back; the front group is not done, unless
+/// groups [settle together](Commits::settle_together).
 #[derive(Debug, Default)]
 pub(super) struct Commits {
     groups: VecDeque<Group>,
     in_flight: usize,
+    settles_together: bool,
 }
 
 /// What became durable.
@@ -40,6 +42,12 @@ impl Commits {
     /// Groups that wait for a completion.
     pub(super) fn in_flight(&self) -> usize {
         self.in_flight
+    }
+
+    /// From now on a group counts only once none is in flight. The kernel reports a write-back error
+    /// to just one of the syncs that overlap on a file, which may be that of a later group.
+    pub(super) fn settle_together(&mut self) {
+        self.settles_together = true;
     }
 
     /// Adds a group that is done when `waits_for` is, or at once.
@@ -86,6 +94,9 @@ impl Commits {
 
     fn advance(&mut self) -> Progress {
         let mut progress = Progress::default();
+        if self.settles_together && self.in_flight > 0 {
+            return progress;
+        }
         while let Some(group) = self.groups.front()
             && group.waits_for.is_none()
         {
@@ -122,6 +133,17 @@ mod tests {
         let progress = Progress { durable_offset: Some(Offset(31)), payload_bytes: 101 };
         assert_eq!(commits.complete(OperationId(3)), Some(progress));
         assert_eq!(commits.in_flight(), 0);
+    }
+
+    #[test]
+    fn groups_that_settle_together_wait_for_the_last_sync() {
+        let mut commits = Commits::default();
+        commits.push(operation(1), Offset(10), 1);
+        commits.settle_together();
+        commits.push(operation(2), Offset(20), 1);
+        assert_eq!(commits.complete(OperationId(1)), Some(Progress::default()));
+        let progress = Progress { durable_offset: Some(Offset(20)), payload_bytes: 2 };
+        assert_eq!(commits.complete(OperationId(2)), Some(progress));
     }
 
     #[test]

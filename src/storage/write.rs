@@ -38,7 +38,7 @@ pub(super) struct Writes {
     /// Commit groups in flight at most.
     pub(super) groups_max: usize,
     pub(super) tail: Tail,
-    commits: Commits,
+    pub(super) commits: Commits,
     flushing: Flushing,
     pub(super) durable_offset: Offset,
     undurable_bytes: usize,

@@ -98,6 +98,7 @@ impl NewJournal {
             preparer: preparer.clone(),
             plan: Plan::new(&config),
             in_flight_max: config.commit_pipeline_depth,
+            is_closing: false,
             header,
             group_bytes,
             waiting: VecDeque::new(),
@@ -138,6 +139,8 @@ pub(super) struct Journal {
     preparer: Preparer,
     plan: Plan,
     in_flight_max: usize,
+    /// Then groups count only once none is in flight: any of their syncs may report another's error.
+    is_closing: bool,
     header: Header,
     group_bytes: usize,
     /// Groups not submitted yet; the last one takes entries.
@@ -201,6 +204,7 @@ impl Journal {
 
     /// Follows the pipeline depth of a log, which rises before it closes.
     pub(super) fn raise_depth(&mut self, groups_max: usize) {
+        self.is_closing |= groups_max > self.in_flight_max;
         self.in_flight_max = self.in_flight_max.max(groups_max);
     }
 
@@ -267,6 +271,9 @@ impl Journal {
         let at = (operation.0 & !OPERATION_FLAG).wrapping_sub(self.durable.sequence);
         let group = self.in_flight.get_mut(at as usize);
         group.ok_or(StorageError::UnknownOperation(operation.0))?.is_done = true;
+        if self.is_closing && self.in_flight.iter().any(|group| !group.is_done) {
+            return Ok(());
+        }
         while self.in_flight.front().is_some_and(|group| group.is_done)
             && let Some(group) = self.in_flight.pop_front()
         {
