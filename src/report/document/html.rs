@@ -116,7 +116,9 @@ fn table(table: &Table) -> String {
     }
     let grid =
         element("table", &[("data-at", shared)], &(head(table) + &element("tbody", &[], &rows)));
-    let scrolling = [("class", "scroll"), ("tabindex", "0")];
+    let label = if table.title.is_empty() { "table" } else { table.title.as_str() };
+    let scrolling =
+        [("class", "scroll"), ("tabindex", "0"), ("role", "region"), ("aria-label", label)];
     let content = plain("figcaption", "", &table.title)
         + &element("div", &scrolling, &grid)
         + &plain("p", "note", &table.note);

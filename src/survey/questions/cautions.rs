@@ -44,9 +44,7 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
     ];
     let marked = shown.into_iter().flat_map(|it| survey.cells(it)).find(|it| is_marked(Some(it)));
     cautions
-        .extend(marked.map(|it| {
-            format!("*: did not run as asked ({}); see the page", it.marks().join(", "))
-        }));
+        .extend(marked.map(|it| format!("*: did not run as asked ({})", it.marks().join(", "))));
     let warnings = || survey.results.iter().flat_map(|it| &it.warnings);
     let short = |start: &&str| {
         let warning = warnings().find(|it| it.starts_with(start))?;
