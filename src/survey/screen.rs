@@ -74,8 +74,12 @@ fn labelled(items: Vec<(&str, Option<String>)>) -> Block {
 /// What a drive that kept its speed may still do.
 fn untested(survey: &Survey) -> Option<String> {
     let record = &survey.record;
-    let bytes =
-        record.drive.probes.last().filter(|_| record.drive.slowdown().is_none())?.written_bytes;
+    let bytes = record
+        .drive
+        .probes
+        .last()
+        .filter(|_| !record.drive.is_memory && record.drive.slowdown().is_none())?
+        .written_bytes;
     Some(format!(
         "an SLC cache or burst credits that last beyond {} GB",
         super::summary::number(bytes / 1e9)

@@ -47,9 +47,9 @@ pub(in crate::survey) fn synced_speed(record: &Record) -> Option<f64> {
     median(record.drive.synced_bytes_per_s.get(MODES[1])?.iter().copied())
 }
 
-/// `writes 1430 MB/s unsynced, 420 with fsync; a small sync takes 0.36 ms`
+/// `writes 1430 MB/s unsynced, 420 with fsync; one sync takes 0.36 ms`
 pub(in crate::survey) fn speeds(record: &Record) -> Option<String> {
-    let unsynced = megabytes(record, record.disk_speed()?);
+    let unsynced = megabytes(record, record.disk_speed().filter(|_| !record.drive.is_memory)?);
     let synced = synced_speed(record).map(|it| format!(", {} with fsync", megabytes(record, it)));
     let sync =
         record.drive.syncs_per_s.map(|it| format!("; one sync takes {} ms", number(1e3 / it)));

@@ -44,7 +44,7 @@ pub(super) fn findings(survey: &Survey, summary: &Summary, verdict: &Verdict) ->
                 "Rebuild",
                 rebuild.map(|it| format!("while a replica is copied: {}", rebuild_text(it))),
             ),
-            ("Drive", drive::speeds(&survey.record).filter(|_| !survey.record.drive.is_memory)),
+            ("Drive", drive::speeds(&survey.record)),
             ("Untested", open.map(missed)),
             ("", open.and_then(rolls)),
             ("", open.and_then(|_| untested(survey))),
