@@ -48,7 +48,7 @@ causes! {
     WriteBack = "write_back", "write-back", "lower vm.dirty_background_bytes; stop other writers";
     Device = "device", "slow device", "check the volume's limits, or use a faster drive";
     FileSystem = "file_system", "file system", "try another file system or segment_preparation";
-    CpuStolen = "cpu_stolen", "stolen CPU", "use dedicated CPUs, or a host that is less busy";
+    CpuStolen = "cpu_stolen", "stolen CPU", "compare modes, since the load itself can provoke it";
     CpuContention = "cpu_contention", "wait for a CPU", "add CPUs, or stop other processes";
     BrokerBusy = "broker_busy", "busy broker", "add shards and partitions, or lower the rate";
     Driver = "driver", "late driver", "give the driver more threads, or its own host";
