@@ -67,9 +67,9 @@ const UNSAFE: [&str; 7] = [
     "environment/",
     "measure/clock.rs",
     "measure/pages.rs",
-    "system/child.rs",
+    "system/child/mod.rs",
     // unshare(2) and the file system's shutdown ioctl.
-    "faults/loop_disk.rs",
+    "faults/loop_disk/mod.rs",
 ];
 
 fn source_files(folder: &Path, files: &mut Vec<PathBuf>) {
