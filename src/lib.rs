@@ -48,6 +48,7 @@
 //! are public but hidden here. `ARCHITECTURE.md` describes them.
 
 mod api;
+mod bench;
 mod deprecated;
 mod log_manager;
 mod survey;

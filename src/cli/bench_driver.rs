@@ -3,7 +3,7 @@
 use clap::{Args, value_parser};
 
 use super::exit::{Exit, Failure};
-use crate::scenario::bench_driver::{Cost, RECORD_BYTES, Trial};
+use crate::bench::driver::{Cost, RECORD_BYTES, Trial};
 use crate::types::median::median;
 
 const THREADS: [u64; 2] = [1, 4];

@@ -13,7 +13,7 @@ use crate::driver::spec::CellSpec;
 use crate::driver::{Phase, Progress as CellProgress};
 use crate::measure::histogram::{LatencyHistogram, PERCENTILES, Percentile};
 
-use super::partitions::{Partition, Watch};
+use super::observe::partitions::{Partition, Watch};
 
 /// Between two [`Snapshot`]s: often enough for the eye.
 pub const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(333);

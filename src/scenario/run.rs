@@ -19,21 +19,21 @@ use crate::results::schema;
 use crate::system::embedded::ClusterError;
 use crate::system::hosts::{HostError, Hosts};
 
-use super::block::Run;
-use super::book::{Book, Origin};
-use super::deployment::Deployment;
+use super::deploy::deployment::Deployment;
+use super::deploy::identity;
+use super::deploy::objects::RunObjects;
+use super::deploy::remote;
 #[allow(deprecated, reason = "keeps a released path")]
 pub use super::deprecated::preflight;
-use super::devices;
-use super::floors::RunFloors;
-use super::identity;
-use super::member_hosts::MemberHostError;
-use super::objects::RunObjects;
+use super::load::Run;
+use super::load::member_hosts::MemberHostError;
+use super::observe::devices;
+use super::observe::floors::RunFloors;
+use super::plan::space;
+use super::plan::subject::{self, LaunchOptions, RunFolder, Subject, UnfitError};
 use super::progress::Progress;
 use super::reason::with_sources;
-use super::remote;
-use super::space;
-use super::subject::{self, LaunchOptions, RunFolder, Subject, UnfitError};
+use super::result::{Book, Origin};
 
 /// What to run on what.
 #[derive(Clone, Debug)]
@@ -97,7 +97,7 @@ pub enum RunError {
 
 impl RunError {
     /// Whether a node ended only because the connection to its host did.
-    pub(super) fn is_connection_lost(&self) -> bool {
+    pub(crate) fn is_connection_lost(&self) -> bool {
         matches!(self, RunError::Cluster(ClusterError::Child(it)) if it.is_connection_lost())
     }
 }

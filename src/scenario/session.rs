@@ -16,19 +16,19 @@ use crate::results::schema::RunResult;
 use crate::system::hosts::Hosts;
 use crate::types::DurabilityMode;
 
-use super::block::Run;
-use super::block::machine::MachineUse;
-use super::block::slices::Slices;
-pub(crate) use super::block::slices::{Cutoff, Method};
-use super::book::{Book, Origin};
-use super::deployment::Deployment;
-use super::floors::RunFloors;
+use super::deploy::deployment::Deployment;
+use super::deploy::remote::{self, SharedHosts};
+use super::load::Run;
+use super::load::slices::Slices;
+pub(crate) use super::load::slices::{Cutoff, Method};
+use super::observe::floors::RunFloors;
+use super::observe::machine::MachineUse;
+use super::plan::space;
+use super::plan::subject::{LaunchOptions, RunFolder, Subject, UnfitError};
 use super::progress::Progress;
 use super::reason::with_sources;
-use super::remote::{self, SharedHosts};
+use super::result::{Book, Origin};
 use super::run::{RunError, Settings};
-use super::space;
-use super::subject::{LaunchOptions, RunFolder, Subject, UnfitError};
 
 /// Dropping it removes its data on this machine.
 pub(crate) struct Session {
@@ -163,7 +163,7 @@ impl Session {
         let repeat = self.repeats;
         let outcome = self.with_run(stop, |run| {
             if repeat == 0 {
-                super::devices::attach(run)?;
+                super::observe::devices::attach(run)?;
             }
             for (index, block) in blocks.iter().enumerate() {
                 if !run.is_stopped() {

@@ -1,0 +1,5 @@
+//! Checks that a workload can run, and turns its cells into driver specifications.
+
+pub mod cell;
+pub(super) mod space;
+pub mod subject;
