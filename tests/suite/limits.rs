@@ -161,6 +161,14 @@ impl Drop for Limited {
     }
 }
 
+/// `ackmark cluster` copies a node's output from a pipe, so the file trails the node's responses.
+fn log_with(folder: &Path, words: &str) -> String {
+    wait_for(words, || {
+        let log = fs::read_to_string(folder.join("broker-1.log")).unwrap();
+        (log.contains(words) && log.ends_with('\n')).then_some(log)
+    })
+}
+
 fn with_open_files(limit: &str) -> Command {
     let mut command = Command::new("prlimit");
     command.arg(format!("--nofile={limit}")).arg(env!("CARGO_BIN_EXE_ackmark"));
@@ -206,7 +214,7 @@ fn more_partitions_than_open_files_suffice_for_are_refused_and_the_broker_goes_o
     let (taken, refused) = written.split_at(47);
     assert!(taken.iter().all(Result::is_ok), "{taken:?}");
     assert!(refused.iter().all(|it| *it == Err(ErrorCode::KafkaStorageError)), "{refused:?}");
-    let log = fs::read_to_string(folder.join("broker-1.log")).unwrap();
+    let log = log_with(&folder, "takes no records");
     assert!(log.contains("takes no records: this process may have 256 files open"), "{log}");
     assert_eq!(write("few", 1), Ok(()), "the others go on");
     // Once the controller has heard of it.
@@ -234,10 +242,7 @@ fn more_partitions_than_open_files_suffice_for_are_refused_and_the_broker_goes_o
 
     // On a directory that holds more than a lower limit lets it open, it says so and goes on.
     let cluster = Limited::start(with_open_files("40:40"), &folder);
-    let log = wait_for("its words", || {
-        let log = fs::read_to_string(folder.join("broker-1.log")).unwrap();
-        log.contains("not served").then_some(log)
-    });
+    let log = log_with(&folder, "not served");
     assert!(log.contains("may have 40 files open: raise the limit (`ulimit -n`"), "{log}");
     assert!(Path::new(&format!("/proc/{}/exe", cluster.broker)).exists(), "{log}");
     drop(cluster);
