@@ -92,8 +92,7 @@ fn setup(survey: &Survey) -> String {
 
 fn uncertainty(sections: &[Section]) -> String {
     let has = |is_ranged: bool| {
-        let mut figures =
-            cautions::main_entries(sections).filter_map(|(_, entry)| entry.estimate());
+        let mut figures = cautions::main_entries(sections).filter_map(|it| it.estimate());
         figures.any(|it| it.range.is_some() == is_ranged)
     };
     let sentences = [

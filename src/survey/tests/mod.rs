@@ -339,6 +339,18 @@ fn peak(part: Part, cell: usize, per_s: f64) -> Survey {
 }
 
 #[test]
+fn a_throughput_that_lacked_cpu_time_has_a_caution() {
+    for (key, word) in [("steal_percent", "stolen"), ("cgroup_throttled_us", "throttled")] {
+        let mut survey = peak(Part::PeakSynced, 3, 2e4);
+        for level in [0, 5_000] {
+            let repeats = &mut survey.results[0].cells[0].repeats;
+            repeats.iter_mut().for_each(|it| it.contamination = json!({key: level}));
+            assert_eq!(screen_of(&survey).contains(word), level > 0, "{key}");
+        }
+    }
+}
+
+#[test]
 fn a_quota_on_the_driver_alone_is_not_blamed_on_the_brokers() {
     let mut survey = peak(Part::PeakSynced, 3, 2e4);
     let result = &mut survey.results[0];
