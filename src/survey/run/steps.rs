@@ -29,6 +29,8 @@ use crate::types::{Acks, DurabilityMode};
 
 /// Until a deletion has been timed: how long it takes, as a share of the time spent writing.
 pub(super) const DELETION_SHARE: f64 = 0.08;
+/// Even a file system that discards as it deletes frees this much.
+const DELETED_BYTES_PER_S: f64 = 500e6;
 /// Summarising and storing one repeat of a cell.
 const REPEAT_STORED_IN: Duration = Duration::from_millis(2);
 
@@ -238,6 +240,9 @@ impl<'a> Steps<'a> {
     /// For deleting the data and storing the results.
     pub(super) fn closing_time(&self) -> Duration {
         let deleting = self.deleted_at.elapsed().mul_f64(self.deletion_share);
+        // Retention has already deleted most of what an unbroken run wrote.
+        let occupied = self.site.free_bytes.saturating_sub(self.disks.free_bytes());
+        let deleting = deleting.min(Duration::from_secs_f64(occupied as f64 / DELETED_BYTES_PER_S));
         deleting + REPEAT_STORED_IN * self.measured().count() as u32
     }
 
