@@ -239,10 +239,12 @@ impl<'a> Steps<'a> {
 
     /// For deleting the data and storing the results.
     pub(super) fn closing_time(&self) -> Duration {
-        let deleting = self.deleted_at.elapsed().mul_f64(self.deletion_share);
-        // Retention has already deleted most of what an unbroken run wrote.
-        let occupied = self.site.free_bytes.saturating_sub(self.disks.free_bytes());
-        let deleting = deleting.min(Duration::from_secs_f64(occupied as f64 / DELETED_BYTES_PER_S));
+        let mut deleting = self.deleted_at.elapsed().mul_f64(self.deletion_share);
+        // Retention has deleted most of what an unbroken run wrote. Asking other hosts takes too long.
+        if self.disks.hosts.is_none() {
+            let occupied = self.site.free_bytes.saturating_sub(self.disks.free_bytes());
+            deleting = deleting.min(Duration::from_secs_f64(occupied as f64 / DELETED_BYTES_PER_S));
+        }
         deleting + REPEAT_STORED_IN * self.measured().count() as u32
     }
 
