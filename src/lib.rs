@@ -51,6 +51,7 @@ mod api;
 mod bench;
 mod deprecated;
 mod log_manager;
+mod statistics;
 mod survey;
 
 pub use self::api::{

@@ -16,7 +16,6 @@ pub(crate) mod cluster;
 pub mod comparable;
 mod fairness;
 pub mod gate;
-pub mod interval;
 pub(crate) mod method;
 pub mod replication;
 pub mod report;
@@ -25,6 +24,8 @@ pub mod systems;
 pub mod text;
 pub mod verdict;
 pub mod within;
+
+pub use crate::statistics::bootstrap as interval;
 
 #[cfg(test)]
 mod tests;

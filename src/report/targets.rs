@@ -112,7 +112,7 @@ impl Target {
             Measured::Exact(value) => (self.allows(value), None),
             Measured::Interval(value, ends) => (self.allows(value), self.doubt(ends, &[])),
             Measured::Repeats(value, repeats) => {
-                (self.allows(value), self.doubt(claims::interval(repeats), repeats))
+                (self.allows(value), self.doubt(mean_interval(repeats), repeats))
             }
         };
         let claim = self.claim.replace("{limit}", &self.limit().to_string());

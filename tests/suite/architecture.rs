@@ -4,8 +4,10 @@
 use std::path::{Path, PathBuf};
 
 /// A room and the rooms it may import. Think hard before adding a word here.
-const IMPORTS: [(&str, &str); 31] = [
+const IMPORTS: [(&str, &str); 32] = [
     ("types", ""),
+    // Every module may import it.
+    ("statistics", "types"),
     ("record", "types"),
     ("protocol", "types"),
     ("wire", "types record protocol"),
@@ -170,7 +172,7 @@ fn rooms_import_only_what_the_table_allows() {
             if (file.as_str(), import.as_str()) == ("scenario/deprecated.rs", "bench") {
                 continue;
             }
-            if import != room && !allowed.split_whitespace().any(|name| name == import) {
+            if !allowed.split_whitespace().chain([room, "statistics"]).any(|name| name == import) {
                 let line = code[..position].matches('\n').count() + 1;
                 violations.push(format!("src/{file}:{line}: {room} may not import {import}"));
             }

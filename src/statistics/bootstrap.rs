@@ -87,7 +87,7 @@ pub fn paired_ratio(
 }
 
 /// The figure of each block by itself.
-pub(super) fn singles(blocks: usize, figure: Figure<'_>) -> Vec<f64> {
+pub(crate) fn singles(blocks: usize, figure: Figure<'_>) -> Vec<f64> {
     (0..blocks).filter_map(|block| figure(&[block])).collect()
 }
 
