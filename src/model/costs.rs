@@ -6,8 +6,6 @@ use super::observed::Observed;
 use super::terms::{TERMS, Term};
 use crate::statistics::t_95;
 
-/// What an interval covers.
-const CONFIDENCE: f64 = 0.95;
 /// Cells beyond the number of prices: without them every price fits, and nothing tells how well.
 const SPARE_CELLS: usize = 2;
 /// What two terms have to do with each other in the cells that were seen must hold this well elsewhere.

@@ -7,6 +7,7 @@ use serde::Deserialize;
 
 use super::bars::Bar;
 use super::claims;
+use crate::statistics::mean_interval;
 
 pub(crate) static TARGETS: LazyLock<Targets> =
     LazyLock::new(|| toml::from_str(include_str!("targets.toml")).expect("valid targets.toml"));

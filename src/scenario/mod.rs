@@ -1,7 +1,7 @@
 //! Runs a workload's cells on a cluster and builds the result. Clusters are in [`crate::system`].
 //!
 //! A cell is one combination of the workload's factors, and a block is the cells that can share a
-//! cluster. Start reading at [`run::run`]. Each step of a run is a module:
+//! cluster. `run::run_block` shows the steps in order, and each step is a module:
 //!
 //! 1. `plan` checks that the workload can run, and turns its cells into driver specifications.
 //! 2. `deploy` prepares the hosts, and starts and stops each block's cluster.

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use crate::client::blocking::ClientError;
 use crate::client::run_topics::RunTopics;
+use crate::config::cells::Block;
 use crate::config::workload::Workload;
 use crate::driver::error::DriverError;
 use crate::driver::schedule::RateError;
@@ -100,6 +101,28 @@ impl RunError {
     pub(crate) fn is_connection_lost(&self) -> bool {
         matches!(self, RunError::Cluster(ClusterError::Child(it)) if it.is_connection_lost())
     }
+}
+
+/// Takes one block, the `index`th of round `repeat`, through every step from deployment to result.
+pub(super) fn run_block(
+    run: &mut Run<'_>,
+    block: &Block,
+    index: usize,
+    repeat: usize,
+) -> Result<(), RunError> {
+    run.with_cluster(block, index, repeat, |cells| {
+        cells.prepare(block)?;
+        for cell in &block.cells {
+            let Some((cell, spec)) = cells.plan(cell)? else { continue };
+            let observed = cells.observe(&cell, spec.clone(), |cells, spec| {
+                cells.load_and_inject(spec, cell.group)
+            })?;
+            let Some((mut measured, history)) = observed else { continue };
+            cells.audit(&cell, &spec, history, &mut measured);
+            cells.record(&cell, &spec, measured)?;
+        }
+        Ok(())
+    })
 }
 
 /// Runs the workload until it is over or `stop` is set.
@@ -280,7 +303,7 @@ fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
             if run.is_stopped() {
                 return Ok(());
             }
-            let Err(error) = run.block(block, index, round.repeat) else { continue };
+            let Err(error) = run_block(run, block, index, round.repeat) else { continue };
             // With nothing measured yet the failure is the run's, unless it is transient; later it is
             // the block's. Whoever stops the run may have stopped its nodes with the same signal.
             if run.book.is_empty() && !run.is_stopped() && !error.is_connection_lost() {

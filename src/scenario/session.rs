@@ -28,7 +28,7 @@ use super::plan::subject::{LaunchOptions, RunFolder, Subject, UnfitError};
 use super::progress::Progress;
 use super::reason::with_sources;
 use super::result::{Book, Origin};
-use super::run::{RunError, Settings};
+use super::run::{RunError, Settings, run_block};
 
 /// Dropping it removes its data on this machine.
 pub(crate) struct Session {
@@ -167,7 +167,7 @@ impl Session {
             }
             for (index, block) in blocks.iter().enumerate() {
                 if !run.is_stopped() {
-                    run.block(block, index, repeat)?;
+                    run_block(run, block, index, repeat)?;
                 }
             }
             Ok(())

@@ -43,17 +43,18 @@ pub(crate) struct Standing {
 }
 
 impl<'a> Run<'a> {
-    /// Runs a block, the `index`th of round `repeat`.
-    pub(crate) fn block(
+    /// Starts or reuses the cluster of `block`, calls `load`, and then stops or keeps the cluster.
+    pub(crate) fn with_cluster(
         &mut self,
         block: &Block,
         index: usize,
         repeat: usize,
+        load: impl FnOnce(&mut Cells<'_, '_>) -> Result<(), RunError>,
     ) -> Result<(), RunError> {
         let (launch, folder) = match self.deployment {
             Deployment::External(external) => {
                 let system = System::External(external.clone());
-                return Cells::new(self, system, repeat, false).run(block).1;
+                return load(&mut Cells::new(self, system, repeat, false));
             }
             Deployment::Managed { launch, folder, .. } => (launch, folder),
         };
@@ -69,10 +70,10 @@ impl<'a> Run<'a> {
         standing.repeats = *standing.repeats.start()..=repeat;
         let _confined = standing.system.seen().map(Cluster::confine_driver).transpose()?;
         let (between, clock_history) = (self.between(&standing)?, standing.clock_history.clone());
-        let cells =
+        let mut cells =
             Cells { between, clock_history, ..Cells::new(self, standing.system, repeat, is_warm) };
-        let outcome;
-        (standing.system, outcome) = cells.run(block);
+        let outcome = load(&mut cells);
+        standing.system = cells.system;
         let (folder, comes_again) = (standing.folder.clone(), self.comes_again(block, repeat));
         match (standing.system, &mut self.slices) {
             (system, Some(slices)) if outcome.is_ok() && slices.method.keeps_clusters => {

@@ -52,7 +52,7 @@ impl Cells<'_, '_> {
     }
 
     /// Runs a measured cell with all its readers and faults.
-    pub(crate) fn drive_cell(
+    pub(crate) fn load_and_inject(
         &mut self,
         spec: &CellSpec,
         group: Option<Group>,

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use crate::checker::history::History;
 use crate::client::clocks::DriftTracker;
 use crate::client::traffic::traffic;
 use crate::config::cells::{Block, Cell};
@@ -136,30 +137,22 @@ impl<'a, 'b> Cells<'a, 'b> {
         }
     }
 
-    /// All cells of the block. Gives the system back.
-    pub(crate) fn run(mut self, block: &Block) -> (System, Result<(), RunError>) {
-        let outcome = self
-            .create_idle(block.cluster.idle_partitions)
-            .and_then(|()| self.level(block))
-            .and_then(|()| self.warm_up(block))
-            .and_then(|()| block.cells.iter().try_for_each(|planned| self.run_next(planned)));
-        (self.system, outcome)
+    /// Creates the idle partitions, and warms up the cluster and its topics.
+    pub(crate) fn prepare(&mut self, block: &Block) -> Result<(), RunError> {
+        self.create_idle(block.cluster.idle_partitions)?;
+        self.level(block)?;
+        self.warm_up(block)
     }
 
-    /// Nothing if the run is stopped, or was before its load began.
-    fn run_next(&mut self, planned: &Cell) -> Result<(), RunError> {
-        if self.run.is_stopped() || !self.find_saturation(planned)? {
-            return Ok(());
+    /// Resolves the cell's rate and builds its driver specification. Returns `None` if the run was
+    /// stopped or the cell has no usable rate.
+    pub(crate) fn plan(&mut self, cell: &Cell) -> Result<Option<(Cell, CellSpec)>, RunError> {
+        if self.run.is_stopped() || !self.find_saturation(cell)? {
+            return Ok(None);
         }
-        let planned = &self.run.book.resolved(planned);
-        let Some(mut measured) = self.run_one(planned)? else { return Ok(()) };
-        // The driver only saw connections go; a node that ended is the reason.
-        let running = self.system.check_running();
-        if let Err(error) = &running {
-            measured.cut_short = Some(with_sources(error));
-        }
-        self.run.book.repeats[planned.index].push(measured);
-        Ok(running.map_err(ClusterError::from)?)
+        let cell = self.run.book.resolved(cell);
+        let spec = self.begin_cell(&cell)?;
+        Ok(Some((cell, spec)))
     }
 
     /// Makes sure that the rate of `planned` is known. Unset if it cannot be, or the run was
@@ -231,11 +224,16 @@ impl<'a, 'b> Cells<'a, 'b> {
         spec
     }
 
-    /// `None` if it was stopped before its load began.
-    fn run_one(&mut self, planned: &Cell) -> Result<Option<Measured>, RunError> {
+    /// Calls `load` while sampling hosts, devices and brokers. Returns the measurement and the
+    /// clients' history for the audit, or `None` if the run was stopped before the load began.
+    pub(crate) fn observe(
+        &mut self,
+        planned: &Cell,
+        spec: CellSpec,
+        load: impl FnOnce(&mut Self, &CellSpec) -> Result<Driven, RunError>,
+    ) -> Result<Option<(Measured, Option<History>)>, RunError> {
         let workload = &self.run.settings.workload;
         let repeat = self.repeat;
-        let spec = self.begin_cell(planned)?;
         let name = described::cell_name(workload, planned);
         self.run.progress.cell_begins(&name, repeat);
         self.run.progress.watch_partitions(self.system.bootstrap(), &spec);
@@ -258,7 +256,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         let (recording, samplers) = self.run.book.devices.record().map_err(RunError::Thread)?;
         self.watch = Some(Watch { judge, recording: recording.clone(), stalls: None });
         let (interference, flushers) = (self.run.watch_hosts()?, self.start_flushers()?);
-        let driven = self.drive_cell(&spec, planned.group);
+        let driven = load(self, &spec);
         let written_back = self.finish_write_back(flushers, planned);
         drop(samplers);
         let contamination = interference.finish();
@@ -307,21 +305,50 @@ impl<'a, 'b> Cells<'a, 'b> {
         if measured.cut_short.is_some() && self.method().cutoff.is_some() {
             slices::end_early(&mut measured, planned, self.run.is_stopped());
         }
+        Ok(Some((measured, history)))
+    }
+
+    /// Reads the replicas back and checks them against `history`, if the cell recorded one.
+    pub(crate) fn audit(
+        &self,
+        planned: &Cell,
+        spec: &CellSpec,
+        history: Option<History>,
+        measured: &mut Measured,
+    ) {
         if let (Some(history), Some(cluster)) = (history, self.system.audited()) {
+            let workload = &self.run.settings.workload;
+            let name = described::cell_name(workload, planned);
             self.run.progress.note(&format!("{name}: reading every replica back"));
             let promise = audit::promise(workload, planned);
             let logs = Logs { cluster, hosts: self.run.deployment.hosts() };
-            match audit::audit(logs, &spec, &history, promise) {
+            match audit::audit(logs, spec, &history, promise) {
                 Ok((verdict, expired)) => {
                     measured.check.insert(cell::check(promise, verdict)).expired = expired;
                 }
                 Err(error) => measured.cut_short = Some(with_sources(&error)),
             }
         }
+    }
+
+    /// Adds the repeat to the run's results. Fails if a node has exited.
+    pub(crate) fn record(
+        &mut self,
+        planned: &Cell,
+        spec: &CellSpec,
+        mut measured: Measured,
+    ) -> Result<(), RunError> {
+        let name = described::cell_name(&self.run.settings.workload, planned);
         let p50 = measured.acknowledged.percentile_ns(&PERCENTILES[0]).map(Duration::from_nanos);
-        self.run.progress.cell_is_over(&name, repeat, p50);
+        self.run.progress.cell_is_over(&name, self.repeat, p50);
         self.delete_kafka_topic(&spec.topic);
-        Ok(Some(measured))
+        // The driver only sees connections close, so report the node's exit as the cause.
+        let running = self.system.check_running();
+        if let Err(error) = &running {
+            measured.cut_short = Some(with_sources(error));
+        }
+        self.run.book.repeats[planned.index].push(measured);
+        Ok(running.map_err(ClusterError::from)?)
     }
 
     /// `None` if the nodes are local, or a host does not respond.
