@@ -15,7 +15,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::blocking::Client;
 use crate::types::{BrokerId, ErrorCode, Offset, PartitionId};
-use crate::wire::{self, Request, Response};
+use crate::wire::{self, Response};
 
 const METADATA_VERSION: i16 = 12;
 const DESCRIBE_CLUSTER_VERSION: i16 = 2;
@@ -57,8 +57,7 @@ pub fn describe(
         MetadataRequestTopic::default().with_name(Some(name))
     });
     let request = MetadataRequest::default().with_topics(Some(topics.into_iter().collect()));
-    let answer = ask(address, METADATA_VERSION, &Request::Metadata(request), timeout)?;
-    let Response::Metadata(metadata) = answer else { return None };
+    let metadata = connect(address, timeout)?.request_in(METADATA_VERSION, request).ok()?;
     let ids = |nodes: &[kafka_protocol::messages::BrokerId]| -> Vec<BrokerId> {
         nodes.iter().map(|id| BrokerId(id.0)).collect()
     };
@@ -78,9 +77,7 @@ pub fn describe(
 /// if it does not answer. Every wait ends after `timeout`.
 pub fn unfenced(address: SocketAddr, timeout: Duration) -> Option<Vec<BrokerId>> {
     let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
-    let request = Request::DescribeCluster(request);
-    let answer = ask(address, DESCRIBE_CLUSTER_VERSION, &request, timeout)?;
-    let Response::DescribeCluster(cluster) = answer else { return None };
+    let cluster = connect(address, timeout)?.request_in(DESCRIBE_CLUSTER_VERSION, request).ok()?;
     let unfenced = cluster.brokers.iter().filter(|broker| !broker.is_fenced);
     Some(unfenced.map(|broker| BrokerId(broker.broker_id.0)).collect())
 }
@@ -94,7 +91,7 @@ pub fn latest_offset(
     timeout: Duration,
 ) -> Option<Offset> {
     let request = wire::latest_offset_request(topic, partition);
-    let answer = ask(address, LIST_OFFSETS_VERSION, &request, timeout)?;
+    let answer = connect(address, timeout)?.ask(LIST_OFFSETS_VERSION, &request).ok()?;
     let Response::ListOffsets(answer) = answer else { return None };
     let partition = answer.topics.first()?.partitions.first()?;
     let is_told = ErrorCode::from_code(partition.error_code) == ErrorCode::None;
@@ -106,9 +103,7 @@ pub fn latest_offset(
 pub fn coordinator(address: SocketAddr, group: &str, timeout: Duration) -> Option<BrokerId> {
     let keys = vec![StrBytes::from_string(group.to_owned())];
     let request = FindCoordinatorRequest::default().with_coordinator_keys(keys);
-    let request = Request::FindCoordinator(request);
-    let answer = ask(address, FIND_COORDINATOR_VERSION, &request, timeout)?;
-    let Response::FindCoordinator(answer) = answer else { return None };
+    let answer = connect(address, timeout)?.request_in(FIND_COORDINATOR_VERSION, request).ok()?;
     let found = answer.coordinators.first()?;
     let is_told = ErrorCode::from_code(found.error_code) == ErrorCode::None;
     is_told.then_some(BrokerId(found.node_id.0))
@@ -125,9 +120,8 @@ pub fn committed_offsets(
     let group = OffsetFetchRequestGroup::default()
         .with_group_id(GroupId(StrBytes::from_string(group.to_owned())))
         .with_topics(None);
-    let request = Request::OffsetFetch(OffsetFetchRequest::default().with_groups(vec![group]));
-    let answer = ask(address, OFFSET_FETCH_VERSION, &request, timeout)?;
-    let Response::OffsetFetch(answer) = answer else { return None };
+    let request = OffsetFetchRequest::default().with_groups(vec![group]);
+    let answer = connect(address, timeout)?.request_in(OFFSET_FETCH_VERSION, request).ok()?;
     let group = answer.groups.first()?;
     let is_told = ErrorCode::from_code(group.error_code) == ErrorCode::None;
     let of_topic = group.topics.iter().filter(|one| one.name.0.as_str() == topic);
@@ -137,12 +131,6 @@ pub fn committed_offsets(
     is_told.then(|| offset.collect())
 }
 
-fn ask(
-    address: SocketAddr,
-    version: i16,
-    request: &Request,
-    timeout: Duration,
-) -> Option<Response> {
-    let client = Client::connect(&address.to_string(), timeout).ok()?;
-    client.reading_at_most(ANSWER_BYTES_MAX).ask(version, request).ok()
+fn connect(address: SocketAddr, timeout: Duration) -> Option<Client> {
+    Some(Client::connect(&address.to_string(), timeout).ok()?.reading_at_most(ANSWER_BYTES_MAX))
 }

@@ -17,7 +17,6 @@ use super::blocking::{Client, ClientError, accepted};
 use super::settings::Whose;
 use crate::types::TopicId;
 use crate::wire::config_numbers::{SET_FOR_CLUSTER, SET_FOR_TOPIC};
-use crate::wire::{ApiKey, Request, Response};
 
 const DESCRIBE_TOPICS_VERSION: i16 = 0;
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
@@ -84,12 +83,7 @@ impl Client {
             let request = DescribeTopicPartitionsRequest::default()
                 .with_topics(names.iter().map(named).collect())
                 .with_cursor(cursor);
-            let request = Request::DescribeTopicPartitions(request);
-            let Response::DescribeTopicPartitions(page) =
-                self.call(DESCRIBE_TOPICS_VERSION, &request)?
-            else {
-                return Err(self.unexpected(ApiKey::DescribeTopicPartitions));
-            };
+            let page = self.request(DESCRIBE_TOPICS_VERSION, request)?;
             for described in page.topics {
                 let topic = topic(described)?;
                 match topics.last_mut().filter(|last| last.name == topic.name) {
@@ -125,11 +119,7 @@ impl Client {
             .with_resource_name(name.to_owned().into())
             .with_configuration_keys(None);
         let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-        let request = Request::DescribeConfigs(request);
-        let Response::DescribeConfigs(answer) = self.call(DESCRIBE_CONFIGS_VERSION, &request)?
-        else {
-            return Err(self.unexpected(ApiKey::DescribeConfigs));
-        };
+        let answer = self.request(DESCRIBE_CONFIGS_VERSION, request)?;
         let mut values = BTreeMap::new();
         for result in answer.results {
             let message = result.error_message.as_deref();
@@ -152,11 +142,7 @@ impl Client {
     /// All registered brokers.
     pub fn brokers(&mut self) -> Result<Vec<Broker>, ClientError> {
         let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
-        let request = Request::DescribeCluster(request);
-        let Response::DescribeCluster(answer) = self.call(DESCRIBE_CLUSTER_VERSION, &request)?
-        else {
-            return Err(self.unexpected(ApiKey::DescribeCluster));
-        };
+        let answer = self.request(DESCRIBE_CLUSTER_VERSION, request)?;
         accepted("describe the cluster", answer.error_code, answer.error_message.as_deref())?;
         let broker =
             |broker: kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker| {

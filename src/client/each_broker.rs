@@ -8,7 +8,6 @@ use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
 use super::access::Access;
 use super::blocking::Client;
-use crate::wire::{Request, Response};
 
 const DESCRIBE_CLUSTER_VERSION: i16 = 0;
 
@@ -35,9 +34,5 @@ pub(super) fn describe(
     client: &mut Client,
     request: DescribeClusterRequest,
 ) -> Option<DescribeClusterResponse> {
-    let answer = client.call(DESCRIBE_CLUSTER_VERSION, &Request::DescribeCluster(request));
-    match answer.ok()? {
-        Response::DescribeCluster(response) => Some(response),
-        _ => None,
-    }
+    client.request(DESCRIBE_CLUSTER_VERSION, request).ok()
 }

@@ -15,7 +15,7 @@ use super::blocking::{Client, ClientError, accepted};
 pub use crate::protocol::group::coordinator::OFFSETS_TOPIC;
 use crate::protocol::group::subscription::EmbeddedProtocol;
 use crate::types::ErrorCode;
-use crate::wire::{self, ApiKey, Request, Response};
+use crate::wire::{self, ApiKey};
 
 // All older than KIP-848, so that any Kafka from 2.6 on serves them.
 const METADATA_VERSION: i16 = 4;
@@ -80,10 +80,8 @@ impl Brokers {
     /// # Errors
     /// [`ClientError`].
     pub fn of(mut client: Client) -> Result<Brokers, ClientError> {
-        let request = Request::Metadata(MetadataRequest::default().with_topics(Some(vec![])));
-        let Response::Metadata(metadata) = client.call(METADATA_VERSION, &request)? else {
-            return Err(client.unexpected(ApiKey::Metadata));
-        };
+        let request = MetadataRequest::default().with_topics(Some(vec![]));
+        let metadata = client.request(METADATA_VERSION, request)?;
         let address = |host: &str, port: i32| match host.contains(':') {
             true => format!("[{host}]:{port}"),
             false => format!("{host}:{port}"),
@@ -102,10 +100,8 @@ impl Brokers {
         let mut groups = Vec::new();
         for (&coordinator, address) in &self.addresses {
             let mut client = self.first.elsewhere(address)?;
-            let request = Request::ListGroups(ListGroupsRequest::default());
-            let Response::ListGroups(listed) = client.call(LIST_VERSION, &request)? else {
-                return Err(client.unexpected(ApiKey::ListGroups));
-            };
+            let request = ListGroupsRequest::default();
+            let listed = client.request(LIST_VERSION, request)?;
             accepted(&format!("list groups of broker {coordinator}"), listed.error_code, None)?;
             groups.extend(listed.groups.into_iter().map(|group| ListedGroup {
                 group: group.group_id.to_string(),
@@ -126,10 +122,7 @@ impl Brokers {
         let (coordinator, mut client) = self.coordinator(name)?;
         let group = group_id(name);
         let request = DescribeGroupsRequest::default().with_groups(vec![group.clone()]);
-        let answer = client.call(DESCRIBE_VERSION, &Request::DescribeGroups(request))?;
-        let Response::DescribeGroups(mut answer) = answer else {
-            return Err(client.unexpected(ApiKey::DescribeGroups));
-        };
+        let mut answer = client.request(DESCRIBE_VERSION, request)?;
         let Some(described) = answer.groups.pop() else {
             return Err(client.unexpected(ApiKey::DescribeGroups));
         };
@@ -139,10 +132,7 @@ impl Brokers {
         };
         accepted(&format!("describe group {name}"), error, None)?;
         let request = OffsetFetchRequest::default().with_group_id(group).with_topics(None);
-        let answer = client.call(OFFSET_FETCH_VERSION, &Request::OffsetFetch(request))?;
-        let Response::OffsetFetch(fetched) = answer else {
-            return Err(client.unexpected(ApiKey::OffsetFetch));
-        };
+        let fetched = client.request(OFFSET_FETCH_VERSION, request)?;
         accepted(&format!("offsets of group {name}"), fetched.error_code, None)?;
         let offsets = fetched.topics.iter().map(|topic| {
             let partitions = topic.partitions.iter();
@@ -169,10 +159,7 @@ impl Brokers {
     pub fn delete(&mut self, name: &str) -> Result<(), ClientError> {
         let (_, mut client) = self.coordinator(name)?;
         let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id(name)]);
-        let answer = client.call(DELETE_VERSION, &Request::DeleteGroups(request))?;
-        let Response::DeleteGroups(answer) = answer else {
-            return Err(client.unexpected(ApiKey::DeleteGroups));
-        };
+        let answer = client.request(DELETE_VERSION, request)?;
         let mut results = answer.results.iter();
         results.try_for_each(|it| accepted(&format!("delete group {name}"), it.error_code, None))
     }
@@ -180,13 +167,9 @@ impl Brokers {
     /// The broker that coordinates a group. The first to ask may have to wait for the offsets topic.
     fn coordinator(&mut self, group: &str) -> Result<(i32, Client), ClientError> {
         let request = FindCoordinatorRequest::default().with_key(group.to_owned().into());
-        let request = Request::FindCoordinator(request);
         let mut tries = 0;
         loop {
-            let answer = self.first.call(FIND_COORDINATOR_VERSION, &request)?;
-            let Response::FindCoordinator(found) = answer else {
-                return Err(self.first.unexpected(ApiKey::FindCoordinator));
-            };
+            let found = self.first.request(FIND_COORDINATOR_VERSION, request.clone())?;
             tries += 1;
             let is_coming = found.error_code == ErrorCode::CoordinatorNotAvailable.code();
             if is_coming && tries < TRIES {

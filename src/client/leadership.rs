@@ -18,7 +18,6 @@ use crate::protocol::metadata::{Endpoint, PartitionChange, Record};
 use crate::types::{
     BrokerId, ErrorCode, MonotonicTime, Offset, PartitionId, TopicId, TopicPartition,
 };
-use crate::wire::{ApiKey, Request, Response};
 
 /// How long a fetch waits for records: an end of the watch is looked for this often.
 const FETCH_WAIT: Duration = Duration::from_millis(100);
@@ -84,12 +83,9 @@ fn follow(
     let mut client = Client::connect(&controller.to_string(), RESPONSE_TIMEOUT)?;
     while !stop.load(Ordering::Relaxed) {
         let (asked, from) = (clock::now(), log.next_offset());
-        let request = Request::Fetch(log.request(None, FETCH_WAIT));
-        let answer = client.ask(FETCH_VERSION, &request)?;
+        let request = log.request(None, FETCH_WAIT);
+        let answer = client.request_in(FETCH_VERSION, request)?;
         let seen = clock::now();
-        let Response::Fetch(answer) = answer else {
-            return Err(client.unexpected(ApiKey::Fetch).into());
-        };
         let answered = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
         let Some(answered) = answered else { return Ok(()) };
         if answered.error != ErrorCode::None {

@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use serde::Serialize;
 
 use super::blocking::{Client, ClientError, accepted};
-use crate::wire::{ApiKey, QUORUM_VOTER_CLIENT_ID, Request, Response};
+use crate::wire::{ApiKey, QUORUM_VOTER_CLIENT_ID};
 
 const VERSION: i16 = 2;
 const TOPIC: &str = "__cluster_metadata";
@@ -64,10 +64,7 @@ impl Client {
             .with_topic_name(name)
             .with_partitions(vec![PartitionData::default().with_partition_index(0)]);
         let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-        let answer = self.call(VERSION, &Request::DescribeQuorum(request))?;
-        let Response::DescribeQuorum(answer) = answer else {
-            return Err(self.unexpected(ApiKey::DescribeQuorum));
-        };
+        let answer = self.request(VERSION, request)?;
         let what = "describe the quorum";
         accepted(what, answer.error_code, answer.error_message.as_deref())?;
         let partition = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();

@@ -8,7 +8,6 @@ use kafka_protocol::messages::{IncrementalAlterConfigsRequest, UpdateFeaturesReq
 
 use super::blocking::{Client, ClientError, accepted};
 use crate::wire::config_numbers::{BROKER, TOPIC};
-use crate::wire::{ApiKey, Request, Response};
 
 const VERSION: i16 = 1;
 const UPDATE_FEATURES_VERSION: i16 = 2;
@@ -64,10 +63,7 @@ impl Client {
             .with_resource_name(name.to_owned().into())
             .with_configs(set.chain(delete).collect());
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-        let request = Request::IncrementalAlterConfigs(request);
-        let Response::IncrementalAlterConfigs(answer) = self.call(VERSION, &request)? else {
-            return Err(self.unexpected(ApiKey::IncrementalAlterConfigs));
-        };
+        let answer = self.request(VERSION, request)?;
         let what = match whose {
             Whose::Topic(name) => format!("alter topic {name}"),
             Whose::Cluster => "alter the cluster's defaults".to_owned(),
@@ -93,10 +89,7 @@ impl Client {
             .with_max_version_level(level)
             .with_upgrade_type(if is_downgrade { UNSAFE_DOWNGRADE } else { UPGRADE });
         let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
-        let request = Request::UpdateFeatures(request);
-        let Response::UpdateFeatures(answer) = self.call(UPDATE_FEATURES_VERSION, &request)? else {
-            return Err(self.unexpected(ApiKey::UpdateFeatures));
-        };
+        let answer = self.request(UPDATE_FEATURES_VERSION, request)?;
         let what = format!("finalize {feature} at level {level}");
         accepted(&what, answer.error_code, answer.error_message.as_deref())
     }

@@ -23,7 +23,7 @@ use crate::driver::spec::CellSpec;
 use crate::faults::plan::{self, Act};
 use crate::system::embedded::Cluster;
 use crate::types::{Acks, HwmGate, IsrWait, Offset, PartitionId, UncleanRecovery};
-use crate::wire::{self, Request, Response};
+use crate::wire::{self, Request};
 
 use self::replica_log::{Logs, ReadError};
 use super::inject::injector::replacements::recreated_topic;
@@ -195,8 +195,7 @@ fn earliest_offset(leader: SocketAddr, topic: &str, partition: PartitionId) -> O
     };
     request.topics.first_mut()?.partitions.first_mut()?.timestamp = EARLIEST;
     let mut client = Client::connect(&leader.to_string(), REQUEST_TIMEOUT).ok()?;
-    let response = client.ask(LIST_OFFSETS_VERSION, &Request::ListOffsets(request));
-    let Ok(Response::ListOffsets(response)) = response else { return None };
+    let response = client.request_in(LIST_OFFSETS_VERSION, request).ok()?;
     let found = response.topics.first()?.partitions.first()?;
     (found.error_code == 0).then_some(Offset(found.offset))
 }

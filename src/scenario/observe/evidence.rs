@@ -23,8 +23,8 @@ use crate::scenario::reason::with_sources;
 use crate::system::System;
 use crate::system::embedded::{Cluster, Placement};
 use crate::types::{BrokerId, ErrorCode, SystemKind};
+use crate::wire::TypedRequest;
 use crate::wire::config_numbers::TOPIC;
-use crate::wire::{Request, Response};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Served by Kafka 2.1 to 4.x.
@@ -118,9 +118,9 @@ fn store_since(before: &Statuses, after: &Statuses) -> StoreEvidence {
     store
 }
 
-fn call(system: &System, version: i16, request: &Request) -> Result<Response, String> {
+fn call<R: TypedRequest>(system: &System, version: i16, request: R) -> Result<R::Response, String> {
     Client::connect_as(&system.access(), &system.bootstrap().to_string(), TIMEOUT)
-        .and_then(|mut client| client.call(version, request))
+        .and_then(|mut client| client.request(version, request))
         .map_err(|error| with_sources(&error))
 }
 
@@ -136,10 +136,7 @@ fn describe_topic(system: &System, name: &str) -> Result<TopicEvidence, String> 
     let request = MetadataRequest::default()
         .with_topics(Some(vec![topic]))
         .with_allow_auto_topic_creation(false);
-    let topic = match call(system, METADATA_VERSION, &Request::Metadata(request))? {
-        Response::Metadata(mut response) => response.topics.pop(),
-        _ => None,
-    };
+    let topic = call(system, METADATA_VERSION, request)?.topics.pop();
     let topic = topic.ok_or("the Metadata response lacks the topic")?;
     check("Metadata", topic.error_code)?;
     let replicas = topic.partitions.iter().map(|it| {
@@ -161,10 +158,7 @@ fn topic_configs(system: &System, name: &str) -> Result<BTreeMap<String, String>
         .with_resource_name(name.to_owned().into())
         .with_configuration_keys(None);
     let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-    let result = match call(system, DESCRIBE_CONFIGS_VERSION, &Request::DescribeConfigs(request))? {
-        Response::DescribeConfigs(mut response) => response.results.pop(),
-        _ => None,
-    };
+    let result = call(system, DESCRIBE_CONFIGS_VERSION, request)?.results.pop();
     let result = result.ok_or("the DescribeConfigs response lacks the topic")?;
     check("DescribeConfigs", result.error_code)?;
     let configs = result.configs.into_iter();

@@ -16,7 +16,7 @@ use crate::client::access::Access;
 use crate::client::blocking::Client;
 use crate::driver::spec::CellSpec;
 use crate::measure::threads::{self, stand_back};
-use crate::wire::{Request, Response};
+use crate::wire::TypedRequest;
 
 use crate::scenario::progress::Update;
 
@@ -121,14 +121,12 @@ impl Brokers {
         let request = DescribeTopicPartitionsRequest::default()
             .with_topics(vec![topic])
             .with_response_partition_limit(PARTITIONS_MAX);
-        let request = Request::DescribeTopicPartitions(request);
         let ids: Vec<i32> = self.addresses.keys().copied().collect();
         let mut answers = ids
             .into_iter()
-            .filter_map(|id| Some((id, self.ask(id, DESCRIBE_TOPICS_VERSION, &request)?)));
+            .filter_map(|id| Some((id, self.ask(id, DESCRIBE_TOPICS_VERSION, request.clone())?)));
         let (id, answer) = answers.next()?;
         self.learn_addresses(id)?;
-        let Response::DescribeTopicPartitions(answer) = answer else { return None };
         let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
         let partitions = answer.topics.into_iter().flat_map(|topic| topic.partitions);
         let described = partitions
@@ -148,17 +146,10 @@ impl Brokers {
         if self.addresses.len() > 1 {
             return Some(());
         }
-        let request = Request::DescribeCluster(DescribeClusterRequest::default());
-        if let Response::DescribeCluster(answer) =
-            self.ask(from, DESCRIBE_CLUSTER_VERSION, &request)?
-        {
-            let address = |host: &str, port: i32| format!("{host}:{port}");
-            self.addresses.extend(
-                answer
-                    .brokers
-                    .iter()
-                    .map(|broker| (broker.broker_id.0, address(&broker.host, broker.port))),
-            );
+        let cluster =
+            self.ask(from, DESCRIBE_CLUSTER_VERSION, DescribeClusterRequest::default())?;
+        for broker in cluster.brokers {
+            self.addresses.insert(broker.broker_id.0, format!("{}:{}", &*broker.host, broker.port));
         }
         Some(())
     }
@@ -172,15 +163,14 @@ impl Brokers {
             .with_partitions(indexes.iter().map(asked).collect());
         let request =
             ListOffsetsRequest::default().with_replica_id(CONSUMER).with_topics(vec![topic]);
-        let answer = self.ask(leader, LIST_OFFSETS_VERSION, &Request::ListOffsets(request))?;
-        let Response::ListOffsets(answer) = answer else { return None };
+        let answer = self.ask(leader, LIST_OFFSETS_VERSION, request)?;
         let partitions = answer.topics.into_iter().flat_map(|topic| topic.partitions);
         let told = partitions.filter(|partition| partition.error_code == 0);
         Some(told.map(|partition| (partition.partition_index, partition.offset)).collect())
     }
 
     /// One question to one broker. A connection that failed is opened again next time.
-    fn ask(&mut self, id: i32, version: i16, request: &Request) -> Option<Response> {
+    fn ask<R: TypedRequest>(&mut self, id: i32, version: i16, request: R) -> Option<R::Response> {
         let mut client = match self.connections.remove(&id) {
             Some(client) => client,
             None => {
@@ -188,7 +178,7 @@ impl Brokers {
                 Client::connect_as(&self.access, address, ANSWER_TIME_MAX).ok()?
             }
         };
-        let answer = client.call(version, request).ok()?;
+        let answer = client.request(version, request).ok()?;
         self.connections.insert(id, client);
         Some(answer)
     }

@@ -13,7 +13,6 @@ use crate::results::readers::{ReadersMeasured, Rebuild};
 use crate::system::embedded::Cluster;
 use crate::system::member::Member;
 use crate::types::{BrokerId, MonotonicTime};
-use crate::wire::{Request, Response};
 
 const TIMEOUT: Duration = Duration::from_millis(500);
 const DESCRIBE_LOG_DIRS_VERSION: i16 = 2;
@@ -84,12 +83,9 @@ impl Rebuilds {
 
 /// The size of a broker's replicas of `topic`.
 fn stored_bytes(broker: SocketAddr, topic: &str) -> Option<u64> {
-    let request = Request::DescribeLogDirs(DescribeLogDirsRequest::default().with_topics(None));
+    let request = DescribeLogDirsRequest::default().with_topics(None);
     let mut client = Client::connect(&broker.to_string(), TIMEOUT).ok()?;
-    let Ok(Response::DescribeLogDirs(response)) = client.ask(DESCRIBE_LOG_DIRS_VERSION, &request)
-    else {
-        return None;
-    };
+    let response = client.request_in(DESCRIBE_LOG_DIRS_VERSION, request).ok()?;
     let topics = response.results.iter().flat_map(|directory| &directory.topics);
     let partitions = topics.filter(|it| it.name.0.as_str() == topic).flat_map(|it| &it.partitions);
     partitions.map(|it| u64::try_from(it.partition_size).ok()).sum()
