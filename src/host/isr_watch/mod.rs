@@ -111,6 +111,11 @@ impl IsrWatch {
             })
         {
             events.extend(leading.change.take().map(Change::into_event));
+            // Only the wait that led to the proposal is the lagging member's: the change stays
+            // on record after the high watermark has moved on.
+            if !pending.is_expand && leading.hold.since.is_some() {
+                leading.hold.reason.get_or_insert(StallReason::LaggingMember);
+            }
             leading.change = Some(Change {
                 proposed: pending,
                 submitted: now,
@@ -129,7 +134,7 @@ impl IsrWatch {
             }
             _ => {}
         }
-        leading.update_stall_reason(machine);
+        events.extend(leading.follow_gate(now, machine));
         for kind in events {
             self.emit(kind, sink);
         }
@@ -234,11 +239,7 @@ impl Leading {
     /// Updates both offsets. Returns how far the high watermark advanced, if it did.
     #[inline]
     fn moved(&mut self, now: MonotonicTime, log_end: Offset, committed: Offset) -> Option<u64> {
-        let waiting = (self.log_end.0 - self.high_watermark.0).max(0).unsigned_abs();
-        let passed_ns = now.0.saturating_sub(self.hold.last.0);
-        let held = waiting.saturating_mul(passed_ns);
-        self.hold.held_record_ns = self.hold.held_record_ns.saturating_add(held);
-        self.hold.last = now;
+        self.hold.advance(now, self.waiting_records());
         if log_end > self.log_end {
             self.first_append.get_or_insert(now);
         }
@@ -266,16 +267,28 @@ impl Leading {
         change.settled = Some((now, outcome));
     }
 
-    /// The closed gate takes precedence over a lagging member, because it lasts longer.
-    fn update_stall_reason(&mut self, machine: &Partition) {
+    #[inline]
+    fn waiting_records(&self) -> u64 {
+        (self.log_end.0 - self.high_watermark.0).max(0).unsigned_abs()
+    }
+
+    /// When the gate closes, its stall begins. Returns the stall that this ends, if any.
+    fn follow_gate(&mut self, now: MonotonicTime, machine: &Partition) -> Option<IsrEventKind> {
         let decision = machine.high_watermark_decision();
-        if matches!(decision, Some(HighWatermark::Hold(Held::UnderMinIsr { .. }))) {
-            self.hold.reason = Some(StallReason::UnderMinIsr);
-        } else if self.hold.reason.is_none()
-            && self.change.as_ref().is_some_and(|change| !change.proposed.is_expand)
-        {
-            self.hold.reason = Some(StallReason::LaggingMember);
+        let is_closed = matches!(decision, Some(HighWatermark::Hold(Held::UnderMinIsr { .. })));
+        let was_closed = self.hold.reason == Some(StallReason::UnderMinIsr);
+        let waiting = self.waiting_records();
+        if was_closed && !is_closed && waiting == 0 {
+            self.hold.reason = None;
         }
+        if was_closed || !is_closed {
+            return None;
+        }
+        self.hold.advance(now, waiting);
+        let ended = self.hold.stall(now, waiting).filter(|_| self.hold.since != Some(now));
+        self.hold.restart(now, waiting > 0);
+        self.hold.reason = Some(StallReason::UnderMinIsr);
+        ended
     }
 
     fn led(&self, first_commit: Option<MonotonicTime>) -> IsrEventKind {
@@ -288,6 +301,14 @@ impl Leading {
 }
 
 impl Hold {
+    /// So many records have been `waiting` since the last call.
+    #[inline]
+    fn advance(&mut self, now: MonotonicTime, waiting: u64) {
+        let held = waiting.saturating_mul(now.0.saturating_sub(self.last.0));
+        self.held_record_ns = self.held_record_ns.saturating_add(held);
+        self.last = now;
+    }
+
     fn restart(&mut self, now: MonotonicTime, is_waiting: bool) {
         let since = is_waiting.then_some(now);
         *self = Hold { since, last: now, held_record_ns: 0, reason: None };

@@ -81,11 +81,11 @@ pub enum IsrEventKind {
     Stall {
         /// Why.
         reason: StallReason,
-        /// First record waiting since the high watermark had moved last.
+        /// When records began to wait for this reason.
         since_ns: u64,
-        /// It moved.
+        /// When the high watermark moved, or the gate closed and began a stall of its own.
         until_ns: u64,
-        /// Records it then passed.
+        /// The records that it then passed, or that were waiting.
         records: u64,
         /// Sum over records of the time each was invisible during the stall.
         held_record_ns: u64,
@@ -185,42 +185,41 @@ macro_rules! intervals {
 intervals! {
     /// detected → submitted, of committed expansions.
     ExpandDetect = "expand_detect", "xD",
-        "fetch that first met the join rule to the proposal";
+        "from the fetch that catches up until the leader proposes the larger ISR";
     /// submitted → sent, of committed changes.
     AlterQueue = "alter_queue", "xQ",
-        "proposal to AlterPartition sent: behind another one of this broker";
+        "from a proposal until its AlterPartition request is sent";
     /// sent → settled, of committed changes.
     AlterCommit = "alter_commit", "xC",
-        "AlterPartition sent to its answer acted on";
+        "from that request until the leader learns of the commit";
     /// detected → settled, of committed expansions.
     ExpandWait = "expand_wait", "X",
-        "fetch that first met the join rule to the expansion committed";
+        "from the fetch that catches up until the controller commits the larger ISR";
     /// detected → high watermark moved, of committed expansions that reached min ISR.
     ExpandStall = "expand_stall", "",
-        "fetch that first met the join rule to the high watermark's move, where the expansion \
+        "from the fetch that catches up until the high watermark moves, if the expansion \
          reached min ISR";
     /// detected → submitted, of committed shrinks.
     ShrinkDetect = "shrink_detect", "sD",
-        "a member last caught up to the proposal to remove it";
+        "from when a follower was last caught up until the leader proposes to remove it";
     /// A fault that parts a broker from the controller → the leader hears of the smaller ISR.
     ShrinkByFencing = "shrink_by_fencing", "sF",
-        "a broker parted from the controller by a fault to the leader's hearing of an ISR under min \
-         ISR that it did not propose";
+        "from the fault until the leader learns that fencing left it under min ISR";
     /// since → until, of stalls behind a lagging member.
     LaggingStall = "lagging_member_stall", "S",
-        "high watermark held by an ISR member that does not acknowledge, until the shrink";
+        "records wait for a lagging follower, until it is removed";
     /// since → until, of the time under min ISR.
     UnderMinIsr = "under_min_isr", "U",
-        "commit that dropped the ISR below min ISR to the commit that restored it";
+        "the ISR is smaller than min ISR";
     /// since → until, of stalls behind the closed gate.
     GateStall = "gate_stall", "",
-        "high watermark held by the gate with records waiting";
+        "records wait at the closed gate";
     /// known → first append.
     FirstAppend = "leader_first_append", "",
-        "leadership known to the leader to its first append: the broker's part of E2";
+        "from becoming leader until the first append";
     /// known → first move of the high watermark.
     FirstCommit = "leader_first_commit", "",
-        "leadership known to the leader to the high watermark's first move: the broker's part of E3";
+        "from becoming leader until the high watermark first moves";
 }
 
 impl IsrEvent {
