@@ -1,8 +1,8 @@
 //! The report on the terminal: a table with a row for each cell, then the details and warnings.
 
 use super::document::{self, Block, UNLIMITED, WIDTH};
-use super::origin;
 use super::topics::{self, overview, warnings};
+use super::{origin, outages};
 use crate::results::schema::RunResult;
 
 /// The whole report, lines ended with `\n`.
@@ -14,7 +14,7 @@ pub fn render(result: &RunResult) -> String {
     ]);
     // Each cell stays on one line, however many factors vary.
     let top = document::text(&[heading, overview::table(result, None)], UNLIMITED);
-    let mut rest = vec![overview::legend(result)];
+    let mut rest = vec![overview::legend(result), outages::section(&[result])];
     rest.extend(topics::details(result));
     rest.push(Block::section("warnings", vec![Block::Warnings(warnings::of(result))]));
     format!("{top}\n{}", document::text(&rest, WIDTH))

@@ -13,7 +13,7 @@ use crate::results::observed::{self, evidence::Evidence};
 use crate::results::readers::{self, ReadersMeasured};
 use crate::results::storage::Storage;
 use crate::results::sweeps::{Saturation, mode, sweeps};
-use crate::results::{described, schema, stalls, time};
+use crate::results::{described, outages, schema, stalls, time};
 use crate::types::BrokerId;
 
 use super::audit;
@@ -149,6 +149,8 @@ impl Book {
             observed::apply(workload, &mut cell, repeats, &self.evidence[planned.index]);
             self.machine[planned.index].apply(&mut cell, workload.load.until_steady);
             stalls::complete(&mut cell, planned.acks, repeats);
+            let evidence = &self.evidence[planned.index];
+            outages::apply(&mut cell, &workload.faults, planned.acks, repeats, evidence);
             if let Some(method) = self.method {
                 cell.set_method(method);
             }

@@ -141,7 +141,7 @@ impl<'a> CellRun<'a> {
     }
 
     /// What it measured, and what it observed of its own load.
-    pub(super) fn into_result(self) -> Result<Part, DriverError> {
+    pub(super) fn into_result(mut self) -> Result<Part, DriverError> {
         let (at, interrupted) = match self.end {
             Some(End::Measured { at, interrupted }) => (at, interrupted),
             Some(End::Failed(error)) => return Err(error),
@@ -156,12 +156,13 @@ impl<'a> CellRun<'a> {
             LoadMode::OpenLoop { rate, .. } => Some(rate.records_per_s()),
             LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => None,
         };
+        let waits = self.recorder.take_waits(at);
         let mut outcome = self.recorder.finish(at, asked_records_per_s, interrupted);
         merge::limit_to_delivered(self.spec, &mut outcome, &consumer);
         let mut producer = self.producers.evidence();
         producer.lacks_write_permission =
             self.metadata.as_ref().is_some_and(MetadataClient::lacks_write_permission);
-        let evidence = LoadEvidence { producer, consumer, ..LoadEvidence::default() };
+        let evidence = LoadEvidence { producer, consumer, waits, ..LoadEvidence::default() };
         Ok(Part { outcome, evidence })
     }
 

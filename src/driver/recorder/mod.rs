@@ -7,6 +7,7 @@
 //! Hot path: recording does not allocate, but for the lists that a verified cell keeps and the
 //! batches that straddle a boundary.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use crate::checker::history::History;
@@ -19,6 +20,7 @@ use crate::measure::around::{Span, Spans};
 use crate::measure::chunked::Chunked;
 use crate::measure::clocks::Clocks;
 use crate::measure::dues::Dues;
+use crate::measure::evidence::WaitEvidence;
 use crate::measure::failover::Marks;
 use crate::measure::histogram::LatencyHistogram;
 use crate::measure::stage::{self, StageHistograms, Trace};
@@ -72,6 +74,10 @@ pub struct Recorder {
     unanswered: Vec<(Dues, MonotonicTime)>,
     acknowledged_spans: Chunked<Span>,
     committed_spans: Chunked<Span>,
+    /// The parts of [`WaitEvidence`].
+    consumed: Chunked<Range<u64>>,
+    given_up: Chunked<Range<u64>>,
+    refused: Chunked<(u64, u64)>,
     /// Records acknowledged (`acks=0`: sent) by wall time within the measured part.
     records_in_time: u64,
     leaders: Option<LeaderWatch>,
@@ -116,6 +122,9 @@ impl Recorder {
             slicer: Slicer::new(cell.duration.as_secs() as usize + 64),
             acknowledged_spans: Chunked::default(),
             committed_spans: Chunked::default(),
+            consumed: Chunked::default(),
+            given_up: Chunked::default(),
+            refused: Chunked::default(),
             tap: TapWriter::new(Default::default()),
             stalls: Finder::default(),
             unanswered: Vec::new(),
@@ -280,6 +289,14 @@ impl Recorder {
             self.outcome.counts.records_failed += records;
             self.stalls.ended(&dues, self.closed(batch), batch.first_sent..at, None);
         }
+        if self.outcome.history.is_some() {
+            if given_up {
+                self.given_up.push(dues.oldest().0..at.0);
+            }
+            if batch.attempts == 1 && matches!(failure, Failure::Broker(_)) {
+                self.refused.push((at.0, records));
+            }
+        }
         self.outcome.failed_latency.record_batch(dues.iter(), at);
         self.outcome.count_failures(FailureCount { failure, batches: 1, records });
     }
@@ -290,6 +307,9 @@ impl Recorder {
             self.tap.advance(at, &self.outcome);
             self.outcome.counts.records_consumed += u64::from(dues.records());
             self.outcome.consumed_latency.record(&dues, sent, at);
+            if self.outcome.history.is_some() {
+                self.consumed.push(dues.oldest().0..at.0);
+            }
         }
     }
 
@@ -348,6 +368,17 @@ impl Recorder {
     /// Measured records were due and never sent.
     pub fn unsent(&mut self, records: u64) {
         self.outcome.counts.records_unsent += records;
+    }
+
+    /// Call once the drain has ended, at `now`.
+    pub(super) fn take_waits(&mut self, now: MonotonicTime) -> WaitEvidence {
+        let mut given_up = std::mem::take(&mut self.given_up).into_vec();
+        given_up.extend(self.unanswered.iter().map(|(dues, _)| dues.oldest().0..now.0));
+        WaitEvidence {
+            consumed: std::mem::take(&mut self.consumed).into_vec(),
+            given_up,
+            refused: std::mem::take(&mut self.refused).into_vec(),
+        }
     }
 
     /// Closes the books at `now`.

@@ -48,6 +48,7 @@ fn observed(tables: &str, change: impl FnOnce(&mut Measured, &mut Evidence)) -> 
             producer,
             consumer,
             threads: ThreadEvidence { producers: 1, ..Default::default() },
+            ..LoadEvidence::default()
         },
         driver_cpus: Some(0.1),
         brokers: vec![settings.clone(); 3],

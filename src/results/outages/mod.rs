@@ -2,10 +2,28 @@
 //!
 //! The figures are per outage, so none depends on how often faults are injected.
 
+mod causes;
+mod faults;
+mod repeat;
+#[cfg(test)]
+mod tests;
+mod waits;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::measured::Measured;
+use super::observed::evidence::Evidence;
 use super::schema::Cell;
+use crate::config::workload::Fault;
+use crate::types::Acks;
+
+/// The events of pausing followers.
+pub(crate) const ONE_FOLLOWER: &str = "one follower stops";
+pub(crate) const TWO_FOLLOWERS: &str = "two followers stop";
+
+/// The steps of [`HoldUp::timeline_us`] that the fault lasts.
+pub(crate) const TIMELINE_STEPS: u64 = 50;
 
 /// Faults that overlapped, and what followed until the cluster had recovered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -71,9 +89,36 @@ pub struct Causes {
 }
 
 impl Causes {
+    pub(crate) fn parts_ns(self) -> [u64; 6] {
+        let Causes { detection_ns, away_ns, catch_up_ns, queue_ns, commit_ns, backlog_ns } = self;
+        [detection_ns, away_ns, catch_up_ns, queue_ns, commit_ns, backlog_ns]
+    }
+
     /// The time spent waiting for the controller.
     pub(crate) fn controller_ns(self) -> u64 {
         self.queue_ns.saturating_add(self.commit_ns)
+    }
+}
+
+/// Adds the outages of `repeats`, each of which has its `evidence`, to `cell`.
+pub(crate) fn apply(
+    cell: &mut Cell,
+    faults: &[Fault],
+    acks: Acks,
+    repeats: &[Measured],
+    evidence: &[Evidence],
+) {
+    let mut has_recovered = true;
+    for window in cell.steady_state.iter_mut().flat_map(|state| &mut state.windows) {
+        let own = repeats.iter().zip(evidence).find(|(it, _)| it.repeat == window.repeat);
+        let Some((measured, evidence)) = own else { continue };
+        window.outages = repeat::outages(faults, acks, measured, &evidence.load.waits);
+        has_recovered &= window.outages.iter().all(|outage| outage.recovered);
+    }
+    if !has_recovered {
+        let warning = "an outage lasted until the next fault or the end of the load: raise the \
+                       fault's `every` or load.duration";
+        cell.warnings.push(warning.to_owned());
     }
 }
 
