@@ -13,7 +13,7 @@ SEED ?= 1
 # The browser that `make report-check` and `make results` start.
 CHROMIUM ?= chromium
 # What `make experiments` runs, each alone by `make experiment-NAME`; QUICK=1 runs each shortly.
-EXPERIMENTS ?= durability isr-gate heartbeat-partition failover last-replica-standing unclean-recovery \
+EXPERIMENTS ?= durability isr-events isr-gate heartbeat-partition failover last-replica-standing unclean-recovery \
 	premature-expansion fetch-pipeline zone-rtt rolling-restart remote-wal scale model idempotence
 # Those on consumer groups, each alone by `make experiment-NAME` too; `rebalance` is the one to begin with.
 GROUP_EXPERIMENTS ?= rebalance group-bounce group-defaults group-scale group-drain group-leader \
@@ -32,7 +32,7 @@ SEEDS ?= 10000
 
 # What `make test-nvme` boots: series of Debian's kernels (cloud, unless -generic), or .deb files.
 KERNELS ?= 6.1 6.12-generic
-# Its parts, such as `machine` or `multipath reboot`; all if empty.
+# Its parts, such as `machine` or `multipath reboot`, or those of `make event-check`; all if empty.
 PARTS ?=
 
 # Holds Apache Kafka's jars, which `make kafka` fetches.
@@ -274,6 +274,11 @@ miri:
 # check emulated distance: precision, round trips per path and CPU cost (three minutes)
 zone-check: build
 	scripts/zone_check.py --ackmark $(ACKMARK) --data "$(DATA)" --kafka "$(KAFKA)"
+
+.PHONY: event-check
+# check the cost of each ISR event: PARTS="frequency commit kafka" (ten minutes)
+event-check: build
+	scripts/event_check.py --ackmark $(ACKMARK) --data "$(DATA)" --kafka "$(KAFKA)" $(PARTS)
 
 .PHONY: stall-check
 # inject five causes of stalls and count how often each is named (one minute); needs root

@@ -5,6 +5,21 @@ use super::topics::{self, overview, warnings};
 use super::{origin, outages};
 use crate::results::schema::RunResult;
 
+/// One table of the outages of all `results`, and what limits its figures; empty without outages.
+pub(crate) fn events(results: &[RunResult]) -> String {
+    let section = outages::section(&Vec::from_iter(results));
+    let mut doubts = Vec::new();
+    for result in results.iter().filter(|_| !section.is_empty()) {
+        let name = &result.workload.name;
+        doubts.extend(result.status_reason.iter().map(|it| format!("{name} is partial: {it}")));
+        for cell in result.cells.iter().filter(|cell| !cell.marks().is_empty()) {
+            let marks = cell.marks().join(", ");
+            doubts.push(format!("{name}, {}: not as labelled in {marks}", cell.name));
+        }
+    }
+    document::text(&[section, Block::Warnings(doubts)], WIDTH)
+}
+
 /// The whole report, lines ended with `\n`.
 pub fn render(result: &RunResult) -> String {
     let heading = Block::group(vec![
