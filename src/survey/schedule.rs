@@ -101,7 +101,7 @@ impl Step {
             Step::Partitions => &[Part::Partitions],
             Step::Heavy => &[Part::Heavy],
             Step::Half => &[Part::Half],
-            Step::Isr => &[Part::Gate],
+            Step::Isr => &[Part::Gate, Part::OneFollower],
             Step::IsrControls => &[Part::NoGate, Part::NoWait],
             Step::Distance => &[Part::DistantGate, Part::Distant],
             Step::Light => &[Part::Light],

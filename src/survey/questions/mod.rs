@@ -5,7 +5,7 @@ mod distance;
 pub(super) mod drift;
 pub(super) mod drive;
 pub(super) mod durability;
-mod isr;
+pub(super) mod isr;
 pub(super) mod scale;
 pub(super) mod tails;
 pub(super) mod throughput;

@@ -3,7 +3,7 @@
 mod plain;
 mod verdict;
 
-use super::questions::{cautions, drive, tails};
+use super::questions::{cautions, drive, isr, tails};
 use super::stored::Survey;
 use super::summary::{Summary, Table};
 use crate::report::document::{self, Block};
@@ -43,7 +43,8 @@ pub(super) fn sections(summary: &Summary) -> impl Iterator<Item = Block> {
     summary.sections.iter().map(|section| {
         let tables = |is_main| section.tables.iter().filter(move |it| it.is_main == is_main);
         let mut body = Vec::from_iter(section.answers.iter().map(Block::paragraph));
-        body.extend(tables(true).chain(tables(false)).map(Table::block));
+        let tables = tables(true).chain(tables(false));
+        body.extend(tables.filter(|it| !isr::is_superseded(section, it)).map(Table::block));
         body.push(Block::note(&section.method));
         Block::section(section.question, body)
     })

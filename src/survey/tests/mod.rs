@@ -109,6 +109,7 @@ fn every_plan_gives_valid_workloads_and_keeps_its_first_rates() {
                         | Part::Gate
                         | Part::NoGate
                         | Part::NoWait
+                        | Part::OneFollower
                         | Part::Distant
                         | Part::DistantGate
                 );
@@ -534,11 +535,35 @@ fn the_gates_headline_does_not_depend_on_the_outage() {
             };
             *cells = cells.drain(..).flat_map(both).collect();
         });
-        assert_says(&survey, &["caught up: 4.0 ms", "share: 75 %", "fsync 4.0 (?) 3.0 (?) 3.0"]);
+        assert_says(
+            &survey,
+            &["resume 4.0 ms (?) after one catches up", "fsync 4.0 (?) 3.0 (?) 3.0"],
+        );
         let details = screen::details(&survey, &questions::answer(&survey));
         let details = details.split_whitespace().collect::<Vec<_>>().join(" ");
         for phrase in [&format!("fsync, KIP-966 {stall_ms} (?)"), "37 (?) fsync, no wait n/a"] {
             assert!(details.contains(phrase), "{phrase}\n{details}");
         }
     }
+}
+
+#[test]
+fn one_follower_costs_the_lag_limit_and_the_controller() {
+    use crate::results::outages::{Causes, ONE_FOLLOWER, Outage};
+    use crate::results::steady::{SteadyState, SteadyWindow};
+
+    let survey = survey(Part::OneFollower, |cells| {
+        let causes = Some(Causes { queue_ns: 200_000, commit_ns: 1_100_000, ..Causes::default() });
+        let outage =
+            Outage { event: ONE_FOLLOWER.into(), recovered: true, causes, ..Outage::default() };
+        for cell in cells.iter_mut() {
+            cell.repeats.truncate(1);
+            let window = SteadyWindow { outages: vec![outage.clone()], ..SteadyWindow::default() };
+            cell.steady_state = Some(SteadyState::new(window, &[], Vec::new()));
+        }
+    });
+    let summary = questions::answer(&survey);
+    let screen = screen::render(&survey, &summary);
+    assert!(screen.contains("acks=all waits out the lag limit, plus 1.3 ms.\n"), "{screen}");
+    assert!(!screen::details(&survey, &summary).contains("From the fetch with which"));
 }
