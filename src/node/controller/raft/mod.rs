@@ -17,6 +17,7 @@ mod quorum;
 mod replay;
 mod snapshot;
 mod store;
+mod timers;
 mod versions;
 mod view_of;
 mod vote;

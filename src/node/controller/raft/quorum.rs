@@ -17,6 +17,7 @@ use super::machine::StateMachine;
 use super::message::{Call, Envelope, Reply, encode_reply, parse_call};
 use super::network::Network;
 use super::store::LogStore;
+use super::timers::{self, Timing};
 use super::voter::{Applied, Heard, Voter};
 use super::{MetadataBatch, Node, NodeId, Raft, TypeConfig, entry};
 use crate::config::node::ControllerConfig;
@@ -26,10 +27,6 @@ use crate::node::controller::metrics::Now;
 use crate::protocol::metadata::ClusterMetadata;
 use crate::types::{BrokerId, LeaderEpoch};
 
-/// Heartbeats within the shortest election timeout.
-const HEARTBEATS_PER_TIMEOUT: u32 = 5;
-/// Election timeouts in a leader's lease.
-const LEASE_TIMEOUTS: u32 = 2;
 /// A snapshot's chunk, well below what a request may measure.
 const SNAPSHOT_CHUNK_BYTES: u64 = 256 << 10;
 /// Longest wait for a voter to take a chunk of a snapshot; the last one is written and synced.
@@ -139,24 +136,27 @@ impl Quorum {
         addresses.entry(node).or_insert(config.listen);
         let addresses = Rc::new(addresses);
         let cluster = crate::types::crc::crc32c(config.cluster_id.as_bytes());
+        let timing = Timing::new(config.election_timeout);
         let network = Network {
             voter: voter.clone(),
             cluster,
             addresses: addresses.clone(),
-            quiet_for: config.election_timeout / HEARTBEATS_PER_TIMEOUT / 2,
+            quiet_for: timing.heartbeat_interval() / 2,
         };
         let started = Raft::new(
             node,
-            Arc::new(raft_config(config)?),
+            Arc::new(raft_config(config, timing)?),
             network,
             LogStore(voter.clone()),
             StateMachine(voter.clone()),
         );
         let raft = started.await.map_err(|error| voter.reason(error))?;
-        let lease = LEASE_TIMEOUTS * config.election_timeout;
+        let lease = timing.lease();
         let quorum = Quorum { raft, voter, addresses, cluster, lease };
         if quorum.addresses.len() > 1 {
             tokio::task::spawn_local(flush_in_turn(quorum.voter.clone()));
+            tokio::task::spawn_local(timers::send_heartbeats(quorum.raft.clone(), timing));
+            tokio::task::spawn_local(timers::watch_leader(quorum.raft.clone(), timing));
             tokio::task::spawn_local(stand_again(quorum.clone(), config.election_timeout));
         }
         quorum.join(config.election_timeout).await?;
@@ -372,21 +372,16 @@ async fn flush_in_turn(voter: Rc<Voter>) {
     }
 }
 
-fn raft_config(config: &ControllerConfig) -> Result<Config, QuorumError> {
-    let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+fn raft_config(config: &ControllerConfig, timing: Timing) -> Result<Config, QuorumError> {
     let config = Config {
         cluster_name: config.cluster_id.clone(),
-        heartbeat_interval: millis(config.election_timeout / HEARTBEATS_PER_TIMEOUT).max(1),
-        election_timeout_min: millis(config.election_timeout),
-        // The leader lease too.
-        election_timeout_max: millis(LEASE_TIMEOUTS * config.election_timeout),
         install_snapshot_timeout: SNAPSHOT_CHUNK_TIMEOUT_MS,
         snapshot_max_chunk_size: SNAPSHOT_CHUNK_BYTES,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_interval_entries),
         // Brokers and voters that lag by less read on in the log.
         max_in_snapshot_log_to_keep: config.snapshot_interval_entries / 2,
         replication_lag_threshold: 2 * config.snapshot_interval_entries,
-        ..Config::default()
+        ..timing.config()
     };
     config.validate().map_err(|error| QuorumError::Raft(error.to_string()))
 }

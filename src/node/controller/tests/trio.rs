@@ -51,8 +51,8 @@ impl Trio {
             node_id: id(voter),
             listen: self.addresses[voter],
             voters: (0..3).map(|to| (id(to), address(to))).collect(),
-            // A busy machine holds a leader up for longer than half a second.
-            election_timeout: Duration::from_secs(1),
+            // A busy machine holds a leader up for longer than a second.
+            election_timeout: Duration::from_secs(3),
             snapshot_interval_entries: self.snapshot_interval_entries,
             ..config(&self.data_dir(voter))
         }));
