@@ -12,12 +12,11 @@ use std::time::Duration;
 
 use super::blocking::{Client, ClientError};
 use super::metadata_log::{FETCH_VERSION, MetadataLogReader, Read, ReadError, Unknown};
+use super::wall_clock::WallClock;
 use crate::measure::clock;
 use crate::measure::failover::{Decision, Ruling, Successor};
 use crate::protocol::metadata::{Endpoint, PartitionChange, Record};
-use crate::types::{
-    BrokerId, ErrorCode, MonotonicTime, Offset, PartitionId, TopicId, TopicPartition,
-};
+use crate::types::{BrokerId, ErrorCode, Offset, PartitionId, TopicId, TopicPartition};
 
 /// How long a fetch waits for records: an end of the watch is looked for this often.
 const FETCH_WAIT: Duration = Duration::from_millis(100);
@@ -81,6 +80,7 @@ fn follow(
     hear: &mut dyn FnMut(Heard),
 ) -> Result<(), Ended> {
     let mut client = Client::connect(&controller.to_string(), RESPONSE_TIMEOUT)?;
+    let mut wall_clock = WallClock::of(controller);
     while !stop.load(Ordering::Relaxed) {
         let (asked, from) = (clock::now(), log.next_offset());
         let request = log.request(None, FETCH_WAIT);
@@ -94,11 +94,12 @@ fn follow(
                 false => return Ok(()),
             }
         }
+        wall_clock.update(&mut client, answered.records.is_empty())?;
         let high_watermark = answered.high_watermark.unwrap_or(Offset::ZERO);
         log.read(&answered.records, high_watermark, &mut |read| match read {
             Read::PassedOver(words) => hear(Heard::Note(words)),
             Read::Record { written_ms, record, .. } => {
-                let decided = on_monotonic_clock(written_ms).min(seen);
+                let decided = wall_clock.to_monotonic(written_ms).min(seen);
                 let Observed { partition, leaders } = &mut *observed;
                 for what in partition.apply(&record).into_iter().chain(leaders.apply(&record)) {
                     let address = partition.address_of(what);
@@ -244,14 +245,6 @@ impl Partition {
         }
         ruling
     }
-}
-
-/// An instant of the wall clock on the monotonic one, as far apart as the two are now.
-fn on_monotonic_clock(wall_ms: i64) -> MonotonicTime {
-    let ago_ms = clock::wall_ms().saturating_sub(wall_ms);
-    let ago = Duration::from_millis(u64::try_from(ago_ms).unwrap_or(0));
-    let ago_ns = u64::try_from(ago.as_nanos()).unwrap_or(u64::MAX);
-    MonotonicTime(clock::now().0.saturating_sub(ago_ns))
 }
 
 fn address_of(endpoint: &Endpoint) -> Option<SocketAddr> {
