@@ -35,6 +35,20 @@ impl GroupExperiment {
         groups.any(|group| group.policy == Policy::ServerReconcile)
     }
 
+    /// Names the policies that have no deferral, and so no initial delay.
+    pub(super) fn initial_delay_note(&self) -> Option<String> {
+        let deferring = [Policy::CoopDeferred, Policy::CoopIncremental, Policy::Connect];
+        let used = Policy::ALL.iter().filter(|(_, policy)| self.varied.policy.contains(policy));
+        let others = used.filter(|(_, policy)| !deferring.contains(policy));
+        let names = Vec::from_iter(others.map(|(name, _)| *name)).join(", ");
+        (!self.group.initial_delay.is_zero() && !names.is_empty()).then(|| {
+            format!(
+                "group.initial_delay has no effect under {names}: only coop-deferred, \
+                 coop-incremental and connect delay the first assignment"
+            )
+        })
+    }
+
     /// When the last of its events is over; zero without any.
     pub fn events_end(&self) -> Duration {
         let most = self.varied.groups(self.group).iter().map(|one| one.members).max();
