@@ -142,7 +142,8 @@ impl Book {
                 self.evidence[planned.index].iter().filter_map(|it| it.topic.as_ref().ok());
             let floor = floors.of(workload, planned).map(|floor| {
                 let crossings = topics.map(|topic| topic.crossings);
-                with_distance(floor, planned.acks, planned.cluster.zone_rtt, crossings)
+                let has_store = planned.cluster.replication.has_store();
+                with_distance(floor, planned.acks, has_store, planned.cluster.zone_rtt, crossings)
             });
             let mut cell = measured::cell(workload, planned, repeats, floor);
             cell.storage = Storage::merged(&self.storage[planned.index], &cell.counts);

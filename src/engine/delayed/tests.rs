@@ -5,12 +5,15 @@ use std::net::TcpListener;
 use std::thread;
 
 use super::*;
-use crate::measure::delay::{Delay, Installed, Route};
+use crate::measure::delay::{Delay, Installed, Route, Setting};
 
 const LIMITS: Limits =
     Limits { frame_bytes_max: 1 << 20, half_frame_idle_max: Duration::from_secs(600) };
-const DELAY: Delay =
-    Delay { round_trip: Duration::from_millis(20), jitter: Duration::from_millis(4) };
+const DELAY: Delay = Delay {
+    round_trip: Duration::from_millis(20),
+    jitter: Duration::from_millis(4),
+    setting: Setting::ZoneRtt,
+};
 const FRAMES: u8 = 50;
 
 /// Sends numbered frames, and a last one as it finishes.
@@ -79,7 +82,10 @@ fn delays_both_directions(run: fn(Caller, Limits, LoopOptions) -> Result<Caller,
         assert!(*took >= least, "{took:?}");
     }
     assert!(server.join().unwrap().ends_with(b"last"));
-    assert!(installed.holds().round_trip(DELAY.round_trip, 2 * u64::from(FRAMES)) >= Some(least));
+    assert!(
+        installed.holds().round_trip((DELAY.setting, DELAY.round_trip), 2 * u64::from(FRAMES))
+            >= Some(least)
+    );
 }
 
 #[test]

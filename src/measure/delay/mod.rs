@@ -2,7 +2,7 @@
 //!
 //! A process has one table of [`Link`]s by peer address, as a host has one set of queueing
 //! disciplines. Whoever carries frames holds them: `engine::delayed` in the event loops, and a
-//! [`Timer`] on the controller's and the relay's runtime.
+//! [`Timer`] on the runtimes of the controller, the object store and the relay.
 //!
 //! A sleeping thread wakes tens of microseconds late. A link learns the median of that lateness and
 //! sets its timers earlier by as much, so nothing has to spin.
@@ -11,7 +11,7 @@ mod holds;
 mod timer;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::str::FromStr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,6 +26,8 @@ use crate::types::MonotonicTime;
 
 /// The key of a broker's [`Holds`] in its status.
 pub(crate) const STATUS_KEY: &str = "link_delay.holds";
+/// Stands in the table for the buckets outside a broker's zone, which have no address.
+pub(crate) const OTHER_BUCKETS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 /// Lateness beyond this is a busy thread's, not a timer's.
 const LEAD_MAX_NS: u64 = 100_000;
 /// The n-th frame moves the lead by at most this over n, and later ones by [`STEP_LAST_NS`].
@@ -34,15 +36,39 @@ const STEP_LAST_NS: u64 = 250;
 
 static LINKS: Mutex<BTreeMap<SocketAddr, Arc<Link>>> = Mutex::new(BTreeMap::new());
 
+/// The key that sets a link's round trip. Each is judged by its own links.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Setting {
+    #[default]
+    ZoneRtt,
+    ControllerRtt,
+}
+
+impl Setting {
+    /// What follows a route or a count of frames in their text.
+    fn suffix(self) -> &'static str {
+        match self {
+            Setting::ZoneRtt => "",
+            Setting::ControllerRtt => "/controller",
+        }
+    }
+
+    fn split_off(text: &str) -> (&str, Setting) {
+        let stripped = text.strip_suffix(Setting::ControllerRtt.suffix());
+        stripped.map_or((text, Setting::ZoneRtt), |rest| (rest, Setting::ControllerRtt))
+    }
+}
+
 /// The round trip that is added to a path.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Delay {
     pub(crate) round_trip: Duration,
-    /// Each direction varies uniformly by up to half of this, either way.
+    /// Each direction varies by up to half of this, either way.
     pub(crate) jitter: Duration,
+    pub(crate) setting: Setting,
 }
 
-/// The delay to one peer. As text `ADDRESS,ROUND_TRIP_NS,JITTER_NS`.
+/// The delay to one peer. As text `ADDRESS,ROUND_TRIP_NS,JITTER_NS[/controller]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Route {
     pub(crate) address: SocketAddr,
@@ -58,8 +84,9 @@ impl Route {
 
 impl fmt::Display for Route {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Delay { round_trip, jitter } = self.delay;
-        write!(f, "{},{},{}", self.address, round_trip.as_nanos(), jitter.as_nanos())
+        let Delay { round_trip, jitter, setting } = self.delay;
+        let [round_trip, jitter] = [round_trip, jitter].map(|time| time.as_nanos());
+        write!(f, "{},{round_trip},{jitter}{}", self.address, setting.suffix())
     }
 }
 
@@ -68,10 +95,11 @@ impl FromStr for Route {
 
     fn from_str(text: &str) -> Result<Route, Self::Err> {
         let time = |ns: &str| Some(Duration::from_nanos(ns.parse::<u32>().ok()?.into()));
+        let (text, setting) = Setting::split_off(text);
         let route = || {
             let (address, times) = text.split_once(',')?;
             let (round_trip, jitter) = times.split_once(',')?;
-            let delay = Delay { round_trip: time(round_trip)?, jitter: time(jitter)? };
+            let delay = Delay { round_trip: time(round_trip)?, jitter: time(jitter)?, setting };
             Some(Route { address: address.parse().ok()?, delay })
         };
         route().ok_or("must be IP:PORT,ROUND_TRIP,JITTER, in nanoseconds up to 4294967295")
@@ -92,6 +120,8 @@ pub(crate) struct Hold {
 #[derive(Debug, Default)]
 pub(crate) struct Link {
     delay: Delay,
+    /// Makes the jitter of different links independent.
+    seed: u64,
     /// How much earlier than due timers are set.
     lead_ns: AtomicU64,
     arrivals: AtomicU64,
@@ -101,7 +131,7 @@ pub(crate) struct Link {
 impl Link {
     pub(crate) fn new(delay: Delay) -> Link {
         let jitter = delay.jitter.min(delay.round_trip);
-        Link { delay: Delay { jitter, ..delay }, ..Link::default() }
+        Link { delay: Delay { jitter, ..delay }, seed: rand::random(), ..Link::default() }
     }
 
     pub(crate) fn is_instant(&self) -> bool {
@@ -110,14 +140,21 @@ impl Link {
 
     /// A frame enters at `now`, for half the round trip and `extra`.
     pub(crate) fn depart(&self, now: MonotonicTime, extra: Duration) -> Hold {
-        let Delay { round_trip, jitter } = self.delay;
-        let mut length_ns = ((round_trip - jitter) / 2 + extra).as_nanos() as u64;
-        if !jitter.is_zero() {
-            // Frames that enter at the same instant are one packet, and share their draw.
-            length_ns += mix(now.0) % (jitter.as_nanos() as u64 + 1);
-        }
+        let Delay { round_trip, jitter, .. } = self.delay;
+        let length_ns = ((round_trip - jitter) / 2 + extra).as_nanos() as u64 + self.jitter_ns(now);
         let lead_ns = self.lead_ns.load(Relaxed).min(lead_max_ns(length_ns));
         Hold { since: now, length_ns, until: MonotonicTime(now.0 + length_ns - lead_ns) }
+    }
+
+    /// Between 0 and the jitter. A connection keeps its order, so with a draw per frame each would
+    /// wait for the slowest before it, and load would lengthen the round trip. Instead the delay
+    /// drifts from one draw to the next, never falling faster than time passes.
+    fn jitter_ns(&self, now: MonotonicTime) -> u64 {
+        let span = self.delay.jitter.as_nanos() as u64;
+        let Some(period) = now.0.checked_div(span) else { return 0 };
+        let draw = |period: u64| mix(self.seed.wrapping_add(period)) % (span + 1);
+        let passed = now.0 % span;
+        (draw(period) * (span - passed) + draw(period + 1) * passed) / span
     }
 
     /// The frame was passed on at `now`.
@@ -140,7 +177,7 @@ impl Link {
 
     /// Adds how long its frames were held so far.
     pub(crate) fn add_to(&self, holds: &mut Holds) {
-        holds.add(self.delay.round_trip, &self.held);
+        holds.add((self.delay.setting, self.delay.round_trip), &self.held);
     }
 }
 

@@ -30,15 +30,21 @@ pub(crate) fn crossings(
 pub(crate) fn with_distance(
     mut floor: Floor,
     acks: Acks,
+    has_store: bool,
     zone_rtt: Duration,
     repeats: impl Iterator<Item = Crossings>,
 ) -> Floor {
-    let count = repeats.map(|it| if acks == Acks::All { it.all } else { it.leader }).min();
+    let trips = |it: Crossings| match acks {
+        // A follower in another zone crosses once more, to the leader's bucket.
+        Acks::All => it.all + u32::from(has_store && it.all > it.leader),
+        _ => it.leader,
+    };
+    let count = repeats.map(trips).min();
     let Some(count @ 1..) = count.filter(|_| !zone_rtt.is_zero()) else { return floor };
     let part_ns = zone_rtt.as_nanos() as u64;
     floor.parts_ns.insert("zone_round_trip".to_owned(), part_ns);
     floor.floor_ns += u64::from(count) * part_ns;
-    floor.formula.push_str(if count == 1 { " + Z" } else { " + 2Z" });
+    floor.formula += &if count == 1 { " + Z".to_owned() } else { format!(" + {count}Z") };
     floor
 }
 
@@ -66,8 +72,13 @@ mod tests {
             for (acks, expected) in [Acks::Leader, Acks::All].into_iter().zip(expected) {
                 let parts_ns = Default::default();
                 let floor = Floor { formula: "R".to_owned(), parts_ns, floor_ns: 100, ratio: None };
-                let floor =
-                    with_distance(floor, acks, Duration::from_micros(1), [found].into_iter());
+                let floor = with_distance(
+                    floor,
+                    acks,
+                    false,
+                    Duration::from_micros(1),
+                    [found].into_iter(),
+                );
                 assert_eq!(
                     (floor.formula.as_str(), floor.floor_ns),
                     expected,
