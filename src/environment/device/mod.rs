@@ -16,6 +16,11 @@ use super::filesystem::{MOUNTS, device_number};
 use super::text::{self, chosen};
 
 const WRITE_THROUGH: &str = "write through";
+const PARAVIRTUAL_DRIVERS: [&str; 6] =
+    ["virtio_blk", "virtio_scsi", "xen_blkfront", "vbd", "hv_storvsc", "vmw_pvscsi"];
+/// Disks behind an emulated SCSI or SATA adapter, which has the driver of a real one.
+const EMULATED_MODELS: [&str; 4] =
+    ["QEMU HARDDISK", "VBOX HARDDISK", "Virtual disk", "VMware Virtual S"];
 
 /// Facts about a block device from /sys; `None` means not told.
 ///
@@ -146,11 +151,20 @@ impl DeviceFacts {
 
     /// Whether a hypervisor or another layer of software stands for the medium.
     pub fn is_virtual(&self) -> bool {
-        let paravirtual = ["virtio_blk", "xen_blkfront", "vbd", "hv_storvsc", "vmw_pvscsi"];
+        self.is_virtual_in(Sysfs::mounted())
+    }
+
+    fn is_virtual_in(&self, sysfs: Sysfs<'_>) -> bool {
         let software = ["loop", "zram", "nbd", "rbd", "ram"];
-        let mut drivers = self.driver.iter().flat_map(|drivers| drivers.split(", "));
+        let lists = |fact: &Option<String>, known: &[&str]| {
+            fact.iter().flat_map(|all| all.split(", ")).any(|it| known.contains(&it))
+        };
+        let scsi = sysfs.by_name(&self.name).filter(|_| lists(&self.driver, &["sd"]));
+        let drives = scsi.and_then(|whole| sysfs.drives(&whole)).unwrap_or_default();
         let mut names = self.below.iter().chain([&self.name]);
-        drivers.any(|driver| paravirtual.contains(&driver))
+        lists(&self.driver, &PARAVIRTUAL_DRIVERS)
+            || lists(&self.model, &EMULATED_MODELS)
+            || drives.iter().any(|drive| has_paravirtual_adapter(drive))
             || names.any(|name| software.iter().any(|prefix| name.starts_with(prefix)))
     }
 
@@ -285,4 +299,10 @@ fn driver(drive: &Path) -> Option<String> {
         Some(driver) => Some(file_name(&driver)),
         None => file_name(drive).starts_with("nvme").then(|| "nvme".to_owned()),
     }
+}
+
+/// The driver of every SCSI disk is `sd`. Its adapter is one of the devices above it.
+fn has_paravirtual_adapter(drive: &Path) -> bool {
+    let mut drivers = drive.ancestors().filter_map(|it| std::fs::read_link(it.join("driver")).ok());
+    drivers.any(|driver| PARAVIRTUAL_DRIVERS.contains(&file_name(&driver).as_str()))
 }
