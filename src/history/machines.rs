@@ -113,9 +113,10 @@ fn earlier_facts(entry: &Entry, facts: &Facts, name: &str) -> Vec<Facts> {
         }
         facts
     };
-    let [hypervisor, driver, model, firmware] = FORMERLY_UNKNOWN;
+    let [hypervisor, cpu, driver, model, firmware] = FORMERLY_UNKNOWN;
     let by_device: [&[&str]; 3] = [&[], &[driver], &[driver, model, firmware]];
-    let on_any_cpu = |keys: &[&str]| [without(keys), without(&[keys, &[hypervisor]].concat())];
+    let by_cpu: [&[&str]; 3] = [&[], &[hypervisor], &[hypervisor, cpu]];
+    let on_any_cpu = |keys: &[&str]| by_cpu.map(|more| without(&[keys, more].concat()));
     by_device.into_iter().flat_map(on_any_cpu).collect()
 }
 

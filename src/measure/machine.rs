@@ -13,8 +13,8 @@ pub(crate) const DEVICE_NAME: &str = "device.name";
 pub(crate) const UNKNOWN: &str = "unknown";
 
 /// Facts that earlier releases recorded as unknown: outside x86, on NVMe multipath, on md and dm.
-pub(crate) const FORMERLY_UNKNOWN: [&str; 4] =
-    ["cpu.hypervisor", "device.driver", "device.model", "device.firmware"];
+pub(crate) const FORMERLY_UNKNOWN: [&str; 5] =
+    ["cpu.hypervisor", "cpu.model", "device.driver", "device.model", "device.firmware"];
 
 /// Tables of the environment with the keys that describe the machine; all keys if none is listed.
 const TABLES: [(&str, &[&str]); 5] = [

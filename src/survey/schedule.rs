@@ -286,6 +286,14 @@ impl Schedule {
         self.level().is_finite()
     }
 
+    /// What all repeats of `step` will cost, if it is part of the rounds.
+    pub(super) fn expected(&self, step: Step) -> Option<Cost> {
+        let it = self.accounts.iter().find(|it| it.step == step)?;
+        let bytes =
+            it.wanted_bytes(self.allowed.seconds).min(self.level()).max(it.wanted_bytes(0.0));
+        Some(Cost { seconds: it.unit().seconds * bytes / it.unit().bytes, bytes })
+    }
+
     /// What all rounds will write.
     pub(super) fn expected_bytes(&self) -> f64 {
         let wanted = self.accounts.iter().map(|it| it.wanted_bytes(self.allowed.seconds));

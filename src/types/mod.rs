@@ -8,6 +8,7 @@
 mod bucket_url;
 #[doc(hidden)]
 pub mod commit;
+pub(crate) mod cpu_list;
 pub(crate) mod crc;
 mod durability;
 mod error_code;
@@ -23,6 +24,7 @@ mod spares;
 mod stamps;
 mod store;
 mod stored_file;
+pub(crate) mod striping;
 mod system;
 mod time;
 mod traffic;

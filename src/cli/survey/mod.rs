@@ -45,6 +45,9 @@ pub struct SurveyArguments {
     /// Spend the budget on these measurements only, separated by commas
     #[arg(long, value_name = "NAMES", value_delimiter = ',', ignore_case = true)]
     only: Vec<Step>,
+    /// Print the plan without writing anything: CPUs per role, sizes, bytes and time
+    #[arg(long, conflicts_with = "hosts")]
+    dry_run: bool,
     #[command(flatten)]
     need: NeedFlags,
     #[command(flatten)]
@@ -60,6 +63,10 @@ fn budget(text: &str) -> Result<Duration, String> {
 pub fn run(arguments: &SurveyArguments) -> Result<Exit, Failure> {
     let interrupt = signals::stop_flag()?;
     let request = request(arguments)?;
+    if arguments.dry_run {
+        print(&survey::run::preview::preview(&request).map_err(failure)?)?;
+        return Ok(Exit::Done);
+    }
     folder::prepare(&arguments.out, stored::NAME).map_err(|error| Failure::usage(&error))?;
     let time = time::folder_name(SystemTime::now());
     let Outcome { mut survey, workloads, error } =
@@ -141,6 +148,7 @@ fn failure(error: SurveyError) -> Failure {
     match error {
         SurveyError::Run(error) => run::failure(error),
         SurveyError::Directory(_)
+        | SurveyError::NoDirectory(_)
         | SurveyError::Workload(_)
         | SurveyError::NoDirect(..)
         | SurveyError::ProbeWear(_)

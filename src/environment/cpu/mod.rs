@@ -1,6 +1,10 @@
 //! The processors: what they are, which of them this process may use, and what hides below them.
 
+mod arm;
+#[cfg(test)]
+pub(crate) mod examples;
 mod hypervisor;
+pub(crate) mod placement;
 pub(crate) mod topology;
 
 use std::path::Path;
@@ -46,7 +50,7 @@ impl CpuFacts {
         let allowed = field(status, "Cpus_allowed_list");
         let list = |path| text::read(path).and_then(|list| list_count(&list));
         CpuFacts {
-            model: field(cpuinfo, "model name").map(str::to_owned),
+            model: field(cpuinfo, "model name").map(str::to_owned).or_else(|| arm::model(cpuinfo)),
             microcode: field(cpuinfo, "microcode").map(str::to_owned),
             online_count: list("/sys/devices/system/cpu/online"),
             allowed: allowed.map(str::to_owned),

@@ -29,12 +29,19 @@ use crate::results::schema::{Cell, ErrorCount, Repeat};
 const BUDGET: Duration = Duration::from_secs(180);
 
 fn plan(host: &Host, budget: Duration) -> Plan {
-    Plan::new(host, budget, Sizes::default())
+    sized(host, budget, Sizes::default())
+}
+
+fn sized(host: &Host, budget: Duration, sizes: Sizes) -> Plan {
+    let total = Cost { seconds: budget.as_secs_f64(), bytes: 250e9 };
+    Plan::new(host, &Budget::new(total, &Step::within(budget)), sizes, MODES.len())
 }
 
 fn host(cores: u32, disk_bytes_per_s: f64) -> Host {
     Host {
         cores,
+        fast_cores: cores,
+        has_isolated: false,
         cpus: cores.into(),
         memory_bytes: 256 << 30,
         free_bytes: 1 << 40,
@@ -53,8 +60,8 @@ fn the_plan_follows_cores_quota_memory_disk_and_flags() {
     assert_eq!(size(plan(&large, BUDGET)), (14, 9, true));
     assert_eq!(size(plan(&Host { cpus: 12.0, ..large }, BUDGET)), (2, 1, false));
     assert_eq!(size(plan(&Host { memory_bytes: 4 << 30, ..large }, BUDGET)), (2, 2, true));
-    let chosen = Sizes { shards: Some(30), driver_threads: Some(2) };
-    assert_eq!(size(Plan::new(&large, BUDGET, chosen)), (30, 2, false));
+    let chosen = Sizes { shards: Some(30), driver_threads: Some(2), partitions: None };
+    assert_eq!(size(sized(&large, BUDGET, chosen)), (30, 2, false));
     assert_eq!(plan(&host(64, 8e9), BUDGET).page_cache_per_s, None);
     assert_eq!(plan(&host(64, 1e8), BUDGET).page_cache_per_s, Some(140_000));
     assert_eq!(plan(&Host { free_bytes: 1 << 30, ..large }, LARGE_BUDGET).cell_ms, 300);
@@ -147,6 +154,19 @@ fn the_deciding_runs_get_most_of_the_time_unless_writes_are_capped() {
         Budget::new(Cost { seconds: 180.0, bytes }, &Step::OF_NEED).run_s(Step::Need, modes, 1e8)
     };
     assert_eq!([run_s(1e12, 1), run_s(1e12, 2), run_s(5e9, 1)], [120.0, 60.0, 38.0].map(Some));
+}
+
+#[test]
+fn the_default_cap_grows_for_a_steady_state_that_the_time_can_reach() {
+    let usual = Budget::new(Cost { seconds: 600.0, bytes: 250e9 }, &Step::within(LARGE_BUDGET));
+    let [slow, fast] = [1e9, 7e9].map(|bytes_per_s| {
+        let mut budget = usual.clone();
+        budget.allow_steady_state(344e9, bytes_per_s);
+        budget
+    });
+    assert_eq!(slow.total, usual.total);
+    assert!(fast.run_s(Step::Steady, 1, 7e9).unwrap() / 2.0 * 7e9 > 344e9);
+    assert_eq!(fast.run_s(Step::HalfTails, 6, 1e9), usual.run_s(Step::HalfTails, 6, 1e9));
 }
 
 /// Repeats of each step, and what they cost together.

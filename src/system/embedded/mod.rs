@@ -30,11 +30,10 @@ use super::node_files::{
 
 mod addresses;
 mod distance;
-mod placement;
 mod plan;
 
+pub(crate) use crate::environment::cpu::placement::Placement;
 use distance::Distance;
-pub(crate) use placement::Placement;
 pub use plan::Plan;
 
 /// How long Kafka's nodes may take to listen: quiet cores take ten seconds for all four.
