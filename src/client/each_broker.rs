@@ -11,8 +11,8 @@ use super::blocking::Client;
 
 const DESCRIBE_CLUSTER_VERSION: i16 = 0;
 
-/// What `ask` gets from each broker that the one at `bootstrap` knows to be there, over a connection of
-/// its own. `None` if one does not tell. Every wait ends after `timeout`.
+/// Calls `ask` with a new connection to each live broker. Returns `None` if any call fails.
+/// `timeout` applies to each request.
 pub(super) fn ask_each<T>(
     access: &Access,
     bootstrap: SocketAddr,
@@ -29,7 +29,7 @@ pub(super) fn ask_each<T>(
     brokers.map(ask).collect()
 }
 
-/// The cluster as the broker at the other end sees it, and whatever else `request` asks of it.
+/// Sends a DescribeCluster request, whose tagged fields may ask for further data.
 pub(super) fn describe(
     client: &mut Client,
     request: DescribeClusterRequest,

@@ -13,7 +13,7 @@ use crate::wire;
 /// Each broker's report, and the clock of its times.
 pub(crate) type StorageReports = BTreeMap<BrokerId, (ClockId, StorageReport)>;
 
-/// With the events since the `earlier` reports, if there are any. Empty if a broker does not report.
+/// Reads each broker's report, with the events since `earlier`. Empty if a broker does not report.
 pub(crate) fn storage_reports(
     access: &Access,
     bootstrap: SocketAddr,

@@ -18,7 +18,7 @@ const CREATE_TOPICS_VERSION: i16 = 7;
 const DELETE_TOPICS_VERSION: i16 = 6;
 /// How long the controller may take to delete topics.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(15);
-/// While the cluster has no controller.
+/// The pause between attempts while the cluster has no controller.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 impl Client {
@@ -39,8 +39,8 @@ impl Client {
     /// Creates `topics`.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] for the first that the cluster refused; others may be there. Under the
-    /// other errors the topics may come about nevertheless.
+    /// [`ClientError::Refused`] for the first rejected topic; others may have been created. After
+    /// any other error, all may have been created.
     pub fn create_topics(&mut self, topics: Vec<CreatableTopic>) -> Result<(), ClientError> {
         let request = CreateTopicsRequest::default().with_topics(topics);
         let answer = self.request(CREATE_TOPICS_VERSION, request)?;
@@ -94,7 +94,7 @@ fn creatable(name: &str, shape: (i32, i16), settings: &[(String, String)]) -> Cr
         .with_configs(settings.iter().map(config).collect())
 }
 
-/// One code for each of `topics`.
+/// Sends a validate-only request and returns one error code per topic.
 fn validate(
     broker: (SocketAddr, &Access),
     topics: &[CreatableTopic],

@@ -1,4 +1,4 @@
-//! What the brokers of a cluster have exchanged with each other and with everybody else.
+//! Reads the traffic counters and the status of a cluster's brokers.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,21 +11,21 @@ use super::each_broker::{ask_each, describe};
 use crate::types::{BrokerEpoch, BrokerId, Exchange};
 use crate::wire;
 
-/// One broker's count.
+/// One broker's traffic counters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerTraffic {
-    /// Whose.
+    /// The broker's id.
     pub broker: BrokerId,
-    /// Its epoch: with another one it has begun to count anew.
+    /// The broker epoch. A change means that the counters were reset.
     pub epoch: Option<BrokerEpoch>,
     /// Its zone.
     pub zone: Option<String>,
-    /// With whom and what for, since it started.
+    /// The traffic since the broker started, by peer and purpose.
     pub exchanges: Vec<Exchange>,
 }
 
-/// Of every broker that the one at `bootstrap` knows to be there. `None` if one does not tell: another
-/// product's, or one that is gone. Every wait ends after `timeout`.
+/// Reads the counters of every live broker. Returns `None` if a broker is down or does not report
+/// them, as with Apache Kafka. `timeout` applies to each request.
 pub fn traffic(
     access: &Access,
     bootstrap: SocketAddr,

@@ -1,5 +1,4 @@
-//! A client that plays the brokers of a cluster, for measuring a controller: one request at a time,
-//! nothing in between but the socket.
+//! A client that impersonates brokers to benchmark a controller, one request at a time.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -30,18 +29,18 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// Why the controller could not be measured.
 #[derive(Debug, thiserror::Error)]
 pub enum WorkbenchError {
-    /// The connection failed, or an answer makes no sense.
+    /// The connection failed or a response was malformed.
     #[error("controller: {0}")]
     Client(#[from] ClientError),
-    /// An answer is for another request.
+    /// A response does not match its request.
     #[error("the controller answered something else than {0}")]
     Answer(&'static str),
     /// The controller refused.
     #[error("{what}: {error}")]
     Refused {
-        /// What was asked.
+        /// The request's API.
         what: &'static str,
-        /// Its answer.
+        /// The error code in the response.
         error: ErrorCode,
     },
 }
@@ -52,12 +51,12 @@ pub struct Workbench {
     client: Client,
     epochs: Vec<i64>,
     topic: Uuid,
-    /// Equal for all partitions: each change is one of every partition that was asked for.
+    /// Each partition's epoch, which grows by one with every change.
     partition_epochs: Vec<i32>,
 }
 
 impl Workbench {
-    /// Registers three brokers, unfences them, and has a topic of `partitions` created.
+    /// Registers and unfences three brokers, and creates a topic with `partitions` partitions.
     ///
     /// # Errors
     /// [`WorkbenchError`], among them NOT_CONTROLLER if another one is active.
@@ -78,8 +77,8 @@ impl Workbench {
         Ok(bench)
     }
 
-    /// One AlterPartition that changes the first `count` partitions: out of the ISR goes the last
-    /// replica, or back it comes, in turns.
+    /// Sends one AlterPartition for the first `count` partitions. Calls alternately remove the last
+    /// replica from the ISR and add it back.
     ///
     /// # Errors
     /// [`WorkbenchError`].

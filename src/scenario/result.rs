@@ -1,4 +1,4 @@
-//! What a run has measured so far, and the result made of it.
+//! Collects a run's measurements and builds its result.
 
 use std::time::{Instant, SystemTime};
 
@@ -22,54 +22,50 @@ use super::observe::floors::RunFloors;
 use super::observe::floors::distance::with_distance;
 use super::observe::machine::MachineUse;
 
-/// More than two readings of a clock on a loaded machine are apart.
+/// A smaller step of the wall clock could be the delay between two clock reads on a busy machine.
 const WALL_STEP_NOTED_NS: i128 = 50_000_000;
 
-/// Which run it is.
+/// The identity and starting conditions of a run.
 pub(crate) struct Origin<'a> {
-    /// What was asked for.
     pub(crate) workload: &'a Workload,
     /// A random UUID.
     pub(crate) run_id: &'a str,
     /// Processes on this host: nodes and driver.
     pub(crate) processes: usize,
-    /// When it began.
     pub(crate) started: (SystemTime, Instant),
-    /// Then, to see whether the wall clock was set meanwhile.
+    /// Both clocks at the start, to detect a step of the wall clock.
     pub(crate) clocks: BothClocks,
 }
 
-/// What was measured so far.
+/// The measurements of a run so far.
 pub(crate) struct Book {
-    /// Per cell, in matrix order.
+    /// Each cell's repeats, in matrix order.
     pub(crate) repeats: Vec<Vec<Measured>>,
-    /// Per cell, of the repeats in which brokers reported it.
+    /// Each cell's storage counters, for the repeats in which brokers reported them.
     pub(crate) storage: Vec<Vec<Storage>>,
-    /// One for each of `repeats`.
+    /// Indexed like `repeats`.
     pub(crate) evidence: Vec<Vec<Evidence>>,
-    /// Per cell.
+    /// Indexed by cell.
     pub(crate) machine: Vec<MachineUse>,
     pub(crate) devices: Devices,
-    /// One for each of `repeats`.
+    /// Indexed like `repeats`.
     pub(crate) readers: Vec<Vec<ReadersMeasured>>,
-    /// Per mode whose rates are shares: what was found.
+    /// The result of each saturation search, by mode.
     saturations: Vec<(Cell, Saturation)>,
     /// Per cell: why a repeat is missing.
     pub(crate) failures: Vec<Option<String>>,
-    /// Why syncs in the data directory are not shown to reach the medium, if they are not.
+    /// Why syncs in the data directory may not reach stable storage, if there is doubt.
     pub(crate) power_loss_doubt: Option<String>,
-    /// The brokers' clocks, as they were seen last.
+    /// The latest reading of each broker's clock.
     pub(crate) clocks: Vec<(BrokerId, Sighting)>,
     /// Whether to sample how busy each thread is.
     pub(crate) samples_threads: bool,
     /// How the cells are measured, unless each repeat creates a topic.
     pub(crate) method: Option<&'static str>,
-    /// About the clusters.
     pub(crate) warnings: Vec<String>,
 }
 
 impl Book {
-    /// An empty one for every cell of `workload`.
     pub(crate) fn new(workload: &Workload) -> Book {
         let cells = workload.cells().len();
         Book {
@@ -94,13 +90,12 @@ impl Book {
         self.repeats.iter().all(Vec::is_empty)
     }
 
-    /// What was found for the mode of `cell`.
+    /// The saturation found for the mode of `cell`, if it has been searched.
     pub(crate) fn saturation(&self, cell: &Cell) -> Option<&Saturation> {
         let mode = mode(cell);
         self.saturations.iter().find(|(known, _)| *known == mode).map(|(_, found)| found)
     }
 
-    /// The saturation of the mode of `cell` was searched.
     pub(crate) fn add_saturation(&mut self, cell: &Cell, found: Saturation) {
         self.saturations.push((mode(cell), found));
     }
@@ -127,7 +122,7 @@ impl Book {
         }
     }
 
-    /// The result of the run, with what was measured until now; `interrupted` says why, if not all.
+    /// Builds the result from the measurements so far. `interrupted` explains any missing repeats.
     pub(crate) fn result(
         self,
         origin: &Origin<'_>,
@@ -182,7 +177,7 @@ impl Book {
         warnings.extend(wall_step(BothClocks::read().wall_step_ns(&origin.clocks)));
         let facts = environment.warnings(origin.processes);
         warnings.extend(facts.iter().map(ToString::to_string));
-        // With too few cores pinning makes it worse, and elsewhere it is not known.
+        // Suggest pinning only where there are known to be enough cores; with too few it hurts.
         let mut placements = self.evidence.iter().flatten().filter_map(|it| it.placement.as_ref());
         if !workload.cluster.pin && placements.any(|it| it.cores >= it.cores_needed) {
             warnings.push("broker threads are not pinned to CPUs".to_owned());
@@ -251,7 +246,7 @@ impl Book {
     }
 }
 
-/// What to say of a wall clock that was set during the run; slewing does not show.
+/// A warning if the wall clock was stepped during the run. Slewing is not detected.
 fn wall_step(step_ns: i128) -> Option<String> {
     let seconds = step_ns as f64 / 1e9;
     (step_ns.abs() >= WALL_STEP_NOTED_NS).then(|| {
@@ -262,7 +257,7 @@ fn wall_step(step_ns: i128) -> Option<String> {
     })
 }
 
-/// This program, for a result.
+/// The name, version and build of this program.
 pub fn tool() -> schema::Tool {
     schema::Tool {
         name: env!("CARGO_PKG_NAME").to_owned(),

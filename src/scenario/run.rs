@@ -1,8 +1,8 @@
-//! A whole workload: floors, then block by block a system and its cells, then floors again. Whether
-//! the system is started here or was there before makes no other path.
+//! Runs a whole workload: the floors, each block in turn, then the floors again. Managed and
+//! external clusters take the same path.
 //!
-//! What was measured is kept whatever happens later: an interrupt or a failed node makes cells
-//! partial, never the run empty. Only what this run created is removed.
+//! An interrupt or a failed node leaves partial cells but never discards earlier measurements. Only
+//! files that this run created are removed.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -36,7 +36,7 @@ use super::progress::Progress;
 use super::reason::with_sources;
 use super::result::{Book, Origin};
 
-/// What to run on what.
+/// The workload and the system to run it on.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The experiment.
@@ -53,16 +53,16 @@ pub enum RunError {
     /// The data directory cannot be used.
     #[error("data directory {}: cannot create a folder in it", directory.display())]
     DataDirectory {
-        /// Which.
+        /// The data directory.
         directory: PathBuf,
-        /// The system's reason.
+        /// The underlying I/O error.
         #[source]
         source: std::io::Error,
     },
-    /// The workload cannot run there.
+    /// The workload cannot run on this system.
     #[error(transparent)]
     Unfit(#[from] UnfitError),
-    /// The cluster does not say what it knows.
+    /// An admin request to the cluster failed.
     #[error(transparent)]
     Client(#[from] ClientError),
     /// The floors could not be measured.
@@ -77,21 +77,21 @@ pub enum RunError {
     /// The first cell failed.
     #[error(transparent)]
     Driver(#[from] DriverError),
-    /// Members of a consumer group cannot be started, or what they saw is lost.
+    /// Group members could not be started, or their observations could not be read.
     #[error(transparent)]
     Crew(#[from] MemberHostError),
-    /// A rate cannot be kept.
+    /// A cell's rate is invalid.
     #[error(transparent)]
     Rate(#[from] RateError),
-    /// Brokers do not get to know what was created beside the load.
+    /// The idle partitions did not reach every broker in time.
     #[error("idle partitions: not every broker knew all of topic {topic} after {waited:?}")]
     Idle {
-        /// The first such topic.
+        /// The first topic that a broker did not know.
         topic: String,
-        /// How long that was.
+        /// How long the run waited.
         waited: Duration,
     },
-    /// The system gives no thread.
+    /// A thread could not be started.
     #[error(transparent)]
     Thread(std::io::Error),
 }
@@ -190,7 +190,7 @@ pub(crate) fn run_with_topics(
     Ok(result)
 }
 
-/// The hosts of a run, if it has any, once their nodes are shown to reach each other.
+/// Prepares the run's remote hosts, if any, and checks that they can reach each other.
 fn connect(
     settings: &Settings,
     stop: &AtomicBool,
@@ -205,7 +205,7 @@ fn connect(
     Ok(Some(hosts))
 }
 
-/// On this host: nodes, and this one too.
+/// The number of processes on this host, including the driver.
 fn processes(settings: &Settings) -> usize {
     let cluster = &settings.workload.cluster;
     match &settings.subject {
@@ -236,7 +236,7 @@ fn run_in_folder(
     {
         leftovers.push(format!("clean-up failed, {} remains: {error}", folder.path().display()));
     }
-    // Also without a result to carry them.
+    // Show the warnings now, since a failed run has no result to carry them.
     leftovers.iter().for_each(|warning| progress.note(warning));
     book.warnings.extend(leftovers);
     outcome
@@ -271,7 +271,7 @@ fn in_folder(
     let floors = match RunFloors::measure_observed(workload, &book.repeats, folder.path(), stop) {
         Ok(after) => before.merged(after),
         Err(FloorError::Stopped) => before,
-        // The cells are measured; this is no reason to lose them.
+        // Keep the measured cells even though the second floor failed.
         Err(error) => {
             let reason = with_sources(&error);
             book.warnings.push(format!("the floor is of before the cells only: {reason}"));
@@ -281,7 +281,7 @@ fn in_folder(
     Ok((environment, floors))
 }
 
-/// Nothing if the run is stopped meanwhile.
+/// Measures the floors before the first cell. They are empty if the run is stopped meanwhile.
 fn floors_before(
     workload: &Workload,
     folder: &Path,
@@ -304,8 +304,9 @@ fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
                 return Ok(());
             }
             let Err(error) = run_block(run, block, index, round.repeat) else { continue };
-            // With nothing measured yet the failure is the run's, unless it is transient; later it is
-            // the block's. Whoever stops the run may have stopped its nodes with the same signal.
+            // Before the first measurement, a permanent error fails the run; later it fails only
+            // the block. The signal that stops a run may also have killed its nodes, which is not a
+            // failure.
             if run.book.is_empty() && !run.is_stopped() && !error.is_connection_lost() {
                 return Err(error);
             }

@@ -32,7 +32,7 @@ use super::run::{RunError, Settings, run_block};
 
 /// Dropping it removes its data on this machine.
 pub(crate) struct Session {
-    /// First, so that its clusters end before their folders are removed.
+    /// Declared first, so that the clusters stop before their folders are removed.
     slices: Slices,
     settings: Settings,
     launch: LaunchOptions,
@@ -123,7 +123,7 @@ impl Session {
         self.book.repeats.iter().flatten().any(is_wrong)
     }
 
-    /// Forgets the current repeat. `machine` is as before it.
+    /// Discards the current repeat, and restores `machine` as it was before the repeat.
     fn discard(&mut self, machine: Vec<MachineUse>) {
         let (book, repeat) = (&mut self.book, self.repeats);
         book.repeats.iter_mut().for_each(|cell| cell.retain(|it| it.repeat < repeat));
@@ -148,7 +148,7 @@ impl Session {
                 self.discard(machine);
                 self.slices.write_backs.truncate(write_backs);
                 self.stop_clusters();
-                // The new clusters get the same names. What stays makes their start fail.
+                // The new clusters reuse these folder names, and fail to start if old data remains.
                 for cluster in fs::read_dir(self.folder.path()).into_iter().flatten().flatten() {
                     let _ = self.hosts.as_ref().map(|hosts| hosts.remove(&cluster.path()));
                     let _ = fs::remove_dir_all(cluster.path());
@@ -218,7 +218,7 @@ impl Session {
         self.settings.workload.cells().into_iter().zip(self.book.repeats.iter().map(Vec::as_slice))
     }
 
-    /// How long after its load each unbroken run into the page cache was on disk.
+    /// For each long page-cache run, the time from the end of its load until its data was on disk.
     pub(crate) fn write_backs(&self) -> &[Duration] {
         &self.slices.write_backs
     }
@@ -255,7 +255,7 @@ impl Session {
     }
 }
 
-/// A session keeps hundreds of repeats, each with a score of histograms.
+/// Compacts the histograms, since a session keeps hundreds of repeats with about twenty each.
 fn pack(it: &mut Measured) {
     it.stages.pack();
     it.acknowledged.pack();

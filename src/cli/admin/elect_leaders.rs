@@ -167,7 +167,7 @@ fn ask(
         let message = format!("this election type needs ElectLeaders version {needed}");
         accepted("elect leaders", ErrorCode::UnsupportedVersion.code(), Some(&message))?;
     }
-    client.request(VERSION, request).map_err(outcome_unknown)
+    Ok(client.request(VERSION, request).map_err(outcome_unknown)?)
 }
 
 /// Without a connection the command cannot see an election that the controller has received.

@@ -1,4 +1,4 @@
-//! Newer requests expressed in what older brokers serve.
+//! Translates newer requests for brokers that do not support them.
 
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::describe_topic_partitions_response::{

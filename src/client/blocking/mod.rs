@@ -18,90 +18,88 @@ use crate::engine::tls::{CLIENT_CERTIFICATE_HINT, Tls, TlsError};
 use crate::types::ErrorCode;
 use crate::wire::{self, Request, Response, WireError};
 
-/// What the client calls itself.
 const CLIENT_ID: &str = "ackmark";
-/// Largest answer read (`socket.request.max.bytes`).
-const ANSWER_BYTES_MAX: usize = 100 << 20;
-/// The first two bytes of an alert and of a handshake in TLS; as a length some 350 MB.
-const TLS_BEGINS: [u32; 2] = [0x1503, 0x1603];
+/// The default response size limit, equal to Kafka's `socket.request.max.bytes`.
+const RESPONSE_BYTES_MAX: usize = 100 << 20;
+/// The first two bytes of a TLS alert and a TLS handshake. As a frame size they would mean 350 MB.
+const TLS_RECORD_PREFIXES: [u32; 2] = [0x1503, 0x1603];
 
-/// Why there is no answer.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// Nobody is there, or the name means nothing. The reason names each address that was tried, if
-    /// the name has several.
+    /// The name did not resolve or the connection failed. The source lists every address tried.
     #[error("connect to {address}: {source}")]
     Connect {
-        /// As typed.
+        /// The address as the caller gave it.
         address: String,
-        /// The system's reason.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The connection broke. A broker that cannot reach the controller closes it too.
     #[error("{address} gave no answer to {api}: {source}")]
     Broken {
-        /// As typed.
+        /// The address as the caller gave it.
         address: String,
-        /// What was asked.
+        /// The request's API.
         api: wire::ApiKey,
-        /// The system's reason.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The answer is longer than any.
+    /// The response exceeds the size limit.
     #[error("{address} announces an answer of {size_bytes} bytes: {size_bytes_max} are read")]
     Size {
-        /// As typed.
+        /// The address as the caller gave it.
         address: String,
-        /// As announced.
+        /// The size in the frame header.
         size_bytes: u32,
-        /// What is read.
+        /// The size limit.
         size_bytes_max: usize,
     },
-    /// What came back begins as an answer by TLS does.
+    /// A plaintext request got a TLS record in response.
     #[error("{address} speaks TLS: --tls does too")]
     Encrypted {
-        /// As typed.
+        /// The address as the caller gave it.
         address: String,
     },
-    /// There is no speaking TLS with it.
+    /// The TLS handshake failed.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// It does not let this client in.
+    /// SASL authentication failed.
     #[error("log in at {address}: {source}")]
     Login {
-        /// As typed.
+        /// The address as the caller gave it.
         address: String,
-        /// Why.
+        /// Why authentication failed.
         source: LoginError,
     },
-    /// The question or the answer is not Kafka's.
+    /// The request could not be encoded or the response decoded.
     #[error(transparent)]
     Wire(#[from] WireError),
-    /// The answer is to something else.
+    /// The response does not match the request.
     #[error("{address} answered something else than {api}")]
     Unexpected {
-        /// As typed.
+        /// The address as the caller gave it.
         address: String,
-        /// What was asked.
+        /// The request's API.
         api: wire::ApiKey,
     },
-    /// The cluster said no.
-    #[error("{what}: {error}{}", in_words(.message))]
+    /// The cluster returned an error code.
+    #[error("{what}: {error}{}", message_suffix(.message))]
     Refused {
-        /// What was asked for.
+        /// The operation that failed.
         what: String,
-        /// Kafka's code.
+        /// The Kafka error code.
         error: ErrorCode,
-        /// The cluster's words, if it gave any.
+        /// The cluster's error message, if any.
         message: Option<String>,
     },
 }
 
-fn in_words(message: &Option<String>) -> String {
+fn message_suffix(message: &Option<String>) -> String {
     message.as_ref().map_or_else(String::new, |message| format!(": {message}"))
 }
 
-/// `Ok` if the code is none.
+/// Converts a Kafka error code to a `Result`.
 ///
 /// # Errors
 /// [`ClientError::Refused`].
@@ -130,9 +128,9 @@ pub struct Client {
     stream: Box<dyn Stream>,
     client_id: &'static str,
     correlation_id: i32,
-    answer_bytes_max: usize,
+    response_bytes_max: usize,
     peer: SocketAddr,
-    /// What the node serves, once it has been asked.
+    /// The node's ApiVersions response, cached after the first negotiation.
     versions: Option<ApiVersionsResponse>,
     /// When the SASL session is due for re-authentication.
     renew_at: Option<Instant>,
@@ -147,10 +145,10 @@ impl Client {
         Client::connect_as(&Access::default(), address, timeout)
     }
 
-    /// The same, encrypted and logged in as `access` says.
+    /// As [`Client::connect`], with the TLS and SASL settings of `access`.
     ///
     /// # Errors
-    /// [`ClientError`], but for `Refused`.
+    /// Any [`ClientError`] except `Refused`.
     pub fn connect_as(
         access: &Access,
         address: &str,
@@ -158,7 +156,7 @@ impl Client {
     ) -> Result<Client, ClientError> {
         let failed = |source| ClientError::Connect { address: address.to_owned(), source };
         let socket = connect(access, address, timeout).map_err(failed)?;
-        // An address without a name keeps the name that it was resolved from.
+        // For an IP address, keep the TLS server name that it was resolved from.
         let tls = match address.parse::<SocketAddr>() {
             Ok(_) => access.tls.clone(),
             Err(_) => access.for_broker(address).tls,
@@ -176,7 +174,7 @@ impl Client {
             },
             client_id: CLIENT_ID,
             correlation_id: 0,
-            answer_bytes_max: ANSWER_BYTES_MAX,
+            response_bytes_max: RESPONSE_BYTES_MAX,
         };
         client.log_in()?;
         Ok(client)
@@ -203,20 +201,20 @@ impl Client {
         Client::connect_as(&self.access.for_broker(address), address, self.timeout)
     }
 
-    /// The same, for answers of at most so many bytes.
-    pub fn reading_at_most(self, answer_bytes_max: usize) -> Client {
-        Client { answer_bytes_max, ..self }
+    /// Sets the response size limit.
+    pub fn reading_at_most(self, response_bytes_max: usize) -> Client {
+        Client { response_bytes_max, ..self }
     }
 
-    /// The same, under another name.
+    /// Sets the client id.
     pub fn named(self, client_id: &'static str) -> Client {
         Client { client_id, ..self }
     }
 
-    /// Asks, and waits for the answer.
+    /// Sends `request` and waits for the response.
     ///
     /// # Errors
-    /// [`ClientError`], but for `Connect` and `Refused`; the connection is then of no more use.
+    /// Any [`ClientError`] except `Connect` and `Refused`. The connection is unusable afterwards.
     pub fn ask(&mut self, version: i16, request: &Request) -> Result<Response, ClientError> {
         if self.renew_at.take_if(|at| *at <= Instant::now()).is_some() {
             self.log_in()?;
@@ -226,10 +224,10 @@ impl Client {
         let frame = wire::encode_request(self.correlation_id, self.client_id, version, request)?;
         self.send(&frame).map_err(|source| self.broken(api, source))?;
         let size_bytes = self.receive_size().map_err(|source| self.broken(api, source))?;
-        if TLS_BEGINS.contains(&(size_bytes >> 16)) {
+        if TLS_RECORD_PREFIXES.contains(&(size_bytes >> 16)) {
             return Err(ClientError::Encrypted { address: self.address.clone() });
         }
-        let size_bytes_max = self.answer_bytes_max;
+        let size_bytes_max = self.response_bytes_max;
         if size_bytes as usize > size_bytes_max {
             let address = self.address.clone();
             return Err(ClientError::Size { address, size_bytes, size_bytes_max });
@@ -243,7 +241,7 @@ impl Client {
         Ok(response)
     }
 
-    /// For an answer of another kind than the request.
+    /// The error for a response that does not match its request.
     pub fn unexpected(&self, api: wire::ApiKey) -> ClientError {
         ClientError::Unexpected { address: self.address.clone(), api }
     }
@@ -281,7 +279,7 @@ impl Client {
     }
 }
 
-/// The first address of `address` (`host:port`) at which somebody listens.
+/// Resolves `address` (`host:port`) and returns the first result that accepts a connection.
 ///
 /// # Errors
 /// [`ClientError::Connect`].
@@ -294,7 +292,7 @@ pub fn listening_at(
     found.map_err(|source| ClientError::Connect { address: address.to_owned(), source })
 }
 
-/// Has the node prove who it is; `failed` is told what the socket says.
+/// Performs the TLS handshake. `failed` converts socket errors.
 fn encrypted(
     tls: &Tls,
     mut socket: TcpStream,
@@ -304,7 +302,7 @@ fn encrypted(
     let mut connection = tls.greet(address)?;
     while connection.is_handshaking() {
         connection.complete_io(&mut socket).map_err(|error| match error.kind() {
-            // Kafka takes the greeting for the length of a request, and hangs up.
+            // A plaintext Kafka listener reads the ClientHello as a frame size and disconnects.
             io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
                 ClientError::Tls(TlsError::None { address })
             }
@@ -314,7 +312,7 @@ fn encrypted(
     Ok(Box::new(StreamOwned::new(connection, socket)))
 }
 
-/// To the first of the name's addresses that answers.
+/// Tries each address that the name resolves to, in order.
 fn connect(access: &Access, address: &str, timeout: Duration) -> io::Result<TcpStream> {
     let mut refusals: Vec<(SocketAddr, io::Error)> = Vec::new();
     for resolved in address.to_socket_addrs()? {

@@ -1,8 +1,7 @@
-//! Reads the metadata log from a controller: the question, and the records in the answer.
+//! Builds fetch requests for a controller's metadata log and decodes the records in the responses.
 //!
-//! One policy for records that this product does not know, by what a reader is for: see
-//! [`Unknown`]. Bytes that are no record at all, and a version of a known type that is not known,
-//! end every reading: what they change cannot be told.
+//! [`Unknown`] selects how records of unknown types are handled. A malformed record or an unknown
+//! version of a known type is always an error, because its effect cannot be determined.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,45 +16,43 @@ use crate::wire::{
     MetadataRecordError, TopicRef,
 };
 
-/// Fetch, as controllers serve it.
+/// The Fetch version that controllers support.
 pub const FETCH_VERSION: i16 = 17;
-/// Most bytes of one answer, unless a single batch is larger.
+/// The response size limit, which a single batch may exceed.
 const FETCH_BYTES_MAX: i32 = 8 << 20;
 
-/// What becomes of a record whose type is not known.
+/// How to handle a record of an unknown type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unknown {
-    /// It ends the reading: whoever applies the log must apply all of it.
+    /// Fail. A reader that applies the log must understand every record.
     EndsTheReading,
-    /// It is passed over, and the first of each type told: whoever only watches something does not
-    /// need what it has never heard of.
+    /// Skip it, and report the first of each type. This suits readers that only observe.
     IsPassedOver,
 }
 
-/// What is found in the log, in its order.
+/// An item read from the log.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Read {
     /// A record.
     Record {
-        /// Where it stands.
+        /// The record's offset.
         offset: Offset,
-        /// When the controller wrote its batch down, on the wall clock.
+        /// The wall clock time at which the controller wrote the batch.
         written_ms: i64,
-        /// What it says.
+        /// The decoded record.
         record: Box<Record>,
     },
-    /// The first record of an unknown type, in words: this one is passed over, and so are all later
-    /// ones of its type.
+    /// Describes the first skipped record of an unknown type. Later ones are skipped silently.
     PassedOver(String),
 }
 
-/// Why the log cannot be read on.
+/// Why reading the log cannot continue.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// A record of a kind, or with bytes, that this product does not know.
+    /// A record is malformed, or has an unknown type or version.
     #[error("the metadata log cannot be read on from offset {offset}: {source}")]
     Record {
-        /// Where it stands.
+        /// The record's offset.
         offset: Offset,
         /// Its type and version, and what is wrong.
         source: MetadataRecordError,
@@ -63,36 +60,35 @@ pub enum ReadError {
     /// A batch is damaged.
     #[error("the metadata log cannot be read on from offset {next}: {source}")]
     Batch {
-        /// Up to where the log was read.
+        /// The offset after the last record read.
         next: Offset,
         /// What is wrong.
         source: BatchError,
     },
 }
 
-/// Goes through the log from its begin.
+/// Reads the metadata log sequentially from its start.
 #[derive(Clone, Debug)]
 pub struct MetadataLogReader {
     next: Offset,
-    /// Of the last batch that was read.
+    /// The epoch of the last batch read.
     last_epoch: LeaderEpoch,
-    /// In which the active controller answers, as far as it has said. Apache Kafka's answer nobody who does
-    /// not know.
+    /// The active controller's epoch, once known. Kafka's controllers reject fetches without it.
     current_epoch: Option<LeaderEpoch>,
     unknown: Unknown,
-    /// Types that were passed over.
-    passed_over: BTreeSet<u32>,
+    /// The unknown record types that have been reported.
+    skipped_types: BTreeSet<u32>,
 }
 
 impl MetadataLogReader {
-    /// At the begin of the log.
+    /// Creates a reader at offset 0.
     pub fn new(unknown: Unknown) -> MetadataLogReader {
         MetadataLogReader {
             next: Offset::ZERO,
             last_epoch: LeaderEpoch(0),
             current_epoch: None,
             unknown,
-            passed_over: BTreeSet::new(),
+            skipped_types: BTreeSet::new(),
         }
     }
 
@@ -101,7 +97,7 @@ impl MetadataLogReader {
         self.next
     }
 
-    /// Asks for what follows, and to wait so long for it; as `replica` if a broker asks.
+    /// Builds the next fetch request, with a maximum wait of `wait`. A broker passes its `replica`.
     pub fn request(&self, replica: Option<FetchingReplica>, wait: Duration) -> FetchRequest {
         let partition = FetchPartition {
             current_leader_epoch: self.current_epoch,
@@ -114,17 +110,17 @@ impl MetadataLogReader {
         FetchRequest { replica, ..plain }
     }
 
-    /// Takes in what a refusal says of the active controller; whether that is news, so that the next
-    /// question may be answered.
+    /// Learns the controller's epoch from an error response. Returns whether it changed, in which
+    /// case a retry may succeed.
     pub fn refused(&mut self, leader: Option<CurrentLeader>) -> bool {
         let epoch = leader.map(|leader| leader.epoch);
         epoch.is_some() && std::mem::replace(&mut self.current_epoch, epoch) != epoch
     }
 
-    /// Takes in what of an answer is committed: what lies below `high_watermark`.
+    /// Passes each record below `high_watermark` to `take`.
     ///
     /// # Errors
-    /// [`ReadError`]. What comes before the record it names was taken; the reader stays before it.
+    /// [`ReadError`]. Earlier records have been delivered, and the reader stays at the failed one.
     pub fn read(
         &mut self,
         chunks: &[Bytes],
@@ -176,7 +172,7 @@ impl MetadataLogReader {
         Ok(())
     }
 
-    /// What is to be told of a record that is passed over.
+    /// Skips an undecodable record if the policy allows. Returns a note for the first of each type.
     fn unreadable(
         &mut self,
         offset: Offset,
@@ -186,7 +182,7 @@ impl MetadataLogReader {
             MetadataRecordError::UnknownType { api, .. }
                 if self.unknown == Unknown::IsPassedOver =>
             {
-                let is_first = self.passed_over.insert(api);
+                let is_first = self.skipped_types.insert(api);
                 let told = || format!("metadata log, offset {offset}: {source}: passed over");
                 Ok(is_first.then(told))
             }

@@ -1,7 +1,7 @@
 //! SASL authentication of a new connection: PLAIN, SCRAM (RFC 5802), or OAUTHBEARER with the tokens of
 //! `oauth`.
 //!
-//! A [`Talk`] neither sends nor waits: [`super::blocking`] and [`super::logged_in`] do.
+//! [`Talk`] is sans-IO; [`super::blocking`] and [`super::logged_in`] send its requests.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,17 +20,17 @@ use crate::wire::{ApiKey, Request, Response};
 
 const HANDSHAKE_VERSION: i16 = 1;
 const AUTHENTICATE_VERSION: i16 = 1;
-/// Rounds of the password's hash that a broker may ask for: fewer are no protection (RFC 7677), more
-/// would take the client's time.
+/// The accepted SCRAM iteration counts. Fewer are insecure (RFC 7677), and more would stall the
+/// client.
 const ROUNDS: std::ops::RangeInclusive<u32> = 4_096..=1_000_000;
-/// "No channel binding", as the first message says it and as the last repeats it.
+/// The GS2 header for "no channel binding", and its Base64 form for the final message.
 const BINDING: &str = "n,,";
 const BINDING_BASE64: &str = "biws";
 
-/// How a password is shown.
+/// A SASL mechanism that uses a password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mechanism {
-    /// In clear text.
+    /// PLAIN, which sends the password in clear text.
     Plain,
     /// SCRAM with SHA-256.
     ScramSha256,
@@ -39,7 +39,7 @@ pub enum Mechanism {
 }
 
 impl Mechanism {
-    /// All of them by Kafka's names.
+    /// Every mechanism with its Kafka name.
     pub const ALL: [(&'static str, Mechanism); 3] = [
         ("PLAIN", Mechanism::Plain),
         ("SCRAM-SHA-256", Mechanism::ScramSha256),
@@ -51,14 +51,14 @@ impl Mechanism {
     }
 }
 
-/// Who logs in, and how. Shown without the password, whatever shows it.
+/// SASL credentials. The `Debug` output omits the password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Login {
-    /// How.
+    /// The SASL mechanism.
     pub mechanism: Mechanism,
-    /// Who.
+    /// The user name.
     pub user: String,
-    /// By what.
+    /// The password.
     pub password: Arc<str>,
 }
 
@@ -78,28 +78,28 @@ impl fmt::Debug for Login {
     }
 }
 
-/// Why a connection is not logged in.
+/// Why authentication failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoginError {
-    /// The broker wants to be talked to in another way.
+    /// The listener does not offer the mechanism.
     #[error("SASL mechanism {wanted} is not enabled on this listener: {}", offered(.known))]
     Mechanism {
-        /// What was asked for.
+        /// The requested mechanism.
         wanted: &'static str,
-        /// What it takes.
+        /// The mechanisms that the listener offers.
         known: Vec<String>,
     },
-    /// It does not let the user in.
+    /// The broker rejected the credentials.
     #[error("user {user} is refused: {error}{}", words(.message))]
     Refused {
-        /// Who.
+        /// The user name.
         user: String,
-        /// Kafka's code.
+        /// The Kafka error code.
         error: ErrorCode,
-        /// The broker's words, if it gave any.
+        /// The broker's error message, if any.
         message: Option<String>,
     },
-    /// Its answer breaks the mechanism's rules.
+    /// The broker's response violates the mechanism's protocol.
     #[error("invalid SASL response from the broker: {0}")]
     Malformed(&'static str),
 }
@@ -119,20 +119,20 @@ fn words(message: &Option<String>) -> String {
 enum Step {
     Handshake,
     First,
-    /// SCRAM's last message, and what the broker must answer.
+    /// SCRAM's final client message, and the expected server signature.
     Last {
         message: String,
         signature: String,
     },
 }
 
-/// One login on one connection.
+/// The state of one SASL exchange.
 #[derive(Clone, Debug)]
 pub struct Talk {
     login: Login,
     nonce: String,
     step: Step,
-    /// As the broker granted it; 0 for a session that does not expire.
+    /// The session lifetime that the broker granted; 0 if it does not expire.
     lifetime_ms: i64,
     salted: Option<SaltedPassword>,
 }
@@ -152,7 +152,7 @@ impl fmt::Debug for SaltedPassword {
 }
 
 impl Talk {
-    /// Begins.
+    /// Starts an exchange with a fresh nonce.
     pub fn new(login: &Login) -> Talk {
         let nonce = uuid::Uuid::new_v4().simple().to_string();
         Talk { login: login.clone(), nonce, step: Step::Handshake, lifetime_ms: 0, salted: None }
@@ -170,7 +170,7 @@ impl Talk {
         Some(Duration::from_millis((lifetime_ms / 4 * 3).clamp(1_000, u32::MAX.into())))
     }
 
-    /// What to ask now, in which version.
+    /// The next request and its version.
     pub fn question(&self) -> (i16, Request) {
         let Login { mechanism, user, password } = &self.login;
         let message = match &self.step {
@@ -189,10 +189,10 @@ impl Talk {
         (AUTHENTICATE_VERSION, Request::SaslAuthenticate(request))
     }
 
-    /// Takes the answer in. Whether that was the last one: the connection is logged in.
+    /// Handles a response. Returns whether authentication is complete.
     ///
     /// # Errors
-    /// [`LoginError`]; the connection is of no more use.
+    /// [`LoginError`]. The connection is unusable afterwards.
     pub fn answered(&mut self, answer: Response) -> Result<bool, LoginError> {
         let answer = match answer {
             Response::SaslHandshake(answer) => {
@@ -241,7 +241,7 @@ impl Talk {
         }
     }
 
-    /// Whose answer is awaited.
+    /// The API of the expected response.
     pub fn api(&self) -> ApiKey {
         match self.step {
             Step::Handshake => ApiKey::SaslHandshake,
@@ -254,7 +254,7 @@ impl Talk {
         format!("n={user},r={}", self.nonce)
     }
 
-    /// The last step, by the broker's first message: `r=NONCE,s=SALT,i=ROUNDS`.
+    /// Computes the final step from the server's first message, `r=NONCE,s=SALT,i=ROUNDS`.
     fn proof(&mut self, hash: &Hash, theirs: &str) -> Result<Step, &'static str> {
         let field = |name| theirs.split(',').find_map(|field| field.strip_prefix(name));
         let nonce = field("r=")
@@ -283,7 +283,7 @@ impl Talk {
     }
 }
 
-/// What SCRAM hashes with.
+/// The hash algorithms of a SCRAM mechanism.
 struct Hash {
     digest: &'static digest::Algorithm,
     hmac: hmac::Algorithm,

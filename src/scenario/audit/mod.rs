@@ -1,7 +1,7 @@
-//! After a cell under faults: waits until every replica is in sync, reads them all, and has the
-//! checker compare them with what was told and seen.
+//! Checks a cell that ran under faults for lost records. Waits until every replica is in sync,
+//! reads them all, and compares them with what the clients saw.
 //!
-//! Replicas are read from their files, past the brokers: nothing a broker says stands in for bytes.
+//! Replicas are read directly from their files, so the check does not trust the brokers.
 
 pub mod replica_log;
 
@@ -30,9 +30,7 @@ use super::inject::injector::replacements::recreated_topic;
 
 /// How long replicas may take to be in sync again.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
-/// Between two looks at the ISR.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
-/// How long a leader may take to tell its high watermark.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long files may take to settle: retention unlinks segments, and a journal reaches them late.
 const FILES_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,7 +43,7 @@ const EARLIEST: i64 = -2;
 /// Why a cell could not be checked.
 #[derive(Debug, thiserror::Error)]
 pub enum AuditError {
-    /// Not all replicas came back.
+    /// A replica did not rejoin the ISR in time.
     #[error(
         "partition {partition} of {topic}: not all replicas are in sync {} s after the last fault",
         SYNC_TIMEOUT.as_secs()
@@ -53,7 +51,7 @@ pub enum AuditError {
     OutOfSync {
         /// The topic.
         topic: String,
-        /// The first such partition.
+        /// The first partition with an incomplete ISR.
         partition: PartitionId,
     },
     /// A replica cannot be read.
@@ -61,11 +59,12 @@ pub enum AuditError {
     Read(#[from] ReadError),
 }
 
-/// What `workload` promises in `cell`, given its faults.
+/// The guarantees that must hold in `cell`, given the workload's faults.
 pub(crate) fn promise(workload: &Workload, cell: &Cell) -> Promise {
-    // Without waiting for the controller a leader counts on followers that an election may pass by.
+    // A leader that does not wait for the controller can commit records that the next elected
+    // leader lacks.
     let waits = cell.isr_wait == IsrWait::Controller;
-    let withstood = lossy_crashes_withstood(workload, cell);
+    let withstood = tolerated_lossy_crashes(workload, cell);
     let keeps = waits
         && (cell.durability.is_synced() || lossy_crashes(workload) <= withstood)
         && !elects_uncleanly(workload);
@@ -76,9 +75,9 @@ pub(crate) fn promise(workload: &Workload, cell: &Cell) -> Promise {
     }
 }
 
-/// What a reader must know of a workload whose faults are more than is withstood.
+/// A warning if the workload has more lossy crashes than its settings tolerate.
 pub(crate) fn beyond_guarantee(workload: &Workload, cell: &Cell) -> Option<String> {
-    let (crashes, withstood) = (lossy_crashes(workload), lossy_crashes_withstood(workload, cell));
+    let (crashes, withstood) = (lossy_crashes(workload), tolerated_lossy_crashes(workload, cell));
     if cell.durability.is_synced() || crashes <= withstood {
         return None;
     }
@@ -95,7 +94,7 @@ pub(crate) fn beyond_guarantee(workload: &Workload, cell: &Cell) -> Option<Strin
     })
 }
 
-/// Unclean shutdowns that lose data, as planned.
+/// The number of planned unclean shutdowns that lose data.
 fn lossy_crashes(workload: &Workload) -> usize {
     // A disk is replaced only while all replicas are in sync: alone, that loses nothing.
     if !workload.faults.iter().any(Fault::is_page_cache_loss) {
@@ -109,9 +108,9 @@ fn lossy_crashes(workload: &Workload) -> usize {
     steps.iter().filter(|step| step.act == Act::Inject).count()
 }
 
-/// min ISR - 1 by KIP-966, with ELR and the gate, for the lowest min ISR and feature level that a
-/// record may have been acknowledged under: spec/kip966.md 5.1.
-fn lossy_crashes_withstood(workload: &Workload, cell: &Cell) -> usize {
+/// With the ELR and the high watermark gate, KIP-966 tolerates min ISR - 1 lossy crashes. The
+/// lowest min ISR and feature level of the run apply (spec/kip966.md 5.1).
+fn tolerated_lossy_crashes(workload: &Workload, cell: &Cell) -> usize {
     let has_elr = lowest_elr_level(workload) > 0 && cell.hwm_gate == HwmGate::Kip966;
     if has_elr { lowest_min_isr(workload) - 1 } else { 0 }
 }
@@ -127,13 +126,13 @@ fn lowest_elr_level(workload: &Workload) -> i16 {
     changed.fold(workload.cluster.election.elr_level, i16::min)
 }
 
-/// Whether somebody may lead who is known to lack records while others may hold them.
+/// Whether a replica that lacks committed records may be elected while another may still hold them.
 fn elects_uncleanly(workload: &Workload) -> bool {
     workload.cluster.unclean_recovery == UncleanRecovery::Proactive
 }
 
-/// Reads every replica of the cell's topic and judges. Also returns how many acknowledged records
-/// have expired.
+/// Checks every replica of the cell's topic against `history`. Returns the verdict and the number
+/// of acknowledged records that retention has deleted.
 ///
 /// # Errors
 /// [`AuditError`] if replicas do not get in sync or cannot be read.
@@ -165,18 +164,18 @@ pub(crate) fn audit(
         let (mut found, start) = loop {
             let start = log_start();
             let found = read(logs, &name, &inspector, (described, *high_watermark), start);
-            let is_whole = |(_, replica): &(_, Replica)| {
+            let has_full_isr = |(_, replica): &(_, Replica)| {
                 replica.end.max(start.unwrap_or(Offset::ZERO)) >= *high_watermark
             };
             let is_settled = found
                 .as_ref()
-                .is_ok_and(|it| it.divergence.is_none() && it.held.iter().all(is_whole))
+                .is_ok_and(|it| it.divergence.is_none() && it.held.iter().all(has_full_isr))
                 && start.is_some() == has_retention
                 && start == log_start();
             if is_settled || Instant::now() > deadline {
                 break (found?, start);
             }
-            thread::sleep(LOOK_AGAIN);
+            thread::sleep(POLL_INTERVAL);
         };
         if let (Some(start), Some((_, leader)), Some(seen)) =
             (start, found.held.first_mut(), history.partitions.get(index))
@@ -200,8 +199,8 @@ fn earliest_offset(leader: SocketAddr, topic: &str, partition: PartitionId) -> O
     (found.error_code == 0).then_some(Offset(found.offset))
 }
 
-/// Every partition with its leader's high watermark, once all replicas are in the ISR, all brokers
-/// say so, and nothing moves any more.
+/// Waits until all brokers report full ISRs and the high watermarks stop moving. Returns each
+/// partition with its high watermark.
 fn await_in_sync(
     cluster: &Cluster,
     spec: &CellSpec,
@@ -219,22 +218,22 @@ fn await_in_sync(
             return Err(AuditError::OutOfSync { topic: spec.topic.clone(), partition });
         }
         before = settled;
-        thread::sleep(LOOK_AGAIN);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
-/// Each partition with its high watermark; `None` for one that is not whole. A broker that was cut
-/// off believes what it last heard, so all of them are asked.
+/// Each partition with its high watermark, or `None` if its ISR is incomplete. All brokers are
+/// queried, because one that was cut off may have stale metadata.
 fn settled(cluster: &Cluster, spec: &CellSpec) -> Vec<Option<(PartitionDescription, Offset)>> {
     let partitions = cluster.ask_all(&spec.topic).unwrap_or_default().partitions;
     let settle = |index: usize| {
         let described = partitions.get(index)?;
         let leader = described.leader?;
-        let is_whole = described.isr.len() == described.replicas.len();
-        let address = cluster.broker(leader)?.address().filter(|_| is_whole)?;
+        let has_full_isr = described.isr.len() == described.replicas.len();
+        let address = cluster.broker(leader)?.address().filter(|_| has_full_isr)?;
         let partition = PartitionId(index as i32);
-        let told = latest_offset(address, &spec.topic, partition, REQUEST_TIMEOUT)?;
-        Some((described.clone(), told))
+        let latest = latest_offset(address, &spec.topic, partition, REQUEST_TIMEOUT)?;
+        Some((described.clone(), latest))
     };
     (0..spec.partitions as usize).map(settle).collect()
 }
@@ -272,7 +271,7 @@ mod tests {
 
     use super::*;
 
-    /// Whether acknowledged records are promised, and whether a reader is warned.
+    /// Returns whether acknowledged records are guaranteed, and whether the result has a warning.
     fn judged(cluster: &str, level: u8, durability: &str, faults: usize) -> (bool, bool) {
         let fault = "[[fault]]\nkind = \"page-cache-loss\"\ntarget = \"leader\"\nat = \"1s\"\n";
         judged_with(cluster, level, durability, &fault.repeat(faults))

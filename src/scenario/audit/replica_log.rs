@@ -1,4 +1,4 @@
-//! A replica's log, read where it lies: from files here, or on another host by this program there.
+//! Reads a replica's log from local files, or through `ackmark read-log` on a remote host.
 
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -18,16 +18,16 @@ use crate::types::{BrokerId, Offset};
 /// Why a replica could not be read.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// Its files.
+    /// The log files could not be read.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// Its host.
+    /// The command failed on the remote host.
     #[error(transparent)]
     Host(#[from] HostError),
-    /// What this program said there.
+    /// The remote host's response could not be decoded.
     #[error("what was read on another host cannot be understood")]
     Answer(#[from] postcard::Error),
-    /// The question or the answer did not get through.
+    /// Reading the request or writing the response failed.
     #[error("standard input or output")]
     Io(#[from] io::Error),
 }
@@ -36,16 +36,17 @@ pub enum ReadError {
 #[derive(Clone, Copy)]
 pub(crate) struct Logs<'a> {
     pub(crate) cluster: &'a Cluster,
-    /// Where they are, if not here.
+    /// `None` if the replicas are on this machine.
     pub(crate) hosts: Option<&'a Hosts>,
 }
 
-/// Batches in order; of a log on another host their digests stand for their bytes, as in all replicas of
-/// its cluster.
+/// A log's batches in offset order. Remote logs carry a digest in place of each batch's bytes; a
+/// cluster's replicas are either all remote or all local.
 pub(crate) type Batches = Box<dyn Iterator<Item = Result<Batch, ReadError>>>;
 
 impl Logs<'_> {
-    /// What the log `name` of `broker` holds, as `inspector` sees it, and its batches.
+    /// Reads the log `name` of `broker`. Returns the records that `inspector` found, and the
+    /// batches.
     pub(crate) fn read(
         &self,
         broker: BrokerId,
@@ -59,9 +60,9 @@ impl Logs<'_> {
             let batches = batches.map(|batch| Ok(plain(batch?, |bytes| bytes)));
             return Ok((replica, Box::new(batches)));
         };
-        let question = postcard::to_stdvec(&(name, inspector))?;
-        let told = hosts.read_log((self.cluster.folder(), broker), &question)?;
-        let Told { replica, batches } = postcard::from_bytes(&told)?;
+        let request = postcard::to_stdvec(&(name, inspector))?;
+        let decoded = hosts.read_log((self.cluster.folder(), broker), &request)?;
+        let ReadResponse { replica, batches } = postcard::from_bytes(&decoded)?;
         let batches = batches.into_iter().map(|(base, end, digest)| {
             let bytes = Bytes::copy_from_slice(&digest);
             Ok(Batch { base_offset: Offset(base), end_offset: Offset(end), bytes })
@@ -70,35 +71,35 @@ impl Logs<'_> {
     }
 }
 
-/// Answers a question of `Logs::read` on standard input about a log in `data_dir`.
+/// Serves one request of `Logs::read` for a log in `data_dir`, over standard input and output.
 ///
 /// # Errors
 /// [`ReadError`]
 pub fn answer(data_dir: &Path) -> Result<(), ReadError> {
-    let mut question = Vec::new();
-    io::stdin().lock().read_to_end(&mut question)?;
-    let (name, inspector): (String, Inspector) = postcard::from_bytes(&question)?;
+    let mut request = Vec::new();
+    io::stdin().lock().read_to_end(&mut request)?;
+    let (name, inspector): (String, Inspector) = postcard::from_bytes(&request)?;
     let mut batches = Vec::new();
     let replica = inspected(&data_dir.join(name), &inspector, |batch| {
         let digested = |bytes: Bytes| Bytes::copy_from_slice(digest(&SHA256, &bytes).as_ref());
         let Batch { base_offset, end_offset, bytes } = plain(batch, digested);
         batches.push((base_offset.0, end_offset.0, bytes.to_vec()));
     })?;
-    let told = postcard::to_stdvec(&Told { replica: replica.into(), batches })?;
+    let decoded = postcard::to_stdvec(&ReadResponse { replica: replica.into(), batches })?;
     let mut out = io::stdout().lock();
-    Ok(out.write_all(&told).and_then(|()| out.flush())?)
+    Ok(out.write_all(&decoded).and_then(|()| out.flush())?)
 }
 
 fn inspected(
     directory: &Path,
     inspector: &Inspector,
-    mut see: impl FnMut(StoredBatch),
+    mut on_batch: impl FnMut(StoredBatch),
 ) -> Result<Replica, StorageError> {
     let mut replica = Replica::default();
     for batch in StoredBatches::open(directory)? {
         let batch = batch?;
         inspector.enter(&mut replica, &batch.header, &batch.bytes);
-        see(batch);
+        on_batch(batch);
     }
     Ok(replica)
 }
@@ -108,29 +109,28 @@ fn plain(batch: StoredBatch, shown: impl Fn(Bytes) -> Bytes) -> Batch {
     Batch { base_offset: header.base_offset, end_offset: header.end_offset(), bytes: shown(bytes) }
 }
 
-/// The answer.
 #[derive(Serialize, Deserialize)]
-struct Told {
-    replica: ToldReplica,
+struct ReadResponse {
+    replica: WireReplica,
     /// Base and end offset, digest.
     batches: Vec<(i64, i64, Vec<u8>)>,
 }
 
-/// A [`Replica`] in plain numbers.
+/// A [`Replica`] in serializable form.
 #[derive(Serialize, Deserialize)]
-struct ToldReplica {
-    /// Offset, number and count of each run.
+struct WireReplica {
+    /// The first offset, first record number and length of each run of consecutive records.
     found: Vec<(i64, u64, u64)>,
     damaged: (u64, Option<i64>),
     phantom: (u64, Option<i64>),
     end: i64,
 }
 
-impl From<Replica> for ToldReplica {
-    fn from(replica: Replica) -> ToldReplica {
+impl From<Replica> for WireReplica {
+    fn from(replica: Replica) -> WireReplica {
         let tally = |tally: Tally| (tally.records, tally.first.map(|offset| offset.0));
         let found = replica.found.iter().map(|run| (run.offset.0, run.number, run.records));
-        ToldReplica {
+        WireReplica {
             found: found.collect(),
             damaged: tally(replica.damaged),
             phantom: tally(replica.phantom),
@@ -139,17 +139,17 @@ impl From<Replica> for ToldReplica {
     }
 }
 
-impl From<ToldReplica> for Replica {
-    fn from(told: ToldReplica) -> Replica {
+impl From<WireReplica> for Replica {
+    fn from(decoded: WireReplica) -> Replica {
         let tally =
             |(records, first): (u64, Option<i64>)| Tally { records, first: first.map(Offset) };
         let mut replica = Replica {
-            damaged: tally(told.damaged),
-            phantom: tally(told.phantom),
-            end: Offset(told.end),
+            damaged: tally(decoded.damaged),
+            phantom: tally(decoded.phantom),
+            end: Offset(decoded.end),
             ..Replica::default()
         };
-        for (offset, number, records) in told.found {
+        for (offset, number, records) in decoded.found {
             replica.found.push(Offset(offset), number, records);
         }
         replica

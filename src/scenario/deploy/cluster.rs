@@ -1,4 +1,4 @@
-//! The cluster of a block: started for it or kept from an earlier repeat, and stopped or kept.
+//! Starts, reuses and stops the cluster of a block.
 
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -25,10 +25,10 @@ use crate::system::layout::mirrored;
 use crate::system::monitor::agent::HostRequest;
 use crate::types::SystemKind;
 
-/// What a loop disk holds beside the planned bytes: its file system's own, and recovery's segments.
+/// Extra space on a loop disk for file system metadata and the segments that recovery creates.
 const LOOP_DISK_SPARE_BYTES: u64 = 256 << 20;
 /// A virtual disk may stall for up to 0.3 s, twice in the four seconds after a discard.
-const REMOVAL_REST: Duration = Duration::from_secs(5);
+const PAUSE_AFTER_DELETION: Duration = Duration::from_secs(5);
 
 /// A running cluster, and what it was used for.
 pub(crate) struct Standing {
@@ -37,7 +37,7 @@ pub(crate) struct Standing {
     repeats: RangeInclusive<usize>,
     folder: PathBuf,
     events_files: Vec<PathBuf>,
-    /// Reserves its ports there.
+    /// Holds the cluster's port reservations on remote hosts.
     hosts: Option<Hosts>,
     clock_history: ClockHistory,
 }
@@ -61,7 +61,7 @@ impl<'a> Run<'a> {
         let name = format!("repeat-{repeat}-block-{index}");
         self.progress.note(&format!("starting {name} ({})", describe(block)));
         let plan = self.plan(launch, folder.join(name), block);
-        // What there is not is told before each cell.
+        // A lack of space is reported later, before the cell that needs it.
         let _ = self.make_room(2 * self.settings.workload.planned_bytes());
         let (mut standing, is_warm) = match self.take_standing(block) {
             Some(standing) => (standing, true),
@@ -74,18 +74,19 @@ impl<'a> Run<'a> {
             Cells { between, clock_history, ..Cells::new(self, standing.system, repeat, is_warm) };
         let outcome = load(&mut cells);
         standing.system = cells.system;
-        let (folder, comes_again) = (standing.folder.clone(), self.comes_again(block, repeat));
+        let (folder, is_reused) = (standing.folder.clone(), self.is_reused(block, repeat));
         match (standing.system, &mut self.slices) {
             (system, Some(slices)) if outcome.is_ok() && slices.method.keeps_clusters => {
                 slices.standing.push(Standing { system, ..standing });
             }
-            (System::Embedded(cluster), _) if outcome.is_ok() && comes_again => {
+            (System::Embedded(cluster), _) if outcome.is_ok() && is_reused => {
                 self.rest.put(cluster);
                 return Ok(());
             }
             (system, _) => self.stop_cluster(Standing { system, ..standing }),
         }
-        // The next block gets the same memory: pages never used before are slow in a virtual machine.
+        // Free the page cache so that the next block reuses the same memory: a virtual machine is
+        // slow to touch new pages.
         if let Some(hosts) = plan.hosts {
             let prefix = prefix(&folder);
             hosts.each::<()>(&match outcome {
@@ -126,7 +127,8 @@ impl<'a> Run<'a> {
         Some(standing.swap_remove(standing.iter().position(is_it)?))
     }
 
-    /// A new cluster, or Kafka's of the previous round; and whether it was loaded before.
+    /// Starts a cluster, or resumes Kafka's from the previous round. Also returns whether it is
+    /// warm.
     fn start(
         &mut self,
         plan: &Plan<'_>,
@@ -158,7 +160,7 @@ impl<'a> Run<'a> {
         Ok((standing, is_warm))
     }
 
-    /// Stops it and adds its ISR events to the book.
+    /// Stops a cluster and adds its ISR events to the measurements.
     pub(crate) fn stop_cluster(&mut self, it: Standing) {
         let mut complaints = it.system.stop();
         if let Some(hosts) = &it.hosts {
@@ -181,8 +183,8 @@ impl<'a> Run<'a> {
             .extend(complaints.iter().map(|complaint| format!("{what}: {complaint}")));
     }
 
-    /// Makes room for `bytes`. The files of stopped clusters are deleted only if they are in the
-    /// way, or with the run's folder: the disk would stall over them in the next cell.
+    /// Makes room for `bytes`. Deleting files can stall the disk during the next cell, so the files
+    /// of stopped clusters stay until their space is needed or the run ends.
     pub(crate) fn make_room(&mut self, bytes: u64) -> Result<(), UnfitError> {
         let Deployment::Managed { launch, hosts, .. } = self.deployment else {
             return Ok(());
@@ -190,18 +192,18 @@ impl<'a> Run<'a> {
         let workload = &self.settings.workload;
         if !self.over.is_empty() && space::require((launch, hosts), workload, bytes).is_err() {
             for folder in self.over.drain(..) {
-                // What stays shows as missing space.
+                // If a removal fails, the space check below reports it.
                 let _ = hosts.map(|hosts| hosts.remove(&folder));
                 let _ = fs::remove_dir_all(folder);
             }
             self.book.devices.write_back();
-            thread::sleep(REMOVAL_REST);
+            thread::sleep(PAUSE_AFTER_DELETION);
         }
         Ok(space::require((launch, hosts), workload, bytes)?)
     }
 
-    /// Whether the next round goes on with the cluster of `block`: Kafka's, if nothing broke it.
-    fn comes_again(&self, block: &Block, repeat: usize) -> bool {
+    /// Whether the next round reuses this cluster. Only Kafka's is reused, and only without faults.
+    fn is_reused(&self, block: &Block, repeat: usize) -> bool {
         let workload = &self.settings.workload;
         let is_last = repeat + 1 == workload.load.repeats || self.is_stopped();
         let is_reusable = workload.faults.is_empty() && !workload.varies("zone_rtt");

@@ -1,4 +1,4 @@
-//! Where the systems of a run are.
+//! Where the clusters of a run are deployed.
 
 use std::path::Path;
 
@@ -8,18 +8,17 @@ use crate::system::hosts::Hosts;
 
 use crate::scenario::plan::subject::LaunchOptions;
 
-/// See the module.
 #[derive(Clone, Copy)]
 pub(crate) enum Deployment<'a> {
-    /// Started in the run's folder, or from there on hosts.
+    /// Clusters that the run starts itself, locally or on remote hosts.
     Managed { launch: &'a LaunchOptions, folder: &'a Path, hosts: Option<&'a Hosts> },
     /// A running cluster that the run neither starts nor stops.
     External(&'a External),
 }
 
 impl<'a> Deployment<'a> {
-    /// The blocks of a round: cells of one that is started here share its fate, elsewhere each has
-    /// its own.
+    /// The blocks of a round. On an external cluster each cell is its own block, so that one failed
+    /// cell does not fail the others.
     pub(crate) fn blocks(&self, blocks: Vec<Block>) -> Vec<Block> {
         match self {
             Deployment::Managed { .. } => blocks,
@@ -33,7 +32,7 @@ impl<'a> Deployment<'a> {
         }
     }
 
-    /// Holds the data of nodes on this machine.
+    /// The nodes' data directory, if they run on this machine.
     pub(crate) fn data_dir(&self) -> Option<&Path> {
         match self {
             Deployment::Managed { launch, hosts: None, .. } => Some(&launch.data_dir),

@@ -1,4 +1,4 @@
-//! A run's objects at an S3-compatible service: whether any can be stored there, and their end.
+//! Checks that a run's S3 buckets are writable, and deletes its objects afterwards.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,16 +10,16 @@ use crate::object_storage::service::wait_for;
 use crate::object_storage::tier::TIER;
 use crate::types::{BrokerId, BucketUrl, Republish, StorePlace};
 
-/// Deletes them when the run is over.
+/// Deletes the run's objects when dropped.
 pub(crate) struct RunObjects {
     url: BucketUrl,
-    /// Those with a bucket.
+    /// The zones that have a bucket.
     zones: BTreeSet<Option<String>>,
 }
 
 impl RunObjects {
-    /// `None` where no follower reads objects, or folders stand for the buckets: they go with `folder`,
-    /// the run's own.
+    /// Returns `None` if the run stores no objects, or stores them in local folders, which are
+    /// removed with the run's `folder`.
     ///
     /// # Errors
     /// A bucket cannot be used.
@@ -39,7 +39,7 @@ impl RunObjects {
 }
 
 impl RunObjects {
-    /// Deletes the objects; gives a warning for each bucket where that failed.
+    /// Deletes the objects. Returns a warning for each bucket where that failed.
     pub(crate) fn clear(&mut self) -> Vec<String> {
         let clear = |zone: Option<String>| {
             let cleared = async {
@@ -55,7 +55,7 @@ impl RunObjects {
 
 impl Drop for RunObjects {
     fn drop(&mut self) {
-        // After a panic, when nobody is left to warn.
+        // This only has work to do after a panic, when no result can carry the warnings.
         self.clear();
     }
 }

@@ -1,4 +1,4 @@
-//! Remote hosts in a result, and their disks without brokers.
+//! Probes the disks of remote hosts, and describes the hosts in a result.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,7 +18,7 @@ use crate::scenario::run::RunError;
 use crate::system::hosts::{HostError, Hosts, Machine};
 use crate::system::monitor::agent::HostRequest;
 
-/// Facts of the driver's machine that say nothing about the run.
+/// The driver's disk is not used in a remote run, so these facts about it are omitted.
 const DISK_FACTS: [&str; 4] = ["filesystem", "device", "direct_io", "fingerprint"];
 
 /// Hosts that several sessions share, with a replica for each broker.
@@ -30,7 +30,7 @@ pub(crate) struct SharedHosts {
 }
 
 impl SharedHosts {
-    /// Copies the program to each.
+    /// Copies the executable to each host.
     pub(crate) fn open(
         file: &HostFile,
         executable: &Path,
@@ -44,7 +44,7 @@ impl SharedHosts {
         (0..self.replicas).map(|index| self.hosts.place(index))
     }
 
-    /// Of each replica's host.
+    /// The facts about each replica's host.
     pub(crate) fn facts(&self) -> Vec<&HostFacts> {
         self.places().map(|(machine, _)| &machine.facts).collect()
     }
@@ -78,7 +78,7 @@ impl SharedHosts {
         Ok(None)
     }
 
-    /// In the fullest directory.
+    /// The free space in the fullest data directory.
     pub(crate) fn free_bytes(&self) -> Option<u64> {
         self.places().filter_map(|place| Some(space(place)?.free_bytes)).min()
     }
@@ -110,7 +110,7 @@ impl SharedHosts {
         Ok(self.hosts.all("sync its data directories", &HostRequest::WriteBack)?)
     }
 
-    /// Of the probes' files.
+    /// Evicts the probes' files from the page cache.
     pub(crate) fn drop_cached(&self) -> Result<(), RunError> {
         let prefix = crate::system::monitor::agent::SCRATCH.to_owned();
         Ok(self.hosts.all("drop its cached files", &HostRequest::DropCached { prefix })?)
@@ -122,7 +122,7 @@ impl SharedHosts {
     }
 }
 
-/// Of a data directory; `None` if it is not known.
+/// The space in a remote data directory, or `None` if the host does not report it.
 pub(crate) fn space((machine, folder): (&Machine, usize)) -> Option<Space> {
     machine.remote.send(&HostRequest::Space { folder }).wait::<Option<Space>>().ok().flatten()
 }

@@ -1,7 +1,7 @@
-//! A cell under faults: the driver on a thread of its own, the faults on this one.
+//! Runs a cell under faults. The driver gets its own thread, and the calling thread injects.
 //!
-//! This thread starts processes again, and the kernel kills them when the thread that started them
-//! ends: so it is the run's main thread.
+//! The caller must be the main thread: it restarts nodes, and the kernel kills a node when the
+//! thread that started it exits.
 
 pub(super) mod injector;
 mod operator;
@@ -44,34 +44,31 @@ use super::observe::leader_watch;
 use super::progress::Progress;
 use super::run::RunError;
 
-/// Longest sleep: the end of the driver and of nodes is looked for this often.
+/// How often to check whether the driver or a node has exited.
 const POLL: Duration = Duration::from_millis(20);
-/// How long the operator tries.
+/// How long to retry manual leader elections.
 const OPERATOR_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a broker may take to answer the operator.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const ELECT_LEADERS_VERSION: i16 = 3;
 const LONGEST_LOG_BALANCED: i8 = 2;
-/// How long all brokers may take to be in the cluster before a cell and after its faults.
+/// How long to wait for all brokers to join, before a cell and after its faults.
 const COMPLETE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What came of a cell.
+/// Everything that the load and the faults of one cell produced.
 pub(crate) struct Driven {
-    /// What was measured.
     pub(crate) outcome: CellOutcome,
     /// What the driver observed of its own load.
     pub(crate) load: LoadEvidence,
-    /// What happened to the cluster.
+    /// The injected faults and other cluster events.
     pub(crate) events: Vec<schema::Event>,
-    /// What followed each loss of the leader.
     pub(crate) failovers: Vec<Failover>,
-    /// What the consumer group went through, in a cell that has one.
+    /// The consumer group's measurements, if the cell has a group.
     pub(crate) group: Option<Watched>,
     pub(crate) readers: ReadersMeasured,
 }
 
 impl Driven {
-    /// Of a cell without faults.
+    /// Wraps the outcome of a cell without faults.
     pub(crate) fn undisturbed((outcome, load): (CellOutcome, LoadEvidence)) -> Driven {
         Driven {
             outcome,
@@ -84,8 +81,8 @@ impl Driven {
     }
 }
 
-/// Runs a cell and the workload's faults with it; afterwards every node is up again and every
-/// partition has a leader, if its strategy lets it.
+/// Runs a cell with the workload's faults. Afterwards every node is up again, and every partition
+/// has a leader if the recovery strategy permits one.
 ///
 /// # Errors
 /// [`RunError`]: the cell could not be run, or a node does not come back.
@@ -108,7 +105,7 @@ pub(crate) fn drive(
         cluster.controllers().iter().filter_map(Member::address).collect();
     let is_over = AtomicBool::new(false);
     let ((outcome, load), watched) = thread::scope(|scope| {
-        // Of a group what counts is where its coordinator goes.
+        // With a consumer group, watch the coordinator's failover instead of the topic's.
         let topic = if group_run.is_some() { OFFSETS_TOPIC } else { &spec.topic };
         let watch = || leader_watch::watch(&controllers, topic, &is_over);
         let watch = threads::start_in(scope, "leader watch", watch).map_err(RunError::Thread)?;
@@ -116,7 +113,7 @@ pub(crate) fn drive(
             load(cluster, (spec, options), (&mut injector, group_run.as_mut()), stop, progress);
         let needs_operator = workload.cluster.unclean_recovery == UncleanRecovery::Manual;
         if outcome.is_ok() && needs_operator {
-            operate(cluster, spec, &mut injector);
+            elect_manually(cluster, spec, &mut injector);
         }
         is_over.store(true, Ordering::Relaxed);
         let watched = watch.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
@@ -124,7 +121,8 @@ pub(crate) fn drive(
     })?;
     watched.notes.into_iter().for_each(|words| injector.note("metadata-log", words));
     let decisions = &watched.decisions;
-    // The driver saw what became of the topic under load, not of the offsets.
+    // The driver's leader marks are for the loaded topic, so they do not apply to the offsets
+    // topic.
     let marks = if group_run.is_some() { &Marks::default() } else { &outcome.leaders };
     let failovers = leader_watch::failovers(injector.losses(), decisions, marks);
     let group = match group_run {
@@ -139,7 +137,7 @@ pub(crate) fn drive(
     Ok(Driven { outcome, load, events, failovers, group, readers })
 }
 
-/// The load and the faults, until all brokers are back.
+/// Runs the load and the faults, then waits for all brokers to rejoin.
 fn load(
     cluster: &mut Cluster,
     (spec, options): (&CellSpec, &Options),
@@ -150,9 +148,9 @@ fn load(
     let halt = AtomicBool::new(false);
     let bootstrap = cluster.bootstrap();
     let (outcome, failure) = thread::scope(|scope| {
-        let (tells, told) = mpsc::channel();
+        let (start_sender, told) = mpsc::channel();
         let halt = &halt;
-        let run = move || run_and_tell(bootstrap, spec, options, halt, progress, &tells);
+        let run = move || run_driver(bootstrap, spec, options, halt, progress, &start_sender);
         let cell = threads::start_in(scope, "driver", run).map_err(RunError::Thread)?;
         let mut failure = None;
         let mut measured_from = None;
@@ -187,13 +185,13 @@ fn load(
     }
     let outcome = outcome?;
     cluster.await_complete(COMPLETE_TIMEOUT)?;
-    injector.put_settings_back(cluster);
+    injector.restore_settings(cluster);
     Ok(outcome)
 }
 
-/// Plays the operator whom the Manual strategy waits for: once all brokers are back, has the
-/// longest log elected where there is no leader.
-fn operate(cluster: &Cluster, spec: &CellSpec, injector: &mut Injector<'_>) {
+/// Acts as the operator that the Manual strategy waits for: elects the longest log in every
+/// leaderless partition, once all brokers are back.
+fn elect_manually(cluster: &Cluster, spec: &CellSpec, injector: &mut Injector<'_>) {
     let deadline = Instant::now() + OPERATOR_TIMEOUT;
     let leaderless = || {
         let partitions = cluster.ask(Some(&spec.topic)).unwrap_or_default().partitions;
@@ -201,17 +199,17 @@ fn operate(cluster: &Cluster, spec: &CellSpec, injector: &mut Injector<'_>) {
         let found = (0..).zip(partitions).filter(is_leaderless);
         found.map(|(index, _)| PartitionId(index)).collect::<Vec<_>>()
     };
-    let mut is_told = false;
+    let mut is_reported = false;
     while let waiting = leaderless()
         && !waiting.is_empty()
         && Instant::now() < deadline
     {
-        if !is_told {
+        if !is_reported {
             let what = "the operator has the longest log elected, as Manual asks for";
             injector.note("elect-leaders", what.to_owned());
-            is_told = true;
+            is_reported = true;
         }
-        // What is refused or lost is asked for again.
+        // The loop retries a failed request.
         let _ = elect_longest_log(cluster, &spec.topic, waiting);
         thread::sleep(POLL);
     }
@@ -232,30 +230,30 @@ fn elect_longest_log(
     client.ask(ELECT_LEADERS_VERSION, &request)
 }
 
-/// Runs the cell; tells once when its measured part begins.
-fn run_and_tell(
+/// Runs the cell, and sends the start time of its measured part once.
+fn run_driver(
     bootstrap: SocketAddr,
     spec: &CellSpec,
     options: &Options,
     halt: &AtomicBool,
     progress: &Progress,
-    tells: &mpsc::Sender<MonotonicTime>,
+    start_sender: &mpsc::Sender<MonotonicTime>,
 ) -> Result<(CellOutcome, LoadEvidence), DriverError> {
-    let mut is_told = false;
+    let mut is_reported = false;
     let mut hear = |now: driver::Progress| {
         progress.cell_goes_on(now);
-        if !is_told && !matches!(now.phase, Phase::Describing | Phase::Connecting) {
+        if !is_reported && !matches!(now.phase, Phase::Describing | Phase::Connecting) {
             let elapsed_ns = u64::try_from(now.elapsed.as_nanos()).unwrap_or(u64::MAX);
             let began = MonotonicTime(clock::now().0.saturating_sub(elapsed_ns));
-            // Nobody listens once the faults have failed.
-            let _ = tells.send(began.plus(spec.warmup));
-            is_told = true;
+            // The receiver is gone if injecting a fault failed.
+            let _ = start_sender.send(began.plus(spec.warmup));
+            is_reported = true;
         }
     };
     observe_cell(bootstrap, spec, options, halt, &mut hear)
 }
 
-/// Does what is due and sleeps until more may be.
+/// Takes the steps that are due, then sleeps until the next step or poll.
 fn act(
     injector: &mut Injector<'_>,
     mut group_run: Option<&mut GroupRun<'_>>,

@@ -1,5 +1,4 @@
-//! What an operator asks of a running cluster while a cell is under load: settings that faults
-//! change, and that are changed back.
+//! Changes and restores cluster settings during a cell, as an operator would.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -10,12 +9,10 @@ use crate::client::settings::Whose;
 use crate::config::workload::FaultKind;
 use crate::types::ErrorCode;
 
-/// KIP-966's feature.
 const ELR_FEATURE: &str = "eligible.leader.replicas.version";
-/// How long a broker may take to connect, and to answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A setting of a running cluster, at a value.
+/// A dynamic setting and its new value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Setting<'a> {
     /// `min.insync.replicas` of a topic.
@@ -34,8 +31,8 @@ impl fmt::Display for Setting<'_> {
 }
 
 impl<'a> Setting<'a> {
-    /// What a fault of `kind` sets in a cell on `topic`; `None` if it is no fault of settings.
-    pub(crate) fn meanwhile(kind: FaultKind, topic: &'a str) -> Option<Setting<'a>> {
+    /// The setting that a fault of `kind` changes, if any.
+    pub(crate) fn for_fault(kind: FaultKind, topic: &'a str) -> Option<Setting<'a>> {
         match kind {
             FaultKind::MinIsr(to) => Some(Setting::MinIsr { topic, to }),
             FaultKind::ElrLevel(to) => Some(Setting::ElrLevel { to }),
@@ -43,11 +40,11 @@ impl<'a> Setting<'a> {
         }
     }
 
-    /// Asks the broker at `address`; gives what became of it, in words. An answer that does not come
-    /// leaves it open.
+    /// Sends the change to the broker at `address` and describes the outcome. A timeout is not an
+    /// error, since the change may have been applied.
     ///
     /// # Errors
-    /// Why it cannot have been changed.
+    /// The reason, if the change was certainly not applied.
     pub(crate) fn ask(self, address: SocketAddr) -> Result<String, String> {
         let asked = format!("asked to set {self}");
         match self.change(address) {
@@ -58,11 +55,14 @@ impl<'a> Setting<'a> {
         }
     }
 
-    /// Asks one broker after the other until one says that it is done.
+    /// Tries each broker in turn until one confirms the change.
     ///
     /// # Errors
-    /// What the last of them said.
-    pub(crate) fn ask_any(self, addresses: impl Iterator<Item = SocketAddr>) -> Result<(), String> {
+    /// The last broker's error.
+    pub(crate) fn apply_at_any(
+        self,
+        addresses: impl Iterator<Item = SocketAddr>,
+    ) -> Result<(), String> {
         let mut why = "no broker listens".to_owned();
         for address in addresses {
             match self.change(address) {
@@ -75,7 +75,7 @@ impl<'a> Setting<'a> {
     }
 
     /// # Errors
-    /// [`ClientError`]; but for `Connect` and `Refused`, the change may come about nevertheless.
+    /// [`ClientError`]. Except after `Connect` or `Refused`, the change may still be applied.
     fn change(self, address: SocketAddr) -> Result<(), ClientError> {
         let mut client = Client::connect(&address.to_string(), REQUEST_TIMEOUT)?;
         match self {
@@ -83,7 +83,7 @@ impl<'a> Setting<'a> {
                 let value = ("min.insync.replicas".to_owned(), to.to_string());
                 client.alter_settings(Whose::Topic(topic), &[value], &[])
             }
-            // From wherever it is: only the controller knows whether that is up or down.
+            // The current level is unknown here, so try an upgrade and then a downgrade.
             Setting::ElrLevel { to } => match client.set_feature(ELR_FEATURE, to, false) {
                 Err(ClientError::Refused { error: ErrorCode::InvalidUpdateVersion, .. }) => {
                     client.set_feature(ELR_FEATURE, to, true)

@@ -1,4 +1,4 @@
-//! Who has a role that faults are for, at this moment.
+//! Resolves a fault's target role, such as leader or follower, to a node.
 
 use std::time::Duration;
 
@@ -9,22 +9,20 @@ use crate::system::embedded::Cluster;
 use crate::system::member::Member;
 use crate::types::BrokerId;
 
-/// How long a controller may take to say whether it is active.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Finds who is meant.
 pub(crate) struct Roles<'a> {
-    /// Picks among several candidates.
+    /// Seeds the choice among several candidates.
     pub(crate) seed: u64,
-    /// Whose first partition is led or followed.
+    /// Leader and follower roles refer to the first partition of this topic.
     pub(crate) topic: &'a str,
-    /// Whose coordinator is meant.
+    /// The coordinator role refers to this group.
     pub(crate) group: Option<String>,
 }
 
 impl Roles<'_> {
-    /// Who has the role `target` now.
-    pub(crate) fn filled(&self, cluster: &Cluster, target: Role, step: &Step) -> Option<BrokerId> {
+    /// The node that currently has the role `target`.
+    pub(crate) fn resolve(&self, cluster: &Cluster, target: Role, step: &Step) -> Option<BrokerId> {
         let pick = |candidates: &[BrokerId]| plan::pick(candidates, self.seed, step);
         let up = |members: &[Member]| -> Vec<BrokerId> {
             members.iter().filter(|member| member.is_up()).map(|member| member.id).collect()
@@ -36,7 +34,7 @@ impl Roles<'_> {
                 let seen = cluster.ask(Some(self.topic))?;
                 let first = seen.partitions.first()?;
                 if target == Role::Leader {
-                    // One that died leads on until the cluster notices.
+                    // The metadata lists a dead broker as leader until it is fenced.
                     let is_up = |id: &BrokerId| cluster.broker(*id).is_some_and(Member::is_up);
                     return first.leader.filter(is_up);
                 }
@@ -76,7 +74,7 @@ fn active_controller(controllers: &[Member]) -> Option<BrokerId> {
     controllers.iter().find(leads).map(|controller| controller.id)
 }
 
-/// `broker-2 (leader)`: a role says more than a name.
+/// A node's name with its role, such as `broker-2 (leader)`.
 pub(crate) fn named(name: &str, role: Role) -> String {
     match role {
         Role::Broker(_) | Role::Controller(_) => name.to_owned(),

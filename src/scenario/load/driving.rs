@@ -28,9 +28,8 @@ use crate::system::System;
 use crate::system::embedded::ClusterError;
 use crate::types::{Acks, ErrorCode};
 
-/// How long brokers may take to register before a topic of full replication can be made.
+/// How long to retry topic creation while brokers are still registering.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(20);
-/// Between two attempts to create the first topic.
 const REGISTER_POLL: Duration = Duration::from_millis(20);
 
 impl Cells<'_, '_> {
@@ -38,8 +37,8 @@ impl Cells<'_, '_> {
         let workload = &self.run.settings.workload;
         let is_local = self.system.seen().is_some() && self.run.deployment.hosts().is_none();
         let pin = is_local && workload.cluster.pin;
-        // Pinned, this thread is confined to the driver's CPUs already. The most shards of any cell
-        // count, so that all cells of a run have the same driver.
+        // With pinning, this thread is already confined to the driver's CPUs. Use the highest shard
+        // count of any cell, so that all cells get the same driver.
         let shards = workload.matrix.shards.iter().copied().max().unwrap_or(1);
         let taken = if is_local && !pin { workload.cluster.brokers * shards + 1 } else { 0 };
         let cpus = allowed_cpus().map_or(1, |cpus| cpus.len());
@@ -130,7 +129,7 @@ impl Cells<'_, '_> {
         self.drive_with(spec, options).map(Driven::undisturbed)
     }
 
-    /// Runs the cell; on nodes that were started here again and again while they are registering.
+    /// Runs the driver. Retries topic creation while newly started brokers are registering.
     pub(crate) fn drive(
         &mut self,
         spec: &CellSpec,
@@ -151,7 +150,7 @@ impl Cells<'_, '_> {
         if let System::External(external) = &*system {
             spec.topic_configs.extend_from_slice(external.flush_settings());
         }
-        let mut is_told = false;
+        let mut is_reported = false;
         loop {
             let halt = AtomicBool::new(false);
             let mut show = |now: driver::Progress| {
@@ -165,13 +164,13 @@ impl Cells<'_, '_> {
                     cpu.restart();
                 }
                 progress.cell_goes_on(now);
-                // A node that ended leaves a topic that never gets ready; under load the run goes
-                // on and shows what the loss does to it.
+                // If a node exits during setup, the topic never becomes ready, so stop. Under load,
+                // continue and measure the effect.
                 let setting_up = matches!(now.phase, Phase::Describing | Phase::Connecting);
                 let running = system.check_running();
-                if let (Err(error), false) = (&running, is_told) {
+                if let (Err(error), false) = (&running, is_reported) {
                     progress.event(&with_sources(error));
-                    is_told = true;
+                    is_reported = true;
                 }
                 let lost = setting_up && running.is_err();
                 let is_cut_off = cutoff.is_some_and(|it| it.is_reached(&spec, &now));

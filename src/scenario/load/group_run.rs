@@ -1,5 +1,5 @@
-//! The consumer group of a cell: starts its members, has them come and go by plan, and makes of what
-//! they saw what the group's rebalances cost.
+//! Runs a cell's consumer group: starts its members, applies the planned membership events, and
+//! measures the rebalances.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -25,30 +25,29 @@ use crate::types::MonotonicTime;
 use super::member_hosts::{LaunchPaths, MemberHostError, MemberHosts};
 use crate::scenario::progress::SNAPSHOT_INTERVAL;
 
-/// How long the coordinator may take to tell what is committed.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// More members than these are not told one by one.
+/// The live view summarises larger groups instead of listing each member.
 const MEMBERS_NAMED_MAX: usize = 16;
 
-/// The group of one cell on its way.
+/// The running consumer group of one cell.
 pub(crate) struct GroupRun<'a> {
     events: &'a [GroupEvent],
     spec: GroupSpec,
     paths: LaunchPaths<'a>,
     hosts: Option<MemberHosts>,
-    /// By number, of those that joined.
+    /// The state of every member that has joined, by member number.
     standings: BTreeMap<u32, Standing>,
     paused: Vec<u32>,
-    looks_at: Instant,
+    next_snapshot_at: Instant,
     steps: VecDeque<Step>,
-    /// Which member each event's each member was.
+    /// The member number chosen for each (event, index within the event).
     hit: BTreeMap<(usize, usize), u32>,
     happenings: BTreeMap<usize, Happening>,
 }
 
 impl<'a> GroupRun<'a> {
-    /// The `group` of the cell of `spec`; nobody is there yet.
+    /// Creates the group without starting any member.
     pub(crate) fn new(
         experiment: &'a GroupExperiment,
         group: Group,
@@ -67,14 +66,14 @@ impl<'a> GroupRun<'a> {
             hosts: None,
             standings: BTreeMap::new(),
             paused: Vec::new(),
-            looks_at: Instant::now(),
+            next_snapshot_at: Instant::now(),
             steps: event::steps(&experiment.events, group.members).into(),
             hit: BTreeMap::new(),
             happenings: BTreeMap::new(),
         }
     }
 
-    /// Its first members join; the topic is there.
+    /// Starts the initial members. The topic must exist.
     ///
     /// # Errors
     /// [`MemberHostError`] if they cannot be started.
@@ -88,12 +87,13 @@ impl<'a> GroupRun<'a> {
         Ok(())
     }
 
-    /// How the group stands, in words, if it is time to look again: a look may read files.
+    /// Describes the group for the live view. This may read files, so it returns `None` until the
+    /// next snapshot is due.
     pub(crate) fn look(&mut self, now: Instant) -> Option<String> {
-        if now < self.looks_at {
+        if now < self.next_snapshot_at {
             return None;
         }
-        self.looks_at = now + SNAPSHOT_INTERVAL;
+        self.next_snapshot_at = now + SNAPSHOT_INTERVAL;
         self.standings.extend(self.hosts.as_ref()?.standings());
         let members = self.standings.iter().filter_map(|(number, standing)| match standing {
             Standing::Member(membership) => Some((number, membership)),
@@ -106,12 +106,12 @@ impl<'a> GroupRun<'a> {
         Some(format!("group in generation {generation}, {state}; {}", shares(&members)))
     }
 
-    /// When the next step is due, from the begin of the measured part.
+    /// When the next step is due, relative to the start of the measured part.
     pub(crate) fn next_at(&self) -> Option<Duration> {
         self.steps.front().map(|step| step.at)
     }
 
-    /// Takes the next step, which is due; says what it did, if anything, and to what end.
+    /// Takes the next step. Returns the kind and description of the event, if there was one.
     ///
     /// # Errors
     /// [`MemberHostError`] if a member cannot be started.
@@ -124,9 +124,9 @@ impl<'a> GroupRun<'a> {
         let key = (step.event, step.member);
         let number = match (step.act, self.hit.get(&key)) {
             (Act::End, Some(number)) => *number,
-            // Nobody was there for it.
+            // The event was skipped, so there is nothing to undo.
             (Act::End, None) => return Ok(None),
-            (Act::Begin, _) => match self.chosen(&event, step.event) {
+            (Act::Begin, _) => match self.select_member(&event, step.event) {
                 Some(number) => number,
                 None => return Ok(Some(("skipped", "the group has no members left".to_owned()))),
             },
@@ -149,13 +149,13 @@ impl<'a> GroupRun<'a> {
         }
         if step.act == Act::Begin {
             self.hit.insert(key, number);
-            self.happened(step.event, &event, number, now);
+            self.record_event(step.event, &event, number, now);
         }
-        Ok(Some((event.kind.name(), format!("member {number} {}", said(order)))))
+        Ok(Some((event.kind.name(), format!("member {number} {}", describe_order(order)))))
     }
 
-    /// Notes that `event` befell member `number`.
-    fn happened(&mut self, index: usize, event: &GroupEvent, number: u32, now: MonotonicTime) {
+    /// Records that `event` affected member `number`.
+    fn record_event(&mut self, index: usize, event: &GroupEvent, number: u32, now: MonotonicTime) {
         let kind = match event.target {
             _ if event.kind == GroupEventKind::Upgrade => {
                 let is_first = Offers::at(self.events, Some(event.at)) == Offers::Both;
@@ -168,7 +168,7 @@ impl<'a> GroupRun<'a> {
         let happening = self.happenings.entry(index).or_insert_with(new);
         let is_away = event.kind != GroupEventKind::Join;
         if let Some(lasts) = event.lasts.filter(|_| is_away) {
-            // Whoever went without a word is missed when its session is over.
+            // The coordinator detects a killed or paused member only when its session expires.
             let missed = match event.kind {
                 GroupEventKind::Kill | GroupEventKind::RollingKill | GroupEventKind::Pause => {
                     self.spec.group.session_timeout
@@ -180,8 +180,8 @@ impl<'a> GroupRun<'a> {
         }
     }
 
-    /// Whom `event` befalls next.
-    fn chosen(&self, event: &GroupEvent, index: usize) -> Option<u32> {
+    /// Selects the next member that `event` affects.
+    fn select_member(&self, event: &GroupEvent, index: usize) -> Option<u32> {
         if event.kind == GroupEventKind::Join {
             return Some(self.standings.keys().next_back().map_or(0, |last| last + 1));
         }
@@ -199,11 +199,11 @@ impl<'a> GroupRun<'a> {
         wanted.or(free.first()).map(|(number, _)| *number)
     }
 
-    /// Has everybody leave; what the group went through, with what befell the brokers meanwhile.
-    /// `until` is when its load ended.
+    /// Stops all members and returns the group's measurements, including the broker `faults`.
+    /// `until` is when the load ended.
     ///
     /// # Errors
-    /// [`MemberHostError`] if what they saw is lost.
+    /// [`MemberHostError`] if the members' observations cannot be read.
     pub(crate) fn end(
         mut self,
         cluster: &Cluster,
@@ -229,12 +229,12 @@ impl<'a> GroupRun<'a> {
         ProcessUse::of(cluster.broker(coordinator)?.pid()?).peak_memory_bytes
     }
 
-    /// Partitions whose committed offset is lower than one that was acknowledged; `None` if no
-    /// broker tells.
+    /// Counts the partitions whose committed offset is below an acknowledged commit. Returns `None`
+    /// if no broker responds.
     fn lost_offsets(&self, cluster: &Cluster, readings: &[Reading]) -> Option<u64> {
         let GroupSpec { id, topic, .. } = &self.spec;
         let ask = |broker| cluster_view::committed_offsets(broker, id, topic, REQUEST_TIMEOUT);
-        let told: BTreeMap<i32, i64> = cluster
+        let stored: BTreeMap<i32, i64> = cluster
             .brokers()
             .iter()
             .filter_map(Member::address)
@@ -243,7 +243,7 @@ impl<'a> GroupRun<'a> {
             .map(|(partition, offset)| (partition.0, offset.0))
             .collect();
         let is_lost = |(index, reading): &(i32, &Reading)| {
-            reading.committed > told.get(index).copied().unwrap_or(0)
+            reading.committed > stored.get(index).copied().unwrap_or(0)
         };
         Some((0..).zip(readings).filter(is_lost).count() as u64)
     }
@@ -280,7 +280,7 @@ fn order(kind: GroupEventKind, act: Act, number: u32) -> Order {
     }
 }
 
-fn said(order: Order) -> &'static str {
+fn describe_order(order: Order) -> &'static str {
     match order {
         Order::Join(_) => "joins",
         Order::Leave(_) => "leaves",

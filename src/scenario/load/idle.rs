@@ -1,5 +1,4 @@
-//! Partitions beside those under load: created and replicated, never written to. What a cluster does
-//! for them is what they cost.
+//! Creates idle partitions, which are replicated but never written to, to measure their overhead.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -14,16 +13,14 @@ use crate::types::ErrorCode;
 use super::Cells;
 use crate::scenario::run::RunError;
 
-/// Of one topic, so that a broker is not busy for long with what one request brings about.
+/// Keeps each topic small enough that creating it does not block a broker for long.
 const TOPIC_PARTITIONS_MAX: u32 = 1_000;
-/// How long the cluster may take for each topic, and for its brokers to register before.
+/// The timeout for broker registration, and for the creation of each topic.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Between two questions.
-const ASK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Cells<'_, '_> {
-    /// Has the system hold `count` idle partitions, and waits until every broker that can be asked
-    /// knows them all.
+    /// Creates `count` idle partitions and waits until every reachable broker knows them.
     pub(crate) fn create_idle(&mut self, count: u32) -> Result<(), RunError> {
         if count == 0 {
             return Ok(());
@@ -52,13 +49,13 @@ impl Cells<'_, '_> {
                         error: ErrorCode::InvalidReplicationFactor,
                         ..
                     }) if self.system.seen().is_some() && Instant::now() < deadline => {
-                        thread::sleep(ASK_AGAIN)
+                        thread::sleep(POLL_INTERVAL)
                     }
                     outcome => break outcome,
                 }
             };
             match outcome {
-                // An earlier cell's: the cluster has outlived its block.
+                // A reused cluster still has the topic from an earlier block.
                 Err(ClientError::Refused { error: ErrorCode::TopicAlreadyExists, .. }) => {}
                 outcome => outcome?,
             }
@@ -74,13 +71,13 @@ impl Cells<'_, '_> {
             if Instant::now() > deadline {
                 return Err(RunError::Idle { topic: topic.to_owned(), waited: TIMEOUT });
             }
-            thread::sleep(ASK_AGAIN);
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 }
 
-/// The topics that have `count` partitions together.
+/// Splits `count` partitions into topic sizes.
 fn sizes(count: u32) -> impl Iterator<Item = u32> {
     let rest = count % TOPIC_PARTITIONS_MAX;
     let whole = (0..count / TOPIC_PARTITIONS_MAX).map(|_| TOPIC_PARTITIONS_MAX);

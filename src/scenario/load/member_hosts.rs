@@ -1,5 +1,4 @@
-//! The members of a cell's group, wherever they live: on a thread of this process, or as processes
-//! of their own, which signals reach.
+//! Runs the members of a consumer group on a thread, or as child processes that can be signalled.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,49 +18,47 @@ use crate::measure::delay::{self, Route};
 use crate::measure::group::observed::{Observed, Sight};
 use crate::system::child::{Child, ChildError, Launch};
 
-/// How long a member may take to leave: a heavy drain, a commit, an answer.
+/// How long a member may take to drain, commit and leave the group.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Why members cannot be had.
+/// Why group members could not be run.
 #[derive(Debug, thiserror::Error)]
 pub enum MemberHostError {
-    /// On a thread.
+    /// The members' thread failed.
     #[error(transparent)]
     Driver(#[from] DriverError),
-    /// As a process.
+    /// A member process failed.
     #[error(transparent)]
     Child(#[from] ChildError),
-    /// Its file cannot be written.
+    /// A member's configuration file could not be written.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The folder takes no file, or gives it back no more.
+    /// A member's file could not be created or read.
     #[error("{}", path.display())]
     Files {
-        /// Which.
+        /// The file's path.
         path: PathBuf,
-        /// The system's reason.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
 }
 
-/// Where processes come from, and where their files are.
+/// The paths needed to launch member processes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LaunchPaths<'a> {
-    /// This program.
     pub(crate) executable: &'a Path,
     /// The cluster's folder.
     pub(crate) folder: &'a Path,
 }
 
-/// See the module.
 pub(crate) enum MemberHosts {
     Tasks(Members),
     Processes(Box<Processes>),
 }
 
 impl MemberHosts {
-    /// Nobody yet.
+    /// Starts the host without any members.
     pub(crate) fn start(
         bootstrap: SocketAddr,
         spec: &GroupSpec,
@@ -76,13 +73,13 @@ impl MemberHosts {
                 folder: paths.folder.to_owned(),
                 children: BTreeMap::new(),
                 leaving: Vec::new(),
-                notes: Vec::new(),
+                observation_files: Vec::new(),
                 gone: Vec::new(),
             })),
         })
     }
 
-    /// Has one member do something; one that joins offers `offers`.
+    /// Sends a command to one member. A joining member advertises the protocols in `offers`.
     pub(crate) fn order(&mut self, order: Order, offers: Offers) -> Result<(), MemberHostError> {
         match self {
             MemberHosts::Tasks(members) => members.order_offering(order, offers),
@@ -91,7 +88,7 @@ impl MemberHosts {
         Ok(())
     }
 
-    /// How members stand that have changed, as far as is known.
+    /// The latest known state of each member whose state has changed.
     pub(crate) fn standings(&self) -> Vec<(u32, Standing)> {
         match self {
             MemberHosts::Tasks(members) => members.standings().collect(),
@@ -99,7 +96,7 @@ impl MemberHosts {
         }
     }
 
-    /// Has all leave; what they saw, in order of time.
+    /// Stops all members and returns their observations in time order.
     pub(crate) fn finish(self) -> Result<Vec<Observed>, MemberHostError> {
         match self {
             MemberHosts::Tasks(members) => Ok(members.finish()?),
@@ -116,9 +113,9 @@ pub(crate) struct Processes {
     folder: PathBuf,
     children: BTreeMap<u32, Child>,
     leaving: Vec<Child>,
-    /// Of every life of every member, in the order of their begins.
-    notes: Vec<(u32, PathBuf)>,
-    /// What those who were killed could not note.
+    /// The observation file of each member process, in launch order.
+    observation_files: Vec<(u32, PathBuf)>,
+    /// The exits of killed members, which could not record them themselves.
     gone: Vec<Observed>,
 }
 
@@ -154,7 +151,7 @@ impl Processes {
             }
             Order::Finish => {
                 for (_, mut child) in std::mem::take(&mut self.children) {
-                    // One that stands still cannot leave.
+                    // A paused process cannot handle the stop signal.
                     child.resume();
                     child.ask_to_stop();
                     self.leaving.push(child);
@@ -166,21 +163,21 @@ impl Processes {
 
     fn launch(&mut self, number: u32, offers: Offers) -> Result<Child, MemberHostError> {
         let topic = &self.spec.topic;
-        let name = format!("{topic}-member-{number}-{}", self.notes.len());
+        let name = format!("{topic}-member-{number}-{}", self.observation_files.len());
         let config = self.folder.join(format!("{name}.toml"));
-        let notes = PathBuf::from(format!("{name}.jsonl"));
+        let observation_files = PathBuf::from(format!("{name}.jsonl"));
         let told = MemberConfig {
             bootstrap: self.bootstrap,
             group_id: self.spec.id.clone(),
             topic: topic.clone(),
             partitions: self.spec.partitions,
             number,
-            notes: notes.clone(),
+            observation_files: observation_files.clone(),
             group: self.spec.group,
         };
         fs::write(&config, told.to_toml()?)
             .map_err(|source| MemberHostError::Files { path: config.clone(), source })?;
-        self.notes.push((number, self.folder.join(notes)));
+        self.observation_files.push((number, self.folder.join(observation_files)));
         let name = format!("member-{number}");
         let mut launch = Launch::node(&self.executable, "member", &name, &config);
         // The executable may be an earlier release, which lacks the flag.
@@ -192,13 +189,13 @@ impl Processes {
         Ok(Child::start(launch)?)
     }
 
-    /// From what each has noted of its last life.
+    /// Derives each member's state from its latest observation file.
     fn standings(&self) -> Vec<(u32, Standing)> {
         let last = |number: &u32| {
-            let (_, path) = self.notes.iter().rev().find(|(of, _)| of == number)?;
+            let (_, path) = self.observation_files.iter().rev().find(|(of, _)| of == number)?;
             let text = fs::read_to_string(path).ok()?;
             let mut membership = Membership::default();
-            // The others are many.
+            // Skip the numerous `Processed` lines without parsing them.
             for line in text.lines().filter(|line| !line.contains("Processed")) {
                 match serde_json::from_str::<Observed>(line).map(|one| one.what) {
                     Ok(Sight::Applied { is_leader, generation, .. }) => {
@@ -218,18 +215,18 @@ impl Processes {
         self.order(Order::Finish, Offers::Policy)?;
         let deadline = Instant::now() + LEAVE_TIMEOUT;
         for child in std::mem::take(&mut self.leaving) {
-            // One that is killed for it has noted no end: that is seen in what it had.
+            // A member that misses the deadline is killed; its record then has no end time.
             let _ = child.stopped(deadline);
         }
         let mut observed = std::mem::take(&mut self.gone);
-        for (_, path) in &self.notes {
+        for (_, path) in &self.observation_files {
             let text = match fs::read_to_string(path) {
                 Ok(text) => text,
-                // It was killed before it could begin.
+                // The member was killed before it created its file.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 Err(source) => return Err(MemberHostError::Files { path: path.clone(), source }),
             };
-            // Of a killed member the last line may be cut off.
+            // A killed member's last line may be incomplete.
             let line = |line| serde_json::from_str::<Observed>(line).ok();
             observed.extend(text.lines().filter_map(line));
         }

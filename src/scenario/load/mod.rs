@@ -1,4 +1,4 @@
-//! One block of a run: a system, its cells one after the other, its end.
+//! Runs the cells of a block, one after another, on a running cluster.
 
 mod deletion;
 mod driving;
@@ -56,19 +56,19 @@ use super::reason::with_sources;
 use super::result::Book;
 use super::run::{RunError, Settings};
 
-/// How long each broker may take to tell what it has exchanged; hosts can be busy.
+/// The timeout for each broker's traffic counters. It is generous because hosts may be busy.
 const TRAFFIC_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A run on its way.
+/// The state of a run in progress.
 pub(crate) struct Run<'a> {
     pub(crate) settings: &'a Settings,
     pub(crate) deployment: Deployment<'a>,
     pub(crate) stop: &'a AtomicBool,
     pub(crate) progress: &'a mut Progress,
     pub(crate) book: &'a mut Book,
-    /// Kafka's cluster, while this program's is measured.
+    /// Holds Kafka's cluster while ackmark's is measured.
     pub(crate) rest: Rest,
-    /// Folders of clusters that are over.
+    /// The folders of stopped clusters, which have not been deleted yet.
     pub(crate) over: Vec<PathBuf>,
     /// Set if the run is one repeat of a session.
     pub(crate) slices: Option<&'a mut Slices>,
@@ -94,26 +94,25 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Whether it was told to stop.
     pub(crate) fn is_stopped(&self) -> bool {
         self.stop.load(Ordering::Relaxed)
     }
 }
 
-/// The cells of a block on their system.
+/// Runs the cells of one block on its cluster.
 pub(crate) struct Cells<'a, 'b> {
     pub(crate) run: &'a mut Run<'b>,
     pub(crate) system: System,
     pub(crate) repeat: usize,
     /// Whether the system was loaded in an earlier round.
     pub(crate) is_warm: bool,
-    /// Of the cell at hand.
+    /// CPU samples of the current cell.
     pub(crate) cpu: CpuUse,
     pub(crate) watch: Option<Watch<'b>>,
-    /// The ways between brokers on hosts of their own.
+    /// The round trips between brokers on different hosts.
     pub(crate) between: Vec<Link>,
     pub(crate) clock_history: ClockHistory,
-    /// Set if the cell at hand continues on an existing topic.
+    /// Set if the current cell reuses an existing topic.
     pub(crate) topic: Option<Arc<StandingTopic>>,
 }
 
@@ -140,7 +139,7 @@ impl<'a, 'b> Cells<'a, 'b> {
     /// Creates the idle partitions, and warms up the cluster and its topics.
     pub(crate) fn prepare(&mut self, block: &Block) -> Result<(), RunError> {
         self.create_idle(block.cluster.idle_partitions)?;
-        self.level(block)?;
+        self.warm_up_jvm(block)?;
         self.warm_up(block)
     }
 
@@ -155,8 +154,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         Ok(Some((cell, spec)))
     }
 
-    /// Makes sure that the rate of `planned` is known. Unset if it cannot be, or the run was
-    /// stopped.
+    /// Searches for the saturation rate if `planned` needs it. Returns whether the cell can run.
     fn find_saturation(&mut self, planned: &Cell) -> Result<bool, RunError> {
         let Pacing::Share { arrival, .. } = planned.pacing else { return Ok(true) };
         let workload = &self.run.settings.workload;
@@ -169,7 +167,7 @@ impl<'a, 'b> Cells<'a, 'b> {
                 self.run.progress.note(&saturation::describe(&name, pacing));
                 let spec = cell::probe_spec(workload, planned, pacing, number)?;
                 let spec = self.fit(spec, planned.durability);
-                // Nobody knows yet how much it will write.
+                // The probe's throughput is unknown, so reserve space for an unpaced load.
                 let most = workload.planned_cell_bytes(&Cell { pacing: Pacing::Max, ..*planned });
                 self.run.make_room(most)?;
                 self.settle();
@@ -203,8 +201,8 @@ impl<'a, 'b> Cells<'a, 'b> {
         Ok(may_run)
     }
 
-    /// What was written before must not be written during the next cell. If that fails, the cell
-    /// shows it: its brokers write to the same file system.
+    /// Flushes earlier writes so that their write-back does not disturb the next cell. Errors are
+    /// ignored: the cell's brokers use the same file system and will report them.
     fn settle(&self) {
         match self.run.deployment.hosts() {
             Some(hosts) => drop(hosts.each::<()>(&HostRequest::WriteBack)),
@@ -212,7 +210,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         }
     }
 
-    /// `spec` as this system can be told it.
+    /// Adapts `spec` to this cluster's credentials, topic prefix and supported settings.
     pub(crate) fn fit(&self, mut spec: CellSpec, durability: DurabilityMode) -> CellSpec {
         spec.access = self.system.access();
         if let System::External(external) = &self.system {
@@ -361,8 +359,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         remote_placement(&each, planned.cluster.shards, self.run.settings.workload.cluster.pin)
     }
 
-    /// The processes now, with the CPU time since `before`, and how busy they were while the cell was
-    /// measured.
+    /// Each process's resource use since `before`, and its CPU load during the measured part.
     fn nodes(&self, cluster: &Cluster, before: &[(String, ProcessUse)]) -> Vec<schema::Node> {
         let node = |(name, used): (String, ProcessUse)| {
             let before = before.iter().find(|(known, _)| *known == name).map(|(_, before)| before);
@@ -374,7 +371,7 @@ impl<'a, 'b> Cells<'a, 'b> {
     }
 }
 
-/// Every node and this process, by name.
+/// The resource use of every node and of the driver, by name.
 fn usage(cluster: &Cluster) -> Vec<(String, ProcessUse)> {
     let driver = ("driver".to_owned(), ProcessUse::of(std::process::id()));
     cluster.usage().into_iter().chain([driver]).collect()

@@ -1,18 +1,18 @@
-//! The highest rate a mode sustains, found before the first cell whose rate is a share of it.
+//! Searches for the highest rate that a mode sustains, for cells whose rate is a percentage of it.
 //!
-//! 1. Every window is kept full. What is achieved is the ceiling.
-//! 2. An open loop at the ceiling: if it is sustained, it is the saturation.
-//! 3. Else, until a rate is sustained, ever further below what the last one achieved: overload makes
-//!    large batches, so what it achieves is about the most there is.
-//! 4. Then the rates between the highest sustained and the lowest that was not are halved, by their
-//!    logarithms, until they are [`CLOSE`] to each other. The highest sustained is the saturation.
+//! - Run unpaced. The achieved rate is the ceiling.
+//! - Run an open loop at the ceiling. If it is sustained, the search ends.
+//! - Otherwise step down from the last achieved rate until one is sustained. Overload forms large
+//!   batches, so the achieved rate is close to an upper bound.
+//! - Bisect geometrically between the highest sustained and the lowest failed rate, until their
+//!   ratio is within [`FINAL_RATIO`].
 //!
 //! A rate is sustained if the cluster was at most [`BEHIND_MAX`] and [`BEHIND_SHARE_MAX`] of the probe
 //! behind the schedule when the probe ended, and nothing was left unsent or unanswered after that, or
 //! failed. The same holds for the high watermarks: under `acks=1` followers must keep up too.
 //!
-//! A rate at which a probe holds no more than a handful of records tells nothing: where only
-//! such a one is left, nothing was sustained, and the cells that ask for a share of it do not run.
+//! A probe with only a handful of records proves nothing. If the search falls to such a rate, it
+//! fails and the cells that depend on it do not run.
 
 use std::time::Duration;
 
@@ -21,27 +21,26 @@ use crate::driver::outcome::{CellOutcome, Counts};
 use crate::measure::evidence::LoadEvidence;
 use crate::results::sweeps::{Probe, Saturation};
 
-/// Most probes of an open loop.
+/// The maximum number of open-loop probes.
 const PROBES_MAX: usize = 9;
-/// A sustained rate and one that is not are this close in the end.
-const CLOSE: f64 = 1.05;
-/// The step down from what an overloaded rate achieved; from the next one twice that, and so on.
+/// The search ends when the failed rate is within this factor of the sustained one.
+const FINAL_RATIO: f64 = 1.05;
+/// The factor for the first step down from an overloaded rate. Later steps are larger.
 const STEP_DOWN: f64 = 0.88;
-/// Longer than a sync takes.
+/// The allowed lag behind the schedule, which must exceed the duration of a sync.
 const BEHIND_MAX: Duration = Duration::from_millis(50);
-/// A small part of a probe, however short that is.
+/// The allowed lag as a share of the probe's duration.
 const BEHIND_SHARE_MAX: f64 = 0.05;
 
-/// See the module.
 #[derive(Debug, Default)]
 struct Search {
-    /// Below it a probe holds too few records to tell.
+    /// Below this rate a probe has too few records to judge.
     least_per_s: u64,
     probes: Vec<Probe>,
 }
 
 impl Search {
-    /// What to try next; `None` once it is over.
+    /// The next rate to probe: `Some(None)` for an unpaced probe, `None` when the search has ended.
     fn next(&self) -> Option<Option<u64>> {
         let Some(ceiling) = self.ceiling() else { return Some(None) };
         let tried = self.open().count();
@@ -56,14 +55,14 @@ impl Search {
             _ if ceiling < self.least_per_s.max(1) || tried == PROBES_MAX => return None,
             None if tried == 0 => ceiling as f64,
             None => high * STEP_DOWN.powi(i32::try_from(failed.len()).unwrap_or(i32::MAX)),
-            Some(low) if failed.is_empty() || high <= low as f64 * CLOSE => return None,
+            Some(low) if failed.is_empty() || high <= low as f64 * FINAL_RATIO => return None,
             Some(low) => (low as f64 * high).sqrt(),
         };
         let rate = significant(rate);
         if rate < self.least_per_s.max(1) {
             return None;
         }
-        // Too low to tell anything new.
+        // Stop if this rate has already been probed.
         (!self.open().any(|probe| probe.asked_per_s == Some(rate))).then_some(Some(rate))
     }
 
@@ -87,7 +86,7 @@ impl Search {
 pub(crate) const NOT_FOUND: &str =
     "its rate is a share of the saturation, and no rate was sustained";
 
-/// A probe in words.
+/// Describes a probe for the progress display.
 pub(crate) fn describe(name: &str, pacing: Pacing) -> String {
     match pacing.rate_per_s() {
         Some(rate) => format!("searching the saturation of {name}: {rate}/s"),
@@ -126,7 +125,7 @@ pub(crate) fn search<E>(
     Ok(Some(search.found()))
 }
 
-/// The rate at which one record is all a probe of length `duration` may be behind.
+/// The rate at which the allowed lag of a probe amounts to one record.
 fn least_per_s(duration: Duration) -> u64 {
     let records = 1.0 / BEHIND_SHARE_MAX;
     (records / duration.as_secs_f64().max(f64::MIN_POSITIVE)).ceil() as u64
@@ -148,7 +147,7 @@ fn keeps_up(asked_per_s: u64, achieved_per_s: f64, duration: Duration) -> bool {
     behind(asked_per_s, achieved_per_s, duration) <= most
 }
 
-/// The schedule's time for the records that were not acknowledged by its end.
+/// How far the acknowledgements lagged behind the schedule when the probe ended.
 fn behind(asked_per_s: u64, achieved_per_s: f64, duration: Duration) -> Duration {
     let missing = 1.0 - achieved_per_s / asked_per_s.max(1) as f64;
     duration.mul_f64(missing.clamp(0.0, 1.0))
@@ -186,7 +185,7 @@ mod tests {
         }
     }
 
-    /// Overloaded, it achieves more than it sustains: large batches are cheap.
+    /// An overloaded cluster achieves more than it can sustain, because large batches are cheap.
     #[test]
     fn what_overload_achieves_is_only_where_to_look() {
         for limit in [300_u64, 450, 600, 750] {

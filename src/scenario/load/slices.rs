@@ -1,4 +1,5 @@
-//! What a session adds to its cells: warm topics, a watch on the host, write-back and an early end.
+//! Extra steps for the cells of a session: warming topics, monitoring hosts, write-back and
+//! cutoffs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,11 +27,11 @@ use crate::system::hosts::prefix;
 use crate::system::monitor::agent::HostRequest;
 use crate::types::{Acks, DurabilityMode, MonotonicTime};
 
-/// The load on a new topic before it is measured.
+/// How long a new topic is loaded before it is measured.
 const WARM_UP: Duration = Duration::from_millis(50);
-/// That load gives every partition at least so many records, the first of which creates its logs.
+/// The minimum number of warm-up records per partition. The first one creates the logs.
 const WARM_UP_RECORDS: f64 = 2.0;
-/// A paced load that is this far behind its schedule, and a twentieth of its length, is given up.
+/// A paced load is abandoned once it lags by this much and by 5 % of its duration.
 const BACKLOG_MAX: Duration = Duration::from_secs(8);
 
 /// How a session measures.
@@ -41,7 +42,7 @@ pub(crate) struct Method {
     /// Each cell has one topic for the life of its cluster, which is loaded before it is measured.
     /// Not with faults: the audit expects a log to hold only the records of one repeat.
     pub(crate) warms_topics: bool,
-    /// Set for unbroken runs.
+    /// Set for a single long run, as opposed to short slices.
     pub(crate) cutoff: Option<Cutoff>,
     /// A repeat that is stopped is kept as a partial one.
     pub(crate) keeps_partial: bool,
@@ -54,7 +55,7 @@ pub(crate) struct Method {
 /// Ends a run that has fallen too far behind its schedule, or has written too much.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cutoff {
-    /// For each cell, warm-up included.
+    /// The most records that a cell may send, including its warm-up.
     pub(crate) records_max: f64,
 }
 
@@ -76,7 +77,7 @@ impl Cutoff {
     }
 }
 
-/// Makes a run that was stopped a shorter one, in which only the records until then were due.
+/// Treats a stopped run as a shorter one: records scheduled after the stop do not count as unsent.
 pub(crate) fn end_early(measured: &mut Measured, cell: &Cell, is_interrupted: bool) {
     let counts = &mut measured.counts;
     let due = cell.pacing.rate_per_s().unwrap_or(0) as f64 * measured.measured_s;
@@ -95,7 +96,7 @@ pub(crate) fn standing_topic(cell: &Cell) -> String {
 pub(crate) struct Slices {
     pub(crate) method: Method,
     pub(crate) standing: Vec<Standing>,
-    /// By the index of their cell.
+    /// Each cell's topic, by cell index.
     pub(crate) topics: BTreeMap<usize, Arc<StandingTopic>>,
     /// From the end of each unbroken page-cache load until its records were on disk.
     pub(crate) write_backs: Vec<Duration>,
@@ -173,7 +174,7 @@ impl Cells<'_, '_> {
         Some(clock::now())
     }
 
-    /// Those on other hosts run until the next [`Cells::settle`].
+    /// Starts continuous write-back. On remote hosts it runs until the next [`Cells::settle`].
     pub(crate) fn start_flushers(&self) -> Result<Option<Periodic>, RunError> {
         let Some(cluster) = self.system.seen().filter(|_| self.method().writes_back) else {
             return Ok(None);

@@ -1,4 +1,4 @@
-//! Runs further subscriptions beside a cell, and takes a backlog through eviction and drain.
+//! Runs a cell's extra subscriptions. A backlog is evicted from the page cache and then drained.
 
 use std::fs;
 use std::path::PathBuf;
@@ -57,7 +57,7 @@ impl<'a> Subscribers<'a> {
         Subscribers { load, shared, brokers: brokers.collect() }
     }
 
-    /// Starts behind the records of earlier cells on `topic`.
+    /// Skips the records that earlier cells wrote to `topic`.
     pub(crate) fn on(mut self, topic: &Arc<StandingTopic>) -> Self {
         self.shared.topic = Arc::clone(topic);
         self

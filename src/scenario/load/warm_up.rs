@@ -19,10 +19,10 @@ use crate::scenario::run::RunError;
 /// Consecutive windows whose medians must agree.
 const WINDOWS: usize = 3;
 /// Largest ratio between those medians.
-const APART_MAX: f64 = 1.1;
+const MEDIAN_RATIO_MAX: f64 = 1.1;
 /// After this many windows the run continues with a warning, and reports show no ratios.
 const WINDOWS_MAX: usize = 40;
-/// The same for windows shorter than [`WINDOW_SHORT`], as under `--quick`.
+/// The window limit if windows are shorter than [`WINDOW_SHORT`], as under `--quick`.
 const SHORT_WINDOWS_MAX: usize = 16;
 const WINDOW_SHORT: Duration = Duration::from_secs(5);
 /// HotSpot's `C1 CompilerThread0` and `C2 CompilerThread0`.
@@ -36,7 +36,7 @@ const WINDOW_WARMUP: Duration = Duration::from_secs(1);
 impl Cells<'_, '_> {
     /// Runs each kind of cell once, then closed-loop windows until Kafka is warm. A cluster that
     /// was warmed up in an earlier round gets one window.
-    pub(crate) fn level(&mut self, block: &Block) -> Result<(), RunError> {
+    pub(crate) fn warm_up_jvm(&mut self, block: &Block) -> Result<(), RunError> {
         let window = self.run.settings.workload.load.level_window;
         if block.system == SystemKind::Ackmark || window.is_zero() {
             return Ok(());
@@ -47,8 +47,9 @@ impl Cells<'_, '_> {
             }
         }
         // The cell with the most requests per second, which drive compilation.
-        let asks_most = |cell: &&Cell| (!cell.durability.is_synced(), cell.acks == Acks::All);
-        let Some(cell) = block.cells.iter().max_by_key(asks_most) else { return Ok(()) };
+        let request_rate_rank =
+            |cell: &&Cell| (!cell.durability.is_synced(), cell.acks == Acks::All);
+        let Some(cell) = block.cells.iter().max_by_key(request_rate_rank) else { return Ok(()) };
         let pacing = match cell.pacing {
             Pacing::Max => Pacing::Max,
             _ => Pacing::Closed,
@@ -91,7 +92,7 @@ impl Cells<'_, '_> {
             return Ok(None);
         }
         let workload = &self.run.settings.workload;
-        // Each broker leads one.
+        // Give each broker one partition to lead.
         let partitions = workload.cluster.brokers as u32;
         let spec = cell::spec(workload, &Cell { partitions, ..*cell }, self.repeat)?;
         let duration = workload.load.level_window;
@@ -112,7 +113,7 @@ fn code_paths(cells: &[Cell]) -> Vec<Cell> {
     let mut paths: Vec<Cell> = Vec::new();
     for cell in cells {
         if !paths.iter().any(|it| (it.durability, it.acks) == (cell.durability, cell.acks)) {
-            // The rate of a share is not known yet.
+            // A percentage of the saturation rate cannot be resolved yet.
             let is_share = matches!(cell.pacing, Pacing::Share { .. });
             paths.push(Cell {
                 pacing: if is_share { Pacing::Closed } else { cell.pacing },
@@ -134,16 +135,16 @@ fn why_cold(medians_ns: &[Option<u64>], compiling: f64) -> Option<String> {
     })
 }
 
-/// Whether the last windows, whose p50 these are, agree. One in which nothing was answered agrees with none.
+/// Whether the medians of the last windows agree. A window without responses never agrees.
 fn is_level(medians_ns: &[Option<u64>]) -> bool {
     let Some(first) = medians_ns.len().checked_sub(WINDOWS) else { return false };
     let last: Option<Vec<u64>> = medians_ns[first..].iter().copied().collect();
     let last = last.unwrap_or_default();
     let (low, high) = (last.iter().min(), last.iter().max());
-    low.zip(high).is_some_and(|(&low, &high)| high as f64 <= low as f64 * APART_MAX)
+    low.zip(high).is_some_and(|(&low, &high)| high as f64 <= low as f64 * MEDIAN_RATIO_MAX)
 }
 
-/// What is said of a system that did not get there.
+/// The warning for a cluster whose latency did not level off.
 fn not_level(medians_ns: &[Option<u64>]) -> String {
     let last = medians_ns.iter().rev().take(WINDOWS).rev();
     let shown = |p50: &Option<u64>| {

@@ -1,5 +1,5 @@
-//! How busy a cluster's processes are while a cell is measured: without the creation of its topic, its
-//! warm-up and its end, which cost the same at every rate.
+//! Measures the CPU load of a cluster's processes during the measured part of a cell. Setup,
+//! warm-up and drain are excluded, since their cost does not depend on the rate.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,23 +15,23 @@ use crate::system::hosts::{Hosts, prefix};
 use crate::system::monitor::agent::{HostRequest, NodesUse};
 use crate::system::monitor::remote::Pending;
 
-/// CPU time of every process at two instants of the measured part, as far apart as was seen.
+/// The first and last CPU time sample of every process within the measured part.
 #[derive(Debug, Default)]
 pub(crate) struct CpuUse {
     first: Option<Sample>,
     last: Option<Sample>,
     samples_threads: bool,
-    /// Set if threads are sampled there too.
+    /// The remote hosts, if threads are sampled.
     hosts: Option<Hosts>,
-    /// The first and the last request to each of them.
+    /// The first and the latest sample request to each host.
     requests: Vec<Vec<Pending>>,
-    /// Their responses, by host.
+    /// The samples that each host returned.
     remote: Vec<CpuUse>,
 }
 
 #[derive(Clone, Debug)]
 struct Sample {
-    /// Since the load began.
+    /// The time since the load began.
     at: Duration,
     used: Vec<(String, Duration)>,
     threads: Vec<(String, Demand)>,
@@ -49,7 +49,8 @@ impl CpuUse {
         *self = CpuUse::new(self.samples_threads, self.hosts.as_ref());
     }
 
-    /// Looks where the cell is measuring: two system calls a process, on the load's own thread.
+    /// Takes a sample if the cell is in its measured part. This costs two system calls per process,
+    /// on the load's thread.
     pub(crate) fn look(&mut self, cluster: Option<&Cluster>, now: &Progress<'_>) {
         if now.phase != Phase::Measuring {
             return;
@@ -102,7 +103,7 @@ impl CpuUse {
             *shares.entry(*kernel).or_default() +=
                 names.filter_map(|(name, _)| host.cpus(name)).sum::<f64>() / cpus;
         }
-        // On one machine it follows from the environment.
+        // With a single machine, the share can be derived from the environment.
         if shares.len() > 1 {
             process["host_cpu_share"] = shares[*kernel].into();
         }
@@ -119,7 +120,7 @@ impl CpuUse {
         all
     }
 
-    /// How many CPUs the process `name` kept busy between the first look and the last.
+    /// The average number of CPUs that process `name` used between the first and last sample.
     pub(crate) fn cpus(&self, name: &str) -> Option<f64> {
         let (first, last) = self.first.as_ref().zip(self.last.as_ref())?;
         let of = |sample: &Sample| {
@@ -130,7 +131,7 @@ impl CpuUse {
         Some(used.as_secs_f64() / passed.as_secs_f64())
     }
 
-    /// The share of that time in which the busiest thread of `name` ran or waited for a CPU.
+    /// The share of the sampled time in which the busiest thread of `name` was runnable.
     fn busiest_thread(&self, name: &str) -> Option<f64> {
         let (first, last) = self.first.as_ref().zip(self.last.as_ref())?;
         let [then, now] =

@@ -58,7 +58,7 @@ impl Baseline {
         driver_cpus: Option<f64>,
     ) -> Evidence {
         let described = describe_topic(system, topic);
-        // A cluster that does not respond is waited for once.
+        // If the first request failed, do not wait for further timeouts.
         let (topic_configs, statuses) = match &described {
             Ok(_) => (topic_configs(system, topic), broker_statuses(system, self.system)),
             Err(reason) => (Err(reason.clone()), Statuses::new()),
@@ -92,7 +92,7 @@ fn broker_statuses(system: &System, kind: SystemKind) -> Statuses {
     }
 }
 
-/// Since each process started; `None` where the network is real.
+/// The emulated delays that each process has applied since it started; `None` on a real network.
 fn holds(system: &System, statuses: &Statuses) -> Option<Vec<(String, Holds)>> {
     let of_brokers = statuses.iter().filter_map(|(id, status)| {
         Some((format!("broker {id}"), Holds::parse(status.get(delay::STATUS_KEY)?)?))
@@ -151,7 +151,7 @@ fn describe_topic(system: &System, name: &str) -> Result<TopicEvidence, String> 
     })
 }
 
-/// Defaults included.
+/// The topic's settings, including defaults.
 fn topic_configs(system: &System, name: &str) -> Result<BTreeMap<String, String>, String> {
     let resource = DescribeConfigsResource::default()
         .with_resource_type(TOPIC)
@@ -180,7 +180,7 @@ fn placement(cluster: &Cluster, shards: usize) -> Option<PlacementEvidence> {
     })
 }
 
-/// The CPUs on all remote `hosts`, with the core counts of the one that is worst off.
+/// The CPU placement on all remote `hosts`. The core counts are those of the most constrained host.
 pub(crate) fn remote_placement(
     hosts: &[(&str, Affinities)],
     shards: usize,

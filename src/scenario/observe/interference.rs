@@ -1,4 +1,4 @@
-//! What disturbed a measurement: on this machine, or on the worst of the machines of a run.
+//! Measures interference from other processes, on this machine or on the worst host of a run.
 
 use std::io;
 use std::path::Path;
@@ -12,7 +12,7 @@ use crate::system::monitor::agent::HostRequest;
 
 const DRIVER: &str = "driver";
 const IO_PRESSURE: &str = "io_pressure_us";
-/// Each figure, and the key that goes with it.
+/// The key of each figure, and the key of the detail that is copied with it.
 const FIGURES: [(&str, Option<&str>); 8] = [
     ("steal_percent", Some("steal_level")),
     ("cpu_pressure_us", None),
@@ -24,7 +24,7 @@ const FIGURES: [(&str, Option<&str>); 8] = [
     ("other_write_bytes_per_s", Some("other_write_process")),
 ];
 
-/// From its start until [`Interference::finish`].
+/// Observes the machines from its creation until [`Interference::finish`].
 pub(crate) struct Interference<'a> {
     here: Observation,
     hosts: Option<&'a Hosts>,
@@ -60,12 +60,12 @@ impl<'a> Interference<'a> {
         Ok(Interference { here, hosts })
     }
 
-    /// A repeat's `contamination`.
+    /// Returns the `contamination` field of the repeat.
     pub(crate) fn finish(self) -> Value {
         let Some(hosts) = self.hosts else { return self.here.finish() };
         let pending = hosts.send(&HostRequest::Observed);
         let mut driver = self.here.finish();
-        // Its disks are not in the way of a record.
+        // No record touches the driver's disks.
         driver[IO_PRESSURE] = Value::Null;
         let names = hosts.machines().iter().map(|it| it.host().address.to_string());
         let remote =

@@ -1,4 +1,4 @@
-//! What the brokers of a cluster told of their ISRs, read from their files once they have stopped.
+//! Reads the ISR event files of a cluster's brokers after they have stopped.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,18 +9,17 @@ use crate::measure::clocks::{ClockHistory, Sighting};
 use crate::measure::isr::IsrEvent;
 use crate::types::{BrokerId, MonotonicTime};
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct IsrEvents {
-    /// By topic, in the order of their ends.
+    /// Each topic's events, ordered by end time.
     by_topic: BTreeMap<String, Vec<IsrEvent>>,
-    /// What could not be read.
+    /// Warnings about unreadable files and lines.
     pub(crate) complaints: Vec<String>,
 }
 
 impl IsrEvents {
-    /// Reads all of `files`. One that is not there told nothing. Instants are set to this host's clock by
-    /// the `history` of the brokers' `clocks`.
+    /// Reads `files`, treating a missing one as empty. Times are converted to this host's clock
+    /// with the `history` of the brokers' `clocks`.
     pub(crate) fn read<'a>(
         files: impl IntoIterator<Item = &'a Path>,
         clocks: &[(BrokerId, Sighting)],
@@ -50,7 +49,7 @@ impl IsrEvents {
     fn add(&mut self, file: &Path, bytes: &[u8]) {
         let mut unreadable = 0;
         let mut unsupported = None;
-        // Bytes, not text: one that is not UTF-8 damages its own line only.
+        // Split bytes rather than text, so that invalid UTF-8 affects only its own line.
         let lines = bytes.split(|&byte| byte == b'\n');
         for line in lines.filter(|line| !line.trim_ascii().is_empty()) {
             match IsrEvent::from_line(line) {
@@ -67,7 +66,7 @@ impl IsrEvents {
         }
     }
 
-    /// Takes out those of one topic.
+    /// Removes and returns the events of `topic`.
     pub(crate) fn take(&mut self, topic: &str) -> Vec<IsrEvent> {
         self.by_topic.remove(topic).unwrap_or_default()
     }
@@ -94,7 +93,7 @@ mod tests {
         fs::write(&files[0], line("t", 30) + &line("u", 5)).expect("a writable folder");
         fs::write(&files[1], line("t", 20) + &line("t", 40) + "{\"topic\":").expect("writable");
         fs::write(&files[2], broken).expect("a writable folder");
-        // Another host's: 5 ns ahead, and later 7.
+        // A remote clock that is 5 ns ahead, and later 7 ns.
         let (clock, history) = (ClockId(1), ClockHistory::default());
         let clocks = [(BrokerId(1), Sighting { clock, ahead_ns: 5, round_trip_ns: 0 })];
         history.add(MonotonicTime(0), clocks[0].1);

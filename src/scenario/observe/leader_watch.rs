@@ -1,5 +1,5 @@
-//! Watches a cell's elections while it runs, on a thread of its own, and puts what the metadata
-//! log, the harness and the driver saw of each lost leader together.
+//! Watches leader elections during a cell, and times each failover from the metadata log, the
+//! injected faults and the driver's observations.
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
@@ -12,22 +12,21 @@ use crate::measure::clock;
 use crate::measure::failover::{Decision, Failover, Marks, Ruling};
 use crate::types::{BrokerId, MonotonicTime};
 
-/// How long a new leader is asked whether it knows.
+/// How long to wait for a new leader to learn of its election.
 const KNOWN_TIMEOUT: Duration = Duration::from_millis(200);
-/// Between two such questions.
-const ASK_AGAIN: Duration = Duration::from_micros(500);
+const POLL_INTERVAL: Duration = Duration::from_micros(500);
 
-/// What the metadata log said.
+/// The decisions read from the metadata log.
 #[derive(Debug, Default)]
 pub(crate) struct Watched {
     pub(crate) decisions: Vec<Decision>,
-    /// What of it could not be read, in words.
+    /// Warnings about records that could not be read.
     pub(crate) notes: Vec<String>,
 }
 
 /// Every decision about the first partition of `topic`, until `stop`.
 pub(crate) fn watch(controllers: &[SocketAddr], topic: &str, stop: &AtomicBool) -> Watched {
-    // Elections from before are over: nobody needs to be asked about them.
+    // Elections before this time are complete, so their leaders are not polled.
     let begun = clock::now();
     let mut watched = Watched::default();
     let ended = leadership::watch(controllers, topic, stop, &mut |heard| match heard {
@@ -48,7 +47,7 @@ pub(crate) fn watch(controllers: &[SocketAddr], topic: &str, stop: &AtomicBool) 
     watched
 }
 
-/// When the broker at `address` says itself that it leads; `None` if it does not in time.
+/// Polls the broker at `address` until it reports itself as leader. Returns `None` on timeout.
 fn await_known(address: SocketAddr, topic: &str, broker: BrokerId) -> Option<MonotonicTime> {
     let deadline = Instant::now() + KNOWN_TIMEOUT;
     while Instant::now() < deadline {
@@ -57,12 +56,12 @@ fn await_known(address: SocketAddr, topic: &str, broker: BrokerId) -> Option<Mon
         if leader == Some(broker) {
             return Some(clock::now());
         }
-        thread::sleep(ASK_AGAIN);
+        thread::sleep(POLL_INTERVAL);
     }
     None
 }
 
-/// What followed each of the `losses`, by time: a broker taken away, whether it led or not.
+/// Builds the failover after each of the `losses`, whether or not the lost broker was the leader.
 pub(crate) fn failovers(
     losses: &[(MonotonicTime, BrokerId)],
     decisions: &[Decision],
@@ -70,7 +69,7 @@ pub(crate) fn failovers(
 ) -> Vec<Failover> {
     let leader_at = |at: MonotonicTime| {
         if decisions.is_empty() {
-            // A metadata log that cannot be followed: the producer knew whom to ask.
+            // Without the metadata log, use the leader that the producer knew.
             let before = marks.learned.iter().take_while(|mark| mark.at <= at);
             return before.last().map(|mark| mark.leader);
         }

@@ -1,4 +1,4 @@
-//! The ways to brokers on other hosts: from the driver, and from broker to broker.
+//! Measures round trips to remote brokers, from the driver and from other brokers.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,30 +11,30 @@ use crate::results::clocks::{Link, links, merged};
 use crate::system::hosts::{HostError, Hosts};
 use crate::types::BrokerId;
 
-/// How long a broker may take for each answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// From this host, by one look: what `between` asks other hosts. `None` if a broker does not tell.
+/// Measures the links from this host once. Returns `None` if a broker does not report its clock.
 pub fn from_here(bootstrap: SocketAddr) -> Option<Vec<Link>> {
     Some(links(&clocks(&Access::default(), bootstrap, TIMEOUT)?, &[], clock::clock_id()))
 }
 
-/// From the first broker of each host to all on others.
+/// Measures the links from the first broker of each host to the brokers on all other hosts.
 pub(crate) fn between(
     hosts: &Hosts,
     bootstrap: SocketAddr,
     brokers: usize,
 ) -> Result<Vec<Link>, HostError> {
-    let told = hosts.links(bootstrap)?;
-    let from = told.iter().take(brokers).flat_map(|(from, said)| {
-        // It is this program's own; what is none is no link.
-        let links: Vec<Link> = serde_json::from_slice(said).unwrap_or_default();
+    let outputs = hosts.links(bootstrap)?;
+    let from = outputs.iter().take(brokers).flat_map(|(from, output)| {
+        // The output comes from `ackmark links`; anything unparsable counts as no links.
+        let links: Vec<Link> = serde_json::from_slice(output).unwrap_or_default();
         links.into_iter().map(|link| Link { from_broker: Some(from.0), ..link })
     });
     Ok(from.collect())
 }
 
-/// All links of a repeat: from here, by the offsets that were in force, and `between` brokers.
+/// All links of a repeat: the driver's, derived from the clock `offsets`, and those `between`
+/// brokers.
 pub(crate) fn seen(offsets: &[(BrokerId, Vec<Sighting>)], between: &[Link]) -> Vec<Link> {
     let mut all = Vec::new();
     for (broker, offsets) in offsets {

@@ -14,7 +14,7 @@ use crate::results::steady::SteadyState;
 use crate::scenario::load::steady::Judge;
 use crate::types::MonotonicTime;
 
-/// The repeat that is running.
+/// The observers of the current repeat.
 pub(crate) struct Watch<'a> {
     pub(crate) judge: Judge<'a>,
     pub(crate) recording: Recording,
@@ -22,7 +22,7 @@ pub(crate) struct Watch<'a> {
     pub(crate) stalls: Option<(Episodes, Vec<Stall>)>,
 }
 
-/// The repeats of a cell so far.
+/// The device use and steady state of a cell's completed repeats.
 #[derive(Clone, Default)]
 pub(crate) struct MachineUse {
     devices: Vec<DeviceUse>,

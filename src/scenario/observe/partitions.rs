@@ -1,5 +1,4 @@
-//! What the cluster says of a cell's partitions while the cell runs: asked twice a second, on a
-//! thread and over connections of its own.
+//! Polls the state of a cell's partitions for the live view, on its own thread and connections.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -20,26 +19,25 @@ use crate::wire::TypedRequest;
 
 use crate::scenario::progress::Update;
 
-/// Between two questions.
-const INTERVAL: Duration = Duration::from_millis(500);
-/// A broker that takes longer is asked again later: it may have been killed.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
-/// More partitions nobody reads.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A slower broker may have been killed, so it is skipped until the next poll.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+/// The live view shows at most this many partitions.
 const PARTITIONS_MAX: i32 = 64;
 
 const DESCRIBE_TOPICS_VERSION: i16 = 0;
 const DESCRIBE_CLUSTER_VERSION: i16 = 1;
 const LIST_OFFSETS_VERSION: i16 = 7;
-/// ListOffsets' word for the high watermark, to a consumer.
+/// The ListOffsets timestamp with which a consumer requests the high watermark.
 const LATEST: i64 = -1;
 const CONSUMER: BrokerId = BrokerId(-1);
 
-/// One partition as the cluster tells it.
+/// The state of one partition, as the cluster reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
     /// Its index.
     pub index: i32,
-    /// Nobody: the partition is offline.
+    /// `None` if the partition is offline.
     pub leader: Option<i32>,
     /// The leader's epoch.
     pub leader_epoch: i32,
@@ -47,24 +45,25 @@ pub struct Partition {
     pub isr: Vec<i32>,
     /// Eligible leader replicas.
     pub elr: Vec<i32>,
-    /// As its leader tells it; absent where it could not be asked.
+    /// `None` if the leader did not respond.
     pub high_watermark: Option<i64>,
 }
 
-/// A thread that asks. Dropping it ends the asking.
+/// A polling thread, which stops when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Watch {
-    _asking: Sender<()>,
+    _stop: Sender<()>,
 }
 
 impl Watch {
-    /// Asks about the cell's topic and tells `updates`. `None` if the host has no thread to spare.
+    /// Starts polling the cell's topic and sending `updates`. Returns `None` if no thread can be
+    /// started.
     pub(crate) fn start(
         bootstrap: SocketAddr,
         cell: &CellSpec,
         updates: Sender<Update>,
     ) -> Option<Watch> {
-        let (asking, ended) = channel::bounded::<()>(0);
+        let (stop, ended) = channel::bounded::<()>(0);
         let mut brokers = Brokers {
             topic: TopicName(cell.topic.clone().into()),
             access: cell.access.clone(),
@@ -73,8 +72,8 @@ impl Watch {
         };
         let ask = move || {
             stand_back();
-            while ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                // What cannot be told now is asked again.
+            while ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                // After a failure, try again at the next poll.
                 let Some(partitions) = brokers.partitions() else { continue };
                 if updates.send(Update::Partitions(partitions)).is_err() {
                     return;
@@ -82,7 +81,7 @@ impl Watch {
             }
         };
         let thread = threads::start("partitions", ask);
-        thread.ok().map(|_| Watch { _asking: asking })
+        thread.ok().map(|_| Watch { _stop: stop })
     }
 }
 
@@ -104,7 +103,7 @@ impl Brokers {
             }
         }
         for (leader, indexes) in by_leader {
-            // A leader that is gone has no high watermark to tell.
+            // If the leader is down, the high watermarks stay unknown.
             for (index, offset) in self.high_watermarks(leader, &indexes).unwrap_or_default() {
                 let of = partitions.iter_mut().find(|partition| partition.index == index);
                 if let Some(partition) = of {
@@ -115,20 +114,20 @@ impl Brokers {
         Some(partitions)
     }
 
-    /// As any broker tells them that answers.
+    /// The partitions according to the first broker that responds.
     fn described(&mut self) -> Option<Vec<Partition>> {
         let topic = TopicRequest::default().with_name(self.topic.clone());
         let request = DescribeTopicPartitionsRequest::default()
             .with_topics(vec![topic])
             .with_response_partition_limit(PARTITIONS_MAX);
         let ids: Vec<i32> = self.addresses.keys().copied().collect();
-        let mut answers = ids
+        let mut responses = ids
             .into_iter()
             .filter_map(|id| Some((id, self.ask(id, DESCRIBE_TOPICS_VERSION, request.clone())?)));
-        let (id, answer) = answers.next()?;
+        let (id, response) = responses.next()?;
         self.learn_addresses(id)?;
         let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
-        let partitions = answer.topics.into_iter().flat_map(|topic| topic.partitions);
+        let partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
         let described = partitions
             .map(|described| Partition {
                 index: described.partition_index,
@@ -163,23 +162,23 @@ impl Brokers {
             .with_partitions(indexes.iter().map(asked).collect());
         let request =
             ListOffsetsRequest::default().with_replica_id(CONSUMER).with_topics(vec![topic]);
-        let answer = self.ask(leader, LIST_OFFSETS_VERSION, request)?;
-        let partitions = answer.topics.into_iter().flat_map(|topic| topic.partitions);
-        let told = partitions.filter(|partition| partition.error_code == 0);
-        Some(told.map(|partition| (partition.partition_index, partition.offset)).collect())
+        let response = self.ask(leader, LIST_OFFSETS_VERSION, request)?;
+        let partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
+        let succeeded = partitions.filter(|partition| partition.error_code == 0);
+        Some(succeeded.map(|partition| (partition.partition_index, partition.offset)).collect())
     }
 
-    /// One question to one broker. A connection that failed is opened again next time.
+    /// Sends one request to broker `id`. A failed connection is reopened on the next call.
     fn ask<R: TypedRequest>(&mut self, id: i32, version: i16, request: R) -> Option<R::Response> {
         let mut client = match self.connections.remove(&id) {
             Some(client) => client,
             None => {
                 let address = self.addresses.get(&id)?;
-                Client::connect_as(&self.access, address, ANSWER_TIME_MAX).ok()?
+                Client::connect_as(&self.access, address, REQUEST_TIMEOUT).ok()?
             }
         };
-        let answer = client.request(version, request).ok()?;
+        let response = client.request(version, request).ok()?;
         self.connections.insert(id, client);
-        Some(answer)
+        Some(response)
     }
 }

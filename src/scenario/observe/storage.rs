@@ -1,5 +1,4 @@
-//! Storage counters of one repeat of a cell: the brokers' and the devices' after it, less those
-//! before it.
+//! Measures how the brokers' and devices' storage counters grew during one repeat of a cell.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -17,10 +16,9 @@ use crate::types::MonotonicTime;
 
 use crate::scenario::load::Cells;
 
-/// For each broker's response.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A frame is matched with its response within this time.
+/// The longest assumed time between a broker reading a request and its response arriving.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The counters at one time.
@@ -30,7 +28,7 @@ pub(crate) struct StorageSample {
 }
 
 impl Cells<'_, '_> {
-    /// With the events since `earlier`.
+    /// Samples the counters, including the storage events since `earlier`.
     pub(crate) fn sample_storage(&self, earlier: Option<&StorageSample>) -> StorageSample {
         let earlier = earlier.map(|sample| &sample.reports);
         let reports =
@@ -119,7 +117,7 @@ impl Cells<'_, '_> {
     }
 }
 
-/// Written so far to the devices of the directories, after write-back.
+/// Flushes the directories and returns the total bytes written to their devices.
 fn device_bytes<'a>(data: &'a Path, others: impl Iterator<Item = &'a Path>) -> Option<u64> {
     let mut by_device = BTreeMap::new();
     for directory in [data].into_iter().chain(others) {
@@ -130,7 +128,8 @@ fn device_bytes<'a>(data: &'a Path, others: impl Iterator<Item = &'a Path>) -> O
     Some(by_device.values().sum())
 }
 
-/// Empty if a broker restarted or is gone. One that had not registered before counts from its start.
+/// The increase of each counter over all brokers; empty if a broker restarted or is gone. A broker
+/// missing from `before` counts from zero.
 fn counts(before: &StorageReports, after: &StorageReports) -> BTreeMap<String, u64> {
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     if before

@@ -1,12 +1,12 @@
-//! What brokers exchanged while a cell ran: their counts after it, less those before it.
+//! Computes a cell's network traffic from the brokers' counters before and after it.
 
 use crate::client::traffic::BrokerTraffic;
 use crate::results::traffic::{Flow, summed};
 use crate::types::{Exchange, Purpose, Volume};
 
-/// Between `before` and `after`. Those who name no zone are the load and the controllers, which are
-/// in `home` and `controllers`. Empty if a broker was restarted meanwhile or is gone: what it had
-/// counted is lost.
+/// The traffic between `before` and `after`. Peers without a zone are the driver, in `home`, and
+/// the controllers, in `controllers`. Empty if a broker restarted or is gone, since its counters
+/// are lost.
 pub(crate) fn flows(
     before: &[BrokerTraffic],
     after: &[BrokerTraffic],
@@ -14,7 +14,7 @@ pub(crate) fn flows(
 ) -> Vec<Flow> {
     let is_whole = before.iter().all(|then| {
         let now = after.iter().find(|now| now.broker == then.broker);
-        // Not registered yet, it had no epoch.
+        // A broker has no epoch before it registers.
         now.is_some_and(|now| then.epoch.is_none() || then.epoch == now.epoch)
     });
     if !is_whole {
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
     use crate::types::{BrokerEpoch, BrokerId};
 
-    /// What it exchanged for one purpose: bytes received, bytes sent.
+    /// A broker's counters for one purpose: bytes received and bytes sent.
     fn broker(
         id: i32,
         epoch: i64,

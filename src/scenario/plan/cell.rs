@@ -1,4 +1,4 @@
-//! A planned cell as the driver is told it, and the driver's outcome as results keep it.
+//! Converts a planned cell to a driver specification, and the driver's outcome to a result.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,15 +21,15 @@ use crate::results::traffic::Flow;
 use crate::system::kafka::RETENTION_KEY;
 use crate::types::{Acks, MonotonicTime, UncleanRecovery};
 
-/// How long after the measured part answers are waited for.
+/// How long to wait for outstanding responses after the measured part.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Creation of a topic until its ISRs are full; in the direct modes its segments are zero-filled.
+/// How long a new topic may take to have full ISRs. The direct modes zero-fill its segments first.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What the driver does for repeat `repeat` of `cell`.
+/// The driver specification for repeat `repeat` of `cell`.
 ///
 /// # Errors
-/// [`RateError`] for a rate that no checked workload holds.
+/// [`RateError`] if the rate is invalid, which cannot happen for a validated workload.
 pub fn spec(workload: &Workload, cell: &Cell, repeat: usize) -> Result<CellSpec, RateError> {
     let load = &workload.load;
     Ok(CellSpec {
@@ -50,7 +50,8 @@ pub fn spec(workload: &Workload, cell: &Cell, repeat: usize) -> Result<CellSpec,
         warmup: load.warmup,
         duration: load.duration,
         drain_timeout: drain_timeout(workload),
-        // Where a group reads the topic, another reader would be in its way; the checker needs one.
+        // An extra consumer would disturb a group's measurement, but the checker needs one under
+        // faults.
         consume: (cell.group.is_none() && load.subscriptions > 0) || !workload.faults.is_empty(),
         keep_history: !workload.faults.is_empty(),
         retry: match load.retry {
@@ -67,7 +68,7 @@ pub fn spec(workload: &Workload, cell: &Cell, repeat: usize) -> Result<CellSpec,
     })
 }
 
-/// After faults, answers may have to wait for a session to run out and an election.
+/// After a fault, responses may have to wait for a session timeout and an election.
 fn drain_timeout(workload: &Workload) -> Duration {
     match workload.faults.is_empty() {
         true => DRAIN_TIMEOUT,
@@ -75,7 +76,7 @@ fn drain_timeout(workload: &Workload) -> Duration {
     }
 }
 
-/// What the driver does for the `number`th probe of the saturation search before `cell`.
+/// The driver specification for probe `number` of the saturation search for `cell`.
 ///
 /// # Errors
 /// As [`spec`].
@@ -103,7 +104,7 @@ pub(crate) fn topic(cell: &Cell, repeat: usize) -> String {
 fn load_mode(cell: &Cell) -> Result<LoadMode, RateError> {
     Ok(match cell.pacing {
         Pacing::Open { arrival, .. } | Pacing::Share { arrival, .. } => LoadMode::OpenLoop {
-            // A share of a saturation that is not known yet is no rate.
+            // An unresolved percentage of the saturation becomes 0, which is rejected.
             rate: Rate::per_second(cell.pacing.rate_per_s().unwrap_or(0) as f64)?,
             arrivals: match arrival {
                 Arrival::Uniform => Arrivals::Uniform,
@@ -122,13 +123,13 @@ pub(crate) const ISR_WAIT: &str = "ackmark.isr.wait";
 /// Key of the rule by which followers rejoin the ISR.
 pub(crate) const ISR_EXPAND: &str = "ackmark.isr.expand";
 
-/// Key of what a new leader stores again, where followers read objects.
+/// The topic setting for which objects a new leader republishes under the remote WAL.
 const REPUBLISH: &str = "ackmark.remote.wal.republish";
 const LOCAL_RETENTION: &str = "local.retention.ms";
 
 /// The settings of the cell's topic.
 pub(crate) fn topic_configs(workload: &Workload, cell: &Cell) -> Vec<(String, String)> {
-    // The older key is all that is read below the level that brings the strategies.
+    // Below the feature level that adds recovery strategies, only the older boolean key is read.
     let strategy = workload.cluster.unclean_recovery;
     let elects_uncleanly = strategy == UncleanRecovery::Proactive;
     let republish = (REPUBLISH, cell.republish.name().to_owned());
@@ -151,9 +152,8 @@ pub(crate) fn topic_configs(workload: &Workload, cell: &Cell) -> Vec<(String, St
     .collect()
 }
 
-/// Fewest flushes that acknowledge the batches of `counts` under a synced mode: one flush vouches
-/// for no more batches than are in flight while it begins, however groups and the kernel merge
-/// syncs.
+/// The fewest device flushes that could have covered the acknowledged batches in a synced mode.
+/// However syncs are merged, one flush covers at most the batches in flight when it begins.
 pub(crate) fn flushes_needed(workload: &Workload, cell: &Cell, counts: &Counts) -> u64 {
     if cell.acks == Acks::None {
         return 0;
@@ -170,29 +170,29 @@ pub use self::CellObservations as Surroundings;
 
 /// What was observed outside the driver during a cell.
 pub struct CellObservations {
-    /// The processes at its end.
+    /// The resource use of each process.
     pub nodes: Vec<schema::Node>,
-    /// The device's counters over it.
+    /// The increase of the device's counters.
     pub device: serde_json::Value,
-    /// Why its syncs are not shown to reach the medium, if they are not.
+    /// Why the cell's syncs may not have reached stable storage, if there is doubt.
     pub power_loss_doubt: Option<String>,
-    /// Interference during it.
+    /// Interference from other processes.
     pub contamination: serde_json::Value,
-    /// Faults during it.
+    /// The injected faults.
     pub events: Vec<schema::Event>,
-    /// What followed each loss of the leader.
+    /// The failover after each lost leader.
     pub failovers: Vec<Failover>,
     /// What the checker found.
     pub check: Option<schema::Check>,
-    /// What the consumer group went through.
+    /// The consumer group's measurements.
     pub group: Option<Watched>,
-    /// Bytes between the processes.
+    /// The network traffic between processes.
     pub traffic: Vec<Flow>,
-    /// The ways to brokers on other hosts.
+    /// The round trips to remote brokers.
     pub links: Vec<Link>,
 }
 
-/// The outcome of repeat `repeat`, for results.
+/// Converts the driver's outcome and the other observations to the result of one repeat.
 pub fn measured(
     repeat: usize,
     duration: Duration,
@@ -247,7 +247,7 @@ fn failover(failover: &Failover, zero: MonotonicTime) -> schema::Failover {
     }
 }
 
-/// A verdict, for results.
+/// Converts the checker's verdict to its form in a result.
 pub fn check(promise: Promise, verdict: Verdict) -> schema::Check {
     let named = [
         ("acknowledged", promise.acknowledged),

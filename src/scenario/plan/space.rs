@@ -1,4 +1,4 @@
-//! Disk space of a run: a retention limit if it would not fit, and the directory of its journals.
+//! Checks a run's disk space, sets a retention limit if needed, and creates its journal directory.
 
 use std::path::PathBuf;
 
@@ -13,8 +13,8 @@ use crate::scenario::deploy::remote;
 use crate::scenario::progress::Progress;
 use crate::scenario::run::{RunError, Settings};
 
-/// What a run that chooses its own retention limit aims to stay within. It does not depend on the
-/// free space unless that is scarce, so that runs choose the same limit and can be compared.
+/// The disk budget of a run that chooses its own retention limit. It is fixed unless space is
+/// scarce, so that runs choose the same limit and stay comparable.
 const BUDGET_BYTES: u64 = 6_000_000_000;
 
 /// Checks that each broker's file system has room for its share of `bytes`, which all replicas
@@ -76,7 +76,7 @@ pub(crate) fn with_retention(
         workload.fit_retention(BUDGET_BYTES.min(short.free_bytes / 2), fits);
         let has_room = fits(workload);
         if !has_room {
-            // The refusal is to state the least space with which the run would start.
+            // Use the smallest retention, so that the error reports the minimum space required.
             workload.fit_retention(0, |_| false);
         }
         let segments = match workload.cluster.segment_bytes {
@@ -105,7 +105,7 @@ pub(crate) fn journal_folder(settings: &Settings) -> Result<Option<RunFolder>, R
     let Some(directory) = &workload.cluster.journal_directory else { return Ok(None) };
     let folder = match RunFolder::create(directory, &settings.run_id) {
         Ok(folder) => Some(folder),
-        // It is the data directory.
+        // The journal directory is the data directory, where the folder already exists.
         Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => None,
         Err(error) => {
             let reason = format!("cluster.journal_directory must be a writable directory: {error}");

@@ -1,5 +1,4 @@
-//! What a run is about: nodes that it starts itself, or a cluster that is there already; and
-//! whether the workload can run on it.
+//! Selects the system under test and checks that the workload can run on it.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -20,12 +19,12 @@ use crate::types::{EngineKind, SystemKind};
 
 use super::cell;
 
-/// Which system.
+/// The system under test.
 #[derive(Clone, Debug)]
 pub enum Subject {
-    /// Nodes that are started for it, anew for each block.
+    /// The run starts a new cluster for each block.
     Embedded(LaunchOptions),
-    /// The cluster at this address, which somebody else started, and how it is spoken to.
+    /// An existing cluster, given by its bootstrap address and connection settings.
     External(SocketAddr, Access),
 }
 
@@ -34,11 +33,11 @@ pub enum Subject {
 pub struct LaunchOptions {
     /// Holds the brokers' data; a folder is made in it and removed again.
     pub data_dir: PathBuf,
-    /// This program, started again for each node.
+    /// The `ackmark` executable that runs each node.
     pub executable: PathBuf,
-    /// Whether the least this machine allows is measured before and after.
+    /// Whether to measure the machine's latency floors before and after the cells.
     pub floors: bool,
-    /// The nodes serve metrics on the ports that follow, if it is there.
+    /// If set, the nodes serve metrics on the ports after this one.
     pub metrics: Option<SocketAddr>,
     /// Apache Kafka, for workloads that start it.
     pub kafka: Option<Jars>,
@@ -52,34 +51,34 @@ pub enum UnfitError {
     /// The data directory is too small.
     #[error(transparent)]
     Space(#[from] NotEnoughSpace),
-    /// A direct mode was asked for where there is none.
+    /// The data directory does not support O_DIRECT.
     #[error("durability {mode} is asked for, but {source}")]
     Direct {
-        /// The first such mode.
+        /// The first durability mode that needs O_DIRECT.
         mode: &'static str,
-        /// Why.
+        /// Why O_DIRECT is unavailable.
         source: DirectIoUnavailable,
     },
-    /// There is no object store where one should be.
+    /// The configured object store is not usable.
     #[error("cluster.buckets: {0}")]
     Buckets(#[from] StoreError),
     /// The driver needs io_uring.
     #[error(transparent)]
     Uring(#[from] UringUnavailable),
-    /// The cluster was started in one way; the workload lists several.
+    /// The workload varies a factor that is fixed when the external cluster starts.
     #[error(
         "matrix.{key} lists {count} values: must list the one that the brokers at {bootstrap} run \
          with"
     )]
     SeveralClusters {
-        /// What the nodes were started with, such as `engine`.
+        /// The factor, such as `engine`.
         key: &'static str,
-        /// How many.
+        /// The number of values listed.
         count: usize,
-        /// The cluster.
+        /// The cluster's bootstrap address.
         bootstrap: String,
     },
-    /// The values of a factor cannot be told apart there.
+    /// The workload varies a factor whose topic setting the cluster does not support.
     #[error(
         "matrix.{key} lists {count} values: must list one, because the cluster at {bootstrap} does \
          not know the topic setting {setting}"
@@ -87,20 +86,20 @@ pub enum UnfitError {
     Untold {
         /// The factor.
         key: &'static str,
-        /// How many.
+        /// The number of values listed.
         count: usize,
-        /// The setting that would tell them.
+        /// The unsupported topic setting.
         setting: &'static str,
-        /// The cluster.
+        /// The cluster's bootstrap address.
         bootstrap: SocketAddr,
     },
-    /// A group's measures need brokers that this one started.
+    /// Consumer group experiments need a cluster that the run starts itself.
     #[error("group: the cluster at {bootstrap} was started elsewhere; groups need `ackmark run`")]
     Group {
-        /// The cluster.
+        /// The cluster's bootstrap address.
         bootstrap: String,
     },
-    /// Something needs all nodes on one machine.
+    /// The workload uses a feature that needs all nodes on one machine.
     #[error("{what}: cannot be had with --hosts, {why}")]
     Hosts {
         /// The workload's key, and its value.
@@ -108,10 +107,10 @@ pub enum UnfitError {
         /// The reason.
         why: &'static str,
     },
-    /// Faults need processes that this one started.
+    /// Faults need a cluster that the run starts itself.
     #[error("fault: the cluster at {bootstrap} was started elsewhere; faults need `ackmark run`")]
     Faults {
-        /// The cluster.
+        /// The cluster's bootstrap address.
         bootstrap: String,
     },
 }
@@ -195,14 +194,14 @@ fn check_hosts(workload: &Workload) -> Result<(), UnfitError> {
     }
 }
 
-/// Rings there are at once: one a shard (glommio's are told of by itself), and the driver's.
+/// The io_uring instances needed at once: one per shard and one for the driver. Glommio's are
+/// checked separately.
 fn rings(workload: &Workload) -> usize {
     let shards = workload.matrix.shards.iter().max();
     workload.cluster.brokers * shards.copied().unwrap_or(1) + 1
 }
 
-/// Whether `workload` can be driven at all against a cluster that was started elsewhere, here
-/// `bootstrap`.
+/// Checks that `workload` can run against an external cluster. `bootstrap` is used in messages.
 ///
 /// # Errors
 /// [`UnfitError::SeveralClusters`], [`UnfitError::Group`], [`UnfitError::Faults`].
@@ -256,7 +255,7 @@ pub(crate) fn ask(
     external.with_brokers()?.within_policy(&name, shape, &settings)
 }
 
-/// Whether every factor that a topic's setting tells can be told.
+/// Checks that the cluster supports the topic setting of every factor that varies.
 ///
 /// # Errors
 /// [`UnfitError::Untold`].
@@ -275,7 +274,7 @@ pub(crate) fn check_factors(workload: &Workload, external: &External) -> Result<
     Ok(())
 }
 
-/// What a reader must know of a run on it.
+/// The warnings that a result from an external cluster carries.
 pub(crate) fn warnings(external: &External) -> Vec<String> {
     let bootstrap = external.bootstrap();
     let elsewhere = format!(
@@ -288,7 +287,7 @@ pub(crate) fn warnings(external: &External) -> Vec<String> {
     [elsewhere].into_iter().chain(encrypted).chain(left_out(external)).collect()
 }
 
-/// Which settings it was not told, if any.
+/// A warning that lists the topic settings the cluster rejected, if any.
 pub(crate) fn left_out(external: &External) -> Option<String> {
     let settings: Vec<String> =
         external.left_out().iter().map(|(key, value)| format!("{key} = {value}")).collect();
@@ -306,10 +305,10 @@ pub(crate) fn left_out(external: &External) -> Option<String> {
 pub struct RunFolder(PathBuf);
 
 impl RunFolder {
-    /// Makes it in `data_dir`.
+    /// Creates the folder in `data_dir`.
     ///
     /// # Errors
-    /// The system's.
+    /// The I/O error if it cannot be created.
     pub fn create(data_dir: &Path, run_id: &str) -> std::io::Result<RunFolder> {
         RunFolder::at(data_dir.join(format!("ackmark-run-{run_id}")))
     }
@@ -318,7 +317,7 @@ impl RunFolder {
         std::fs::create_dir(&path).map(|()| RunFolder(path))
     }
 
-    /// Where it is.
+    /// The folder's path.
     pub fn path(&self) -> &Path {
         &self.0
     }
@@ -326,7 +325,7 @@ impl RunFolder {
 
 impl Drop for RunFolder {
     fn drop(&mut self) {
-        // Its name says whose it is, if it cannot be removed.
+        // If removal fails, the folder's name still identifies the run.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }

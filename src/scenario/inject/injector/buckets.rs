@@ -1,4 +1,5 @@
-//! Faults of buckets: all brokers are told, since what one stores the others read.
+//! Injects object store faults. Every broker gets the fault, because brokers read each other's
+//! buckets.
 
 use crate::config::workload::FaultKind;
 use crate::measure::clock;
@@ -6,8 +7,8 @@ use crate::system::child::ChildError;
 use crate::system::embedded::Cluster;
 use crate::types::{BrokerId, MonotonicTime};
 
-/// What brokers are ordered, and what that does in words.
-pub(super) fn meanwhile(kind: FaultKind) -> Option<(String, String)> {
+/// The fault-control command for `kind`, and its description for the result.
+pub(super) fn for_fault(kind: FaultKind) -> Option<(String, String)> {
     match kind {
         FaultKind::BucketDown => Some(("down".to_owned(), "is down".to_owned())),
         FaultKind::BucketErrors => {
@@ -20,11 +21,11 @@ pub(super) fn meanwhile(kind: FaultKind) -> Option<(String, String)> {
     }
 }
 
-/// Has every broker that runs see the bucket of `zone` so; gives when the last did. A paused one
-/// follows when it resumes.
+/// Applies the fault `how` to the bucket of `zone` on every running broker, and returns when the
+/// last one confirmed. A paused broker applies it when it resumes.
 ///
 /// # Errors
-/// Some broker cannot.
+/// A broker rejected the command.
 pub(super) fn order(
     cluster: &mut Cluster,
     zone: Option<&str>,

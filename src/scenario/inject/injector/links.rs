@@ -1,4 +1,4 @@
-//! Faults of links: which directed links of the relay a fault holds, and what it makes of them.
+//! Injects network faults into the directed links of the relay.
 
 use crate::config::workload::{Fault, FaultKind, Link};
 use crate::faults::plan::Step;
@@ -8,31 +8,30 @@ use crate::system::embedded::Cluster;
 use crate::system::member::Member;
 use crate::types::{BrokerId, MonotonicTime};
 
-use super::{Hit, Injector, Missed, Open};
+use super::{ActiveFault, Affected, Injector, NotInjected};
 use crate::scenario::inject::roles::named;
 
 impl Injector<'_> {
-    /// Gives when, to which links, and what was done in words; or why nothing was.
-    pub(super) fn hit_link(
+    /// Injects a link fault. Returns the time, the affected links and a description.
+    pub(super) fn inject_link_fault(
         &self,
         cluster: &mut Cluster,
         kind: FaultKind,
         link: Link,
         step: &Step,
-    ) -> Result<(MonotonicTime, Hit, String), Missed> {
-        let first = self.roles.filled(cluster, link.from, step);
-        let from =
-            first.ok_or(Missed::Vacant("no node currently matches the first end of the link"))?;
-        let to =
-            match link.to {
-                Some(role) => {
-                    let other = self.roles.filled(cluster, role, step);
-                    Some(other.ok_or(Missed::Vacant(
-                        "no node currently matches the other end of the link",
-                    ))?)
-                }
-                None => None,
-            };
+    ) -> Result<(MonotonicTime, Affected, String), NotInjected> {
+        let first = self.roles.resolve(cluster, link.from, step);
+        let from = first
+            .ok_or(NotInjected::NotReady("no node currently matches the first end of the link"))?;
+        let to = match link.to {
+            Some(role) => {
+                let other = self.roles.resolve(cluster, role, step);
+                Some(other.ok_or(NotInjected::NotReady(
+                    "no node currently matches the other end of the link",
+                ))?)
+            }
+            None => None,
+        };
         if to == Some(from) {
             return Err("both roles are the same node's now".into());
         }
@@ -79,7 +78,7 @@ impl Injector<'_> {
             (false, false) => format!("{first} to {second}, this way only"),
             (false, true) => format!("{second} to {first}, this way only"),
         };
-        Ok((at, Hit::Links(links), format!("{what} in the relay: {sides}")))
+        Ok((at, Affected::Links(links), format!("{what} in the relay: {sides}")))
     }
 }
 
@@ -93,9 +92,10 @@ fn changed(kind: FaultKind, state: LinkState) -> LinkState {
     }
 }
 
-/// What the faults that are not over make of a link.
-pub(super) fn held(open: &[Open], faults: &[Fault], link: (End, End)) -> LinkState {
-    let hits = |open: &&Open| matches!(&open.hit, Hit::Links(links) if links.contains(&link));
+/// The state of `link` under all active faults.
+pub(super) fn held(open: &[ActiveFault], faults: &[Fault], link: (End, End)) -> LinkState {
+    let hits =
+        |open: &&ActiveFault| matches!(&open.hit, Affected::Links(links) if links.contains(&link));
     let kinds = open.iter().filter(hits).map(|open| faults[open.fault].kind);
     kinds.fold(LinkState::default(), |state, kind| changed(kind, state))
 }

@@ -1,7 +1,7 @@
-//! Carries a fault plan out on a running cluster, from outside its processes, and notes when.
+//! Applies a fault plan to a running cluster and records when each step happened.
 //!
-//! What comes when is [`crate::faults::plan`]'s; who is meant is `roles`'; how a process is killed
-//! or paused is [`crate::system::member`]'s.
+//! [`crate::faults::plan`] schedules the steps, `roles` selects their targets, and
+//! [`crate::system::member`] kills and pauses processes.
 
 mod buckets;
 mod links;
@@ -30,71 +30,69 @@ use crate::scenario::observe::rebuilds::Rebuilds;
 use crate::scenario::progress::Progress;
 use links::held;
 
-/// How long a fault waits for somebody to have the role it is for: an election may be under way.
+/// How long a fault waits for a node to have its target role, since an election may be under way.
 const ROLE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two looks for whoever has a role.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The faults of one cell on their way.
+/// Injects and reverts the faults of one cell.
 pub(crate) struct Injector<'a> {
     faults: &'a [Fault],
-    /// Hears of each as it happens.
     progress: &'a Progress,
     roles: Roles<'a>,
-    /// Its settings hold where no fault has changed them.
+    /// The configured settings, which are restored after a fault has changed them.
     cluster: &'a workload::Cluster,
-    /// Of the measured part.
+    /// The length of the measured part.
     length: Duration,
-    /// In order of time; the front is next.
+    /// The remaining steps, earliest first.
     steps: std::collections::VecDeque<Step>,
-    /// Injected and not over.
-    open: Vec<Open>,
+    /// Faults that were injected and not yet reverted.
+    open: Vec<ActiveFault>,
     events: Vec<Event>,
-    /// Brokers that were taken away, and when.
+    /// When each broker was killed, stopped or paused.
     losses: Vec<(MonotonicTime, BrokerId)>,
     happenings: Vec<Happening>,
     pub(crate) rebuilds: Rebuilds,
 }
 
-struct Open {
+struct ActiveFault {
     fault: usize,
     occurrence: u64,
-    hit: Hit,
+    hit: Affected,
     event: usize,
 }
 
-/// What a fault was done to.
-enum Hit {
+/// The node or links that a fault affects.
+enum Affected {
     Node(BrokerId),
     /// Directed links.
     Links(Vec<(End, End)>),
 }
 
 /// Why a fault was not injected.
-enum Missed {
-    /// Nobody has the role now; somebody may in a moment.
-    Vacant(&'static str),
-    /// It cannot be done.
+enum NotInjected {
+    /// The target is not available yet, so the fault is retried.
+    NotReady(&'static str),
+    /// The fault cannot be injected and is skipped.
     Impossible(String),
 }
 
-impl From<&str> for Missed {
-    fn from(why: &str) -> Missed {
-        Missed::Impossible(why.to_owned())
+impl From<&str> for NotInjected {
+    fn from(why: &str) -> NotInjected {
+        NotInjected::Impossible(why.to_owned())
     }
 }
 
 struct Event {
     at: MonotonicTime,
     until: Option<MonotonicTime>,
-    /// The node that was taken away.
+    /// The node that was killed, stopped or paused.
     lost: Option<BrokerId>,
     kind: &'static str,
     what: String,
 }
 
 impl Event {
-    /// When the node that was taken away, and given back, was unfenced.
+    /// When the lost node was unfenced after the fault ended.
     fn back(&self, decisions: &[Decision]) -> Option<MonotonicTime> {
         let (lost, until) = self.lost.zip(self.until)?;
         let is_back = |one: &&Decision| one.seen >= until && one.what == Ruling::Unfenced(lost);
@@ -103,7 +101,6 @@ impl Event {
 }
 
 impl<'a> Injector<'a> {
-    /// The faults of a cell; `progress` hears of them.
     pub(crate) fn new(
         workload: &'a Workload,
         spec: &'a CellSpec,
@@ -129,18 +126,18 @@ impl<'a> Injector<'a> {
         }
     }
 
-    /// Notes something that is no fault.
+    /// Records an event other than a fault.
     pub(crate) fn note(&mut self, kind: &'static str, what: String) {
         self.progress.event(&what);
         self.events.push(Event { at: clock::now(), until: None, lost: None, kind, what });
     }
 
-    /// Nodes that were taken away, by time: ended, about to end, or paused.
+    /// The nodes that were killed, stopped or paused, in time order.
     pub(crate) fn losses(&self) -> &[(MonotonicTime, BrokerId)] {
         &self.losses
     }
 
-    /// When the next step is due, from the begin of the measured part; `None` after the last.
+    /// When the next step is due, relative to the start of the measured part.
     pub(crate) fn next_at(&self) -> Option<Duration> {
         self.steps.front().map(|step| step.at)
     }
@@ -161,7 +158,7 @@ impl<'a> Injector<'a> {
         }
     }
 
-    /// Ends every fault that is not over; no other comes.
+    /// Reverts all active faults and cancels the remaining ones.
     ///
     /// # Errors
     /// As [`Injector::step`].
@@ -171,12 +168,13 @@ impl<'a> Injector<'a> {
         left.iter().try_for_each(|step| self.recover(cluster, step))
     }
 
-    /// What was done to nodes, as a group looks back at it.
+    /// The node faults, as events for the consumer group's result.
     pub(crate) fn happenings(&self) -> Vec<Happening> {
         self.happenings.clone()
     }
 
-    /// What happened, in order, from `zero` on the clock; `decisions` tell when nodes were back.
+    /// The events in order, with times relative to `zero`. `decisions` show when nodes were
+    /// unfenced.
     pub(crate) fn into_events(
         self,
         zero: MonotonicTime,
@@ -202,8 +200,8 @@ impl<'a> Injector<'a> {
         let planned = &self.faults[step.fault];
         let Fault { kind, target, .. } = *planned;
         let injected = match target {
-            Target::Node(role) => self.hit_node(cluster, kind, role, &step),
-            Target::Link(link) => self.hit_link(cluster, kind, link, &step),
+            Target::Node(role) => self.inject_node_fault(cluster, kind, role, &step),
+            Target::Link(link) => self.inject_link_fault(cluster, kind, link, &step),
         };
         let now = |at: MonotonicTime| at.since(zero);
         match injected {
@@ -211,50 +209,50 @@ impl<'a> Injector<'a> {
                 let Step { fault, occurrence, .. } = step;
                 plan::delay_recovery(&mut self.steps, planned, &step, now(at), self.length);
                 let lost = match hit {
-                    Hit::Node(id) if !kind.is_harmless() => Some(id),
-                    Hit::Node(_) | Hit::Links(_) => None,
+                    Affected::Node(id) if !kind.is_harmless() => Some(id),
+                    Affected::Node(_) | Affected::Links(_) => None,
                 };
                 self.losses.extend(lost.map(|id| (at, id)));
-                self.open.push(Open { fault, occurrence, hit, event: self.events.len() });
+                self.open.push(ActiveFault { fault, occurrence, hit, event: self.events.len() });
                 self.progress.event(&what);
                 self.events.push(Event { at, until: None, lost, kind: kind.name(), what });
                 let kind = format!("{} {target}", kind.name());
                 self.happenings.push(Happening { kind, at_ns: at.0, away: Vec::new() });
             }
             Err(missed) => {
-                let next = now(clock::now()) + LOOK_AGAIN;
+                let next = now(clock::now()) + POLL_INTERVAL;
                 let patience = plan::planned_at(planned, step.occurrence) + ROLE_TIMEOUT;
                 match missed {
-                    Missed::Vacant(_) if next < patience.min(self.length) => {
+                    NotInjected::NotReady(_) if next < patience.min(self.length) => {
                         plan::again(&mut self.steps, step, next);
                         plan::delay_recovery(&mut self.steps, planned, &step, next, self.length);
                     }
-                    Missed::Vacant(why) => self.skip(kind, target, why),
-                    Missed::Impossible(why) => self.skip(kind, target, &why),
+                    NotInjected::NotReady(why) => self.skip(kind, target, why),
+                    NotInjected::Impossible(why) => self.skip(kind, target, &why),
                 }
             }
         }
-        // The relay closes the doors of a node that is down.
+        // Let the relay refuse connections to a node that is now down.
         cluster.look()
     }
 
-    /// Gives when, to whom, and what was done in words; or why nothing was.
-    fn hit_node(
+    /// Injects a node fault. Returns the time, the affected node and a description.
+    fn inject_node_fault(
         &self,
         cluster: &mut Cluster,
         kind: FaultKind,
         role: Role,
         step: &Step,
-    ) -> Result<(MonotonicTime, Hit, String), Missed> {
-        let vacant = Missed::Vacant("no node currently matches the target");
-        let id = self.roles.filled(cluster, role, step).ok_or(vacant)?;
+    ) -> Result<(MonotonicTime, Affected, String), NotInjected> {
+        let vacant = NotInjected::NotReady("no node currently matches the target");
+        let id = self.roles.resolve(cluster, role, step).ok_or(vacant)?;
         if !cluster.member_mut(id).is_some_and(|member| member.is_up()) {
             return Err("the node is already down".into());
         }
         if let Some(inject) = replacements::injection(kind) {
             let (at, done) = inject(cluster, id, self.roles.topic)?;
             let name = named(cluster.broker(id).map_or("", Member::name), role);
-            return Ok((at, Hit::Node(id), format!("{name} {done}")));
+            return Ok((at, Affected::Node(id), format!("{name} {done}")));
         }
         let lost = match (kind, cluster.disk_mut(id)) {
             (FaultKind::PageCacheLoss, None) => {
@@ -263,19 +261,19 @@ impl<'a> Injector<'a> {
                 );
             }
             (FaultKind::PageCacheLoss, Some(disk)) => {
-                Some(disk.cut().map_err(|error| Missed::Impossible(error.to_string()))?)
+                Some(disk.cut().map_err(|error| NotInjected::Impossible(error.to_string()))?)
             }
             _ => None,
         };
         let member = cluster.member_mut(id).ok_or("the target is not a node")?;
         let name = named(member.name(), role);
-        if let Some((how, done)) = buckets::meanwhile(kind) {
+        if let Some((how, done)) = buckets::for_fault(kind) {
             let at = buckets::order(cluster, self.cluster.zones.of(id), &how);
             let what = format!("the bucket of {name} {done}");
-            return Ok((at.map_err(Missed::Impossible)?, Hit::Node(id), what));
+            return Ok((at.map_err(NotInjected::Impossible)?, Affected::Node(id), what));
         }
         let order = |member: &mut Member, line: &str| {
-            member.order(line).map_err(|error| Missed::Impossible(error.to_string()))
+            member.order(line).map_err(|error| NotInjected::Impossible(error.to_string()))
         };
         let (at, done) = match kind {
             FaultKind::Kill => (member.kill(), "killed (SIGKILL; its page cache stays)".to_owned()),
@@ -298,24 +296,24 @@ impl<'a> Injector<'a> {
                     _ => ("sync-error", "syncs fail with EIO"),
                 };
                 let failing = member.make_fail(&format!("disk {word}"));
-                let at = failing.map_err(|error| Missed::Impossible(error.to_string()))?;
+                let at = failing.map_err(|error| NotInjected::Impossible(error.to_string()))?;
                 (at, format!(": {done}"))
             }
             FaultKind::MinIsr(_) | FaultKind::ElrLevel(_) => {
                 let setting =
-                    Setting::meanwhile(kind, self.roles.topic).ok_or("it is no setting")?;
+                    Setting::for_fault(kind, self.roles.topic).ok_or("it is no setting")?;
                 let address = member.address().ok_or("it does not listen")?;
                 let at = clock::now();
-                (at, setting.ask(address).map_err(Missed::Impossible)?)
+                (at, setting.ask(address).map_err(NotInjected::Impossible)?)
             }
             _ => return Err("this kind of fault does not apply to a node".into()),
         };
-        Ok((at, Hit::Node(id), format!("{name} {done}").replace(" :", ":")))
+        Ok((at, Affected::Node(id), format!("{name} {done}").replace(" :", ":")))
     }
 
-    /// What a fault of `kind` sets, at the cell's own value; `None` if it is no fault of settings.
-    fn own_setting(&self, kind: FaultKind) -> Option<Setting<'a>> {
-        match Setting::meanwhile(kind, self.roles.topic)? {
+    /// The configured value of the setting that `kind` changes, if it changes one.
+    fn configured_setting(&self, kind: FaultKind) -> Option<Setting<'a>> {
+        match Setting::for_fault(kind, self.roles.topic)? {
             Setting::MinIsr { topic, .. } => {
                 Some(Setting::MinIsr { topic, to: self.cluster.min_isr as u64 })
             }
@@ -325,28 +323,29 @@ impl<'a> Injector<'a> {
         }
     }
 
-    /// Has every setting that faults changed set back once more, now that all brokers are there: a
-    /// request that nobody answered may have come about behind the one that took it back.
-    pub(crate) fn put_settings_back(&mut self, cluster: &Cluster) {
+    /// Restores every changed setting again once all brokers are up. A change that timed out may
+    /// have been applied after the request that reverted it.
+    pub(crate) fn restore_settings(&mut self, cluster: &Cluster) {
         let mut own: Vec<Setting<'a>> =
-            self.faults.iter().filter_map(|fault| self.own_setting(fault.kind)).collect();
+            self.faults.iter().filter_map(|fault| self.configured_setting(fault.kind)).collect();
         own.sort_by_key(|setting| setting.to_string());
         own.dedup();
         for setting in own {
-            if let Err(why) = setting.ask_any(addresses(cluster)) {
+            if let Err(why) = setting.apply_at_any(addresses(cluster)) {
                 self.note("settings", format!("the settings were not set back: {why}"));
             }
         }
     }
 
     fn recover(&mut self, cluster: &mut Cluster, step: &Step) -> Result<(), ClusterError> {
-        let is_it = |open: &Open| (open.fault, open.occurrence) == (step.fault, step.occurrence);
+        let is_it =
+            |open: &ActiveFault| (open.fault, open.occurrence) == (step.fault, step.occurrence);
         let Some(at) = self.open.iter().position(is_it) else { return Ok(()) };
-        let Open { hit, event, .. } = self.open.swap_remove(at);
+        let ActiveFault { hit, event, .. } = self.open.swap_remove(at);
         let kind = self.faults[step.fault].kind;
-        let failed = match (self.own_setting(kind), &hit) {
-            (Some(setting), _) => Some(setting.ask_any(addresses(cluster)).err()),
-            (None, Hit::Node(id)) if kind.is_of_buckets() => {
+        let failed = match (self.configured_setting(kind), &hit) {
+            (Some(setting), _) => Some(setting.apply_at_any(addresses(cluster)).err()),
+            (None, Affected::Node(id)) if kind.is_of_buckets() => {
                 Some(buckets::order(cluster, self.cluster.zones.of(*id), "none").err())
             }
             _ => None,
@@ -356,9 +355,9 @@ impl<'a> Injector<'a> {
         let event = &mut self.events[event];
         self.progress.event(&format!("ends: {}", event.what));
         match hit {
-            Hit::Links(links) => {
+            Affected::Links(links) => {
                 for (from, to) in links {
-                    // Links that another fault still holds stay as it wants them.
+                    // Other active faults on this link stay in effect.
                     let held = held(&self.open, self.faults, (from, to));
                     if let Some(relay) = cluster.relay() {
                         relay.switch(from, to, |state| *state = held);
@@ -366,7 +365,7 @@ impl<'a> Injector<'a> {
                 }
                 event.until = Some(clock::now());
             }
-            Hit::Node(id) => {
+            Affected::Node(id) => {
                 if kind == FaultKind::PageCacheLoss
                     && let Some(disk) = cluster.disk_mut(id)
                 {
@@ -401,7 +400,7 @@ fn addresses(cluster: &Cluster) -> impl Iterator<Item = SocketAddr> {
     cluster.brokers().iter().filter_map(Member::address)
 }
 
-/// Takes a fault back; gives when, and what there is to say of it.
+/// Reverts a node fault. Returns the time and a warning, if any.
 fn recover_node(
     member: &mut Member,
     kind: FaultKind,

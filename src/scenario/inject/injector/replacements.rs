@@ -10,7 +10,7 @@ use std::{fs, io};
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::{DeleteTopicsRequest, TopicName};
 
-use super::Missed;
+use super::NotInjected;
 use crate::client::blocking::{Client, ClientError};
 use crate::client::cluster_view::describe;
 use crate::config::workload::FaultKind;
@@ -25,9 +25,9 @@ const PRODUCE_VERSION: i16 = 9;
 const DELETE_TOPICS_VERSION: i16 = 5;
 
 /// When the broker was killed, and what was done.
-type Injected = Result<(MonotonicTime, String), Missed>;
+type Injected = Result<(MonotonicTime, String), NotInjected>;
 
-/// What injects a fault of `kind`, given the broker and the topic under load.
+/// The function that injects `kind`. It takes the broker and the topic under load.
 pub(super) fn injection(kind: FaultKind) -> Option<fn(&mut Cluster, BrokerId, &str) -> Injected> {
     match kind {
         FaultKind::ReplaceDisk => Some(replace_disk),
@@ -41,7 +41,7 @@ pub(crate) fn recreated_topic(topic: &str) -> String {
     format!("{topic}-recreated")
 }
 
-fn kill(cluster: &mut Cluster, id: BrokerId) -> Result<MonotonicTime, Missed> {
+fn kill(cluster: &mut Cluster, id: BrokerId) -> Result<MonotonicTime, NotInjected> {
     Ok(cluster.member_mut(id).ok_or("the target is not a node")?.kill())
 }
 
@@ -56,7 +56,7 @@ fn replace_disk(cluster: &mut Cluster, id: BrokerId, topic: &str) -> Injected {
         return Err("it holds a partition's only replica".into());
     }
     if partitions.is_empty() || partitions.iter().any(|it| it.isr.len() < it.replicas.len()) {
-        return Err(Missed::Vacant("not all replicas are in sync"));
+        return Err(NotInjected::NotReady("not all replicas are in sync"));
     }
     let data_dir = cluster.data_dir(id);
     let (at, emptied) = match cluster.system() {
@@ -72,7 +72,7 @@ fn replace_disk(cluster: &mut Cluster, id: BrokerId, topic: &str) -> Injected {
     })
 }
 
-/// The directory itself may be a mount point.
+/// Deletes only the contents, because the directory may be a mount point.
 fn empty(directory: &Path) -> io::Result<()> {
     fs::read_dir(directory)?.try_for_each(|entry| {
         let path = entry?.path();
@@ -80,7 +80,8 @@ fn empty(directory: &Path) -> io::Result<()> {
     })
 }
 
-/// Kafka starts only on a formatted directory, and gives one without an id a new one.
+/// Keeps `meta.properties`, which Kafka needs to start, but drops the directory id so that Kafka
+/// assigns a new one.
 fn empty_and_format(directory: &Path) -> io::Result<()> {
     let file = directory.join("meta.properties");
     let old = fs::read_to_string(&file)?;
@@ -93,9 +94,10 @@ fn recreate_topic(cluster: &mut Cluster, id: BrokerId, loaded: &str) -> Injected
     let topic = recreated_topic(loaded);
     let others = || cluster.brokers().iter().filter(|broker| broker.id != id);
     let admin =
-        others().find_map(Member::address).ok_or(Missed::Vacant("no other broker is up"))?;
+        others().find_map(Member::address).ok_or(NotInjected::NotReady("no other broker is up"))?;
     let replicas: Vec<BrokerId> = others().map(|broker| broker.id).chain([id]).collect();
-    let unprepared = Missed::Vacant("no record of the topic to recreate could be written to it");
+    let unprepared =
+        NotInjected::NotReady("no record of the topic to recreate could be written to it");
     let Some(described) = describe(admin, Some(&topic), TIMEOUT) else { return Err(unprepared) };
     let Some(partition) = described.partitions.first() else {
         // The next attempt sees whether it was created.
@@ -110,7 +112,7 @@ fn recreate_topic(cluster: &mut Cluster, id: BrokerId, loaded: &str) -> Injected
     let recreated = connect(admin).and_then(|mut client| {
         let names = vec![TopicName(topic.clone().into())];
         let delete = DeleteTopicsRequest::default().with_topic_names(names);
-        // If this is refused, so is the creation.
+        // If the deletion fails, the creation below reports an error.
         client.ask(DELETE_TOPICS_VERSION, &Request::DeleteTopics(delete))?;
         create(&mut client, &topic, &replicas)
     });

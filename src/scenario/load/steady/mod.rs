@@ -1,4 +1,4 @@
-//! Decides whether a cell's measured part is a steady state, and moves it on until it is one.
+//! Decides whether a cell's measurement window is in a steady state, and postpones it until it is.
 //!
 //! Level rounds are not enough: a drive that writes to its cache is level too. The window must also
 //! begin after every buffer was filled. No I/O and no clock.
@@ -31,18 +31,18 @@ const RETENTION: &str = "retention";
 const DEVICE_CACHE: &str = "device-cache";
 const DEVICE_CAPACITY: &str = "device-capacity";
 
-/// What a broker's device was sent since the load began.
+/// The bytes written to a broker's device since the load began.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Written {
     pub(crate) bytes: u64,
     pub(crate) capacity_bytes: u64,
 }
 
-/// Follows one repeat of a cell.
+/// Tracks whether one repeat of a cell has reached a steady state.
 pub(crate) struct Judge<'a> {
     workload: &'a Workload,
     cell: Cell,
-    /// Where the window begins, since the load began.
+    /// The start of the window, relative to the start of the load.
     pub(crate) warmup: Duration,
     pub(crate) window: Duration,
     /// Records and time of the rounds that were discarded.
@@ -67,7 +67,7 @@ impl<'a> Judge<'a> {
         judge
     }
 
-    /// Where the window begins that ends at the upper bound.
+    /// The latest start at which the window still ends within the maximum duration.
     fn latest(&self) -> Duration {
         self.workload.load.warmup + self.workload.load.duration.saturating_sub(self.window)
     }
@@ -78,7 +78,7 @@ impl<'a> Judge<'a> {
         self.last = Totals { elapsed: self.warmup, ..Totals::default() };
     }
 
-    /// Why no rounds are kept, if so.
+    /// The reason why this cell is not judged, if any.
     fn exemption(&self) -> Option<String> {
         let round = self.workload.load.steady_round;
         if !self.workload.faults.is_empty() || self.cell.group.is_some() {
@@ -88,8 +88,8 @@ impl<'a> Judge<'a> {
             .then(|| format!("shorter than {ROUNDS} rounds of {}", show_duration(round)))
     }
 
-    /// Takes in the driver's progress. If it discards the window and extends the warm-up, returns
-    /// why. `written` gives the devices' counts as of so long ago.
+    /// Handles a progress update. If this discards the window and extends the warm-up, returns the
+    /// reason. `written` returns the device counters as of the given time ago.
     pub(crate) fn observe(
         &mut self,
         now: &Progress<'_>,
@@ -125,7 +125,8 @@ impl<'a> Judge<'a> {
         Some(reasons.join("; "))
     }
 
-    /// What was crossed after `elapsed`. The warm-up is not counted, so the window's rate stands for it.
+    /// The thresholds, such as a segment roll, that the load has passed after `elapsed`. Warm-up
+    /// records are not counted, so they are estimated from the window's rate.
     fn crossed(
         &self,
         elapsed: Duration,
@@ -156,14 +157,14 @@ impl<'a> Judge<'a> {
                 RETENTION,
                 cluster.retention_bytes.is_some_and(|it| log_bytes > it + cluster.segment_bytes),
             ),
-            // Flash that stores one bit per cell instead of three holds a third.
+            // An SLC cache holds at most a third of a TLC drive's capacity.
             (DEVICE_CACHE, cache_bytes == 0 || filled(&|capacity| cache_bytes.min(capacity / 3))),
             (DEVICE_CAPACITY, filled(&|capacity| capacity)),
         ];
         all.into_iter().filter_map(|(name, is_crossed)| is_crossed.then_some(name)).collect()
     }
 
-    /// Why the window is a burst; `devices` are as of its start.
+    /// The reasons why the window is not steady. `devices` are the counters at its start.
     fn reasons(&self, records_per_s: f64, devices: &[Written]) -> Vec<String> {
         if self.rounds.len() < ROUNDS as usize {
             return vec![
@@ -174,7 +175,7 @@ impl<'a> Judge<'a> {
         let mut reasons = Vec::from_iter(rounds::unevenness(&self.rounds, tracks_latency));
         let crossed = self.crossed(self.warmup, records_per_s, devices);
         let mut missing = vec![SEGMENT_ROLL];
-        // Without counters it is the user who declares that nothing below is left to fill.
+        // Without device counters write-back cannot be confirmed, so the user's setting decides.
         if !devices.is_empty() {
             missing.push(WRITE_BACK);
         }

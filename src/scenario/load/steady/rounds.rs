@@ -1,4 +1,4 @@
-//! The rounds of a window, and SNIA's criterion for their being level.
+//! Splits a window into rounds and applies SNIA's steady-state criterion to them.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Whether the syncs of a cell reached the devices that hold them.
+//! Checks that a cell's syncs caused flushes on the underlying devices.
 
 use super::recording::{Recording, Track};
 use super::{Devices, Host, Volume};
@@ -8,7 +8,7 @@ use crate::environment::monitor::Request;
 use crate::types::{Acks, DurabilityMode, LogLayout};
 
 impl Devices {
-    /// What the trial syncs leave in doubt for every synced cell.
+    /// Why the probe's syncs may not survive power loss. This applies to every synced cell.
     pub(super) fn trial_doubt(&self) -> Option<String> {
         let mut data = self.volumes().filter(|(_, volume)| !volume.is_journals());
         data.find_map(|(host, volume)| Some(located(host, volume, volume.probe.doubt.clone()?)))
@@ -16,7 +16,7 @@ impl Devices {
 }
 
 impl Recording {
-    /// Why `cell`, whose acknowledgements `needed` so many flushes, is not shown to survive power loss.
+    /// Why `cell` is not proven to survive power loss, given that it `needed` this many flushes.
     pub(crate) fn power_loss_doubt(
         &self,
         workload: &Workload,
@@ -33,7 +33,8 @@ impl Recording {
             .volumes()
             .filter(|(_, it)| if in_journals { it.is_journals() } else { it.brokers > 0 })
             .collect();
-        // Otherwise a broker may have had nothing to sync, and only the devices' sum is bounded.
+        // Unless every broker must sync every record, only the total over all devices can be
+        // checked.
         let is_of_each = cell.acks == Acks::All
             && cluster.replication_factor == cluster.brokers
             && workload.faults.is_empty();

@@ -1,4 +1,4 @@
-//! The devices of a run, on this host or on remote ones: who uses which, and their probes.
+//! Maps a run's nodes to local or remote devices, and probes those devices.
 
 mod flushes;
 mod precondition;
@@ -37,7 +37,7 @@ pub(crate) struct Devices {
 
 #[derive(Clone)]
 struct Host {
-    /// `None` for this one.
+    /// `None` for the local host.
     name: Option<String>,
     connection: Arc<Mutex<Connection>>,
     volumes: Vec<Volume>,
@@ -46,7 +46,7 @@ struct Host {
 /// A data directory that is in use.
 #[derive(Clone, Default)]
 struct Volume {
-    /// Its index for the monitor.
+    /// The directory's index in requests to the monitor.
     folder: usize,
     path: String,
     nodes: Vec<String>,
@@ -93,7 +93,7 @@ impl Host {
         unused
     }
 
-    /// Each group of brokers that share a drive, in words.
+    /// Describes each group of brokers that share a drive.
     fn shared(&self, brokers: usize) -> Vec<String> {
         let mut groups = Vec::new();
         let mut rest: Vec<&Volume> = self.volumes.iter().filter(|it| it.brokers > 0).collect();
@@ -169,7 +169,7 @@ impl Devices {
         self.hosts.iter().flat_map(|host| host.volumes.iter().map(move |volume| (host, volume)))
     }
 
-    /// A folder in `directory` with the name of the run's `first`.
+    /// Creates a folder in `directory` with the same name as the run's `first` folder.
     fn make_folder(&mut self, directory: &Path, first: &Path) -> Result<PathBuf, RunError> {
         let path = directory.join(first.file_name().unwrap_or_default());
         match RunFolder::at(path.clone()) {
@@ -197,7 +197,8 @@ impl Devices {
         Ok(())
     }
 
-    /// A failure shows in the next cell, whose brokers write to the same file systems.
+    /// Flushes all data directories. Errors are ignored: the next cell's brokers use the same file
+    /// systems and will report them.
     pub(crate) fn write_back(&self) {
         for host in &self.hosts {
             let _ = host.call::<()>(&Request::WriteBack);

@@ -12,7 +12,7 @@ use crate::scenario::load::steady::Written;
 use crate::types::MonotonicTime;
 
 const PERIOD: Duration = Duration::from_millis(250);
-/// Every 10 s: an admin command stalls I/O on some drives.
+/// Drive health is read only every 10 s, because the admin command stalls I/O on some drives.
 const SAMPLES_PER_HEALTH: usize = 40;
 
 /// Stamped by the driver's clock, in ascending order.
@@ -83,7 +83,7 @@ impl Recording {
         self.tracks.iter().flat_map(|track| track.host.volumes.iter().map(move |it| (&**track, it)))
     }
 
-    /// What each device of a broker was sent up to `until`; empty if one has no counters.
+    /// The bytes written to each broker device up to `until`; empty if a device has no counters.
     pub(crate) fn written(&self, until: MonotonicTime) -> Vec<Written> {
         let written = |(track, volume): (&Track, &Volume)| {
             let device = volume.probe.device.as_deref()?;

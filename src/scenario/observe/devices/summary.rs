@@ -120,7 +120,7 @@ impl Device<'_> {
     }
 }
 
-/// Interpolated; `None` outside the samples.
+/// Interpolates a counter at `time`. Returns `None` outside the sampled range.
 fn value_at(
     samples: &[(MonotonicTime, Sample)],
     time: MonotonicTime,

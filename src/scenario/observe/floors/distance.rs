@@ -1,4 +1,4 @@
-//! What emulated distance adds to a floor.
+//! Adds emulated round trips between zones to a latency floor.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::results::observed::evidence::Crossings;
 use crate::results::schema::Floor;
 use crate::types::{Acks, BrokerId};
 
-/// Of the median partition, given the leader and the replicas of each.
+/// The zone crossings of the median partition, given each partition's leader and replicas.
 pub(crate) fn crossings(
     zones: &Zones,
     partitions: impl Iterator<Item = (BrokerId, Vec<BrokerId>)>,

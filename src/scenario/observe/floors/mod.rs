@@ -1,6 +1,6 @@
-//! The least this machine allows, measured in the run itself: once before the first cell and once
-//! after the last, paced like the cells and on files prepared like theirs. Batch sizes are known only
-//! afterwards, so a cell whose batches held several records uses the second measurement alone.
+//! Measures floors: the lowest latency that this machine allows. They are measured before the first
+//! cell and after the last, at the cells' rates and on similarly prepared files. Batch sizes are
+//! known only afterwards, so a cell with multi-record batches uses only the second measurement.
 
 pub(crate) mod distance;
 mod objects;
@@ -25,16 +25,16 @@ use crate::types::{
 
 use self::objects::{ObjectFloor, ObjectSettings};
 
-/// Faster than any sync here: above this rate a part would only run in a tight loop, for longer.
+/// No sync keeps up with this rate, so a higher one would only prolong the measurement.
 const RATE_PER_S_MAX: u32 = 4_000;
-/// Shortest and longest time spent on one part, before and after the run each.
+/// Bounds on the time spent on each component of a floor, per measurement.
 const PART_MIN: Duration = Duration::from_millis(100);
 const PART_MAX: Duration = Duration::from_secs(1);
 /// Share of a cell's measured time spent on each part.
 const PART_DIVISOR: u32 = 10;
 
-/// One measurement per pace and record size of the workload. Closed and max cells have none: there
-/// is no rate to pace a floor like.
+/// One floor measurement per rate and record size. Closed-loop and unpaced cells have no rate, and
+/// so no floor.
 #[derive(Debug, Default)]
 pub struct RunFloors {
     by_pace: Vec<(Files, Floors)>,
@@ -47,9 +47,9 @@ pub struct RunFloors {
 /// The files that a cell's acknowledgements wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Files {
-    /// `None` is each mode's default.
+    /// Segment files; `None` selects the durability mode's default preparation.
     Segments(Option<Preparation>),
-    /// Filled once, then overwritten.
+    /// The journal, which is filled once and then overwritten.
     Journal,
 }
 
@@ -186,7 +186,7 @@ impl RunFloors {
         found.map(|(_, floors)| floors)
     }
 
-    /// The bound for the acknowledgement of `cell`, without a ratio.
+    /// The lower bound on the acknowledgement latency of `cell`. Its ratio is left unset.
     pub fn of(&self, workload: &Workload, cell: &Cell) -> Option<schema::Floor> {
         let settings = settings_of(workload, cell, &self.batching)?;
         let floors = self.find(Files::of(workload, cell), settings)?;
@@ -211,8 +211,8 @@ impl RunFloors {
         }
     }
 
-    /// A record waits for half of the time that its object is open, then for a PUT and a GET; between
-    /// them for all brokers to be told, if they are.
+    /// Adds the object store's share to `floor`: half the upload interval, a PUT, the notification
+    /// of the brokers if there is one, and a GET.
     fn with_object(
         &self,
         mut floor: schema::Floor,

@@ -1,5 +1,5 @@
-//! What a follower that reads objects waits for beside what one that fetches from its leader does: a
-//! PUT and a GET, each alone, of an object as large as the cell's.
+//! Measures the remote WAL's addition to a floor: one PUT and one GET of an object of the cell's
+//! size.
 
 use std::io;
 use std::sync::{Arc, mpsc};
@@ -15,22 +15,21 @@ use crate::object_storage::service::{Buckets, Reply, Service};
 use crate::object_storage::{Answer, Request};
 use crate::types::{Acks, StorePlace, StoreProfile};
 
-/// Objects at the start whose times do not count.
+/// The number of initial objects that are not timed.
 const WARM_UP_COUNT: u64 = 2;
-/// Objects whose times do, however long they take.
+/// The minimum number of timed objects.
 const COUNT_MIN: u64 = 15;
 
-/// Which objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ObjectSettings {
     profile: StoreProfile,
     bytes: usize,
-    /// How long they are stored and read.
+    /// How long to measure.
     duration: Duration,
 }
 
 impl ObjectSettings {
-    /// `None` where no acknowledgement waits for an object, or nobody knows how large it is.
+    /// Returns `None` if acknowledgements do not wait for objects, or the object size is unknown.
     pub(super) fn of(workload: &Workload, cell: &Cell, duration: Duration) -> Option<Self> {
         let reads_objects = cell.cluster.replication.has_store();
         let rate_per_s = cell.pacing.rate_per_s().filter(|_| reads_objects)?;
@@ -42,7 +41,6 @@ impl ObjectSettings {
     }
 }
 
-/// See the module.
 #[derive(Clone, Debug)]
 pub(super) struct ObjectFloor {
     pub(super) settings: ObjectSettings,
@@ -51,7 +49,7 @@ pub(super) struct ObjectFloor {
 }
 
 impl ObjectFloor {
-    /// One object after the other in the bucket of `zone` at `deployment`.
+    /// Stores and reads objects one at a time in the bucket of `zone`.
     pub(super) fn measure(
         settings: ObjectSettings,
         place: StorePlace,
@@ -98,7 +96,7 @@ impl ObjectFloor {
         Ok(ObjectFloor { settings, put, get })
     }
 
-    /// The samples of both.
+    /// Pools the samples of both measurements.
     pub(super) fn merged(self, later: ObjectFloor) -> ObjectFloor {
         let (put, get) = (self.put.merged(later.put), self.get.merged(later.get));
         ObjectFloor { put, get, ..self }
