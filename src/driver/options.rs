@@ -9,6 +9,7 @@ use crate::driver::load::LoadMode;
 use crate::driver::spec::CellSpec;
 use crate::driver::standing_topic::StandingTopic;
 use crate::driver::tap::Tap;
+use crate::types::BrokerId;
 
 /// Complements a [`CellSpec`]. The default is one thread and keyless round-robin.
 #[derive(Clone, Debug)]
@@ -23,6 +24,8 @@ pub(crate) struct Options {
     pub(crate) linger_scope: LingerScope,
     /// Tried in turn if the bootstrap broker cannot be reached.
     pub(crate) other_brokers: Vec<SocketAddr>,
+    /// The replica lists that a new topic's partitions take in turn. If empty, the cluster chooses.
+    pub(crate) assignment: Vec<Vec<BrokerId>>,
     /// At least 1.
     pub(crate) key_count: usize,
     /// Raised while the cell runs, extends the warm-up to this length: what was measured is dropped
@@ -41,6 +44,7 @@ impl Default for Options {
             partitioner: Partitioner::RoundRobin,
             linger_scope: LingerScope::Broker,
             other_brokers: Vec::new(),
+            assignment: Vec::new(),
             key_count: 1,
             topic: Arc::default(),
             tap: Arc::default(),
@@ -63,6 +67,7 @@ impl Options {
             partitioner: load.partitioner,
             linger_scope: load.linger_scope,
             other_brokers: Vec::new(),
+            assignment: Vec::new(),
             key_count: load.key_count,
             topic: Arc::default(),
             tap: Arc::default(),

@@ -12,7 +12,7 @@ use crate::driver::spec::CellSpec;
 use crate::driver::standing_topic::StandingTopic;
 use crate::driver::tap::Tap;
 use crate::driver::trackers::Handover;
-use crate::types::MonotonicTime;
+use crate::types::{BrokerId, MonotonicTime};
 
 /// From the last connection's coming up to the start of the load: lets the cluster settle and all
 /// threads learn of the start.
@@ -23,6 +23,7 @@ const BEGIN_PAUSE: Duration = Duration::from_millis(5);
 pub(super) struct Shared {
     pub(super) partitioning: Partitioning,
     pub(super) other_brokers: Vec<SocketAddr>,
+    pub(super) assignment: Vec<Vec<BrokerId>>,
     /// The first thread has created the topic, and it is ready.
     pub(super) has_topic: AtomicBool,
     /// A thread has failed, so the others stop.
@@ -69,6 +70,7 @@ impl Role {
         let shared = Arc::new(Shared {
             partitioning: Partitioning::new(spec, options),
             other_brokers: options.other_brokers.clone(),
+            assignment: options.assignment.clone(),
             has_topic: AtomicBool::new(options.topic.exists()),
             topic: Arc::clone(&options.topic),
             has_failed: AtomicBool::new(false),

@@ -30,8 +30,8 @@ impl CellRun<'_> {
                 (false, true) => MetadataClient::produce_to_topic,
                 (false, false) => MetadataClient::describe_topic,
             };
-            self.metadata =
-                Some(connect(io, self.bootstrap, self.spec).with_brokers(&shared.other_brokers));
+            let client = connect(io, self.bootstrap, self.spec).with_brokers(&shared.other_brokers);
+            self.metadata = Some(client.with_assignment(&shared.assignment));
         }
         if self.phase == Phase::Connecting {
             shared.has_topic.store(true, Ordering::Release);

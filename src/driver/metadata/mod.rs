@@ -80,6 +80,7 @@ struct Topic {
     name: StrBytes,
     partitions: i32,
     replication_factor: i16,
+    assignment: Vec<Vec<BrokerId>>,
     configs: Vec<(String, String)>,
 }
 
@@ -121,6 +122,7 @@ impl MetadataClient {
                 name: StrBytes::from_string(spec.topic.clone()),
                 partitions: i32::try_from(spec.partitions).unwrap_or(i32::MAX),
                 replication_factor: spec.replication_factor,
+                assignment: Vec::new(),
                 configs: spec.topic_configs.clone(),
             },
             known: KnownBrokers::new(bootstrap, spec.access.tls.clone()),
@@ -167,6 +169,12 @@ impl MetadataClient {
         for address in addresses {
             self.known.add(*address, None);
         }
+        self
+    }
+
+    /// Sets the replica lists that the new topic's partitions take in turn.
+    pub(super) fn with_assignment(mut self, assignment: &[Vec<BrokerId>]) -> MetadataClient {
+        self.topic.assignment = assignment.to_vec();
         self
     }
 

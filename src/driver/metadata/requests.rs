@@ -1,6 +1,8 @@
 //! The requests of the [`MetadataClient`].
 
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
     ApiVersionsRequest, CreateTopicsRequest, InitProducerIdRequest, MetadataRequest, TopicName,
@@ -48,10 +50,21 @@ impl MetadataClient {
                 .with_name(StrBytes::from_string(name.clone()))
                 .with_value(Some(StrBytes::from_string(value.clone())))
         });
+        let assigned = (0..self.topic.partitions).zip(self.topic.assignment.iter().cycle());
+        let assignments = assigned.map(|(partition, replicas)| {
+            CreatableReplicaAssignment::default()
+                .with_partition_index(partition)
+                .with_broker_ids(replicas.iter().map(|id| id.0.into()).collect())
+        });
+        let (partitions, replication_factor) = match self.topic.assignment.is_empty() {
+            true => (self.topic.partitions, self.topic.replication_factor),
+            false => (-1, -1),
+        };
         let topic = CreatableTopic::default()
             .with_name(TopicName(self.topic.name.clone()))
-            .with_num_partitions(self.topic.partitions)
-            .with_replication_factor(self.topic.replication_factor)
+            .with_num_partitions(partitions)
+            .with_replication_factor(replication_factor)
+            .with_assignments(assignments.collect())
             .with_configs(configs.collect());
         let timeout_ms = wire::millis(self.request_timeout);
         CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(timeout_ms)

@@ -5,8 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::assignment::assignment;
 use super::subscribers::Subscribers;
 use super::{Cells, Run};
+use crate::client::cluster_view::unfenced;
 use crate::config::workload::{Group, Load};
 use crate::driver::error::DriverError;
 use crate::driver::options::Options;
@@ -31,9 +33,11 @@ use crate::types::{Acks, ErrorCode};
 /// How long to retry topic creation while brokers are still registering.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(20);
 const REGISTER_POLL: Duration = Duration::from_millis(20);
+/// The timeout of one request for the unfenced brokers.
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Cells<'_, '_> {
-    fn driver_options(&self) -> Options {
+    fn driver_options(&mut self) -> Options {
         let workload = &self.run.settings.workload;
         let is_local = self.system.seen().is_some() && self.run.deployment.hosts().is_none();
         let pin = is_local && workload.cluster.pin;
@@ -47,7 +51,24 @@ impl Cells<'_, '_> {
         if let System::External(external) = &self.system {
             options.other_brokers = external.broker_addresses();
         }
+        if workload.has_distance() || self.run.deployment.hosts().is_some() {
+            options.assignment = assignment(&workload.cluster);
+            self.await_unfenced(options.assignment.len());
+        }
         options
+    }
+
+    /// A fenced broker would not get the leaderships that are assigned to it. The driver reports a
+    /// broker that has ended or never registers.
+    fn await_unfenced(&mut self, brokers: usize) {
+        let (bootstrap, deadline) = (self.system.bootstrap(), Instant::now() + REGISTER_TIMEOUT);
+        while unfenced(bootstrap, DESCRIBE_TIMEOUT).is_none_or(|ids| ids.len() < brokers)
+            && self.system.check_running().is_ok()
+            && !self.run.stop.load(Ordering::Relaxed)
+            && Instant::now() < deadline
+        {
+            thread::sleep(REGISTER_POLL);
+        }
     }
 
     /// Runs a measured cell with all its readers and faults.
@@ -134,7 +155,8 @@ impl Cells<'_, '_> {
         &mut self,
         spec: &CellSpec,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
-        self.drive_with(spec, self.driver_options())
+        let options = self.driver_options();
+        self.drive_with(spec, options)
     }
 
     fn drive_with(

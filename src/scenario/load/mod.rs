@@ -1,5 +1,6 @@
 //! Runs the cells of a block, one after another, on a running cluster.
 
+mod assignment;
 mod deletion;
 mod driving;
 pub(super) mod group_run;
