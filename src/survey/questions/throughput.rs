@@ -27,7 +27,8 @@ const METHOD: &str = "MB/s counts each record's value once; the disks write it t
     write-back that is left at the end; the disk is its limit if that is a quarter of the time. A \
     thread is busy while it runs or waits for a CPU. The brokers or the driver (the load generator) \
     are the limit if one of their threads is 80 % busy; if both are, or all CPUs, whichever uses \
-    more CPU time. Otherwise the disk is, if the rate reaches 65 % of its figure. Below that its \
+    more CPU time. Otherwise the disk is, if the rate reaches 65 % of its figure. Below that the \
+    network between hosts is, if transfers take 60 % of a fetch cycle or a produce request. The disk's \
     syncs are, if they take 60 % of a follower's fetch cycle: a follower fetches 1 MiB of a \
     partition and syncs it before it fetches again, so more partitions may carry more.";
 

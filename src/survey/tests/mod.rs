@@ -294,6 +294,7 @@ fn the_limit_follows_the_evidence() {
             broker_cpus,
             driver_cpus,
             syncing,
+            in_transit: None,
         };
         assert_eq!(evidence.limit(), limit, "{evidence:?}");
     }
