@@ -14,9 +14,9 @@ SEED ?= 1
 CHROMIUM ?= chromium
 # What `make experiments` runs, each alone by `make experiment-NAME`; QUICK=1 runs each shortly.
 EXPERIMENTS ?= durability isr-events isr-gate heartbeat-partition failover last-replica-standing unclean-recovery \
-	premature-expansion fetch-pipeline zone-rtt rolling-restart remote-wal scale model idempotence
+	quick-return premature-expansion fetch-pipeline zone-rtt rolling-restart remote-wal scale model idempotence
 # Those on consumer groups, each alone by `make experiment-NAME` too; `rebalance` is the one to begin with.
-GROUP_EXPERIMENTS ?= rebalance group-bounce group-defaults group-scale group-drain group-leader \
+GROUP_EXPERIMENTS ?= rebalance group-bounce group-rolling group-defaults group-scale group-drain group-leader \
 	group-coordinator group-durability group-heartbeat group-size group-policies group-upgrade
 # Maps the names of merged workloads to their successors.
 successors = $(foreach name,$1,$(or \

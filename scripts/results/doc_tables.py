@@ -42,9 +42,12 @@ TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
     "zone-rtt": ("experiments/zone-rtt*", rows.distances),
     "last-replica-standing": ("experiments/last-replica-standing-*", rows.last_replica_standing),
     "unclean-recovery": ("experiments/unclean-recovery-*", rows.unclean_recovery),
+    "quick-return": ("experiments/quick-return-*", rows.unclean_recovery),
     "leader-failover": ("experiments/failover experiments/failover-elr", rows.failovers),
     "group-policies": ("experiments/group-policies", rows.pauses),
+    "group-rolling": ("experiments/group-rolling", rows.rolling_bounce),
     "remote-wal": ("experiments/remote-wal", rows.remote_wal),
+    "republish": ("experiments/remote-wal-republish", rows.republishing),
     "s3": ("experiments/s3", rows.latency),
 }
 COMPARISONS = ["latency", "throughput"]

@@ -31,8 +31,14 @@ LATENCIES: dict[str, Json] = {
     "vs-kafka/throughput": {},
 }
 DISTANCES = "experiments/zone-rtt*"
-# These count lost records, and keep the repeats of their files.
-LOSSES = ("experiments/last-replica-standing-*", "experiments/unclean-recovery-*")
+# These count records, bytes or partitions, and keep the repeats of their files.
+COUNTS = (
+    "experiments/last-replica-standing-*",
+    "experiments/unclean-recovery-*",
+    "experiments/quick-return-*",
+    "experiments/group-rolling",
+    "experiments/remote-wal-republish",
+)
 # The rows of `make bench-storage`, with their minutes.
 STORAGE_ROWS = {"amplification": 5, "journal-partitions": 8, "cached-partitions": 4}
 OTHER_STORAGE_ROWS = {
@@ -116,7 +122,7 @@ def steps() -> list[Step]:
     return [
         Step(SURVEY, SURVEY_SECONDS + 10),
         Step("experiments/request", 150, command=("scripts/bench_request.py",)),
-        *(workload_step(file) for file in files(*LOSSES)),
+        *(workload_step(file) for file in files(*COUNTS)),
         *(
             workload_step(WORKLOADS / f"{name}.toml", matrix, REPEATS_MIN)
             for name, matrix in LATENCIES.items()

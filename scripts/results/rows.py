@@ -86,7 +86,7 @@ def last_replica_standing(result: Json) -> Rows:
 
 
 def unclean_recovery(result: Json) -> Rows:
-    strategy = result["workload"]["name"].removeprefix("unclean-recovery-")
+    strategy = result["workload"]["name"].rpartition("-")[2]
     for cell in result["cells"]:
         yield {"Strategy": f"`{strategy}`{caveat(cell, OUTAGE)}"} | loss_counts(cell)
 
@@ -100,6 +100,23 @@ def pauses(result: Json) -> Rows:
             "Join: moved": pause(join, "transferred"),
             "Leave: the member's": pause(leave, "lost"),
             "Kill: the member's": pause(kill, "lost"),
+        }
+
+
+def median_count(costs: list[Json], key: str) -> str:
+    return f"{median(it[key] for it in costs):g}" if costs else "-"
+
+
+def rolling_bounce(result: Json) -> Rows:
+    for name, cell in cells(result):
+        bounce, join = events(cell, "rolling"), events(cell, "join")
+        yield {
+            "Policy": name,
+            "Bounce: revoked": median_count(bounce, "revocations"),
+            "Bounce: moved": median_count(bounce, "transfers"),
+            "Bounce: unread": time(median(it["lost_partition_us"] for it in bounce), 1000),
+            "Join: moved": median_count(join, "transfers"),
+            "Join: rebalances": median_count(join, "rounds"),
         }
 
 
@@ -198,6 +215,19 @@ def remote_wal(result: Json) -> Rows:
                 "Ack p99": ack(cell, "p99"),
                 "Cross-zone replication": crossed,
             }
+
+
+def republishing(result: Json) -> Rows:
+    for cell in result["cells"]:
+        flows = cell.get("traffic", [])
+        puts = [it for it in flows if it["purpose"] == "put"]
+        yield {
+            "Strategy": f"`{cell['factors']['republish']}`{caveat(cell, OUTAGE)}",
+            "First ack": time(median(failover_times(cell["repeats"], "acknowledged"))),
+            "To zones' buckets": megabytes([it for it in puts if it["to_zone"] != "tier"]),
+            "To the slow tier": megabytes([it for it in puts if it["to_zone"] == "tier"]),
+            "Between brokers": megabytes([it for it in flows if it["purpose"] == "replication"]),
+        } | loss_counts(cell)
 
 
 def comparison(result: Json, report: str) -> Rows:
