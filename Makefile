@@ -253,7 +253,7 @@ clean:
 	$(CARGO) clean
 
 ## Long tests
-.PHONY: sim model miri zone-check torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits survey-answers history-calibration gate-calibration
+.PHONY: sim model miri zone-check torture test-peers test-drive test-nvme test-cores report-check histogram-check survey-agreement survey-limits survey-answers history-calibration gate-calibration
 
 # simulate clusters under seeded faults and check the replication rules: SEEDS=10000 make sim
 sim: build
@@ -301,6 +301,10 @@ test-drive: build
 # check device detection on emulated NVMe under real kernels; needs Debian and qemu-system-x86
 test-nvme: build
 	python3 -B scripts/nvme/check.py $(ACKMARK) $(KERNELS) --parts $(PARTS)
+
+# check the placement of shards and helpers on 24 emulated CPUs; needs what test-nvme needs
+test-cores: build
+	python3 -B scripts/nvme/cores.py $(ACKMARK) $(firstword $(KERNELS)) --parts $(PARTS)
 
 # read the HTML report back in headless Chromium: numbers, speed, widths, colours
 report-check:
