@@ -20,6 +20,9 @@ pub struct StorageConfig {
     pub journal_directory: Option<PathBuf>,
     /// Size of each shard's journal.
     pub journal_bytes: u64,
+    /// The number of brokers for which the logs that one of them leads are spread evenly over its
+    /// shards. It is not taken from the metadata, because an open log cannot change its shard.
+    pub(crate) stripe_brokers: usize,
 }
 
 impl Default for StorageConfig {
@@ -29,14 +32,15 @@ impl Default for StorageConfig {
             preparation: None,
             journal_directory: None,
             journal_bytes: Cluster::journal_bytes().default,
+            stripe_brokers: Cluster::brokers().default,
         }
     }
 }
 
 impl StorageConfig {
     /// Its keys in a broker's `[log]` table.
-    pub(super) const KEYS: [&str; 4] =
-        ["layout", "segment_preparation", "journal_directory", "journal_bytes"];
+    pub(super) const KEYS: [&str; 5] =
+        ["layout", "segment_preparation", "journal_directory", "journal_bytes", "stripe_brokers"];
 
     /// What a workload sets. The journal directory is the parent of all brokers' directories.
     pub(crate) fn of(cluster: &Cluster, layout: LogLayout) -> StorageConfig {
@@ -45,6 +49,7 @@ impl StorageConfig {
             preparation: cluster.segment_preparation,
             journal_directory: cluster.journal_directory.clone(),
             journal_bytes: cluster.journal_bytes,
+            stripe_brokers: cluster.brokers,
         }
     }
 
@@ -56,6 +61,7 @@ impl StorageConfig {
             preparation: reader.one("segment_preparation", &Cluster::segment_preparation())?,
             journal_directory: directory.map(|directory| folder.join(directory)),
             journal_bytes: reader.one("journal_bytes", &Cluster::journal_bytes())?,
+            stripe_brokers: reader.one("stripe_brokers", &Cluster::brokers())?,
         })
     }
 
@@ -65,6 +71,7 @@ impl StorageConfig {
             ("layout", Cluster::log_layout().values.write(&self.layout)),
             ("segment_preparation", Cluster::segment_preparation().values.write(&self.preparation)),
             ("journal_bytes", Cluster::journal_bytes().values.write(&self.journal_bytes)),
+            ("stripe_brokers", Cluster::brokers().values.write(&self.stripe_brokers)),
         ]
     }
 

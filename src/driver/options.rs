@@ -20,6 +20,8 @@ pub(crate) struct Options {
     pub(crate) separate_consumers: bool,
     /// Whether each thread gets one of the caller's CPUs, if there are enough.
     pub(crate) pin: bool,
+    /// How many brokers take turns at leading the partitions; at least 1.
+    pub(crate) brokers: usize,
     pub(crate) partitioner: Partitioner,
     pub(crate) linger_scope: LingerScope,
     /// Tried in turn if the bootstrap broker cannot be reached.
@@ -41,6 +43,7 @@ impl Default for Options {
             threads: 1,
             separate_consumers: false,
             pin: false,
+            brokers: 1,
             partitioner: Partitioner::RoundRobin,
             linger_scope: LingerScope::Broker,
             other_brokers: Vec::new(),
@@ -64,6 +67,7 @@ impl Options {
                 ConsumerThread::Separate => true,
             },
             pin,
+            brokers: 1,
             partitioner: load.partitioner,
             linger_scope: load.linger_scope,
             other_brokers: Vec::new(),

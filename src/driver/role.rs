@@ -50,11 +50,12 @@ impl Shared {
     }
 }
 
-/// A thread serves the partitions whose index is `rank` modulo `ranks`.
+/// A thread serves an equal part of each broker's partitions.
 #[derive(Clone, Debug)]
 pub(super) struct Role {
     pub(super) rank: usize,
     pub(super) ranks: usize,
+    brokers: usize,
     pub(super) produces: bool,
     pub(super) consumes: bool,
     /// Set if producer and consumer of these partitions are different threads.
@@ -82,6 +83,7 @@ impl Role {
         let producer = |rank| Role {
             rank,
             ranks,
+            brokers: options.brokers,
             produces: true,
             consumes: spec.consume && !is_split,
             handover: is_split.then(Arc::default),
@@ -101,7 +103,7 @@ impl Role {
     }
 
     pub(super) fn owns(&self, partition: usize) -> bool {
-        partition % self.ranks == self.rank
+        thread_of(partition, self.ranks, self.brokers) == self.rank
     }
 
     /// This thread's part of `total`; the parts of all ranks add up to it.

@@ -331,7 +331,7 @@ impl Broker {
         for shard in 0..self.config.shards {
             let owned = |id: &TopicPartition| {
                 let name = if is_under_load(id.topic) { TOPIC_NAME } else { METADATA_TOPIC };
-                usize::from(host::shard_of(name, id.partition, self.config.shards).0) == shard
+                usize::from(host::shard_of(name, id.partition, &self.config).0) == shard
             };
             let (own, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
                 disks.into_iter().partition(|(id, _)| owned(id));

@@ -23,6 +23,7 @@ fn broker() -> BrokerConfig {
         segment_preparation = "zero-fill"
         journal_directory = "journal-1"
         journal_bytes = "4MiB"
+        stripe_brokers = 5
         [group]
         size_max = 7
         [offsets_topic]
@@ -47,6 +48,7 @@ fn a_broker_file_reads_back_as_it_was_written() {
         preparation: Some(Preparation::ZeroFill),
         journal_directory: Some("/run/journal-1".into()),
         journal_bytes: 4 << 20,
+        stripe_brokers: 5,
     };
     assert_eq!(broker.storage, storage);
 

@@ -186,7 +186,7 @@ fn set_unknown_logs_aside<P: ShardEnv>(
 ) -> Result<(), HostError> {
     let deleted: BTreeSet<TopicId> = touched.removed.iter().map(|(id, _)| id.topic).collect();
     let is_own = |name: &str, id: TopicPartition| {
-        super::shard_of(name, id.partition, cx.shard.config.shards) == cx.shard.id
+        super::shard_of(name, id.partition, &cx.shard.config) == cx.shard.id
     };
     for id in cx.env.stored_logs(&is_own)? {
         let partition = cx.shard.metadata.partition(id);

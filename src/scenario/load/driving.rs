@@ -47,9 +47,11 @@ impl Cells<'_, '_> {
         let taken = if is_local && !pin { workload.cluster.brokers * shards + 1 } else { 0 };
         let cpus = allowed_cpus().map_or(1, |cpus| cpus.len());
         let mut options = Options::new(&workload.load, cpus.saturating_sub(taken), pin);
+        options.brokers = workload.cluster.brokers;
         options.topic = self.topic.clone().unwrap_or_default();
         if let System::External(external) = &self.system {
             options.other_brokers = external.broker_addresses();
+            options.brokers = options.other_brokers.len().max(1);
         }
         if workload.has_distance() || self.run.deployment.hosts().is_some() {
             options.assignment = assignment(&workload.cluster);
