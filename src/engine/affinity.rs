@@ -118,6 +118,9 @@ pub(crate) fn spread_if_isolated() {
         let list = std::fs::read_to_string("/sys/devices/system/cpu/isolated");
         cpu_list::parse(&list.unwrap_or_default())
     });
+    if ISOLATED.is_empty() {
+        return;
+    }
     let allowed = allowed_cpus().unwrap_or_default();
     if allowed.iter().any(|cpu| ISOLATED.contains(cpu)) {
         // This fails only if the CPU was taken away just now.

@@ -5,6 +5,7 @@ use std::time::{Instant, SystemTime};
 use crate::config::cells::Cell;
 use crate::config::workload::{Fault, Pacing, Workload};
 use crate::environment::Environment;
+use crate::environment::cpu::topology::Topology;
 use crate::measure::clock::BothClocks;
 use crate::measure::clocks::Sighting;
 use crate::measure::isr::IsrEvent;
@@ -177,6 +178,7 @@ impl Book {
         warnings.extend(wall_step(BothClocks::read().wall_step_ns(&origin.clocks)));
         let facts = environment.warnings(origin.processes);
         warnings.extend(facts.iter().map(ToString::to_string));
+        warnings.extend(Topology::capture().warnings(workload.cluster.pin));
         // Suggest pinning only where there are known to be enough cores; with too few it hurts.
         let mut placements = self.evidence.iter().flatten().filter_map(|it| it.placement.as_ref());
         if !workload.cluster.pin && placements.any(|it| it.cores >= it.cores_needed) {

@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 use crate::config::hosts::HostFile;
 use crate::config::workload::Cluster as Settings;
 use crate::environment::bare_writer::{BareLoad, ReplicaWrites};
+use crate::environment::cpu::topology::Topology;
 use crate::environment::host_facts::{HostFacts, Space, kernel_id};
 use crate::environment::monitor::{Directory, Request};
 use crate::environment::sequential::{Sequential, Written};
@@ -156,7 +157,10 @@ pub(crate) fn describe(
     environment["hosts"] = used.iter().map(described).collect();
     result.environment = environment;
 
-    let mut warnings = host_warnings(&used);
+    let mut warnings = host_warnings(&used, cluster.pin);
+    let own = Topology::capture();
+    result.warnings.retain(|it| !own.warnings(cluster.pin).contains(it));
+    warnings.extend(own.warnings(false).iter().map(|it| format!("{it} (on the driver's machine)")));
     for warning in driver.warnings(1).into_iter().filter(|it| *it != Warning::DebugBuild) {
         result.warnings.retain(|it| *it != warning.to_string());
         if matches!(warning, Warning::CpuQuota { .. } | Warning::Governor { .. }) {
@@ -172,7 +176,7 @@ pub(crate) fn describe(
 }
 
 /// Each warning once, with the hosts that have it. `used` has each host's number of nodes.
-fn host_warnings(used: &[(&Machine, usize)]) -> Vec<String> {
+fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<String> {
     let mut by_text: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (machine, _) in used {
         let facts = &machine.facts;
@@ -181,6 +185,7 @@ fn host_warnings(used: &[(&Machine, usize)]) -> Vec<String> {
         let process_count =
             sharing.iter().map(|(_, nodes)| nodes).sum::<usize>() + usize::from(has_driver);
         let mut warnings = facts.warnings.clone();
+        warnings.extend(facts.topology.warnings(is_pinned));
         if facts.cpus < process_count as f64 {
             let cpu_count = facts.cpus as usize;
             warnings.push(Warning::Oversubscribed { cpu_count, process_count }.to_string());

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use crate::config::units::show_size;
-use crate::config::workload::Workload;
-use crate::environment::host_facts::Space;
+use crate::config::workload::{Pacing, Workload};
+use crate::environment::host_facts::{HostFacts, Space};
 use crate::environment::{NotEnoughSpace, direct_io, require_free_space};
 use crate::system::hosts::Hosts;
 
@@ -58,6 +58,16 @@ fn require_shares(
     Ok(())
 }
 
+/// What `workload` may write on so many `cpus`. An unpaced load is planned at a modest rate, so that
+/// small disks are not refused. On a fast drive each replica may write twice that rate, which takes
+/// about two CPUs for each multiple of it.
+fn bytes_at_most(workload: &Workload, cpus: f64) -> u64 {
+    let is_paced = workload.cells().iter().all(|it| matches!(it.pacing, Pacing::Open { .. }));
+    let most = if is_paced { 1 } else { 2 * workload.cluster.replication_factor };
+    let factor = (cpus as usize / (2 * workload.load.threads)).clamp(1, most);
+    workload.required_bytes().saturating_mul(factor as u64)
+}
+
 /// `settings`, with a retention limit if the workload has none and fits the disk only with one.
 pub(crate) fn with_retention(
     settings: &Settings,
@@ -66,11 +76,12 @@ pub(crate) fn with_retention(
 ) -> Settings {
     let mut fitted = settings.clone();
     let workload = &mut fitted.workload;
+    let cpus = hosts.map_or_else(|| HostFacts::size().cpus, |it| it.place(0).0.facts.cpus);
     if let Subject::Embedded(launch) = &settings.subject
         && workload.cluster.retention_bytes.is_none()
         // Objects in local folders are not bounded by a topic's retention.
         && !workload.matrix.replications.iter().any(|replication| replication.has_store())
-        && let Err(short) = require((launch, hosts), workload, workload.required_bytes())
+        && let Err(short) = require((launch, hosts), workload, bytes_at_most(workload, cpus))
     {
         let fits = |it: &Workload| require((launch, hosts), it, it.required_bytes()).is_ok();
         workload.fit_retention(BUDGET_BYTES.min(short.free_bytes / 2), fits);
@@ -125,6 +136,17 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+
+    #[test]
+    fn an_unpaced_load_may_write_more_on_more_cpus() {
+        let factors = |load: &str| {
+            let text = format!("name = 't'\n[load]\n{load}");
+            let workload = Workload::from_text(Path::new("t.toml"), &text).unwrap();
+            [2.0, 8.0, 128.0].map(|cpus| bytes_at_most(&workload, cpus) / workload.required_bytes())
+        };
+        assert_eq!(factors("mode = 'max'"), [1, 4, 6]);
+        assert_eq!(factors(""), [1, 1, 1]);
+    }
 
     #[test]
     fn hosts_share_space_only_if_they_share_a_kernel_and_a_file_system() {

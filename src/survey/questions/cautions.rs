@@ -12,7 +12,16 @@ use crate::survey::summary::{Entry, Section};
 use crate::survey::workloads::{MODES, Part};
 
 /// Beginnings of the run warnings that are cautions.
-const URGENT: [&str; 4] = ["oversubscribed", "virtual machine", "debug build", "a control group"];
+const URGENT: [&str; 8] = [
+    "oversubscribed",
+    "virtual machine",
+    "debug build",
+    "a control group",
+    "isolated CPUs",
+    "efficiency cores",
+    "CPU frequency governor",
+    "idle states",
+];
 
 /// The share of disturbed slices from which the screen says so.
 const DISTURBED_SHARE_NOTED: f64 = 0.1;

@@ -21,7 +21,8 @@ const BURST: &str = "Runs of this length cannot rule out an SLC cache, or a clou
     credits, which can last over 30 minutes.";
 const METHOD: &str = "MB/s counts each record's value once; the disks write it three times. The \
     disk's own figure is from six sequential O_DIRECT writers of 1 MiB blocks, flush included, in \
-    the same round. A synced mode's share is of writers that sync every block as that mode does, \
+    the same round; where the file system has no O_DIRECT, they sync every block instead. \
+    A synced mode's share is of writers that sync every block as that mode does, \
     one for each log. Where the disk's speed varies, a mode can exceed 100 %. Each mode runs without \
     a break, with retention and segments small enough to roll. The page cache is written back all along, and its time includes the \
     write-back that is left at the end; the disk is its limit if that is a quarter of the time. A \
