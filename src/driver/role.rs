@@ -12,6 +12,7 @@ use crate::driver::spec::CellSpec;
 use crate::driver::standing_topic::StandingTopic;
 use crate::driver::tap::Tap;
 use crate::driver::trackers::Handover;
+use crate::types::striping::thread_of;
 use crate::types::{BrokerId, MonotonicTime};
 
 /// From the last connection's coming up to the start of the load: lets the cluster settle and all
