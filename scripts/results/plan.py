@@ -18,8 +18,6 @@ LATENCIES: dict[str, Json] = {
     "default": {},
     "engines": {"rate": ["2k/s"]},
     "experiments/scale": {},
-    "experiments/isr-gate": {"acks": [1], "commit_delay": ["0s", "20ms"]},
-    "experiments/isr-gate-3-voters": {"acks": [1], "hwm_gate": ["kip966"]},
     "experiments/failover": {"acks": ["all"]},
     "experiments/failover-elr": {},
     "experiments/group-policies": {
@@ -29,6 +27,14 @@ LATENCIES: dict[str, Json] = {
     "experiments/s3": {},
     "vs-kafka/latency": {},
     "vs-kafka/throughput": {},
+}
+# These repeat their events within one run. The gate does not close while one broker is away.
+EVENTS: dict[str, Json] = {
+    "experiments/isr-events-1-followers": {},
+    "experiments/isr-events-2-partitions": {"hwm_gate": ["kip966"]},
+    "experiments/isr-events-3-failover": {"hwm_gate": ["kip966"], "durability": ["fsync"]},
+    "experiments/isr-events-4-distance": {"durability": ["fsync"]},
+    "vs-kafka/followers": {},
 }
 DISTANCES = "experiments/zone-rtt*"
 # These count records, bytes or partitions, and keep the repeats of their files.
@@ -127,6 +133,7 @@ def steps() -> list[Step]:
             workload_step(WORKLOADS / f"{name}.toml", matrix, REPEATS_MIN)
             for name, matrix in LATENCIES.items()
         ),
+        *(workload_step(WORKLOADS / f"{name}.toml", matrix) for name, matrix in EVENTS.items()),
         *(workload_step(file, repeats_min=REPEATS_MIN) for file in files(DISTANCES)),
         *storage_steps(STORAGE_ROWS),
     ]

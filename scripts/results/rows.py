@@ -151,25 +151,6 @@ def isr_medians(cell: Json) -> Json:
     return {it["name"]: it["latency"]["percentiles_ns"].get("p50") for it in intervals}
 
 
-def isr_gate(result: Json) -> Rows:
-    for cell in (it for it in result["cells"] if it["factors"]["acks"] == "1"):
-        gate, wait, delay = (cell["factors"][it] for it in ("hwm_gate", "isr_wait", "commit_delay"))
-        # Without the gate, or without the wait, one commit delay stands for all.
-        if delay != "0s" and (gate, wait) != ("kip966", "controller"):
-            continue
-        p50 = isr_medians(cell)
-        yield {
-            "Gate": f"`{gate}`{caveat(cell)}",
-            "Wait": f"`{wait}`",
-            "Voters": result["workload"]["cluster"]["controllers"],
-            "Delay": delay,
-            "AlterPartition": time(p50.get("alter_commit")),
-            "Stall": time(p50.get("expand_stall")) if gate == "kip966" else "-",
-            "Ack": ack(cell, "p50"),
-            "Consumed": consumed(cell, "p50"),
-        }
-
-
 def distances(result: Json) -> Rows:
     """One row per setting, one column per round trip between zones."""
     table: dict[str, dict[str, object]] = {}

@@ -39,11 +39,14 @@ class Results(unittest.TestCase):
             command = [program(), "workloads", *measure.workload_arguments(step)]
             tables = tomllib.loads(subprocess.check_output(command, text=True))
             self.assertEqual(plan.estimate(tables), step.seconds, step.name)
-            if step.workload not in counts:
+            if step.name in plan.EVENTS:
+                period = max(plan.duration(fault["every"]) for fault in tables["fault"])
+                self.assertGreaterEqual(plan.duration(tables["load"]["duration"]) / period, 5)
+            elif step.workload not in counts:
                 self.assertGreaterEqual(tables["load"]["repeats"], 5, step.name)
 
     def test_compare_kafka_runs_the_published_workloads_with_their_settings(self) -> None:
-        steps = plan.selected(["vs-kafka"])
+        steps = [it for it in plan.selected(["vs-kafka"]) if it.name not in plan.EVENTS]
         self.assertEqual([Path(step.name).name for step in steps], ["latency", "throughput"])
         commands = subprocess.check_output(["make", "-n", "compare-kafka"], cwd=ROOT, text=True)
         # The other two have no published table.
