@@ -197,7 +197,7 @@ bench-request: build
 bench-instructions: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_request.py --instructions target/request.callgrind
 
-# compare the uring and glommio engines
+# compare the uring, glommio and epoll engines
 bench-engines: build
 	$(ACKMARK) run fixtures/workloads/engines.toml --data "$(DATA)" --out "$(OUT)"
 

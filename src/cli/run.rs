@@ -17,7 +17,7 @@ use crate::results::{folder, time};
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::{self, RunError, Settings};
 use crate::scenario::subject::{LaunchOptions, Subject};
-use crate::types::{EngineKind, SystemKind};
+use crate::types::{Engine, SystemKind};
 
 use super::exit::{Exit, Failure};
 use super::live::LiveArguments;
@@ -54,7 +54,7 @@ pub struct RunArguments {
     quick: bool,
     /// Run every cell on this engine
     #[arg(long, value_parser = engine_parser(), ignore_case = true)]
-    engine: Option<EngineKind>,
+    engine: Option<Engine>,
     /// Hold every acknowledgement back by this share of its latency, to test a gate
     #[arg(long, value_name = "PERCENT", value_parser = share::parse, hide = true)]
     inject_slowdown: Option<f64>,
@@ -71,13 +71,9 @@ pub struct RunArguments {
     live: LiveArguments,
 }
 
-/// `uring` or `glommio`.
-pub(super) fn engine_parser() -> impl TypedValueParser<Value = EngineKind> {
-    PossibleValuesParser::new(["uring", "glommio"]).map(|name| {
-        match name.to_ascii_lowercase().as_str() {
-            "glommio" => EngineKind::Glommio,
-            _ => EngineKind::Uring,
-        }
+pub(super) fn engine_parser() -> impl TypedValueParser<Value = Engine> {
+    PossibleValuesParser::new(Engine::ALL.map(|(name, _)| name)).try_map(|name| {
+        crate::config::units::choice(&Engine::ALL)(&Scalar::Text(name.to_ascii_lowercase()))
     })
 }
 
@@ -223,7 +219,7 @@ fn keep_elsewhere(folder_name: &str, result: &RunResult, reason: String) -> Fail
 fn workload(arguments: &RunArguments, name: Option<&Path>) -> Result<Workload, Failure> {
     let (mut workload, _) = arguments.overrides.read_or(name, "default")?;
     if let Some(engine) = arguments.engine {
-        workload = workload.on_engine(engine);
+        workload.set_engines(&[engine]);
     }
     if let Some(share) = arguments.inject_slowdown {
         workload = workload.slowed_down(share);

@@ -74,7 +74,8 @@ impl Workload {
                 b.system == SystemKind::Kafka && a.cluster.zone_rtt == b.cluster.zone_rtt
             }
             SystemKind::Ackmark => {
-                let started_with = |c: &Cell| (c.system, c.engine, c.durability, c.cluster);
+                let started_with =
+                    |c: &Cell| (c.system, self.engine_of(c), c.durability, c.cluster);
                 started_with(a) == started_with(b)
             }
         };

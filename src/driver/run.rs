@@ -1,4 +1,4 @@
-//! Runs a cell on the `uring` engine.
+//! Runs a cell on the `uring` engine, or on `epoll` where io_uring is denied.
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
@@ -91,9 +91,9 @@ pub(super) fn run_role(
     let _ = clock::use_finest_timers();
     let loop_options = LoopOptions { cpu, ..LoopOptions::default() };
     let cell = match &spec.access.login {
-        None => delayed::run_uring(cell, limits(spec), loop_options)?,
+        None => delayed::run_client(cell, limits(spec), loop_options)?,
         Some(login) => {
-            delayed::run_uring(LoggedIn::new(cell, login.clone()), limits(spec), loop_options)?
+            delayed::run_client(LoggedIn::new(cell, login.clone()), limits(spec), loop_options)?
                 .into_app()
         }
     };

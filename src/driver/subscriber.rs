@@ -80,10 +80,10 @@ pub(crate) fn subscribe(shared: &Shared<'_>, has_backlog: bool) -> Result<Receiv
         error: None,
     };
     let subscriber = match &spec.access.login {
-        None => delayed::run_uring(subscriber, limits(spec), LoopOptions::default())?,
+        None => delayed::run_client(subscriber, limits(spec), LoopOptions::default())?,
         Some(login) => {
             let app = LoggedIn::new(subscriber, login.clone());
-            delayed::run_uring(app, limits(spec), LoopOptions::default())?.into_app()
+            delayed::run_client(app, limits(spec), LoopOptions::default())?.into_app()
         }
     };
     shared.tap.add(Collected { periods: subscriber.periods, backlog: None });

@@ -27,14 +27,13 @@ pub struct UringFacts {
     pub defer_taskrun: bool,
 }
 
-/// Why no ring could be set up. Blocking I/O instead must be asked for; it is never chosen silently.
+/// Why no ring could be set up.
 #[derive(Debug, thiserror::Error)]
 pub enum UringUnavailable {
-    /// EPERM: the sysctl or a seccomp filter forbids it.
+    /// EPERM or EACCES: the sysctl, a seccomp filter or a security module forbids it.
     #[error(
-        "io_uring is forbidden here (kernel.io_uring_disabled = {sysctl}): set that sysctl to 0, \
-         or, in a container, run with a seccomp profile that allows io_uring_setup; see \
-         docs/troubleshooting.md"
+        "io_uring is forbidden here {}, or use engine epoll; see docs/troubleshooting.md",
+        cause_and_remedy(sysctl, source)
     )]
     Forbidden {
         /// The sysctl's value, or `unknown`.
@@ -45,8 +44,8 @@ pub enum UringUnavailable {
     },
     /// The kernel has no io_uring, or one without a required feature, or a seccomp filter hides it.
     #[error(
-        "io_uring is missing or too old here (kernel {release}): use Linux 5.11 or later, or, in a \
-         container, a seccomp profile that allows it; see docs/troubleshooting.md"
+        "io_uring is missing or too old here (kernel {release}): use Linux 5.11 or later with a \
+         seccomp profile that allows it, or engine epoll; see docs/troubleshooting.md"
     )]
     Missing {
         /// The kernel's release, or `unknown`.
@@ -128,6 +127,16 @@ pub fn require_locked_memory(limit: Option<Limit>) -> Result<(), UringUnavailabl
     }
 }
 
+fn cause_and_remedy(sysctl: &str, source: &io::Error) -> String {
+    if matches!(sysctl, "1" | "2") {
+        format!("(kernel.io_uring_disabled = {sysctl}): set that sysctl to 0")
+    } else if source.raw_os_error() == Some(libc::EACCES) {
+        "by a security module such as SELinux: allow it in the policy".to_owned()
+    } else {
+        "by a seccomp filter, as in most containers: allow it in the profile".to_owned()
+    }
+}
+
 fn sysctl() -> Option<String> {
     text::read("/proc/sys/kernel/io_uring_disabled")
 }
@@ -140,7 +149,9 @@ pub(super) fn classify(
     rings: usize,
 ) -> UringUnavailable {
     match source.raw_os_error() {
-        Some(libc::EPERM) => UringUnavailable::Forbidden { sysctl: text::shown(sysctl), source },
+        Some(libc::EPERM | libc::EACCES) => {
+            UringUnavailable::Forbidden { sysctl: text::shown(sysctl), source }
+        }
         // ENOSYS, or a missing feature.
         _ if source.kind() == io::ErrorKind::Unsupported => {
             UringUnavailable::Missing { release: text::shown(release), source }
@@ -159,8 +170,13 @@ pub(super) fn to_json(outcome: &Result<UringFacts, UringUnavailable>) -> Value {
         Ok(_) => Value::from(0),
         Err(error) => text::json(error.io_error().and_then(io::Error::raw_os_error)),
     };
+    let is_denied = matches!(
+        outcome,
+        Err(UringUnavailable::Forbidden { .. } | UringUnavailable::Missing { .. })
+    );
     json!({
         "available": facts.is_some(),
+        "denied": is_denied,
         "setup_errno": errno,
         "sysctl_io_uring_disabled": text::json(sysctl()),
         "coop_taskrun": text::json(facts.map(|facts| facts.coop_taskrun)),

@@ -18,6 +18,7 @@ use crate::environment::{Environment, FloorError};
 use crate::measure::clock::BothClocks;
 use crate::results::schema;
 use crate::system::embedded::ClusterError;
+use crate::system::external::External;
 use crate::system::hosts::{HostError, Hosts};
 
 use super::deploy::deployment::Deployment;
@@ -30,8 +31,8 @@ use super::load::Run;
 use super::load::member_hosts::MemberHostError;
 use super::observe::devices;
 use super::observe::floors::RunFloors;
-use super::plan::space;
 use super::plan::subject::{self, LaunchOptions, RunFolder, Subject, UnfitError};
+use super::plan::{engines, space};
 use super::progress::Progress;
 use super::reason::with_sources;
 use super::result::{Book, Origin};
@@ -139,6 +140,13 @@ pub fn run(
     run_with_topics(settings, &RunTopics::default(), stop, progress)
 }
 
+/// A [`Subject`] whose cluster, if it is external, has responded.
+#[derive(Clone, Copy)]
+enum Target<'a> {
+    Embedded(&'a LaunchOptions),
+    External(&'a External),
+}
+
 /// As [`run`]; `topics` names and records the topics created on an external cluster.
 pub(crate) fn run_with_topics(
     settings: &Settings,
@@ -148,7 +156,22 @@ pub(crate) fn run_with_topics(
 ) -> Result<schema::RunResult, RunError> {
     let hosts = connect(settings, stop, progress)?;
     let hosts = hosts.as_ref();
-    let settings = &space::with_retention(settings, hosts, progress);
+    let mut fitted = space::with_retention(settings, hosts, progress);
+    let connected;
+    let target = match &settings.subject {
+        Subject::Embedded(launch) => Target::Embedded(launch),
+        Subject::External(bootstrap, access) => {
+            let workload = &fitted.workload;
+            subject::check_external(workload, &bootstrap.to_string())?;
+            connected = subject::ask((*bootstrap, access), workload, &settings.run_id, topics)?;
+            Target::External(&connected)
+        }
+    };
+    let external = if let Target::External(external) = target { Some(external) } else { None };
+    if let Some(note) = engines::resolve(&mut fitted.workload, hosts, external) {
+        progress.note(&note);
+    }
+    let settings = &fitted;
     let workload = &settings.workload;
     let origin = Origin {
         workload,
@@ -159,23 +182,21 @@ pub(crate) fn run_with_topics(
     };
     let mut book = Book::new(workload);
     let mut cluster = None;
-    let (environment, floors) = match &settings.subject {
-        Subject::Embedded(launch) => {
+    let (environment, floors) = match target {
+        Target::Embedded(launch) => {
             run_in_folder(settings, (launch, hosts), stop, progress, &mut book)?
         }
-        Subject::External(bootstrap, access) => {
-            subject::check_external(workload, &bootstrap.to_string())?;
-            let external = subject::ask((*bootstrap, access), workload, &settings.run_id, topics)?;
-            subject::check_factors(workload, &external)?;
-            cluster = Some(identity::of(*bootstrap, access)?);
-            subject::left_out(&external).iter().for_each(|words| progress.note(words));
+        Target::External(external) => {
+            subject::check_factors(workload, external)?;
+            cluster = Some(identity::of(external.bootstrap(), external.access())?);
+            subject::left_out(external).iter().for_each(|words| progress.note(words));
             book.power_loss_doubt =
                 Some("the cluster's flushes cannot be counted from here".to_owned());
             let environment = Environment::capture(Path::new("."));
-            let deployment = Deployment::External(&external);
+            let deployment = Deployment::External(external);
             let book = &mut book;
             run_rounds(&mut Run::new(settings, deployment, stop, progress, book))?;
-            book.warnings.extend(subject::warnings(&external));
+            book.warnings.extend(subject::warnings(external));
             (environment, RunFloors::default())
         }
     };

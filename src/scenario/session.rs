@@ -23,8 +23,8 @@ use super::load::slices::Slices;
 pub(crate) use super::load::slices::{Cutoff, Method};
 use super::observe::floors::RunFloors;
 use super::observe::machine::MachineUse;
-use super::plan::space;
 use super::plan::subject::{LaunchOptions, RunFolder, Subject, UnfitError};
+use super::plan::{engines, space};
 use super::progress::Progress;
 use super::reason::with_sources;
 use super::result::{Book, Origin};
@@ -71,6 +71,7 @@ impl Session {
         if let Some(hosts) = hosts {
             workload.cluster.set_zones(hosts.file.zones());
         }
+        engines::resolve(&mut workload, hosts.map(|it| &it.hosts), None);
         let run_id = uuid::Uuid::new_v4().to_string();
         let directory = &launch.data_dir;
         let folder = RunFolder::create(directory, &run_id)

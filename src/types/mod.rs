@@ -11,6 +11,7 @@ pub mod commit;
 pub(crate) mod cpu_list;
 pub(crate) mod crc;
 mod durability;
+mod engine;
 mod error_code;
 mod format;
 mod id_map;
@@ -31,6 +32,7 @@ mod traffic;
 
 pub use bucket_url::{BucketUrl, StorePlace};
 pub use durability::{CommitRoute, DurabilityMode, EngineKind, FilePreparation, Flush, Idle, Sync};
+pub(crate) use engine::Engine;
 pub use error_code::ErrorCode;
 pub(crate) use format::{Format, UnsupportedVersion};
 pub(crate) use id_map::IdMap;

@@ -18,7 +18,7 @@ use crate::compare::gate::Judgement;
 use crate::results::schema::RunResult;
 use crate::results::{folder, time};
 use crate::system::child::end_with_parent;
-use crate::types::EngineKind;
+use crate::types::Engine;
 
 use super::super::exit::{Exit, Failure};
 use super::super::workloads::Overrides;
@@ -51,7 +51,7 @@ pub struct Arguments {
     quick: bool,
     /// Run every cell on this engine
     #[arg(long, value_parser = run::engine_parser())]
-    engine: Option<EngineKind>,
+    engine: Option<Engine>,
     /// Slow this program's runs down, to test the gate
     #[arg(long, value_name = "PERCENT", value_parser = share::parse, hide = true)]
     inject_slowdown: Option<f64>,

@@ -21,7 +21,7 @@ use crate::experiment::replication::load::FlushTable;
 use crate::experiment::replication::matrix::Modes;
 use crate::experiment::values::Values;
 use crate::types::{
-    AlterPartitionPolicy, BrokerId, BucketUrl, CommitRoute, DurabilityMode, StorePlace,
+    AlterPartitionPolicy, BrokerId, BucketUrl, CommitRoute, DurabilityMode, Engine, StorePlace,
 };
 
 mod new_node;
@@ -139,7 +139,10 @@ impl BrokerConfig {
         })?;
         let log_table = raw.within("log.");
         let log_reader = Reader { source: &source, prefix: "log.", raw: &log_table };
-        Ok(BrokerConfig {
+        let engine = source.or("engine", &typed("engine"), None, |value| {
+            units::choice(&Engine::ALL)(value).map(Some)
+        })?;
+        let config = BrokerConfig {
             node_id: node_id(&source, &typed("node_id"))?,
             cluster_id: source.needed("cluster_id", &typed("cluster_id"), units::text)?,
             listen: source.needed("listen", &typed("listen"), listen)?,
@@ -177,7 +180,8 @@ impl BrokerConfig {
                     .one("alter_partition_batched", &Cluster::alter_partition_batched())?,
             },
             ..BrokerConfig::read(&reader)?
-        })
+        };
+        Ok(config.on_engine(engine))
     }
 
     /// The file that reads back as this configuration, with every value spelled out.
@@ -209,7 +213,8 @@ impl BrokerConfig {
         let offsets_topic = &self.offsets_topic;
         file.text("offsets_topic.durability", offsets_topic.durability.map(DurabilityMode::name));
         file.all("offsets_topic.", offsets_topic.written());
-        file.all("", self.written());
+        file.text("engine", self.named_engine().map(Engine::name));
+        file.all("", self.written().into_iter().filter(|(key, _)| *key != "engine").collect());
         if self.fault_control {
             file.add("fault_control", Scalar::Boolean(true));
         }

@@ -126,5 +126,5 @@ fn run(member_loop: MemberLoop) -> Result<Vec<Observed>, DriverError> {
     let _ = clock::use_finest_timers();
     let limits =
         Limits { frame_bytes_max: FRAME_BYTES_MAX, half_frame_idle_max: HALF_FRAME_IDLE_MAX };
-    Ok(delayed::run_uring(member_loop, limits, LoopOptions::default())?.observed)
+    Ok(delayed::run_client(member_loop, limits, LoopOptions::default())?.observed)
 }

@@ -16,35 +16,36 @@ use bytes::Bytes;
 use super::tls::Tls;
 use super::{
     App, ConnectionId, EngineError, Event, FileId, Io, Limits, LoopOptions, OperationId, Waker,
-    Write, glommio, uring,
+    Write,
 };
 use crate::measure::delay::{self, Hold, Link};
-use crate::types::MonotonicTime;
+use crate::types::{Engine, MonotonicTime};
 
 /// Bytes on their way out of one connection that count as sent, like a TCP window.
 const WINDOW_BYTES: usize = 8 << 20;
 
-/// As [`uring::run`], behind this process's delayed links.
-pub(crate) fn run_uring<A: App>(
+/// As [`super::run_client`], behind this process's delayed links.
+pub(crate) fn run_client<A: App>(
     app: A,
     limits: Limits,
     options: LoopOptions,
 ) -> Result<A, EngineError> {
     match delay::is_active() {
-        true => uring::run(Delayed::new(app), limits, options).map(|delayed| delayed.app),
-        false => uring::run(app, limits, options),
+        true => super::run_client(Delayed::new(app), limits, options).map(|delayed| delayed.app),
+        false => super::run_client(app, limits, options),
     }
 }
 
-/// As [`glommio::run`], behind this process's delayed links.
-pub(crate) fn run_glommio<A: App>(
+/// As [`super::run`], behind this process's delayed links.
+pub(crate) fn run<A: App>(
+    engine: Engine,
     app: A,
     limits: Limits,
     options: LoopOptions,
 ) -> Result<A, EngineError> {
     match delay::is_active() {
-        true => glommio::run(Delayed::new(app), limits, options).map(|delayed| delayed.app),
-        false => glommio::run(app, limits, options),
+        true => super::run(engine, Delayed::new(app), limits, options).map(|delayed| delayed.app),
+        false => super::run(engine, app, limits, options),
     }
 }
 

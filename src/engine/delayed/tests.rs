@@ -90,11 +90,11 @@ fn delays_both_directions(run: fn(Caller, Limits, LoopOptions) -> Result<Caller,
 
 #[test]
 fn uring_delays_both_directions_in_order_and_sends_the_last_frame() {
-    delays_both_directions(run_uring);
+    delays_both_directions(run_client);
 }
 
 #[cfg(feature = "glommio")]
 #[test]
 fn glommio_delays_both_directions_in_order_and_sends_the_last_frame() {
-    delays_both_directions(run_glommio);
+    delays_both_directions(|app, limits, options| run(Engine::Glommio, app, limits, options));
 }

@@ -136,7 +136,7 @@ fn data_sync(fd: RawFd) -> io::Result<()> {
 }
 
 /// Repeats `call` while signals interrupt it.
-fn retried(mut call: impl FnMut() -> isize) -> io::Result<usize> {
+pub(super) fn retried(mut call: impl FnMut() -> isize) -> io::Result<usize> {
     loop {
         if let Ok(count) = usize::try_from(call()) {
             return Ok(count);

@@ -2,13 +2,18 @@
 //! could notice belongs here.
 
 mod disk;
+mod failures;
 mod host;
+#[cfg(feature = "glommio")]
+#[path = "../../../tests/support/seccomp.rs"]
+pub(super) mod seccomp;
 mod sockets;
 mod tls;
 mod turns;
 
 use std::time::Duration;
 
+pub(super) use self::failures::Endless;
 use self::host::Remote;
 use super::{EngineError, Limits, LoopOptions};
 
@@ -16,7 +21,7 @@ use super::{EngineError, Limits, LoopOptions};
 type Run = fn(Remote, Limits, LoopOptions) -> Result<Remote, EngineError>;
 
 /// No half frame of a test is ever idle for this long, unless idling is what it tests.
-const LIMITS: Limits =
+pub(super) const LIMITS: Limits =
     Limits { frame_bytes_max: 8 << 20, half_frame_idle_max: Duration::from_secs(600) };
 
 macro_rules! on_each_engine {
@@ -25,6 +30,12 @@ macro_rules! on_each_engine {
             $($(#[test]
             fn $scenario() {
                 super::$room::$scenario(crate::engine::uring::run);
+            })+)+
+        }
+        mod epoll {
+            $($(#[test]
+            fn $scenario() {
+                super::$room::$scenario(crate::engine::epoll::run);
             })+)+
         }
         mod glommio {
@@ -39,7 +50,7 @@ macro_rules! on_each_engine {
 /// What holds for a thread that sleeps holds for one that looks on for a moment first.
 mod spinning {
     use super::*;
-    use crate::engine::{glommio, uring};
+    use crate::engine::{epoll, glommio, uring};
     use crate::types::Idle;
 
     fn scenarios(engine: Run) {
@@ -56,6 +67,13 @@ mod spinning {
     fn on_uring() {
         scenarios(|app, limits, options| {
             uring::run(app, limits, LoopOptions { idle: Idle::Spin, ..options })
+        });
+    }
+
+    #[test]
+    fn on_epoll() {
+        scenarios(|app, limits, options| {
+            epoll::run(app, limits, LoopOptions { idle: Idle::Spin, ..options })
         });
     }
 
@@ -81,6 +99,7 @@ on_each_engine! {
         tells_that_a_connect_was_refused
         tells_that_the_peer_closed
         tells_that_the_peer_reset
+        sees_an_end_that_arrives_with_the_last_frame
         queues_for_a_slow_reader_and_drains
         sends_what_is_queued_before_it_closes
         closes_at_last_towards_a_peer_that_takes_nothing

@@ -46,8 +46,8 @@ keys! {
         /// all that counts below elr_level 2.
         unclean_recovery: UncleanRecovery =
             key(UncleanRecovery::Balanced, choice(&UncleanRecovery::ACCEPTED));
-        /// The brokers' event loop; to compare both, use matrix.engine.
-        engine: EngineKind = key(EngineKind::Uring, choice(&ENGINES));
+        /// The brokers' event loop. If none is named and io_uring is denied, it is epoll.
+        engine: EngineKind = key(EngineKind::Uring, choice(&ENGINE_KINDS));
         /// Event loops per broker.
         // Several brokers share a host here, so one each.
         shards: usize = key(1, count(1..=defaults::SHARDS_MAX));
@@ -178,6 +178,10 @@ impl Cluster {
 /// Event loops by name.
 pub const ENGINES: [(&str, EngineKind); 2] =
     [("uring", EngineKind::Uring), ("glommio", EngineKind::Glommio)];
+
+/// The kind of every engine.
+const ENGINE_KINDS: [(&str, EngineKind); 3] =
+    [ENGINES[0], ENGINES[1], ("epoll", EngineKind::Uring)];
 
 /// `commit.route` as chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

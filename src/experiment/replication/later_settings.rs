@@ -17,6 +17,7 @@ use super::zones::Zones;
 use crate::experiment::keys::{key, keys};
 use crate::experiment::units::{Scalar, show_duration};
 use crate::experiment::values::{Values, time, words};
+use crate::types::{Engine, EngineKind};
 
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 
@@ -37,7 +38,10 @@ keys! {
         /// another zone's bucket skips older segments; nothing is deleted.
         local_retention: Option<Duration> = key(None, super::storage::TimeLimit);
     }
-    besides {}
+    besides {
+        /// The engines that `cluster.engine` or `matrix.engine` names; empty if neither is set.
+        engines: Vec<Engine> = Vec::new();
+    }
 }
 
 static DEFAULTS: LazyLock<LaterSettings> = LazyLock::new(LaterSettings::plain);
@@ -62,6 +66,16 @@ impl Cluster {
 
     pub(crate) fn set_later_settings(&mut self, settings: LaterSettings) {
         self.zones.later = Holder((settings != *DEFAULTS).then(|| Box::new(settings)));
+    }
+
+    pub(crate) fn set_engines(&mut self, engines: &[Engine]) {
+        let engines = engines.to_vec();
+        self.set_later_settings(LaterSettings { engines, ..self.later_settings().clone() });
+    }
+
+    /// The engine for which `Matrix::engines` has `kind` at `position`.
+    pub(crate) fn engine_at(&self, position: usize, kind: EngineKind) -> Engine {
+        Engine::of(kind, self.later_settings().engines.get(position).copied())
     }
 
     /// Replaces the zones. An assignment to the field would reset the later settings.

@@ -48,7 +48,7 @@ use crate::object_storage::service::{Buckets, Service, wait_for};
 use crate::protocol::controller::Registration;
 use crate::protocol::metadata::{DirectoryId, IncarnationId};
 use crate::storage::{self, Preparer, ShardStorage, StorageError, StorageOptions};
-use crate::types::EngineKind;
+use crate::types::Engine;
 
 /// A controller that says nothing for so long, though asked, is given up: Kafka's
 /// `controller.quorum.request.timeout.ms`. The metadata log's long poll is answered more often.
@@ -117,7 +117,11 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
     let owner = Owner { role: "broker", node: config.node_id, cluster_id: &config.cluster_id };
     let data_directory = data_directory::claim(&config.data_dir, owner)?;
     let cpus = cpus(&config)?;
-    let config = Arc::new(config);
+    let engine = engine_of(&config);
+    if engine == Engine::Epoll && config.named_engine().is_none() {
+        tell(format_args!("io_uring is denied here, so this broker runs on engine epoll"));
+    }
+    let config = Arc::new(config.on_engine(Some(engine)));
     let bucket_faults = Arc::default();
     let switches = config.fault_control.then(|| Switches {
         disk: Arc::default(),
@@ -240,16 +244,17 @@ fn check_bucket(buckets: &Buckets) -> io::Result<()> {
     threads::start("bucket check", check).map(drop)
 }
 
+fn engine_of(config: &BrokerConfig) -> Engine {
+    config.named_engine().unwrap_or_else(engine::available)
+}
+
 fn run_shard(shard: Shard, config: &BrokerConfig, cpu: Option<usize>) -> Result<(), BrokerError> {
     let limits = Limits {
         frame_bytes_max: config.request_bytes_max,
         half_frame_idle_max: config.half_frame_idle_max,
     };
     let loop_options = LoopOptions { cpu, idle: config.idle };
-    let shard = match config.engine {
-        EngineKind::Uring => engine::delayed::run_uring(shard, limits, loop_options)?,
-        EngineKind::Glommio => engine::delayed::run_glommio(shard, limits, loop_options)?,
-    };
+    let shard = engine::delayed::run(engine_of(config), shard, limits, loop_options)?;
     Ok(shard.into_result()?)
 }
 

@@ -7,7 +7,7 @@ use std::{fs, thread};
 
 use super::deployment::Deployment;
 use crate::config::cells::Block;
-use crate::config::workload::{Fault, GroupExperiment};
+use crate::config::workload::{Fault, GroupExperiment, Workload};
 use crate::environment::{drop_cached, write_back};
 use crate::measure::clocks::ClockHistory;
 use crate::results::clocks::Link;
@@ -59,7 +59,8 @@ impl<'a> Run<'a> {
             Deployment::Managed { launch, folder, .. } => (launch, folder),
         };
         let name = format!("repeat-{repeat}-block-{index}");
-        self.progress.note(&format!("starting {name} ({})", describe(block)));
+        self.progress
+            .note(&format!("starting {name} ({})", describe(&self.settings.workload, block)));
         let plan = self.plan(launch, folder.join(name), block);
         // A lack of space is reported later, before the cell that needs it.
         let _ = self.make_room(2 * self.settings.workload.planned_bytes());
@@ -136,7 +137,9 @@ impl<'a> Run<'a> {
         repeat: usize,
     ) -> Result<(Standing, bool), RunError> {
         let hosts = plan.hosts.map(|it| it.reserve(plan.settings, self.stop)).transpose()?;
-        let plan = &Plan { hosts: hosts.as_ref(), ..plan.clone() };
+        let mut settings = plan.settings.clone();
+        settings.set_engines(&[self.settings.workload.engine_of(&block.cells[0])]);
+        let plan = &Plan { hosts: hosts.as_ref(), settings: &settings, ..plan.clone() };
         let rested = match block.system {
             SystemKind::Ackmark => None,
             SystemKind::Kafka => self.rest.take()?,
@@ -177,7 +180,7 @@ impl<'a> Run<'a> {
                 self.book.add_events(cell, repeat, &mut of_standing_topic);
             }
         }
-        let what = describe(&it.block);
+        let what = describe(&self.settings.workload, &it.block);
         self.book
             .warnings
             .extend(complaints.iter().map(|complaint| format!("{what}: {complaint}")));
@@ -232,9 +235,11 @@ impl<'a> Run<'a> {
     }
 }
 
-fn describe(block: &Block) -> String {
+fn describe(workload: &Workload, block: &Block) -> String {
     match block.system {
-        SystemKind::Ackmark => format!("{}, {}", block.durability, block.engine.name()),
+        SystemKind::Ackmark => {
+            format!("{}, {}", block.durability, workload.engine_of(&block.cells[0]).name())
+        }
         SystemKind::Kafka => "Apache Kafka".to_owned(),
     }
 }

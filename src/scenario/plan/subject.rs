@@ -8,6 +8,7 @@ use crate::client::blocking::ClientError;
 use crate::client::run_topics::RunTopics;
 use crate::config::hosts::HostFile;
 use crate::config::workload::{Fault, Workload};
+use crate::engine::uring;
 use crate::environment::{
     DirectIoUnavailable, LimitFacts, NotEnoughSpace, UringUnavailable, direct_io,
     require_locked_memory, uring_available,
@@ -15,7 +16,7 @@ use crate::environment::{
 use crate::object_storage::StoreError;
 use crate::system::external::External;
 use crate::system::kafka::Jars;
-use crate::types::{EngineKind, SystemKind};
+use crate::types::{Engine, EngineKind, SystemKind};
 
 use super::cell;
 
@@ -62,7 +63,7 @@ pub enum UnfitError {
     /// The configured object store is not usable.
     #[error("cluster.buckets: {0}")]
     Buckets(#[from] StoreError),
-    /// The driver needs io_uring.
+    /// An engine that was named needs io_uring, or the rings do not fit into locked memory.
     #[error(transparent)]
     Uring(#[from] UringUnavailable),
     /// The workload varies a factor that is fixed when the external cluster starts.
@@ -127,10 +128,16 @@ impl LaunchOptions {
         if self.hosts.is_some() {
             // Space is checked once the hosts are connected; a node reports what else it lacks.
             check_hosts(workload)?;
-            uring_available(1)?;
+            if !uring::is_denied() {
+                uring_available(1)?;
+            }
             return Ok(());
         }
-        uring_available(rings(workload))?;
+        let names_rings =
+            workload.names_engine() && workload.engines().any(|it| it != Engine::Epoll);
+        if names_rings || !uring::is_denied() {
+            uring_available(rings(workload))?;
+        }
         if workload.matrix.engines.contains(&EngineKind::Glommio) {
             require_locked_memory(LimitFacts::capture().locked_memory)?;
         }
@@ -197,6 +204,9 @@ fn check_hosts(workload: &Workload) -> Result<(), UnfitError> {
 /// The io_uring instances needed at once: one per shard and one for the driver. Glommio's are
 /// checked separately.
 fn rings(workload: &Workload) -> usize {
+    if workload.engines().all(|it| it == Engine::Epoll) {
+        return 1;
+    }
     let shards = workload.matrix.shards.iter().max();
     workload.cluster.brokers * shards.copied().unwrap_or(1) + 1
 }

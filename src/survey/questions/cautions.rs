@@ -73,7 +73,10 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
 /// What puts all figures in doubt.
 fn grave(survey: &Survey) -> Vec<String> {
     let record = &survey.record;
-    let mut cautions = record.notes.clone();
+    let mut warnings = survey.results.iter().flat_map(|it| &it.warnings);
+    let epoll = warnings.find(|it| it.starts_with("engine epoll"));
+    let mut cautions = Vec::from_iter(epoll.and_then(|it| it.split(':').next()).map(str::to_owned));
+    cautions.extend_from_slice(&record.notes);
     if record.method == Method::Slices {
         cautions.push(
             "measured in short slices by an earlier release: its tails miss most stalls".to_owned(),

@@ -1,4 +1,4 @@
-//! The files registered with a ring. Slots are reused, since a sealed segment is registered for
+//! The files registered with an engine. Slots are reused, since a sealed segment is registered for
 //! each read; an id also holds a serial number, so it is never valid for a later file.
 
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};

@@ -3,14 +3,12 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 use std::time::Duration;
 
 use bytes::Bytes;
-use io_uring::{opcode, types};
 
-use super::Uring;
-use super::operation::Operation;
+use super::{Backend, Reactor};
 use crate::engine::framing::{FrameReader, SendQueue};
 use crate::engine::tls::{Session, TlsError};
 use crate::engine::{CloseReason, ConnectionId, DEFERRED_BYTES_MAX, Event, socket};
@@ -22,8 +20,6 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
 const SEND_PIECES_MAX: usize = 64;
 /// What one frame with one payload is made of, and then some: most calls send no more.
 const SEND_PIECES_FEW: usize = 8;
-/// IORING_RECVSEND_POLL_FIRST (5.19): wait for the socket before the first try.
-const POLL_FIRST: u16 = 1;
 
 /// The slot is in the low bits, the number of the opening above them: unique, yet found in one step.
 const CONNECTION_SLOT_BITS: u32 = 20;
@@ -31,14 +27,14 @@ const CONNECTION_SLOT_BITS: u32 = 20;
 /// A slot number no connection ever has.
 const NO_SLOT: usize = (1 << CONNECTION_SLOT_BITS) - 1;
 
-pub(super) fn slot_of(connection: ConnectionId) -> usize {
+pub(in crate::engine) fn slot_of(connection: ConnectionId) -> usize {
     connection.0 as usize & NO_SLOT
 }
 
 /// One connection. It lives until no operation in flight refers to it.
-pub(super) struct Connection {
-    pub(super) id: ConnectionId,
-    socket: OwnedFd,
+pub(in crate::engine) struct Connection {
+    pub(in crate::engine) id: ConnectionId,
+    pub(in crate::engine) socket: OwnedFd,
     reader: FrameReader,
     pub(super) queue: SendQueue,
     /// There if the connection is encrypted: between the socket, and `reader` and `queue`.
@@ -49,7 +45,7 @@ pub(super) struct Connection {
     pub(super) is_paused: bool,
     receive_in_flight: bool,
     /// The last read left room: there was no more.
-    is_drained: bool,
+    pub(in crate::engine) is_drained: bool,
     pub(super) poll_in_flight: bool,
     /// What is queued waits for the end of the batch, and not for the socket.
     pub(super) is_deferred: bool,
@@ -69,7 +65,7 @@ impl Connection {
     }
 
     /// Where the next bytes from the socket go.
-    fn spare(&mut self) -> (*mut u8, usize) {
+    pub(in crate::engine) fn spare(&mut self) -> (*mut u8, usize) {
         match &mut self.tls {
             None => {
                 let spare = self.reader.spare();
@@ -114,18 +110,15 @@ impl Connection {
     }
 }
 
-impl Uring {
-    pub(super) fn accept_next(&mut self, listener: RawFd) {
-        let accept =
-            opcode::Accept::new(types::Fd(listener), std::ptr::null_mut(), std::ptr::null_mut())
-                .flags(libc::SOCK_CLOEXEC)
-                .build();
-        let key = self.operations.start(Operation::Accept { listener });
-        self.ring.push(accept, key);
-    }
+/// The connection `id`, unless it is closed. Borrows no other part of the reactor.
+#[inline]
+fn open_in(connections: &mut [Option<Connection>], id: ConnectionId) -> Option<&mut Connection> {
+    connections.get_mut(slot_of(id))?.as_mut().filter(|it| it.id == id && !it.is_closed)
+}
 
+impl<B: Backend> Reactor<B> {
     #[cold]
-    pub(super) fn accepted(&mut self, listener: RawFd, result: i32, now: MonotonicTime) {
+    pub(in crate::engine) fn accepted(&mut self, listener: RawFd, result: i32, now: MonotonicTime) {
         if result >= 0 {
             // SAFETY: a non-negative accept result is a new descriptor nobody else owns.
             let socket = unsafe { OwnedFd::from_raw_fd(result) };
@@ -141,7 +134,7 @@ impl Uring {
                 self.accepts_paused.push(listener);
                 self.wake_for_housekeeping(now.plus(ACCEPT_PAUSE));
             }
-            _ => self.accept_next(listener),
+            _ => self.backend.accept(listener),
         }
     }
 
@@ -190,7 +183,6 @@ impl Uring {
                 return id;
             }
         };
-        let fd = stream.as_raw_fd();
         let id = self.add_connection(stream, self.response_bytes_max, now);
         if let Some(tls) = self.tls.clone()
             && let Some(connection) = self.connection(id)
@@ -203,13 +195,10 @@ impl Uring {
                 }
             }
         }
-        if let Some(connection) = self.connection(id) {
+        if let Some(connection) = open_in(&mut self.connections, id) {
             connection.poll_in_flight = true;
+            self.backend.connect(connection, address);
         }
-        let raw = Box::new(socket::RawAddress::new(address));
-        let entry = opcode::Connect::new(types::Fd(fd), raw.as_ptr(), raw.length()).build();
-        let key = self.operations.start(Operation::Connect { connection: id, _address: raw });
-        self.ring.push(entry, key);
         id
     }
 
@@ -217,12 +206,20 @@ impl Uring {
         self.connections.get_mut(slot_of(id))?.as_mut().filter(|connection| connection.id == id)
     }
 
-    pub(super) fn open_connection(&mut self, id: ConnectionId) -> Option<&mut Connection> {
-        self.connection(id).filter(|connection| !connection.is_closed)
+    pub(in crate::engine) fn open_connection(
+        &mut self,
+        id: ConnectionId,
+    ) -> Option<&mut Connection> {
+        open_in(&mut self.connections, id)
     }
 
     #[cold]
-    pub(super) fn connected(&mut self, id: ConnectionId, result: i32, now: MonotonicTime) {
+    pub(in crate::engine) fn connected(
+        &mut self,
+        id: ConnectionId,
+        result: i32,
+        now: MonotonicTime,
+    ) {
         let Some(connection) = self.connection(id) else { return };
         connection.poll_in_flight = false;
         if connection.is_closed {
@@ -249,26 +246,20 @@ impl Uring {
     }
 
     pub(super) fn receive_next(&mut self, id: ConnectionId) {
-        // Flags of the same kernel.
-        let may_poll_first = self.ring.flags().coop_taskrun;
-        let Some(connection) = self.open_connection(id) else { return };
+        let Some(connection) = open_in(&mut self.connections, id) else { return };
         if connection.receive_in_flight || connection.is_paused || !connection.is_up {
             return;
         }
-        let (spare, spare_bytes) = connection.spare();
-        let receive = opcode::Recv::new(
-            types::Fd(connection.socket.as_raw_fd()),
-            spare,
-            u32::try_from(spare_bytes).unwrap_or(u32::MAX),
-        )
-        .ioprio(if may_poll_first && connection.is_drained { POLL_FIRST } else { 0 })
-        .build();
         connection.receive_in_flight = true;
-        let key = self.operations.start(Operation::Receive { connection: id });
-        self.ring.push(receive, key);
+        self.backend.receive(connection);
     }
 
-    pub(super) fn received(&mut self, id: ConnectionId, result: i32, now: MonotonicTime) {
+    pub(in crate::engine) fn received(
+        &mut self,
+        id: ConnectionId,
+        result: i32,
+        now: MonotonicTime,
+    ) {
         let Some(connection) = self.connection(id) else { return };
         connection.receive_in_flight = false;
         if connection.is_closed {
@@ -370,16 +361,12 @@ impl Uring {
 
     #[inline(never)]
     fn wait_until_writable(&mut self, id: ConnectionId) {
-        let Some(connection) = self.open_connection(id) else { return };
+        let Some(connection) = open_in(&mut self.connections, id) else { return };
         connection.poll_in_flight = true;
-        let poll =
-            opcode::PollAdd::new(types::Fd(connection.socket.as_raw_fd()), libc::POLLOUT as u32)
-                .build();
-        let key = self.operations.start(Operation::Writable { connection: id });
-        self.ring.push(poll, key);
+        self.backend.await_writable(connection);
     }
 
-    pub(super) fn writable(&mut self, id: ConnectionId, now: MonotonicTime) {
+    pub(in crate::engine) fn writable(&mut self, id: ConnectionId, now: MonotonicTime) {
         let Some(connection) = self.connection(id) else { return };
         connection.poll_in_flight = false;
         if connection.is_closed {
@@ -392,7 +379,7 @@ impl Uring {
 
     /// Tells the app and lets go of the socket as soon as nothing in flight uses it.
     #[cold]
-    pub(super) fn finish_connection(&mut self, id: ConnectionId, reason: CloseReason) {
+    pub(in crate::engine) fn finish_connection(&mut self, id: ConnectionId, reason: CloseReason) {
         let Some(connection) = self.open_connection(id) else { return };
         connection.is_closed = true;
         connection.queue.clear();
@@ -405,7 +392,7 @@ impl Uring {
         let idle = self
             .connection(id)
             .is_some_and(|c| c.is_closed && !c.receive_in_flight && !c.poll_in_flight);
-        if idle {
+        if idle || !B::BORROWS_CONNECTIONS {
             self.connections[slot_of(id)] = None;
         }
     }
