@@ -14,9 +14,9 @@ use crate::types::BrokerId;
 /// Complements a [`CellSpec`]. The default is one thread and keyless round-robin.
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
-    /// Producer threads asked for; at least 1.
+    /// The requested number of producer threads; at least 1.
     pub(crate) threads: usize,
-    /// Whether each of them has a consumer thread beside it.
+    /// Whether each producer thread has its own consumer thread.
     pub(crate) separate_consumers: bool,
     /// Whether each thread gets one of the caller's CPUs, if there are enough.
     pub(crate) pin: bool,
@@ -28,10 +28,10 @@ pub(crate) struct Options {
     pub(crate) other_brokers: Vec<SocketAddr>,
     /// The replica lists that a new topic's partitions take in turn. If empty, the cluster chooses.
     pub(crate) assignment: Vec<Vec<BrokerId>>,
-    /// At least 1.
+    /// The number of distinct keys; at least 1.
     pub(crate) key_count: usize,
-    /// Raised while the cell runs, extends the warm-up to this length: what was measured is dropped
-    /// and the load continues. The new warm-up must end in the future.
+    /// Raising this while the cell runs extends the warm-up: measurements so far are dropped and
+    /// the load continues. The new warm-up must end in the future.
     pub(crate) warmup_ns: Arc<AtomicU64>,
     pub(crate) tap: Arc<Tap>,
     pub(crate) topic: Arc<StandingTopic>,
@@ -57,7 +57,7 @@ impl Default for Options {
 }
 
 impl Options {
-    /// For `load`, where the cluster leaves `free_cpus` to the driver.
+    /// The options for `load`, given the number of CPUs that the cluster leaves free.
     pub(crate) fn new(load: &Load, free_cpus: usize, pin: bool) -> Options {
         Options {
             threads: load.threads,

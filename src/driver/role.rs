@@ -15,8 +15,8 @@ use crate::driver::trackers::Handover;
 use crate::types::striping::thread_of;
 use crate::types::{BrokerId, MonotonicTime};
 
-/// From the last connection's coming up to the start of the load: lets the cluster settle and all
-/// threads learn of the start.
+/// The pause between the last connection and the start of the load, so that the cluster settles and
+/// all threads learn the start time.
 const BEGIN_PAUSE: Duration = Duration::from_millis(5);
 
 /// What the threads of a cell share. The hot path writes none of it.
@@ -29,7 +29,7 @@ pub(super) struct Shared {
     pub(super) has_topic: AtomicBool,
     /// A thread has failed, so the others stop.
     pub(super) has_failed: AtomicBool,
-    /// The zero of every thread's schedule.
+    /// The common start time of all threads' schedules.
     pub(super) began: OnceLock<MonotonicTime>,
     pub(super) tap: Arc<Tap>,
     pub(super) topic: Arc<StandingTopic>,
@@ -38,7 +38,7 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// That of `spec`, unless it was extended through [`Options::warmup_ns`].
+    /// The warm-up of `spec`, or its extension through [`Options::warmup_ns`].
     pub(super) fn warmup(&self, spec: &CellSpec) -> Duration {
         spec.warmup.max(Duration::from_nanos(self.warmup_ns.load(Ordering::Relaxed)))
     }
@@ -65,7 +65,7 @@ pub(super) struct Role {
 }
 
 impl Role {
-    /// One for each thread of a checked cell, producers first.
+    /// The role of each thread, producers first. `spec` must be valid.
     pub(super) fn all(spec: &CellSpec, options: &Options) -> Vec<Role> {
         let ranks = options.producer_threads(spec);
         let is_split = spec.consume && options.separate_consumers;

@@ -192,7 +192,7 @@ impl<'a> Monitor<'a> {
                     .merge(&slice);
             }
             slice.clear();
-            // Refused only when no thread needs it any more.
+            // This fails only after all threads have exited.
             let _ = self.empty.send(slice);
         }
         while let Some(entry) = self.open.first_entry().filter(|entry| *entry.key() < end) {

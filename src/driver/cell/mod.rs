@@ -34,10 +34,10 @@ use crate::measure::clock;
 use crate::measure::evidence::LoadEvidence;
 use crate::types::{MonotonicTime, PartitionId};
 
-/// How often a thread looks whether another is ready to start, or has finished.
+/// How often a thread checks whether the others are ready or have finished.
 const POLL: Duration = Duration::from_millis(1);
 
-/// How often a stop is looked for, progress told, and a connection attempt looked after.
+/// How often to check the stop flag, report progress and retry connections.
 pub(super) const TICK: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +56,7 @@ impl Times {
     }
 }
 
-/// One cell on its way.
+/// The state of a running cell on one thread.
 pub(super) struct CellRun<'a> {
     spec: &'a CellSpec,
     role: &'a Role,
@@ -90,7 +90,7 @@ enum End {
 }
 
 impl<'a> CellRun<'a> {
-    /// A cell that has not started; `spec` has been checked.
+    /// `spec` must have passed [`CellSpec::check`].
     pub(super) fn new(
         bootstrap: SocketAddr,
         spec: &'a CellSpec,
@@ -140,7 +140,7 @@ impl<'a> CellRun<'a> {
         }
     }
 
-    /// What it measured, and what it observed of its own load.
+    /// Returns this thread's measurements and its evidence about the load.
     pub(super) fn into_result(mut self) -> Result<Part, DriverError> {
         let (at, interrupted) = match self.end {
             Some(End::Measured { at, interrupted }) => (at, interrupted),
@@ -210,7 +210,8 @@ impl<'a> CellRun<'a> {
             match metadata.on_frame(frame, received) {
                 Ok(Some(view)) => self.on_view(io, view),
                 Ok(None) => {}
-                // Once the load runs it asks again instead: brokers come and go in a fault test.
+                // Errors are fatal only during setup. Under load, faults may take brokers down, so
+                // the request is retried.
                 Err(error) if self.times.is_none() => self.fail(error),
                 Err(_) => {}
             }
@@ -269,7 +270,7 @@ impl<'a> CellRun<'a> {
         }
     }
 
-    /// Work while the load runs or drains.
+    /// Advances the producers and consumers while the load runs or drains.
     fn run(&mut self, io: &mut dyn Io, now: MonotonicTime, times: Times) {
         if let Some(error) = self.producers.take_denied() {
             return self.fail(error);

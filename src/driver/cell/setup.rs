@@ -1,4 +1,4 @@
-//! Before the load: the topic, the connections, and the common start of all threads.
+//! Sets a cell up: creates the topic, connects, and starts all threads together.
 
 use std::io::ErrorKind;
 use std::sync::atomic::Ordering;
@@ -14,7 +14,8 @@ use crate::engine::{CloseReason, ConnectionId, Io};
 use crate::types::MonotonicTime;
 
 impl CellRun<'_> {
-    /// A thread that waits for another has no timeout: the other's error says more.
+    /// Advances the setup. Waiting for another thread has no timeout, since that thread's error is
+    /// more useful.
     pub(super) fn set_up(&mut self, io: &mut dyn Io, now: MonotonicTime) {
         if self.setup_until.is_some_and(|until| now >= until) {
             let error = self.setup_failure();
@@ -106,7 +107,7 @@ impl CellRun<'_> {
         self.producers.begin(at);
         self.recorder.begin(measured_from);
         self.fetched.begin(measured_from..load_until);
-        // Told at once: whoever acts along with the load takes its zero from there.
+        // Report progress immediately, because the fault injector takes its start time from it.
         self.tick_at = at;
         self.poll_at = None;
         self.phase = Phase::WarmUp;

@@ -39,9 +39,9 @@ const FETCH_BY_NAME_MAX: i16 = 12;
 /// Write, in a bit field of authorized operations.
 const WRITE_OPERATION: i32 = 1 << 4;
 
-/// Pause between two looks at a topic that is not ready: an election takes a few milliseconds, and
-/// what is waited here is part of every outage that is measured.
-const ASK_AGAIN: Duration = Duration::from_millis(5);
+/// The pause between metadata requests while the topic is not ready. It is short, because it adds
+/// to every measured outage and an election takes only milliseconds.
+const RETRY_BACKOFF: Duration = Duration::from_millis(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
@@ -53,19 +53,19 @@ enum Step {
     Settled,
 }
 
-/// What the cluster and the driver both speak: as new as can be, until the cluster has been asked.
+/// The negotiated API versions. Before negotiation they are the newest that the driver supports.
 #[derive(Clone, Copy, Debug)]
-struct Agreed {
+struct NegotiatedVersions {
     api_versions: i16,
     create_topics: i16,
     metadata: i16,
-    /// Not asked for unless the producer is idempotent.
+    /// Negotiated only for an idempotent producer.
     init_producer_id: i16,
     load: Versions,
 }
 
-impl Agreed {
-    const NEWEST: Agreed = Agreed {
+impl NegotiatedVersions {
+    const NEWEST: NegotiatedVersions = NegotiatedVersions {
         api_versions: API_VERSIONS_VERSION,
         create_topics: CREATE_TOPICS.max,
         metadata: METADATA.max,
@@ -85,7 +85,7 @@ struct Topic {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct PendingRequest {
     correlation_id: i32,
     at: MonotonicTime,
 }
@@ -96,18 +96,18 @@ pub struct MetadataClient {
     topic: Topic,
     known: KnownBrokers,
     link: Link,
-    /// The known broker that the link is to move to.
+    /// The index of the controller in `known`, if the link must switch to it.
     controller: Option<usize>,
     step: Step,
-    agreed: Agreed,
-    asked: Option<Asked>,
-    ask_at: MonotonicTime,
+    negotiated: NegotiatedVersions,
+    pending: Option<PendingRequest>,
+    send_at: MonotonicTime,
     create_attempts: u32,
     has_topic: bool,
     is_idempotent: bool,
     producer_id: Option<ProducerId>,
     request_timeout: Duration,
-    /// Under `acks=0` no produce response names a missing permission.
+    /// Set under `acks=0`, where no produce response would report a missing permission.
     wants_operations: bool,
     lacks_write_permission: bool,
     /// The retriable error of the latest response.
@@ -129,9 +129,9 @@ impl MetadataClient {
             link: Link::open_with(io, bootstrap, spec.access.tls.clone()),
             controller: None,
             step: Step::Versions,
-            agreed: Agreed::NEWEST,
-            asked: None,
-            ask_at: MonotonicTime::ZERO,
+            negotiated: NegotiatedVersions::NEWEST,
+            pending: None,
+            send_at: MonotonicTime::ZERO,
             create_attempts: 0,
             has_topic: false,
             is_idempotent: spec.idempotent,
@@ -197,24 +197,26 @@ impl MetadataClient {
     pub fn refresh(&mut self, now: MonotonicTime) {
         if self.step == Step::Settled {
             self.step = Step::Describe;
-            self.ask_at = self.ask_at.max(now);
+            self.send_at = self.send_at.max(now);
         }
     }
 
-    /// What this step asks, in which version.
-    fn question(&self) -> Option<(ApiKey, i16)> {
+    /// The API and version of the current step's request.
+    fn current_api(&self) -> Option<(ApiKey, i16)> {
         match self.step {
-            Step::Versions => Some((ApiKey::ApiVersions, self.agreed.api_versions)),
-            Step::Create => Some((ApiKey::CreateTopics, self.agreed.create_topics)),
-            Step::Identify => Some((ApiKey::InitProducerId, self.agreed.init_producer_id)),
-            Step::FindController | Step::Describe => Some((ApiKey::Metadata, self.agreed.metadata)),
+            Step::Versions => Some((ApiKey::ApiVersions, self.negotiated.api_versions)),
+            Step::Create => Some((ApiKey::CreateTopics, self.negotiated.create_topics)),
+            Step::Identify => Some((ApiKey::InitProducerId, self.negotiated.init_producer_id)),
+            Step::FindController | Step::Describe => {
+                Some((ApiKey::Metadata, self.negotiated.metadata))
+            }
             Step::Settled => None,
         }
     }
 
-    /// What the cluster is being asked, for the message when it does not answer.
+    /// The API of the pending request, for timeout messages.
     pub fn waiting_for(&self) -> ApiKey {
-        self.question().map_or(ApiKey::Metadata, |(api, _)| api)
+        self.current_api().map_or(ApiKey::Metadata, |(api, _)| api)
     }
 
     /// Whether `connection` is this client's.
@@ -222,22 +224,22 @@ impl MetadataClient {
         self.link.owns(connection)
     }
 
-    /// The engine says that the connection is up.
+    /// Marks the connection as established.
     pub fn on_connected(&mut self) {
         self.link.on_connected();
     }
 
-    /// The engine says that the connection is gone: the next known broker is asked.
+    /// Handles a closed connection by moving to the next known broker.
     pub fn on_closed(&mut self, now: MonotonicTime) {
-        self.asked = None;
+        self.pending = None;
         self.link.on_closed(now);
         let next = self.known.select(self.known.current() + 1, &mut self.link);
         self.link.redirect(next);
     }
 
-    /// Sends what is due and gives up a connection that does not answer.
+    /// Sends the next request if it is due, and closes a connection that has timed out.
     pub fn on_tick(&mut self, io: &mut dyn Io, now: MonotonicTime) -> Result<(), DriverError> {
-        if self.asked.is_some_and(|asked| asked.at.plus(self.request_timeout) <= now) {
+        if self.pending.is_some_and(|pending| pending.at.plus(self.request_timeout) <= now) {
             self.link.give_up(io, now);
             self.on_closed(now);
         }
@@ -247,9 +249,9 @@ impl MetadataClient {
             self.link.moved_to(address);
         }
         self.link.reopen_if_due(io, now);
-        let Some((api, version)) = self.question() else { return Ok(()) };
-        let (Some(connection), None) = (self.link.up(), self.asked) else { return Ok(()) };
-        if self.ask_at > now {
+        let Some((api, version)) = self.current_api() else { return Ok(()) };
+        let (Some(connection), None) = (self.link.up(), self.pending) else { return Ok(()) };
+        if self.send_at > now {
             return Ok(());
         }
         let correlation_id = self.link.correlation_id();
@@ -258,34 +260,35 @@ impl MetadataClient {
             .map_err(DriverError::Request)?;
         io.send(connection, frame, &[]);
         self.create_attempts += u32::from(api == ApiKey::CreateTopics);
-        self.asked = Some(Asked { correlation_id, at: now });
+        self.pending = Some(PendingRequest { correlation_id, at: now });
         Ok(())
     }
 
     /// When [`MetadataClient::on_tick`] has something to do.
     pub fn deadline(&self) -> Option<MonotonicTime> {
-        if let Some(asked) = self.asked {
-            return Some(asked.at.plus(self.request_timeout));
+        if let Some(pending) = self.pending {
+            return Some(pending.at.plus(self.request_timeout));
         }
-        let ask_at = self.question().and(self.link.up()).map(|_| self.ask_at);
-        ask_at.or(self.link.reopen_at())
+        let send_at = self.current_api().and(self.link.up()).map(|_| self.send_at);
+        send_at.or(self.link.reopen_at())
     }
 
-    /// Takes an answer in; a view if that is what it was.
+    /// Handles a response. Returns the new view if it was the topic's metadata.
     pub fn on_frame(
         &mut self,
         frame: BytesMut,
         now: MonotonicTime,
     ) -> Result<Option<View>, DriverError> {
-        let (Some(asked), Some((api, version))) = (self.asked.take(), self.question()) else {
+        let (Some(pending), Some((api, version))) = (self.pending.take(), self.current_api())
+        else {
             return Ok(None);
         };
-        self.ask_at = now.plus(ASK_AGAIN);
+        self.send_at = now.plus(RETRY_BACKOFF);
         let address = self.link.address();
         let answer = |source| DriverError::Answer { address, source };
         let (correlation_id, response) =
             wire::parse_response(api, version, frame.freeze()).map_err(answer)?;
-        if correlation_id != asked.correlation_id {
+        if correlation_id != pending.correlation_id {
             return Ok(None);
         }
         match response {
@@ -307,8 +310,8 @@ impl MetadataClient {
         now: MonotonicTime,
     ) -> Result<(), DriverError> {
         let is_too_new = response.error_code == ErrorCode::UnsupportedVersion.code();
-        if is_too_new && self.agreed.api_versions > 0 {
-            self.agreed.api_versions = 0;
+        if is_too_new && self.negotiated.api_versions > 0 {
+            self.negotiated.api_versions = 0;
             return Ok(());
         }
         let address = self.link.address();
@@ -316,8 +319,8 @@ impl MetadataClient {
             let found = versions::newest(response, api, usable);
             found.ok_or(DriverError::Version { address, api, usable })
         };
-        self.agreed = Agreed {
-            api_versions: self.agreed.api_versions,
+        self.negotiated = NegotiatedVersions {
+            api_versions: self.negotiated.api_versions,
             create_topics: newest(ApiKey::CreateTopics, CREATE_TOPICS)?,
             metadata: newest(ApiKey::Metadata, METADATA)?,
             init_producer_id: match self.is_idempotent {
@@ -330,7 +333,7 @@ impl MetadataClient {
             },
         };
         self.step = if self.has_topic { self.after_create() } else { Step::Create };
-        self.ask_at = now;
+        self.send_at = now;
         Ok(())
     }
 
@@ -341,7 +344,7 @@ impl MetadataClient {
         self.last_error = None;
         match ErrorCode::from_code(result.error_code) {
             ErrorCode::None => self.step = self.after_create(),
-            // The first attempt's answer was lost: it is this cell's topic.
+            // An earlier attempt created the topic, but its response was lost.
             ErrorCode::TopicAlreadyExists if self.create_attempts > 1 => {
                 self.step = self.after_create();
             }
@@ -400,8 +403,11 @@ impl MetadataClient {
     }
 
     fn learn(&mut self, response: &MetadataResponse) -> Result<View, DriverError> {
-        let mut view =
-            View::of(response, self.topic.partitions.unsigned_abs() as usize, self.agreed.load)?;
+        let mut view = View::of(
+            response,
+            self.topic.partitions.unsigned_abs() as usize,
+            self.negotiated.load,
+        )?;
         for (broker, &(id, address)) in response.brokers.iter().zip(&view.brokers) {
             self.known.add(address, Some(broker.host.as_str()));
             view.tls.extend(self.known.tls_for(&broker.host).map(|tls| (id, tls)));

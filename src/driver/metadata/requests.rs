@@ -20,7 +20,7 @@ const METADATA_WITH_OPERATIONS: i16 = 8;
 impl MetadataClient {
     pub(super) fn request(&self, api: ApiKey) -> Request {
         match api {
-            ApiKey::ApiVersions if self.agreed.api_versions == 0 => {
+            ApiKey::ApiVersions if self.negotiated.api_versions == 0 => {
                 Request::ApiVersions(ApiVersionsRequest::default())
             }
             ApiKey::ApiVersions => versions::request(CLIENT_ID),
@@ -35,7 +35,7 @@ impl MetadataClient {
                 let topic = MetadataRequestTopic::default()
                     .with_name(Some(TopicName(self.topic.name.clone())));
                 let wants_operations =
-                    self.wants_operations && self.agreed.metadata >= METADATA_WITH_OPERATIONS;
+                    self.wants_operations && self.negotiated.metadata >= METADATA_WITH_OPERATIONS;
                 let request = MetadataRequest::default()
                     .with_topics(Some(vec![topic]))
                     .with_include_topic_authorized_operations(wants_operations);

@@ -4,8 +4,8 @@
 //! in it, whenever they end (spec/measurement.md M10). A sample is a record: a batch that straddles
 //! a boundary counts with those of its records that were due in the measured part.
 //!
-//! Hot path: recording does not allocate, but for the lists that a verified cell keeps and the
-//! batches that straddle a boundary.
+//! Hot path: recording allocates only for the lists of a verified cell and for batches that
+//! straddle a boundary.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -27,10 +27,10 @@ use crate::measure::stage::{self, StageHistograms, Trace};
 use crate::measure::stalls::finder::Finder;
 use crate::types::{Acks, BrokerStamps, ClockId, MonotonicTime, Offset, PartitionId};
 
-/// One batch on its way.
+/// The identity and send times of one batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchFacts {
-    /// Where it goes.
+    /// The destination partition.
     pub partition: PartitionId,
     /// Its first record's sequence.
     pub first_sequence: u64,
@@ -46,16 +46,16 @@ pub struct BatchFacts {
     pub attempts: u32,
 }
 
-/// What a [`Recorder`] has to know of its cell.
+/// The cell's settings that a [`Recorder`] needs.
 #[derive(Clone, Copy, Debug)]
 pub struct CellFacts {
     /// The measured part's length.
     pub duration: Duration,
     /// What the producer waits for.
     pub acks: Acks,
-    /// The clock of the driver's instants.
+    /// The clock of the driver's timestamps.
     pub clock: ClockId,
-    /// Whether a consumer reports commits; otherwise the produce answers do.
+    /// Whether commit times come from a consumer rather than from produce responses.
     pub consume: bool,
     /// Whether the producer is idempotent: nothing is in the log twice, however often it was sent.
     pub idempotent: bool,
@@ -81,7 +81,7 @@ pub struct Recorder {
     /// Records acknowledged (`acks=0`: sent) by wall time within the measured part.
     records_in_time: u64,
     leaders: Option<LeaderWatch>,
-    /// Those of brokers on other hosts.
+    /// The clock offsets of remote brokers.
     clocks: Clocks,
     /// Whether the consumer recognised a batch as one of this cell.
     pub(super) has_seen: bool,
@@ -90,7 +90,7 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// An empty one, which measures nothing until [`Recorder::begin`].
+    /// Creates a recorder that ignores all samples until [`Recorder::begin`].
     pub fn new(cell: CellFacts, clocks: Clocks) -> Recorder {
         let outcome = CellOutcome {
             asked_records_per_s: None,
@@ -136,7 +136,7 @@ impl Recorder {
         }
     }
 
-    /// Keeps the checker's books from now on, for a cell with so many partitions.
+    /// Starts recording the history that the checker needs.
     pub fn keep_history(&mut self, partitions: u32) {
         self.outcome.history = Some(History::new(partitions));
         self.leaders = Some(LeaderWatch::default());
@@ -147,8 +147,7 @@ impl Recorder {
         &self.clocks
     }
 
-    /// Where sightings of the leaders of `partition` go, if they are kept: with the checker's books,
-    /// those of the first partition.
+    /// The leader watch, which exists only for the first partition and only if a history is kept.
     pub fn leaders(&mut self, partition: PartitionId) -> Option<&mut LeaderWatch> {
         self.leaders.as_mut().filter(|_| partition == PartitionId(0))
     }
@@ -187,7 +186,7 @@ impl Recorder {
         self.from <= intended && intended < self.until
     }
 
-    /// Those of a batch's records that are measured.
+    /// The records of a batch that fall in the measured part.
     fn measured(&self, dues: &Dues) -> Option<Dues> {
         dues.within(self.from, self.until)
     }
@@ -197,12 +196,12 @@ impl Recorder {
         &self.outcome.counts
     }
 
-    /// Intended send to acknowledgement, so far.
+    /// The acknowledgement latency so far.
     pub fn acknowledged_latency(&self) -> &LatencyHistogram {
         &self.outcome.acknowledged_latency.response
     }
 
-    /// A batch was handed to the socket.
+    /// Records that a batch was handed to the socket.
     pub fn sent(&mut self, batch: &BatchFacts, batch_bytes: usize) {
         if let Some(history) = &mut self.outcome.history {
             let is_again = batch.attempts > 1 && !self.cell.idempotent;
@@ -240,7 +239,7 @@ impl Recorder {
         batch.dues.iter().last().map(|(filled, _)| filled.min(expired))
     }
 
-    /// A batch's acknowledgement was read at `at`. `broker` is what the answer told of its way.
+    /// Records an acknowledgement read at `at`. `broker` holds the response's stage timestamps.
     pub fn acknowledged(
         &mut self,
         batch: &BatchFacts,
@@ -271,7 +270,7 @@ impl Recorder {
         self.record_stages(batch, &dues, broker, at);
     }
 
-    /// An attempt failed at `at`; `given_up` says that no other follows.
+    /// Records a failed attempt. `given_up` means that the batch will not be retried.
     pub fn failed(
         &mut self,
         batch: &BatchFacts,
@@ -301,7 +300,7 @@ impl Recorder {
         self.outcome.count_failures(FailureCount { failure, batches: 1, records });
     }
 
-    /// A batch the consumer was waiting for was in a fetch answer read at `at`.
+    /// Records that the consumer received an expected batch at `at`.
     pub fn consumed(&mut self, dues: &Dues, sent: MonotonicTime, at: MonotonicTime) {
         if let Some(dues) = self.measured(dues) {
             self.tap.advance(at, &self.outcome);
@@ -327,7 +326,7 @@ impl Recorder {
         }
     }
 
-    /// A fetch answer over the connection `source` told the high watermark of `partition`.
+    /// Records the high watermark from a fetch response on connection `source`.
     pub fn high_watermark(&mut self, partition: PartitionId, source: u64, told: Offset) {
         if let Some(history) = &mut self.outcome.history
             && let Some(partition) = history.of(partition)
@@ -346,18 +345,19 @@ impl Recorder {
         }
     }
 
-    /// A consumer got a batch at `at` whose leader does not tell when it was committed: by then.
+    /// Uses the consumer's receipt at `at` as the commit time, for a leader that does not report
+    /// one.
     pub fn committed_by(&mut self, dues: &Dues, sent: MonotonicTime, at: MonotonicTime) {
         self.outcome.is_commit_a_consumers = true;
         self.committed(dues, sent, at);
     }
 
-    /// So many fetches were answered with an error.
+    /// Adds `count` fetch errors.
     pub fn fetches_failed(&mut self, count: u64) {
         self.outcome.fetch_errors += count;
     }
 
-    /// A batch was still without an answer when the drain ended.
+    /// Records a batch that was still in flight when the drain ended.
     pub fn unanswered(&mut self, batch: &BatchFacts) {
         if let Some(dues) = self.measured(&batch.dues) {
             self.outcome.counts.records_unanswered += u64::from(dues.records());
@@ -365,7 +365,7 @@ impl Recorder {
         }
     }
 
-    /// Measured records were due and never sent.
+    /// Counts measured records that were due but never sent.
     pub fn unsent(&mut self, records: u64) {
         self.outcome.counts.records_unsent += records;
     }
@@ -381,7 +381,7 @@ impl Recorder {
         }
     }
 
-    /// Closes the books at `now`.
+    /// Ends the measurement at `now` and returns the outcome.
     pub fn finish(
         mut self,
         now: MonotonicTime,

@@ -1,4 +1,4 @@
-//! What a member asks its coordinator, as Kafka's requests, and what the answers mean to it.
+//! Converts a group member's requests to Kafka messages, and the responses back.
 
 use std::sync::Arc;
 
@@ -30,16 +30,15 @@ use crate::protocol::group::{Generation, GroupPartition, MemberId};
 use crate::types::{ErrorCode, Offset, PartitionId};
 use crate::wire::{self, ApiKey, Response, millis};
 
-/// What members speak of.
+/// The group and topic that requests refer to.
 #[derive(Clone, Debug)]
 pub(super) struct Names {
     pub(super) group: GroupId,
-    /// The one topic.
     pub(super) topic: Arc<str>,
     pub(super) topic_id: Uuid,
 }
 
-/// Newest versions whose fields are all used here.
+/// The API key and version used for each group request.
 pub(super) fn version(api: GroupApi) -> (ApiKey, i16) {
     match api {
         GroupApi::Join => (ApiKey::JoinGroup, 9),
@@ -52,7 +51,6 @@ pub(super) fn version(api: GroupApi) -> (ApiKey, i16) {
     }
 }
 
-/// Which API a request is of.
 pub(super) fn api(request: &Request) -> GroupApi {
     match request {
         Request::JoinGroup(_) => GroupApi::Join,
@@ -65,7 +63,7 @@ pub(super) fn api(request: &Request) -> GroupApi {
     }
 }
 
-/// The request as the wire has it, and its bytes of subscriptions and assignments.
+/// Converts `request` to its wire form. Also returns the size of its subscriptions and assignments.
 pub(super) fn encoded(names: &Names, request: &Request) -> (wire::Request, usize) {
     let group = &names.group;
     match request {
@@ -158,7 +156,7 @@ fn reconcile(names: &Names, told: &Reconcile) -> (wire::Request, usize) {
     (wire::Request::ConsumerGroupHeartbeat(request), owned_bytes)
 }
 
-fn reconciled(names: &Names, response: ConsumerGroupHeartbeatResponse) -> (Meaning, usize) {
+fn reconciled(names: &Names, response: ConsumerGroupHeartbeatResponse) -> (Decoded, usize) {
     let result = match ErrorCode::from_code(response.error_code) {
         ErrorCode::None => Ok(HeartbeatResult {
             epoch: response.member_epoch,
@@ -175,10 +173,10 @@ fn reconciled(names: &Names, response: ConsumerGroupHeartbeatResponse) -> (Meani
     };
     let assigned = result.as_ref().ok().and_then(|told| told.assignment.as_deref());
     let assigned_bytes = partitions_bytes(assigned);
-    (Meaning::Answer(Answer::Reconcile(result)), assigned_bytes)
+    (Decoded::Answer(Answer::Reconcile(result)), assigned_bytes)
 }
 
-/// As the wire has a list: a number each.
+/// The encoded size of a partition list, at four bytes per partition.
 fn partitions_bytes(partitions: Option<&[GroupPartition]>) -> usize {
     partitions.map_or(0, |partitions| size_of::<i32>() * partitions.len())
 }
@@ -209,7 +207,7 @@ fn offset_commit(
     )
 }
 
-/// Asks for the offsets of `partitions` that `group` has committed.
+/// Builds an OffsetFetch request for `partitions`.
 pub(super) fn offset_fetch(group: &GroupId, partitions: &[GroupPartition]) -> wire::Request {
     let topics = partitions.chunk_by(|a, b| a.topic == b.topic).map(|partitions| {
         OffsetFetchRequestTopics::default()
@@ -222,10 +220,10 @@ pub(super) fn offset_fetch(group: &GroupId, partitions: &[GroupPartition]) -> wi
     wire::Request::OffsetFetch(OffsetFetchRequest::default().with_groups(vec![of_group]))
 }
 
-/// What `response` means, and its bytes of subscriptions and assignments; `None` if it is the
-/// answer to something else. `sync` is the protocol of the round that is synced.
-pub(super) fn meaning(names: &Names, response: Response) -> Option<(Meaning, usize)> {
-    let plain = |answer| Some((Meaning::Answer(answer), 0));
+/// Converts `response` for the state machine, and returns the size of its subscriptions and
+/// assignments. Returns `None` for an unexpected API.
+pub(super) fn decode(names: &Names, response: Response) -> Option<(Decoded, usize)> {
+    let plain = |answer| Some((Decoded::Answer(answer), 0));
     match response {
         Response::JoinGroup(response) => Some(joined(&response)),
         Response::SyncGroup(response) => {
@@ -234,7 +232,7 @@ pub(super) fn meaning(names: &Names, response: Response) -> Option<(Meaning, usi
                 ErrorCode::None => Ok(response.assignment),
                 code => Err(code),
             };
-            Some((Meaning::Synced(result), bytes))
+            Some((Decoded::Synced(result), bytes))
         }
         Response::Heartbeat(response) => plain(Answer::Heartbeat {
             error: ErrorCode::from_code(response.error_code),
@@ -252,18 +250,19 @@ pub(super) fn meaning(names: &Names, response: Response) -> Option<(Meaning, usi
     }
 }
 
-/// An answer; that to SyncGroup can only be read by who knows the round's protocol.
-pub(super) enum Meaning {
+/// A decoded response. A SyncGroup assignment stays raw, since decoding it needs the round's
+/// protocol.
+pub(super) enum Decoded {
     Answer(Answer),
     Synced(Result<Bytes, ErrorCode>),
 }
 
-fn joined(response: &JoinGroupResponse) -> (Meaning, usize) {
+fn joined(response: &JoinGroupResponse) -> (Decoded, usize) {
     let member = MemberId(response.member_id.as_str().into());
     let error = ErrorCode::from_code(response.error_code);
     if error != ErrorCode::None {
         let member = (!response.member_id.is_empty()).then_some(member);
-        return (Meaning::Answer(Answer::JoinGroup(Err(JoinRefused { error, member }))), 0);
+        return (Decoded::Answer(Answer::JoinGroup(Err(JoinRefused { error, member }))), 0);
     }
     let protocol = response.protocol_name.as_ref().map_or("", StrBytes::as_str).to_owned();
     let members = response.members.iter().map(|one| {
@@ -279,7 +278,7 @@ fn joined(response: &JoinGroupResponse) -> (Meaning, usize) {
         protocol,
     };
     let embedded_bytes = response.members.iter().map(|one| one.metadata.len()).sum();
-    (Meaning::Answer(Answer::JoinGroup(Ok(joined))), embedded_bytes)
+    (Decoded::Answer(Answer::JoinGroup(Ok(joined))), embedded_bytes)
 }
 
 fn committed(response: &OffsetCommitResponse) -> Vec<(GroupPartition, ErrorCode)> {
@@ -292,7 +291,7 @@ fn committed(response: &OffsetCommitResponse) -> Vec<(GroupPartition, ErrorCode)
     of_topic.collect()
 }
 
-/// Offsets of the first group of an answer; no offset: none is committed.
+/// The offsets of the response's first group; `None` where nothing is committed.
 pub(super) fn fetched(
     response: &OffsetFetchResponse,
 ) -> Result<Vec<(GroupPartition, Option<Offset>)>, ErrorCode> {
