@@ -6,7 +6,7 @@
 
 pub(crate) mod affinity;
 pub(crate) mod delayed;
-mod direct_write;
+pub(crate) mod direct_write;
 mod epoll;
 mod error;
 pub mod framing;

@@ -1,6 +1,7 @@
 //! Whether io_uring may be used, and which ways of setting up a ring this kernel takes.
 
 use std::io;
+use std::time::{Duration, Instant};
 
 use io_uring::IoUring;
 use serde_json::{Value, json};
@@ -13,6 +14,9 @@ const TRIAL_ENTRIES: u32 = 256;
 /// What the kernel charges for such a ring: 64 bytes a submission, 16 each of twice as many
 /// completions, an index, and page ends.
 const RING_KIBIBYTES: usize = 32;
+/// The kernel releases the locked memory of a closed ring in the background, within this time.
+const RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
+const RELEASE_POLL: Duration = Duration::from_millis(20);
 /// glommio's own lower bound.
 const GLOMMIO_KIBIBYTES: u64 = 512;
 
@@ -59,8 +63,8 @@ pub enum UringUnavailable {
         "io_uring_setup found no memory for {rings} rings: locked memory (RLIMIT_MEMLOCK) is \
          limited to {limit} bytes for all processes of this user, {} KiB are needed: raise it with \
          `ulimit -l {}` or LimitMEMLOCK; see docs/troubleshooting.md",
-        rings * RING_KIBIBYTES,
-        rings * RING_KIBIBYTES
+        rings * ring_kibibytes(),
+        rings * ring_kibibytes()
     )]
     LockedMemory {
         /// Rings that are needed at once.
@@ -89,7 +93,7 @@ pub enum UringUnavailable {
 
 /// Sets up `rings` rings at once, as the engines do, to see whether, and how, io_uring may be used.
 pub fn uring_available(rings: usize) -> Result<UringFacts, UringUnavailable> {
-    let all: io::Result<Vec<IoUring>> = (0..rings).map(|_| trial_ring()).collect();
+    let all: io::Result<Vec<IoUring>> = (0..rings).map(|_| trial_ring_once_released()).collect();
     all.map_err(|source| {
         let limit = LimitFacts::capture().locked_memory.map(|limit: Limit| limit.to_string());
         classify(source, sysctl(), text::read("/proc/sys/kernel/osrelease"), limit, rings)
@@ -102,6 +106,26 @@ pub fn uring_available(rings: usize) -> Result<UringFacts, UringUnavailable> {
             IoUring::builder().setup_single_issuer().setup_defer_taskrun().build(TRIAL_ENTRIES),
         ),
     })
+}
+
+/// A ring is two mappings, each of whole pages.
+fn ring_kibibytes() -> usize {
+    RING_KIBIBYTES.max(2 * (crate::engine::direct_write::page_bytes().unwrap_or(0) >> 10))
+}
+
+/// Does not count the rings of an earlier trial or cluster against the limit.
+fn trial_ring_once_released() -> io::Result<IoUring> {
+    let deadline = Instant::now() + RELEASE_TIMEOUT;
+    loop {
+        match trial_ring() {
+            Err(error)
+                if error.raw_os_error() == Some(libc::ENOMEM) && Instant::now() < deadline =>
+            {
+                std::thread::sleep(RELEASE_POLL);
+            }
+            outcome => return outcome,
+        }
+    }
 }
 
 /// Waiting with a timeout is the newest feature that is required. It is probed, not inferred from

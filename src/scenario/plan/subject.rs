@@ -136,7 +136,8 @@ impl LaunchOptions {
         let names_rings =
             workload.names_engine() && workload.engines().any(|it| it != Engine::Epoll);
         if names_rings || !uring::is_denied() {
-            uring_available(rings(workload))?;
+            // Each producer thread may have a consumer thread beside it.
+            uring_available(broker_rings(workload) + 2 * workload.load.threads)?;
         }
         if workload.matrix.engines.contains(&EngineKind::Glommio) {
             require_locked_memory(LimitFacts::capture().locked_memory)?;
@@ -201,14 +202,13 @@ fn check_hosts(workload: &Workload) -> Result<(), UnfitError> {
     }
 }
 
-/// The io_uring instances needed at once: one per shard and one for the driver. Glommio's are
-/// checked separately.
-fn rings(workload: &Workload) -> usize {
+/// The io_uring instances of one cluster: one per shard. Glommio's are checked separately.
+pub(crate) fn broker_rings(workload: &Workload) -> usize {
     if workload.engines().all(|it| it == Engine::Epoll) {
-        return 1;
+        return 0;
     }
     let shards = workload.matrix.shards.iter().max();
-    workload.cluster.brokers * shards.copied().unwrap_or(1) + 1
+    workload.cluster.brokers * shards.copied().unwrap_or(1)
 }
 
 /// Checks that `workload` can run against an external cluster. `bootstrap` is used in messages.
