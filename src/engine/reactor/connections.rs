@@ -122,10 +122,8 @@ impl<B: Backend> Reactor<B> {
         if result >= 0 {
             // SAFETY: a non-negative accept result is a new descriptor nobody else owns.
             let socket = unsafe { OwnedFd::from_raw_fd(result) };
-            if socket::set_no_delay(&socket).is_ok() {
-                let connection = self.add_connection(socket, self.limits.frame_bytes_max, now);
-                self.events.push_back(Event::Accepted { connection });
-                self.come_up(connection);
+            if let Some(socket) = super::listener::deal(listener, socket) {
+                self.adopt(socket, now);
             }
         }
         match -result {
@@ -135,6 +133,16 @@ impl<B: Backend> Reactor<B> {
                 self.wake_for_housekeeping(now.plus(ACCEPT_PAUSE));
             }
             _ => self.backend.accept(listener),
+        }
+    }
+
+    /// Begins to serve a connection that this loop or another has accepted.
+    #[cold]
+    pub(super) fn adopt(&mut self, socket: OwnedFd, now: MonotonicTime) {
+        if socket::set_no_delay(&socket).is_ok() {
+            let connection = self.add_connection(socket, self.limits.frame_bytes_max, now);
+            self.events.push_back(Event::Accepted { connection });
+            self.come_up(connection);
         }
     }
 

@@ -5,6 +5,7 @@
 
 mod connections;
 mod files;
+mod listener;
 
 use std::collections::VecDeque;
 use std::io;
@@ -15,6 +16,7 @@ use bytes::{Bytes, BytesMut};
 
 pub(super) use self::connections::{Connection, slot_of};
 use self::files::Files;
+use self::listener::Listener;
 use super::helper_pool::HelperPool;
 use super::tls::Tls;
 use super::{
@@ -82,7 +84,7 @@ pub(super) struct Reactor<B> {
     /// First, so that it is dropped before the descriptors that it uses.
     pub(super) backend: B,
     limits: Limits,
-    listeners: Vec<OwnedFd>,
+    listeners: Vec<Listener>,
     connections: Vec<Option<Connection>>,
     connections_opened: u64,
     /// Connections with frames that wait for the end of the batch.
@@ -224,6 +226,9 @@ impl<B: Backend> Reactor<B> {
             self.written(completion.operation, completion.result, completion.completed);
         }
         self.helper_completions = done;
+        while let Some(socket) = self.listeners.iter().find_map(Listener::take_dealt) {
+            self.adopt(socket, clock::now());
+        }
         self.events.push_back(Event::Woken);
     }
 
@@ -246,7 +251,7 @@ impl<B: Backend> Io for Reactor<B> {
         let (listener, bound) = socket::listener(address)?;
         self.backend.add_listener(&listener)?;
         self.backend.accept(listener.as_raw_fd());
-        self.listeners.push(listener);
+        self.listeners.push(Listener::new(listener, bound, self.waker.clone()));
         Ok(bound)
     }
 
