@@ -17,6 +17,7 @@ pub mod comparable;
 mod fairness;
 pub mod gate;
 pub(crate) mod method;
+pub(crate) mod outages;
 pub mod replication;
 pub mod report;
 pub mod row;

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use statrs::function::erf::erfc;
 
+use super::noise;
 use super::segments::{Fit, Segment};
 
 /// Fewest runs at one level: fewer are outliers.
@@ -67,7 +68,10 @@ pub(crate) fn analyse(values: &[f64], same_within: f64) -> Analysis {
         return Analysis::default();
     }
     let logs = Vec::from_iter(values.iter().map(|value| value.max(f64::MIN_POSITIVE).ln()));
-    let fit = Fit::of(&logs);
+    let (values, fit) = match noise::in_one_mode(&logs) {
+        Some(logs) => (logs.iter().map(|log| log.exp()).collect(), Fit::of(&logs)),
+        None => (values.to_vec(), Fit::of(&logs)),
+    };
     let matters = |from: f64, to: f64| (to / from).ln().abs() >= same_within.ln_1p();
     let level = |segment: &Segment, run: f64| match segment.slope {
         Some(_) => segment.at(run).exp(),
