@@ -1,9 +1,9 @@
 //! A broker's process: shards that share nothing, one thread each, and their start and stop. What a
 //! shard does is in [`crate::host`].
 //!
-//! In reading order: `shard` (the loop), `process` (what it gives to the host), `mailbox`
-//! (between shards), `events` and `gauges` (for results and scrapers),
-//! `fault_control` and `slow_disk` (faults on demand).
+//! Reading order: `shard` (the event loop), `process` (the host's environment), `mailbox` (messages
+//! between shards), `events` and `gauges` (ISR events and metrics), `fault_control` and `slow_disk`
+//! (injected faults).
 
 pub(crate) mod bench;
 mod events;
@@ -50,46 +50,46 @@ use crate::protocol::metadata::{DirectoryId, IncarnationId};
 use crate::storage::{self, Preparer, ShardStorage, StorageError, StorageOptions};
 use crate::types::Engine;
 
-/// A controller that says nothing for so long, though asked, is given up: Kafka's
-/// `controller.quorum.request.timeout.ms`. The metadata log's long poll is answered more often.
+/// The timeout for controller requests, as Kafka's `controller.quorum.request.timeout.ms`. It
+/// exceeds the metadata log's long poll.
 const CONTROLLER_SILENCE_MAX: Duration = Duration::from_secs(2);
 
 /// Memory that a broker touches at its start, over all shards. More is taken as it is needed.
 const POOL_BYTES_MAX: usize = 2 << 30;
 
-/// Why a broker ended other than by being asked to.
+/// Why a broker failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BrokerError {
     /// The data directory cannot be used.
     #[error("{}: {source}", path.display())]
     DataDirectory {
-        /// Which.
+        /// The data directory.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
     /// The data directory is not this broker's.
     #[error(transparent)]
     NotOwned(#[from] DataDirectoryError),
-    /// The port cannot be had.
+    /// The listen address cannot be bound.
     #[error("listen on {address}: {source}")]
     Listen {
         /// The configured address.
         address: SocketAddr,
-        /// Why.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
     /// More shards are to be pinned than there are CPUs.
     #[error("shards = {shards} with pin = true: this process may run on {cpus} CPUs only")]
     TooFewCpus {
-        /// As configured.
+        /// The configured number of shards.
         shards: usize,
-        /// As allowed.
+        /// The number of CPUs that the process may use.
         cpus: usize,
     },
-    /// What a shard does failed.
+    /// A shard failed.
     #[error(transparent)]
     Host(#[from] HostError),
     /// A log failed; the broker stops rather than acknowledge what it did not store.
@@ -137,7 +137,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
     if stops_with_input || switches.is_some() {
         let obey = move |line| {
             if let Some(switches) = &switches {
-                fault_control::take_order(line, switches);
+                fault_control::handle_command(line, switches);
             }
         };
         super::watch_input(stops_with_input, obey)
@@ -184,7 +184,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
             }
             _ => (None, None),
         };
-        let sink = events.as_ref().map_or_else(EventSink::nowhere, EventWriter::sink);
+        let sink = events.as_ref().map_or_else(EventSink::discarding, EventWriter::sink);
         let (config, open) = (config.clone(), open_replicas.clone());
         let peers: Vec<Mailbox> = mailboxes.iter().map(Mailbox::batching).collect();
         let process = Process::new(config.clone(), peers.clone(), storage, open)
@@ -209,7 +209,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
             .map_err(|source| BrokerError::System { operation: "start a shard", source })?;
     }
     drop(ended);
-    // The first failure ends the process: half a broker must not go on acknowledging.
+    // The first failure ends the process, so that the other shards stop acknowledging writes.
     ends.into_iter().collect::<Result<(), BrokerError>>()?;
     events.into_iter().for_each(EventWriter::finish);
     Ok(())
@@ -233,7 +233,8 @@ fn open_storage(
     Ok(storages)
 }
 
-/// Says what is wrong with the own bucket, if anything: followers do without it meanwhile.
+/// Checks this zone's bucket in the background and logs any error. Followers work without it
+/// meanwhile.
 fn check_bucket(buckets: &Buckets) -> io::Result<()> {
     let (place, zone) = (buckets.place.clone(), buckets.zone.clone());
     let check = move || {
@@ -258,7 +259,7 @@ fn run_shard(shard: Shard, config: &BrokerConfig, cpu: Option<usize>) -> Result<
     Ok(shard.into_result()?)
 }
 
-/// What the broker registers with; reads (and takes away) the mark of the last clean stop.
+/// Builds the broker's registration, consuming the clean shutdown marker.
 fn registration_of(
     config: &BrokerConfig,
     data_directory: DirectoryId,

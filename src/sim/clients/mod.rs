@@ -1,7 +1,6 @@
-//! The load: a producer that does not wait for answers, idempotent ones that retry for ever, and
-//! per partition a consumer that reads from the first record on and asks for the latest offset now
-//! and then. Clients find leaders in the metadata of whatever broker they ask, so that they are
-//! often wrong.
+//! The simulated clients: a pipelining producer, idempotent producers that retry forever, and one
+//! consumer per partition that also polls the latest offset. They take leaders from a random
+//! broker's metadata, which is often stale.
 
 mod idempotent;
 mod messages;
@@ -28,9 +27,9 @@ use crate::types::{
 };
 use crate::wire::{FetchPartitionResponse, Response};
 
-/// The one topic.
+/// The id of the topic under load.
 pub const TOPIC: TopicId = TopicId([7; 16]);
-/// Its name.
+/// The name of the topic under load.
 pub const TOPIC_NAME: &str = "t";
 
 /// The id of the topic that replaces `topic` under its name.
@@ -44,18 +43,18 @@ pub fn is_under_load(topic: TopicId) -> bool {
     topic.0[1..] == TOPIC.0[1..]
 }
 
-/// A consumer that is told this often that its position is out of range begins from the start: what
-/// it had read was lost for good. A leader that has lost office says so too, but not for long.
+/// After this many consecutive out-of-range errors, a consumer assumes data loss and restarts from
+/// the beginning. A deposed leader returns that error too, but only briefly.
 const OUT_OF_RANGE_MAX: u32 = 30;
 
-/// What clients do again and again.
+/// A recurring client action.
 #[derive(Clone, Copy, Debug)]
 pub enum Call {
     /// The producer sends.
     Produce,
     /// An idempotent producer sends.
     Retry,
-    /// A consumer asks.
+    /// A consumer sends a request.
     Consume(TopicPartition),
 }
 
@@ -83,39 +82,39 @@ pub struct Clients {
 struct Link {
     connection: ConnectionId,
     is_up: bool,
-    /// Not answered by the broker.
-    asked: VecDeque<Asked>,
-    /// Answered; the answers are on their way.
-    arriving: VecDeque<(Asked, Response)>,
+    /// Requests to which the broker has not responded.
+    asked: VecDeque<PendingRequest>,
+    /// Responses that the broker has sent and that are still in flight.
+    arriving: VecDeque<(PendingRequest, Response)>,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Asked {
+enum PendingRequest {
     Produce(Sent),
-    /// A consumer's, by its number.
+    /// A consumer's fetch, with its request number.
     Fetch(TopicPartition, u64),
     Latest(TopicPartition),
-    /// Wanted by this producer.
+    /// An InitProducerId request of the producer with this index.
     ProducerId(usize),
 }
 
-/// A batch as it is sent once.
+/// One attempt to send a batch.
 #[derive(Clone, Copy, Debug)]
 struct Sent {
     partition: TopicPartition,
-    /// Of its first record.
+    /// The number of its first record.
     number: u64,
     acks: Acks,
-    /// Of an idempotent producer, if it says which.
+    /// The index of the idempotent producer that sent it, if any.
     producer: Option<usize>,
 }
 
-/// What a history wants to know of an answer.
+/// A response, as the partition's history records it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Note {
-    /// An `acks=all` batch was answered.
+    /// An `acks=all` batch got a response; the flag says whether it succeeded.
     Answered(u64, bool),
-    /// This broker answered one of the times that a batch was sent with success.
+    /// This broker acknowledged an attempt of an idempotent batch.
     Repeated(BrokerId, u64),
     /// A client was told the latest offset, under this leader epoch.
     ToldLatest(LeaderEpoch, Offset),
@@ -126,9 +125,9 @@ pub enum Note {
 struct Consumer {
     position: Offset,
     digest: u64,
-    /// Not answered, and of which connection.
+    /// The number and connection of the fetch in flight.
     call: Option<(u64, ConnectionId)>,
-    /// Answers in a row that said OFFSET_OUT_OF_RANGE.
+    /// The number of consecutive OFFSET_OUT_OF_RANGE responses.
     out_of_range_count: u32,
 }
 
@@ -138,14 +137,14 @@ impl Consumer {
     }
 }
 
-/// What a client has learnt.
+/// A consumer's progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Consumed {
-    /// Of which partition.
+    /// The partition that it reads.
     pub partition: TopicPartition,
-    /// Everything below this is read.
+    /// The offset after the last record read.
     pub end: Offset,
-    /// Digest of it.
+    /// The digest of all records read.
     pub digest: u64,
 }
 
@@ -175,7 +174,7 @@ impl Clients {
         }
     }
 
-    /// New clients for a new topic, with the counts so far.
+    /// Replaces the clients for a recreated topic, keeping the counters.
     pub fn start_over(&mut self, partitions: impl Iterator<Item = TopicPartition>) {
         let Clients { records, acknowledged, idempotent, forged, .. } = *self;
         let new = Clients::new(self.options, partitions, self.archive.clone());
@@ -187,19 +186,19 @@ impl Clients {
         self.consumers.get(&partition).map_or(Offset::ZERO, |consumer| consumer.position)
     }
 
-    /// Reads from the first record on again: what was read before is void.
+    /// Restarts the partition's consumer from the beginning.
     pub fn forget(&mut self, partition: TopicPartition) {
         self.consumers.insert(partition, Consumer::new());
     }
 
-    /// No mistakes any more, and consumers hurry to the end.
+    /// Stops misdirecting requests and speeds the consumers up.
     pub fn calm(&mut self) {
         self.options.misdirected_per_mille = 0;
         self.options.consume_pause_max = Duration::from_millis(5);
     }
 
-    /// A client does something, unless its time is over; gives the pause until it does so again. After
-    /// the load (`may_begin` is false) what was begun is finished, and consumers read on.
+    /// Performs a client action, and returns the delay until the next one, if any. Once `may_begin`
+    /// is false, producers only finish their batches while consumers continue.
     pub fn act(
         &mut self,
         io: &mut SimIo<'_>,
@@ -226,7 +225,7 @@ impl Clients {
         Some(pause)
     }
 
-    /// A produce to whom some broker takes for the leader.
+    /// Sends a produce request to the leader according to a random broker.
     fn produce(&mut self, io: &mut SimIo<'_>, random: &mut Random, brokers: &[Broker]) {
         let partitions: Vec<TopicPartition> = self.consumers.keys().copied().collect();
         let partition = random.pick(&partitions);
@@ -238,8 +237,7 @@ impl Clients {
         }
     }
 
-    /// A batch of so many records for the partition, to that broker; none while there is no
-    /// connection to it, which is then begun.
+    /// Sends a new batch to `leader`. Without a connection, it only starts to connect.
     pub fn write(
         &mut self,
         io: &mut SimIo<'_>,
@@ -260,7 +258,7 @@ impl Clients {
         self.producers.iter().any(Idempotent::is_waiting)
     }
 
-    /// A consumer's next request: mostly a fetch.
+    /// Sends a consumer's next request, which is usually a fetch.
     fn consume(
         &mut self,
         io: &mut SimIo<'_>,
@@ -277,26 +275,31 @@ impl Clients {
         let Some(consumer) = self.consumers.get_mut(&partition) else { return };
         let is_open = |&(_, at): &(u64, _)| self.links.values().any(|link| link.connection == at);
         if asks_latest || consumer.call.as_ref().is_some_and(is_open) {
-            return self.ask(io, leader, latest_request(partition), Asked::Latest(partition));
+            return self.ask(
+                io,
+                leader,
+                latest_request(partition),
+                PendingRequest::Latest(partition),
+            );
         }
         consumer.call = Some((call, link));
         let frame = fetch_request(partition, consumer.position, epoch.filter(|_| knows_epoch));
-        self.ask(io, leader, frame, Asked::Fetch(partition, call));
+        self.ask(io, leader, frame, PendingRequest::Fetch(partition, call));
     }
 
     fn send(&mut self, io: &mut SimIo<'_>, broker: BrokerId, sent: Sent, batch: Bytes) {
         let frame = produce_request(sent.partition, sent.acks, batch);
-        self.ask(io, broker, frame, Asked::Produce(sent));
+        self.ask(io, broker, frame, PendingRequest::Produce(sent));
     }
 
-    fn ask(&mut self, io: &mut SimIo<'_>, broker: BrokerId, frame: Bytes, asked: Asked) {
+    fn ask(&mut self, io: &mut SimIo<'_>, broker: BrokerId, frame: Bytes, asked: PendingRequest) {
         if let Some(link) = self.links.get_mut(&broker) {
             io.send(link.connection, frame, &[]);
             link.asked.push_back(asked);
         }
     }
 
-    /// The connection to a broker, if it is up; if there is none, one is begun.
+    /// The established connection to `broker`. Starts to connect if there is none.
     fn connected(&mut self, io: &mut SimIo<'_>, broker: BrokerId) -> Option<ConnectionId> {
         let link = self.links.entry(broker).or_insert_with(|| Link {
             connection: io.connect(Address::Broker(broker).socket()),
@@ -313,11 +316,11 @@ impl Clients {
         found.map(|(&broker, link)| (broker, link))
     }
 
-    /// Something happens to a connection; gives what a consumer has read.
+    /// Handles a connection event. Returns the consumer's progress, if it read records.
     pub fn on_event(&mut self, event: Event) -> Option<Consumed> {
         match event {
             Event::Connected { connection } => self.link(connection)?.1.is_up = true,
-            // With all that was to come over it.
+            // The responses in flight are lost with the connection.
             Event::Closed { connection, .. } => {
                 self.links.retain(|_, link| link.connection != connection);
             }
@@ -327,7 +330,7 @@ impl Clients {
         None
     }
 
-    /// A broker sends an answer over this client's `connection`.
+    /// Records a response at the moment the broker sends it.
     pub fn answered(
         &mut self,
         connection: ConnectionId,
@@ -335,17 +338,17 @@ impl Clients {
     ) -> Option<(TopicPartition, Note)> {
         let (broker, link) = self.link(connection)?;
         let asked = link.asked.pop_front()?;
-        let response = messages::read_answer(asked, frame)?;
+        let response = messages::decode_response(asked, frame)?;
         let note = messages::note(broker, asked, &response);
         link.arriving.push_back((asked, response));
         note
     }
 
-    /// An answer arrives.
+    /// Handles the arrival of the next response.
     fn receive(&mut self, connection: ConnectionId) -> Option<Consumed> {
         let (_, link) = self.link(connection)?;
         match link.arriving.pop_front()? {
-            (Asked::Produce(sent), response) => {
+            (PendingRequest::Produce(sent), response) => {
                 let error = messages::produced(&response)?;
                 if let Some(producer) = sent.producer {
                     let is_new = self.producers.get_mut(producer)?.answered(sent.number, error);
@@ -355,13 +358,13 @@ impl Clients {
                 }
                 None
             }
-            (Asked::ProducerId(producer), Response::InitProducerId(response)) => {
+            (PendingRequest::ProducerId(producer), Response::InitProducerId(response)) => {
                 let producer = self.producers.get_mut(producer)?;
                 let id = (response.error_code == 0).then_some(ProducerId(response.producer_id.0));
                 producer.id = producer.id.or(id);
                 None
             }
-            (Asked::Fetch(partition, call), Response::Fetch(response)) => {
+            (PendingRequest::Fetch(partition, call), Response::Fetch(response)) => {
                 self.fetched(partition, call, response.topics.first()?.partitions.first()?)
             }
             _ => None,

@@ -1,6 +1,6 @@
-//! The controllers: voters that listen, of which one is active and has the machine. How voters agree is
-//! not simulated: what is committed survives every restart, what is not is gone. Requests and answers
-//! are the frames of the controller's own shell (`host::controller_api`).
+//! The simulated controllers, of which one is active and runs the state machine. Raft is not
+//! simulated: committed records survive a restart and uncommitted ones are lost. Frames are handled
+//! by the real `host::controller_api`.
 
 mod snapshot;
 
@@ -27,7 +27,7 @@ use crate::wire::{
     RequestHead,
 };
 
-/// See the module.
+/// All voters and their shared metadata log.
 #[derive(Debug)]
 pub struct Controllers {
     settings: Settings,
@@ -37,18 +37,18 @@ pub struct Controllers {
     snapshot: Snapshot,
     /// The voter that is active.
     active: u8,
-    /// Starts of the machine: what was under way in an earlier one is gone.
+    /// Counts the state machine's starts, so that events for an earlier one are dropped.
     life: u64,
     served: BTreeMap<ConnectionId, Served>,
     waiting: BTreeMap<RequestId, Waiting>,
-    questions: BTreeMap<ConnectionId, Question>,
-    /// Requests to the machine so far.
+    queries: BTreeMap<ConnectionId, LogInfoQuery>,
+    /// The number of requests passed to the state machine.
     asked: u64,
     /// Metadata fetches end before each registration, as a size limit might have it.
     splits_fetches: bool,
 }
 
-/// A connection; as Kafka has it, one request is worked on at a time.
+/// A connection, which handles one request at a time, as in Kafka.
 #[derive(Debug)]
 struct Served {
     voter: u8,
@@ -58,9 +58,9 @@ struct Served {
 
 #[derive(Debug)]
 enum Busy {
-    /// With the machine.
+    /// The state machine is handling the request.
     Asked,
-    /// A fetch of the metadata log that waits for news.
+    /// A metadata fetch is waiting for records.
     Parked { head: RequestHead, fetch: FetchRequest, deadline: MonotonicTime },
 }
 
@@ -69,26 +69,26 @@ enum Busy {
 pub struct Waiting {
     connection: ConnectionId,
     head: RequestHead,
-    /// What is said if the voter is active no longer.
-    otherwise: Option<Response>,
+    /// The response to send if the voter stops being active.
+    if_deposed: Option<Response>,
 }
 
-/// To a broker; the frame leaves once the connection is up.
+/// A GetReplicaLogInfo request to a broker, sent once the connection is up.
 #[derive(Debug)]
-struct Question {
+struct LogInfoQuery {
     query: QueryId,
     broker: BrokerId,
     frame: Option<Bytes>,
 }
 
-/// What a step leaves for the world.
+/// The effects of one controller step.
 #[derive(Debug)]
 pub struct Outbox<'a> {
-    /// What it asked its event loop for.
+    /// The I/O that the step requested.
     pub io: SimIo<'a>,
-    /// The log was appended to: it is committed up to here some time later.
+    /// The new log end, which is to be committed after a delay.
     pub commit: Option<Offset>,
-    /// What the machine was asked.
+    /// The kind of request that the step handled.
     pub cause: Cause,
 }
 
@@ -107,13 +107,13 @@ impl Controllers {
             life: 0,
             served: BTreeMap::new(),
             waiting: BTreeMap::new(),
-            questions: BTreeMap::new(),
+            queries: BTreeMap::new(),
             asked: 0,
             splits_fetches,
         }
     }
 
-    /// Number of the machine's start at hand.
+    /// The current incarnation of the state machine.
     pub fn life(&self) -> u64 {
         self.life
     }
@@ -123,12 +123,12 @@ impl Controllers {
         self.active
     }
 
-    /// The metadata as decided.
+    /// The metadata, including uncommitted changes.
     pub fn metadata(&self) -> &ClusterMetadata {
         self.machine.metadata()
     }
 
-    /// When something is due.
+    /// The next timer of the state machine or of a parked fetch.
     pub fn deadline(&self) -> MonotonicTime {
         let parked = self.served.values().filter_map(|served| match &served.busy {
             Some(Busy::Parked { deadline, .. }) => Some(*deadline),
@@ -137,8 +137,8 @@ impl Controllers {
         parked.fold(self.machine.deadline(), MonotonicTime::min)
     }
 
-    /// Another start: `voter` takes over what was committed. What had been decided beyond is gone;
-    /// whoever waits is told to look for the active controller.
+    /// Makes `voter` active with the committed metadata. Uncommitted records are lost, and pending
+    /// requests fail with NOT_CONTROLLER.
     pub fn take_over(&mut self, voter: u8, out: &mut Outbox<'_>) {
         self.log.truncate(index(self.committed_end));
         let metadata = self.committed_metadata();
@@ -147,12 +147,12 @@ impl Controllers {
         self.machine = Controller::start(settings, metadata, end, out.io.now(), &mut outputs);
         self.life += 1;
         self.active = voter;
-        self.questions.clear();
+        self.queries.clear();
         for waiting in std::mem::take(&mut self.waiting).into_values() {
             self.refuse(waiting, out);
         }
-        self.look_at_all_parked(out);
-        self.carry_out(outputs, out);
+        self.poll_all_parked(out);
+        self.execute(outputs, out);
     }
 
     fn committed_metadata(&self) -> ClusterMetadata {
@@ -169,17 +169,17 @@ impl Controllers {
         self.snapshot.take(&self.committed_metadata());
     }
 
-    /// Counts so far.
+    /// The snapshot statistics so far.
     pub fn stats(&self) -> Stats {
         self.snapshot.stats.clone()
     }
 
-    /// A voter's process is gone, with its connections.
+    /// Drops the connections of a voter whose process has ended.
     pub fn process_ended(&mut self, voter: u8) {
         self.served.retain(|_, served| served.voter != voter);
     }
 
-    /// Something happens at a voter.
+    /// Handles an engine event at `voter`.
     pub fn on_event(&mut self, voter: u8, event: Event, out: &mut Outbox<'_>) {
         match event {
             Event::Accepted { connection } => {
@@ -187,7 +187,7 @@ impl Controllers {
                 self.served.insert(connection, served);
             }
             Event::Connected { connection } => {
-                let question = self.questions.get_mut(&connection);
+                let question = self.queries.get_mut(&connection);
                 if let Some(frame) = question.and_then(|question| question.frame.take()) {
                     out.io.send(connection, frame, &[]);
                 }
@@ -209,7 +209,7 @@ impl Controllers {
                 if self.machine.deadline() <= out.io.now() {
                     self.step(Input::Tick, out);
                 }
-                self.look_at_all_parked(out);
+                self.poll_all_parked(out);
             }
             _ => {}
         }
@@ -229,25 +229,25 @@ impl Controllers {
             let wait = Duration::from_millis(u64::try_from(fetch.max_wait_ms).unwrap_or(0));
             let deadline = out.io.now().plus(wait);
             served.busy = Some(Busy::Parked { head, fetch, deadline });
-            return self.look_at_parked(connection, out);
+            return self.poll_parked(connection, out);
         }
         let Some(Asked::Controller(body)) = controller_api::request(head.version, request) else {
             return out.io.close(connection);
         };
         served.busy = Some(Busy::Asked);
-        let waiting = Waiting { connection, head, otherwise: not_controller(&body) };
+        let waiting = Waiting { connection, head, if_deposed: not_controller(&body) };
         match served.voter == self.active {
             true => self.ask(body, Some(waiting), out),
             false => self.refuse(waiting, out),
         }
     }
 
-    /// The voter asked is not active, or no longer.
-    fn refuse(&mut self, Waiting { connection, head, otherwise }: Waiting, out: &mut Outbox<'_>) {
-        self.respond(connection, otherwise.and_then(|it| encode(&head, it)), out);
+    /// Rejects a request because the voter is not active.
+    fn refuse(&mut self, Waiting { connection, head, if_deposed }: Waiting, out: &mut Outbox<'_>) {
+        self.respond(connection, if_deposed.and_then(|it| encode(&head, it)), out);
     }
 
-    /// Answers the request at hand, and goes on to the next; without an answer the connection ends.
+    /// Sends the response and serves the next request. Without a response, closes the connection.
     fn respond(&mut self, connection: ConnectionId, frame: Option<Bytes>, out: &mut Outbox<'_>) {
         let Some(frame) = frame else { return out.io.close(connection) };
         out.io.send(connection, frame, &[]);
@@ -257,8 +257,8 @@ impl Controllers {
         self.serve(connection, out);
     }
 
-    /// Answers a parked fetch if there is something to say.
-    fn look_at_parked(&mut self, connection: ConnectionId, out: &mut Outbox<'_>) {
+    /// Completes a parked fetch if it has records, an error or has timed out.
+    fn poll_parked(&mut self, connection: ConnectionId, out: &mut Outbox<'_>) {
         let Some(served) = self.served.get(&connection) else { return };
         let Some(Busy::Parked { head, fetch, deadline }) = &served.busy else { return };
         let asked = fetch.topics.first().and_then(|topic| topic.partitions.first());
@@ -293,7 +293,7 @@ impl Controllers {
         self.respond(connection, Some(frame.into()), out);
     }
 
-    /// Asks the machine; an operator does without waiting for what it comes to.
+    /// Passes a request to the state machine. Operator requests have no `waiting` client.
     pub fn ask(&mut self, body: Request, waiting: Option<Waiting>, out: &mut Outbox<'_>) {
         if let Request::RegisterBroker(registration) = &body {
             let known = self.metadata().broker(registration.broker).map(|known| known.epoch);
@@ -307,14 +307,14 @@ impl Controllers {
         self.step(Input::Request { request, body }, out);
     }
 
-    /// What a broker says to the question that went over `connection`, if one did.
+    /// Handles a broker's GetReplicaLogInfo response, if `connection` carried such a request.
     fn answered(
         &mut self,
         connection: ConnectionId,
         answer: Option<ReplicaLogsAnswer>,
         out: &mut Outbox<'_>,
     ) {
-        if let Some(Question { query, broker, .. }) = self.questions.remove(&connection) {
+        if let Some(LogInfoQuery { query, broker, .. }) = self.queries.remove(&connection) {
             self.ask(Request::ReplicaLogs(ReplicaLogs { query, broker, answer }), None, out);
         }
     }
@@ -323,21 +323,21 @@ impl Controllers {
     pub fn commit(&mut self, end: Offset, out: &mut Outbox<'_>) {
         self.committed_end = self.committed_end.max(end);
         self.step(Input::Committed { end }, out);
-        self.look_at_all_parked(out);
+        self.poll_all_parked(out);
     }
 
-    fn look_at_all_parked(&mut self, out: &mut Outbox<'_>) {
+    fn poll_all_parked(&mut self, out: &mut Outbox<'_>) {
         let connections: Vec<ConnectionId> = self.served.keys().copied().collect();
-        connections.into_iter().for_each(|connection| self.look_at_parked(connection, out));
+        connections.into_iter().for_each(|connection| self.poll_parked(connection, out));
     }
 
     fn step(&mut self, input: Input, out: &mut Outbox<'_>) {
         let mut outputs = Vec::new();
         self.machine.step(out.io.now(), input, &mut outputs);
-        self.carry_out(outputs, out);
+        self.execute(outputs, out);
     }
 
-    fn carry_out(&mut self, outputs: Vec<Output>, out: &mut Outbox<'_>) {
+    fn execute(&mut self, outputs: Vec<Output>, out: &mut Outbox<'_>) {
         for output in outputs {
             match output {
                 Output::Append { base_offset, records } => {
@@ -349,10 +349,10 @@ impl Controllers {
                     let frame = replica_logs::request(&partitions);
                     if let Ok(ip) = endpoint.host.parse() {
                         let connection = out.io.connect(SocketAddr::new(ip, endpoint.port));
-                        self.questions.insert(connection, Question { query, broker, frame });
+                        self.queries.insert(connection, LogInfoQuery { query, broker, frame });
                     }
                 }
-                // Nobody waits for what operators and brokers' answers come to.
+                // Operator requests and brokers' log reports have no waiting client.
                 Output::Respond { request, response } => {
                     if let Some(Waiting { connection, head, .. }) = self.waiting.remove(&request) {
                         self.respond(connection, encode(&head, response), out);

@@ -6,7 +6,7 @@ use super::store::STORE_DELAY_MAX;
 use super::{Node, Outcome, SimIo, World, broken};
 use crate::host::{Host, HostError, Message};
 use crate::sim::agenda::Event;
-use crate::sim::broker::SimPlace;
+use crate::sim::broker::SimEnv;
 use crate::sim::invariants::Cause;
 use crate::sim::io::Address;
 use crate::sim::stored::End;
@@ -18,7 +18,7 @@ impl World<'_> {
     pub(super) fn with_shard(
         &mut self,
         node: Node,
-        act: impl FnOnce(&mut Host<SimPlace>, &mut SimIo<'_>),
+        act: impl FnOnce(&mut Host<SimEnv>, &mut SimIo<'_>),
     ) -> Outcome {
         let Address::Broker(id) = node.address else { return Ok(()) };
         let Some(index) = self.cluster.index_of(id) else { return Ok(()) };

@@ -26,7 +26,7 @@ use crate::types::{
 };
 use crate::wire::{self, ProducePartition, ProduceRequest, ProduceResults, ProduceTopic};
 
-/// The first one leads.
+/// The first broker is the leader.
 const BROKERS: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
 const EPOCH: BrokerEpoch = BrokerEpoch(1);
 const TOPIC: &str = "bench";
@@ -35,7 +35,7 @@ const PRODUCE_VERSION: i16 = 12;
 const VALUE_BYTES: usize = 1024;
 /// Ids of broker `n`'s connections begin at `n` times this.
 const IDS_PER_BROKER: u64 = 1000;
-/// The warm-up fills it, so that memory is recycled as in a long run.
+/// The logs' memory. The warm-up fills it, so that memory is recycled as in a long run.
 const MEMORY_BYTES: usize = 4 << 20;
 const WARM_UP_REQUESTS: u64 = 5000;
 /// Simulated time between two requests.

@@ -1,11 +1,11 @@
-//! Opening the log: what the files hold, what the snapshot makes of it.
+//! Loads the log's segments at startup and reconciles them with the snapshot.
 
 use super::MetadataLog;
 use super::error::MetadataLogError;
 use super::segment::{Found, Segment, sync_directory};
 
 impl MetadataLog {
-    /// Reads the files that the snapshot does not cover. Gives the bytes that were cut off.
+    /// Reads the segments that the snapshot does not cover. Returns the number of truncated bytes.
     pub(super) fn load(&mut self) -> Result<u64, MetadataLogError> {
         let mut indexes = Segment::list(&self.directory)?;
         self.remove_covered(&mut indexes)?;
@@ -38,8 +38,8 @@ impl MetadataLog {
         Ok(torn_bytes)
     }
 
-    /// A process that ended while a snapshot took the place of older files left some of them. A log
-    /// that was behind the snapshot does not reach up to the file after it.
+    /// Removes segments that a crash left behind while a snapshot replaced them. If the log was
+    /// behind the snapshot, there is a gap between them and the next segment.
     fn remove_covered(&self, indexes: &mut Vec<u64>) -> Result<(), MetadataLogError> {
         let next = self.next_index_after_snapshot();
         let covered = indexes.partition_point(|&first| first <= next).saturating_sub(1);
@@ -49,7 +49,7 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// The base offset is not covered by the CRC.
+    /// Checks that `batch` continues the log, since the CRC does not cover the base offset.
     fn check_follows(&self, batch: &Found) -> Result<(), MetadataLogError> {
         let Some(before) = self.entries.back() else { return Ok(()) };
         let (found, expected) = (batch.header.base_offset, before.end_offset);
@@ -60,7 +60,7 @@ impl MetadataLog {
         Err(MetadataLogError::Gap { path, position, found, expected })
     }
 
-    /// A restart keeps nothing that the snapshot has.
+    /// Drops the loaded entries that the snapshot covers.
     pub(super) fn forget_snapshotted(&mut self) -> Result<(), MetadataLogError> {
         let first_index = self.segments[0].first_index;
         let expected = self.next_index_after_snapshot();

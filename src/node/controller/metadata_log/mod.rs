@@ -1,13 +1,13 @@
 //! The metadata log of one voter: Raft entries, each one Kafka v2 record batch, in memory and in
 //! files under Kafka's name for the directory, so that Kafka's own tools can dump them.
 //!
-//! Two counts run through it. An entry's *index* is its place among all entries and names the files;
-//! a record's *offset* is its place among the metadata records and is what brokers see. Control
-//! batches (a new leader's first entry, the voters) are entries and take no offset. Every batch's
-//! leader epoch is the Raft term of its entry. Entries before the first one kept are in the snapshot.
+//! The log has two numberings. An *index* counts Raft entries and names the files; an *offset*
+//! counts metadata records and is what brokers see. Control batches, such as membership changes,
+//! have an index but use no offset. A batch's leader epoch is its Raft term. Purged entries are in
+//! the snapshot.
 //!
-//! What is pushed is durable only once flushed: who may wait for what is `raft`'s to decide. What the
-//! records mean is `protocol::metadata`'s.
+//! Entries are durable only after a flush, which `raft` schedules. `protocol::metadata` interprets
+//! the records.
 
 mod error;
 mod load;
@@ -28,15 +28,15 @@ use crate::types::{LeaderEpoch, Offset};
 
 /// Directory as Kafka names it.
 pub(in crate::node) const DIRECTORY: &str = "__cluster_metadata-0";
-/// Most entries that are handed out at once, in bytes, unless a single one is larger.
+/// The most bytes of entries returned at once, which a single entry may exceed.
 const READ_BYTES_MAX: usize = 1 << 20;
 
-/// Names an entry for good: no two leaders have the same epoch.
+/// Identifies an entry uniquely, since no two leaders share an epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EntryId {
     /// Its term.
     pub epoch: LeaderEpoch,
-    /// Its place in the log.
+    /// The entry's index in the log.
     pub index: u64,
 }
 
@@ -52,16 +52,16 @@ pub struct SnapshotPoint {
 /// What was found when the log was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Recovery {
-    /// Bytes of an interrupted write that were cut off.
+    /// The bytes of a torn write that were truncated.
     pub truncated_bytes: u64,
-    /// Records kept, those in the snapshot included.
+    /// The log end offset after recovery.
     pub end_offset: Offset,
 }
 
 /// One entry of the log.
 #[derive(Clone, Debug)]
 pub struct LogEntry {
-    /// Its name.
+    /// The entry's term and index.
     pub id: EntryId,
     /// Offset of its first record; of the record after it, for a control batch.
     pub base_offset: Offset,
@@ -85,7 +85,7 @@ pub struct MetadataLog {
     _lock: File,
     segments: Vec<Segment>,
     entries: VecDeque<LogEntry>,
-    /// What was dropped from the front; `None` if nothing was.
+    /// The last purged position; `None` if nothing was purged.
     start: Option<SnapshotPoint>,
     unflushed: BytesMut,
     unflushed_entries: u64,
@@ -138,12 +138,12 @@ impl MetadataLog {
         self.entries.back().map_or(start, |entry| entry.end_offset)
     }
 
-    /// Offset of the first record that is not in the snapshot only.
+    /// The offset of the first record that has not been purged.
     pub fn start_offset(&self) -> Offset {
         self.start.map_or(Offset::ZERO, |start| start.end_offset)
     }
 
-    /// The last entry, kept or not.
+    /// The last entry, even if it has been purged.
     pub fn last(&self) -> Option<EntryId> {
         self.entries.back().map(|entry| entry.id).or(self.purged())
     }
@@ -195,7 +195,7 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// Entries of these indexes, cut short once they are large; those not kept are left out.
+    /// The retained entries within `indexes`, up to a size limit.
     pub fn entries(&self, indexes: Range<u64>) -> impl Iterator<Item = &LogEntry> {
         let mut bytes = 0;
         self.kept(indexes).take_while(move |entry| {
@@ -205,15 +205,15 @@ impl MetadataLog {
         })
     }
 
-    /// All entries of these indexes that are kept.
+    /// All retained entries within `indexes`.
     pub fn kept(&self, indexes: Range<u64>) -> impl Iterator<Item = &LogEntry> {
         let first = self.first_index();
         let from = usize::try_from(indexes.start.saturating_sub(first)).unwrap_or(usize::MAX);
         self.entries.iter().skip(from).take_while(move |entry| entry.id.index < indexes.end)
     }
 
-    /// Whole data batches from the one that holds `offset` up to `end`: at least one, more while all
-    /// fit `bytes_max`; nothing if none is there.
+    /// The data batches from the one containing `offset` up to `end`. Only the first may exceed
+    /// `bytes_max`.
     pub fn read(&self, offset: Offset, end: Offset, bytes_max: usize) -> Bytes {
         let first = self.entries.partition_point(|entry| entry.end_offset <= offset);
         let committed = self.entries.range(first..).take_while(|entry| entry.end_offset <= end);
@@ -249,8 +249,8 @@ impl MetadataLog {
         sync_directory(&self.directory)
     }
 
-    /// Drops entries up to `upto`, which a snapshot covers, and the files that hold no others. New
-    /// entries go to a new file, so that the one they would have gone to can be dropped next time.
+    /// Drops the entries up to `upto`, which a snapshot covers, and deletes segments that become
+    /// empty. Also rolls the active segment, so that the next purge can delete it.
     ///
     /// # Errors
     /// [`MetadataLogError::Io`].

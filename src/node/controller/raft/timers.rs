@@ -29,7 +29,7 @@ impl Timing {
         Timing { timeout_ms: election_timeout.as_millis().clamp(3, u32::MAX.into()) as u64 }
     }
 
-    /// For so long after it heard from a leader, a voter votes for no other.
+    /// After hearing from a leader, a voter rejects other candidates for this long.
     pub(super) fn lease(self) -> Duration {
         Duration::from_millis(self.timeout_ms)
     }

@@ -1,11 +1,9 @@
-//! The controller machine while this voter is the active controller, and who waits for its answers.
+//! Runs the controller's state machine while this voter is active, and tracks pending requests.
 //!
-//! A voter becomes active once it leads a term and its log holds nothing that is not committed and
-//! applied: then the machine starts from the applied metadata, and with it every session anew. It is
-//! active no longer once it does not lead that term, or no majority has answered it for a while:
-//! then everything not yet answered is answered with NOT_CONTROLLER. What had been proposed may still
-//! be committed, by this voter or the next; whoever asked finds out when it asks again, as after any
-//! lost answer.
+//! A voter becomes active once it leads a term and has applied its whole log. The state machine
+//! then starts from the applied metadata, with fresh broker sessions. When the voter loses its
+//! leadership or its lease, pending requests fail with NOT_CONTROLLER. Their proposals may still be
+//! committed, which clients discover when they retry, as after any lost response.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
@@ -16,10 +14,10 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use super::connection::Ask;
+use super::connection::QueuedRequest;
 use super::metrics::Stage;
 use super::raft::{Applied, Quorum, QuorumError, Voter};
-use super::replica_logs::{self, Question};
+use super::replica_logs::{self, LogInfoQuery};
 use super::{decisions, wall_clock_ms};
 use crate::config::node::ControllerConfig;
 use crate::host::controller_api::{self, not_controller};
@@ -35,26 +33,25 @@ use crate::wire::encode_metadata_batch;
 /// Tokio's timers fire up to this late, so the end of an injected delay is slept on the thread.
 const TIMER_SLACK: Duration = Duration::from_millis(2);
 
-/// See the module.
 pub(super) struct Shell {
     settings: Settings,
     linger: Duration,
     commit_delay: Duration,
-    /// How often a voter among others looks whether it still leads.
+    /// How often a voter with peers checks that it still leads.
     role_check: Duration,
     quorum: Quorum,
-    /// Tells the metadata readers.
+    /// Publishes the active epoch to the metadata readers.
     active: Rc<watch::Sender<Option<LeaderEpoch>>>,
-    /// Where brokers' answers to the machine's own questions go: the queue of all requests.
-    queue: mpsc::Sender<Ask>,
+    /// The request queue, which also receives brokers' GetReplicaLogInfo responses.
+    queue: mpsc::Sender<QueuedRequest>,
     machine: Option<Machine>,
 }
 
-/// The machine of one term.
+/// The state machine and its pending work, for one term.
 struct Machine {
     epoch: LeaderEpoch,
     controller: Controller,
-    /// Decided, not yet proposed.
+    /// Records that have not been proposed yet.
     pending: Vec<Record>,
     /// Offset of the first pending record, or of the next one.
     proposed_end: Offset,
@@ -62,31 +59,31 @@ struct Machine {
     flush_at: Option<Instant>,
     next_request: u64,
     waiting: BTreeMap<RequestId, Waiting>,
-    /// End and time of what is proposed and not known to be committed, in order.
+    /// The end offset and proposal time of each uncommitted batch, in order.
     proposals: VecDeque<(Offset, MonotonicTime)>,
     /// Batches held back by `commit.delay`, and until when, in order.
     held: VecDeque<(Instant, Bytes)>,
     linger: Duration,
     voter: Rc<Voter>,
-    queue: mpsc::Sender<Ask>,
+    queue: mpsc::Sender<QueuedRequest>,
 }
 
-/// Somebody who waits for an answer.
+/// A request that awaits its response.
 struct Waiting {
     /// When an AlterPartition was queued, and decided.
     timed: Option<(MonotonicTime, MonotonicTime)>,
     answer: oneshot::Sender<Response>,
-    /// What to say if this voter is not the active controller any more.
-    otherwise: Option<Response>,
+    /// The response to send if this voter stops being active.
+    if_deposed: Option<Response>,
 }
 
 impl Shell {
-    /// A voter that is not active yet.
+    /// Creates an inactive shell.
     pub(super) fn new(
         config: &ControllerConfig,
         quorum: Quorum,
         active: Rc<watch::Sender<Option<LeaderEpoch>>>,
-        queue: mpsc::Sender<Ask>,
+        queue: mpsc::Sender<QueuedRequest>,
     ) -> Shell {
         Shell {
             settings: controller_api::settings(config),
@@ -122,7 +119,7 @@ impl Shell {
     /// The metadata log cannot be used any more.
     pub(super) async fn run(
         &mut self,
-        mut asked: mpsc::Receiver<Ask>,
+        mut asked: mpsc::Receiver<QueuedRequest>,
         stop: impl Future<Output = ()>,
     ) -> Result<(), QuorumError> {
         tokio::pin!(stop);
@@ -142,7 +139,8 @@ impl Shell {
                 () = tokio::time::sleep_until(wake_at) => {}
             }
             self.quorum.check()?;
-            // Before anything is answered: it may have led when it fell asleep, and not any more.
+            // Check the role before responding, since leadership may have been lost during the
+            // wait.
             self.follow_role().await;
             if let Some(ask) = first {
                 self.ask(ask);
@@ -165,7 +163,7 @@ impl Shell {
         let held_until =
             machine.and_then(|machine| machine.held.front()).map(|&(until, _)| until - TIMER_SLACK);
         let due = [role_check, deadline, flush_at, held_until].into_iter().flatten().min();
-        // Without any of them a change of the role comes first.
+        // With nothing else due, wake for the next role check.
         due.unwrap_or(now + self.role_check)
     }
 
@@ -210,7 +208,7 @@ impl Shell {
             queue: self.queue.clone(),
         };
         machine.voter.metrics.activated(&self.settings);
-        machine.carry_out(outputs);
+        machine.execute(outputs);
         self.machine = Some(machine);
         self.propose_due().await;
         self.active.send_replace(Some(epoch));
@@ -222,25 +220,25 @@ impl Shell {
         machine.committed(applied);
     }
 
-    fn drain(&mut self, asked: &mut mpsc::Receiver<Ask>) {
+    fn drain(&mut self, asked: &mut mpsc::Receiver<QueuedRequest>) {
         while let Ok(ask) = asked.try_recv() {
             self.ask(ask);
         }
     }
 
-    fn ask(&mut self, ask: Ask) {
+    fn ask(&mut self, ask: QueuedRequest) {
         match &mut self.machine {
             Some(machine) => machine.ask(ask),
             None => {
                 if let Some(response) = not_controller(&ask.body) {
-                    // The connection may be gone; then nobody waits for this.
+                    // The client may have disconnected.
                     let _ = ask.answer.send(response);
                 }
             }
         }
     }
 
-    async fn tick(&mut self, asked: &mut mpsc::Receiver<Ask>) {
+    async fn tick(&mut self, asked: &mut mpsc::Receiver<QueuedRequest>) {
         let is_due = |machine: &Machine| clock::now() >= machine.controller.deadline();
         if self.machine.as_ref().is_some_and(is_due) {
             // Heartbeats that arrived while a sync held this thread count before any session is
@@ -270,7 +268,7 @@ impl Shell {
 }
 
 impl Machine {
-    fn ask(&mut self, ask: Ask) {
+    fn ask(&mut self, ask: QueuedRequest) {
         let request = RequestId(self.next_request);
         self.next_request += 1;
         let now = clock::now();
@@ -278,7 +276,7 @@ impl Machine {
         let is_timed = matches!(ask.body, Request::AlterPartition(_));
         let waiting = Waiting {
             timed: is_timed.then_some((ask.asked, now)),
-            otherwise: not_controller(&ask.body),
+            if_deposed: not_controller(&ask.body),
             answer: ask.answer,
         };
         self.waiting.insert(request, waiting);
@@ -287,7 +285,8 @@ impl Machine {
 
     fn committed(&mut self, applied: Applied) {
         if applied.epoch != self.epoch {
-            // Another leader's records may lie where this machine's were to be: they say nothing of it.
+            // These offsets may hold another leader's records, so they do not confirm this term's
+            // proposals.
             return;
         }
         let end = applied.end_offset;
@@ -299,7 +298,7 @@ impl Machine {
         self.step(Input::Committed { end });
     }
 
-    fn answered(&self, waiting: Waiting, response: Response) {
+    fn respond(&self, waiting: Waiting, response: Response) {
         if let Some((asked, decided)) = waiting.timed {
             let now = clock::now();
             let metrics = &self.voter.metrics;
@@ -307,7 +306,7 @@ impl Machine {
             metrics.alter_partition(Stage::Commit, now.since(decided));
             metrics.alter_partition(Stage::Total, now.since(asked));
         }
-        // The connection may be gone; then nobody waits for this.
+        // The client may have disconnected.
         let _ = waiting.answer.send(response);
     }
 
@@ -319,10 +318,10 @@ impl Machine {
         let mut outputs = Vec::new();
         self.controller.step_until(clock::now(), input, deadline, &mut outputs);
         self.voter.metrics.recovering(self.controller.recovery_count());
-        self.carry_out(outputs);
+        self.execute(outputs);
     }
 
-    fn carry_out(&mut self, outputs: Vec<Output>) {
+    fn execute(&mut self, outputs: Vec<Output>) {
         for output in outputs {
             match output {
                 Output::Append { base_offset, mut records } => {
@@ -337,11 +336,11 @@ impl Machine {
                 }
                 Output::Respond { request, response } => {
                     if let Some(waiting) = self.waiting.remove(&request) {
-                        self.answered(waiting, response);
+                        self.respond(waiting, response);
                     }
                 }
                 Output::AskReplicaLogs { query, broker, endpoint, partitions } => {
-                    let question = Question { query, broker, endpoint, partitions };
+                    let question = LogInfoQuery { query, broker, endpoint, partitions };
                     let ask = replica_logs::ask(question, self.queue.clone());
                     tokio::task::spawn_local(ask);
                 }
@@ -349,7 +348,7 @@ impl Machine {
         }
     }
 
-    /// Everything pending as one batch: all of it is committed, or nothing.
+    /// Encodes all pending records as one batch, so that they are committed atomically.
     fn take_batch(&mut self) -> Bytes {
         self.flush_at = None;
         let (base_offset, now_ms) = (self.proposed_end, wall_clock_ms());
@@ -362,7 +361,7 @@ impl Machine {
 
     fn resign(self) {
         for waiting in self.waiting.into_values() {
-            if let Some(response) = waiting.otherwise {
+            if let Some(response) = waiting.if_deposed {
                 let _ = waiting.answer.send(response);
             }
         }
