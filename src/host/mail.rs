@@ -10,7 +10,7 @@ use crate::wire::Response;
 impl<P: ShardEnv> Host<P> {
     /// Delivers local messages until none is left, then posts the others.
     #[inline]
-    pub(super) fn read_mail(&mut self, io: &mut dyn Io) {
+    pub(super) fn deliver_messages(&mut self, io: &mut dyn Io) {
         if !self.shard.local_mail.is_empty() || !self.shard.remote_mail.is_empty() {
             self.deliver_all(io);
         }

@@ -12,7 +12,6 @@ use std::net::SocketAddr;
 use signal_hook::consts::SIGTERM;
 use signal_hook::low_level::raise;
 
-use self::logging::warn as tell;
 pub use crate::deprecated::node::*;
 use crate::measure::threads;
 

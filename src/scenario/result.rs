@@ -39,7 +39,7 @@ pub(crate) struct Origin<'a> {
 }
 
 /// The measurements of a run so far.
-pub(crate) struct Book {
+pub(crate) struct Measurements {
     /// Each cell's repeats, in matrix order.
     pub(crate) repeats: Vec<Vec<Measured>>,
     /// Each cell's storage counters, for the repeats in which brokers reported them.
@@ -66,10 +66,10 @@ pub(crate) struct Book {
     pub(crate) warnings: Vec<String>,
 }
 
-impl Book {
-    pub(crate) fn new(workload: &Workload) -> Book {
+impl Measurements {
+    pub(crate) fn new(workload: &Workload) -> Measurements {
         let cells = workload.cells().len();
-        Book {
+        Measurements {
             repeats: (0..cells).map(|_| Vec::new()).collect(),
             storage: vec![Vec::new(); cells],
             evidence: vec![Vec::new(); cells],

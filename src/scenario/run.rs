@@ -35,7 +35,7 @@ use super::plan::subject::{self, LaunchOptions, RunFolder, Subject, UnfitError};
 use super::plan::{engines, space};
 use super::progress::Progress;
 use super::reason::with_sources;
-use super::result::{Book, Origin};
+use super::result::{Measurements, Origin};
 
 /// The workload and the system to run it on.
 #[derive(Clone, Debug)]
@@ -180,27 +180,28 @@ pub(crate) fn run_with_topics(
         started: (SystemTime::now(), Instant::now()),
         clocks: BothClocks::read(),
     };
-    let mut book = Book::new(workload);
+    let mut measurements = Measurements::new(workload);
     let mut cluster = None;
     let (environment, floors) = match target {
         Target::Embedded(launch) => {
-            run_in_folder(settings, (launch, hosts), stop, progress, &mut book)?
+            run_in_folder(settings, (launch, hosts), stop, progress, &mut measurements)?
         }
         Target::External(external) => {
             subject::check_factors(workload, external)?;
             cluster = Some(identity::of(external.bootstrap(), external.access())?);
             subject::left_out(external).iter().for_each(|words| progress.note(words));
-            book.power_loss_doubt =
+            measurements.power_loss_doubt =
                 Some("the cluster's flushes cannot be counted from here".to_owned());
             let environment = Environment::capture(Path::new("."));
             let deployment = Deployment::External(external);
-            let book = &mut book;
-            run_rounds(&mut Run::new(settings, deployment, stop, progress, book))?;
-            book.warnings.extend(subject::warnings(external));
+            let measurements = &mut measurements;
+            run_rounds(&mut Run::new(settings, deployment, stop, progress, measurements))?;
+            measurements.warnings.extend(subject::warnings(external));
             (environment, RunFloors::default())
         }
     };
-    let mut result = book.result(&origin, &environment, &floors, stop.load(Ordering::Relaxed));
+    let mut result =
+        measurements.result(&origin, &environment, &floors, stop.load(Ordering::Relaxed));
     if let Some(cluster) = cluster {
         result.environment["cluster"] = cluster;
     }
@@ -242,7 +243,7 @@ fn run_in_folder(
     (launch, hosts): (&LaunchOptions, Option<&Hosts>),
     stop: &AtomicBool,
     progress: &mut Progress,
-    book: &mut Book,
+    measurements: &mut Measurements,
 ) -> Result<(Environment, RunFloors), RunError> {
     let workload = &settings.workload;
     let folder = RunFolder::create(&launch.data_dir, &settings.run_id)
@@ -250,7 +251,7 @@ fn run_in_folder(
     launch.check(workload)?;
     let _journals = space::journal_folder(settings)?;
     let objects = RunObjects::of(workload, folder.path()).map_err(UnfitError::from)?;
-    let outcome = in_folder(settings, (launch, hosts), &folder, stop, progress, book);
+    let outcome = in_folder(settings, (launch, hosts), &folder, stop, progress, measurements);
     let mut leftovers = objects.map(|mut objects| objects.clear()).unwrap_or_default();
     if let Err(error) = std::fs::remove_dir_all(folder.path())
         && folder.path().exists()
@@ -259,7 +260,7 @@ fn run_in_folder(
     }
     // Show the warnings now, since a failed run has no result to carry them.
     leftovers.iter().for_each(|warning| progress.note(warning));
-    book.warnings.extend(leftovers);
+    measurements.warnings.extend(leftovers);
     outcome
 }
 
@@ -269,7 +270,7 @@ fn in_folder(
     folder: &RunFolder,
     stop: &AtomicBool,
     progress: &mut Progress,
-    book: &mut Book,
+    measurements: &mut Measurements,
 ) -> Result<(Environment, RunFloors), RunError> {
     let workload = &settings.workload;
     let environment = Environment::capture(&launch.data_dir);
@@ -278,27 +279,30 @@ fn in_folder(
         space::require((launch, hosts), workload, bytes).map_err(UnfitError::from)?;
     }
     let deployment = Deployment::Managed { launch, folder: folder.path(), hosts };
-    devices::attach(&mut Run::new(settings, deployment, stop, progress, book))?;
+    devices::attach(&mut Run::new(settings, deployment, stop, progress, measurements))?;
     let wants_floors = launch.floors && hosts.is_none();
     let before = match wants_floors {
         true => floors_before(workload, folder.path(), stop, progress)?,
         false => RunFloors::default(),
     };
-    run_rounds(&mut Run::new(settings, deployment, stop, progress, book))?;
+    run_rounds(&mut Run::new(settings, deployment, stop, progress, measurements))?;
     if stop.load(Ordering::Relaxed) || !wants_floors {
         return Ok((environment, before));
     }
     progress.note("measuring the floor again");
-    let floors = match RunFloors::measure_observed(workload, &book.repeats, folder.path(), stop) {
-        Ok(after) => before.merged(after),
-        Err(FloorError::Stopped) => before,
-        // Keep the measured cells even though the second floor failed.
-        Err(error) => {
-            let reason = with_sources(&error);
-            book.warnings.push(format!("the floor is of before the cells only: {reason}"));
-            before
-        }
-    };
+    let floors =
+        match RunFloors::measure_observed(workload, &measurements.repeats, folder.path(), stop) {
+            Ok(after) => before.merged(after),
+            Err(FloorError::Stopped) => before,
+            // Keep the measured cells even though the second floor failed.
+            Err(error) => {
+                let reason = with_sources(&error);
+                measurements
+                    .warnings
+                    .push(format!("the floor is of before the cells only: {reason}"));
+                before
+            }
+        };
     Ok((environment, floors))
 }
 
@@ -328,17 +332,20 @@ fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
             // Before the first measurement, a permanent error fails the run; later it fails only
             // the block. The signal that stops a run may also have killed its nodes, which is not a
             // failure.
-            if run.book.is_empty() && !run.is_stopped() && !error.is_connection_lost() {
+            if run.measurements.is_empty() && !run.is_stopped() && !error.is_connection_lost() {
                 return Err(error);
             }
             let reason = with_sources(&error);
             for cell in &block.cells {
-                if run.book.repeats[cell.index].iter().all(|done| done.repeat != round.repeat) {
-                    run.book.failures[cell.index] = Some(reason.clone());
+                if run.measurements.repeats[cell.index]
+                    .iter()
+                    .all(|done| done.repeat != round.repeat)
+                {
+                    run.measurements.failures[cell.index] = Some(reason.clone());
                 }
             }
             lost = lost.or(error.is_connection_lost().then_some(error));
         }
     }
-    lost.filter(|_| run.book.is_empty()).map_or(Ok(()), Err)
+    lost.filter(|_| run.measurements.is_empty()).map_or(Ok(()), Err)
 }

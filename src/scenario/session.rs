@@ -27,7 +27,7 @@ use super::plan::subject::{LaunchOptions, RunFolder, Subject, UnfitError};
 use super::plan::{engines, space};
 use super::progress::Progress;
 use super::reason::with_sources;
-use super::result::{Book, Origin};
+use super::result::{Measurements, Origin};
 use super::run::{RunError, Settings, run_block};
 
 /// Dropping it removes its data on this machine.
@@ -40,7 +40,7 @@ pub(crate) struct Session {
     folder: RunFolder,
     journal_folder: Option<RunFolder>,
     environment: Environment,
-    book: Book,
+    measurements: Measurements,
     started: (SystemTime, Instant),
     clocks: BothClocks,
     repeats: usize,
@@ -77,10 +77,10 @@ impl Session {
         let folder = RunFolder::create(directory, &run_id)
             .map_err(|source| RunError::DataDirectory { directory: directory.clone(), source })?;
         Session::check(&workload, &launch, hosts)?;
-        let mut book = Book::new(&workload);
+        let mut measurements = Measurements::new(&workload);
         let name = if method.cutoff.is_some() { UNBROKEN_RUN } else { STANDING_TOPIC };
-        book.method = method.warms_topics.then_some(name);
-        book.samples_threads = method.samples_threads;
+        measurements.method = method.warms_topics.then_some(name);
+        measurements.samples_threads = method.samples_threads;
         let settings = Settings { workload, subject: Subject::Embedded(launch.clone()), run_id };
         Ok(Session {
             slices: Slices { method, ..Slices::default() },
@@ -90,7 +90,7 @@ impl Session {
             launch,
             hosts: hosts.map(|it| it.hosts.clone()),
             folder,
-            book,
+            measurements,
             started: (SystemTime::now(), Instant::now()),
             clocks: BothClocks::read(),
             repeats: 0,
@@ -102,7 +102,7 @@ impl Session {
     /// after a stop or an error.
     pub(crate) fn repeat(&mut self, stop: &AtomicBool) -> Result<(), RunError> {
         let repeat = self.repeats;
-        let machine = self.book.machine.clone();
+        let machine = self.measurements.machine.clone();
         let outcome = self.run_blocks(stop);
         let is_kept = self.has_wrong_data() || self.slices.method.keeps_partial;
         if stop.load(Ordering::Relaxed) && !is_kept {
@@ -111,7 +111,7 @@ impl Session {
         }
         self.repeats += 1;
         if let Err(error) = &outcome {
-            let cells = self.book.repeats.iter().zip(&mut self.book.failures);
+            let cells = self.measurements.repeats.iter().zip(&mut self.measurements.failures);
             for (_, failure) in cells.filter(|(done, _)| done.len() <= repeat) {
                 *failure = Some(with_sources(error));
             }
@@ -121,17 +121,17 @@ impl Session {
 
     fn has_wrong_data(&self) -> bool {
         let is_wrong = |it: &Measured| it.check.iter().any(|check| !check.violations.is_empty());
-        self.book.repeats.iter().flatten().any(is_wrong)
+        self.measurements.repeats.iter().flatten().any(is_wrong)
     }
 
     /// Discards the current repeat, and restores `machine` as it was before the repeat.
     fn discard(&mut self, machine: Vec<MachineUse>) {
-        let (book, repeat) = (&mut self.book, self.repeats);
-        book.repeats.iter_mut().for_each(|cell| cell.retain(|it| it.repeat < repeat));
-        book.storage.iter_mut().for_each(|cell| cell.truncate(repeat));
-        book.evidence.iter_mut().for_each(|cell| cell.truncate(repeat));
-        book.readers.iter_mut().for_each(|cell| cell.truncate(repeat));
-        book.machine = machine;
+        let (measurements, repeat) = (&mut self.measurements, self.repeats);
+        measurements.repeats.iter_mut().for_each(|cell| cell.retain(|it| it.repeat < repeat));
+        measurements.storage.iter_mut().for_each(|cell| cell.truncate(repeat));
+        measurements.evidence.iter_mut().for_each(|cell| cell.truncate(repeat));
+        measurements.readers.iter_mut().for_each(|cell| cell.truncate(repeat));
+        measurements.machine = machine;
     }
 
     fn run_blocks(&mut self, stop: &AtomicBool) -> Result<(), RunError> {
@@ -142,10 +142,11 @@ impl Session {
 
     /// A repeat that loses the connection to a host is measured once more, on new clusters.
     fn run(&mut self, blocks: &[Block], stop: &AtomicBool) -> Result<(), RunError> {
-        let (machine, write_backs) = (self.book.machine.clone(), self.slices.write_backs.len());
+        let (machine, write_backs) =
+            (self.measurements.machine.clone(), self.slices.write_backs.len());
         match self.attempt(blocks, stop) {
             Err(error) if error.is_connection_lost() && !self.has_wrong_data() => {
-                self.book.warnings.push(format!("a slice was repeated: {error}"));
+                self.measurements.warnings.push(format!("a slice was repeated: {error}"));
                 self.discard(machine);
                 self.slices.write_backs.truncate(write_backs);
                 self.stop_clusters();
@@ -173,7 +174,7 @@ impl Session {
             }
             Ok(())
         });
-        self.book.repeats.iter_mut().filter_map(|cell| cell.last_mut()).for_each(pack);
+        self.measurements.repeats.iter_mut().filter_map(|cell| cell.last_mut()).for_each(pack);
         outcome
     }
 
@@ -184,7 +185,7 @@ impl Session {
             folder: self.folder.path(),
             hosts: self.hosts.as_ref(),
         };
-        let run = Run::new(&self.settings, deployment, stop, &mut progress, &mut self.book);
+        let run = Run::new(&self.settings, deployment, stop, &mut progress, &mut self.measurements);
         act(&mut Run { slices: Some(&mut self.slices), ..run })
     }
 
@@ -203,7 +204,7 @@ impl Session {
         let index = block.cells[0].index;
         self.run(&[block], stop)?;
         self.repeats += 1;
-        Ok(self.book.repeats[index].pop().filter(|it| it.cut_short.is_none()))
+        Ok(self.measurements.repeats[index].pop().filter(|it| it.cut_short.is_none()))
     }
 
     /// Stops the clusters that were kept. The next repeat starts new ones.
@@ -216,7 +217,11 @@ impl Session {
 
     /// Each cell with its repeats so far.
     pub(crate) fn cells(&self) -> impl Iterator<Item = (Cell, &[Measured])> {
-        self.settings.workload.cells().into_iter().zip(self.book.repeats.iter().map(Vec::as_slice))
+        self.settings
+            .workload
+            .cells()
+            .into_iter()
+            .zip(self.measurements.repeats.iter().map(Vec::as_slice))
     }
 
     /// For each long page-cache run, the time from the end of its load until its data was on disk.
@@ -235,7 +240,7 @@ impl Session {
     /// `None` if nothing was measured.
     pub(crate) fn finish(mut self) -> Option<RunResult> {
         self.stop_clusters();
-        if self.book.is_empty() {
+        if self.measurements.is_empty() {
             return None;
         }
         self.settings.workload.load.repeats = self.repeats;
@@ -248,7 +253,8 @@ impl Session {
             started: self.started,
             clocks: self.clocks,
         };
-        let mut result = self.book.result(&origin, &self.environment, &RunFloors::default(), false);
+        let mut result =
+            self.measurements.result(&origin, &self.environment, &RunFloors::default(), false);
         if let Some(hosts) = &self.hosts {
             remote::describe(&mut result, hosts, &self.environment, &workload.cluster);
         }

@@ -14,7 +14,7 @@ use super::BrokerError;
 use crate::host::IsrEvents;
 use crate::measure::isr::IsrEvent;
 use crate::measure::threads;
-use crate::node::tell;
+use crate::node::logging::warn;
 
 /// The channel's capacity, enough for all partitions of a broker to change at once.
 const EVENTS_MAX: usize = 4096;
@@ -86,7 +86,7 @@ fn write_all(mut file: File, events: &Receiver<IsrEvent>) {
         let Ok(line) = event.to_line() else { continue };
         if let (Err(error), false) = (file.write_all(&line), failed) {
             failed = true;
-            tell(format_args!("events_file: {error}: later events may be missing"));
+            warn(format_args!("events_file: {error}: later events may be missing"));
         }
     }
 }

@@ -34,7 +34,7 @@ use self::mailbox::Mailbox;
 use self::process::Process;
 use self::shard::Shard;
 use self::slow_disk::SlowDisk;
-use super::tell;
+use super::logging::warn;
 use crate::config::node::BrokerConfig;
 use crate::engine::{self, EngineError, Limits, LoopOptions};
 use crate::host::{ControllerLink, Host, HostError, Message, ShardId, registration};
@@ -119,7 +119,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
     let cpus = cpus(&config)?;
     let engine = engine_of(&config);
     if engine == Engine::Epoll && config.named_engine().is_none() {
-        tell(format_args!("io_uring is denied here, so this broker runs on engine epoll"));
+        warn(format_args!("io_uring is denied here, so this broker runs on engine epoll"));
     }
     let config = Arc::new(config.on_engine(Some(engine)));
     let bucket_faults = Arc::default();
@@ -167,7 +167,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
     let (ended, ends) = mpsc::channel();
     if let Err(error) = storage::reserve::open(&config.data_dir, config.log.segment_bytes) {
         let directory = config.data_dir.display();
-        tell(format_args!(
+        warn(format_args!(
             "{directory}: no space is reserved for retention on a full disk: {error}"
         ));
     }
@@ -229,7 +229,7 @@ fn open_storage(
         preparer,
     };
     let (storages, damages) = options.open()?;
-    damages.iter().for_each(|damage| tell(format_args!("{damage}")));
+    damages.iter().for_each(|damage| warn(format_args!("{damage}")));
     Ok(storages)
 }
 
@@ -239,7 +239,7 @@ fn check_bucket(buckets: &Buckets) -> io::Result<()> {
     let (place, zone) = (buckets.place.clone(), buckets.zone.clone());
     let check = move || {
         if let Err(error) = wait_for(Bucket::check(&place, zone.as_deref())) {
-            tell(format_args!("remote_wal.buckets: {error}"));
+            warn(format_args!("remote_wal.buckets: {error}"));
         }
     };
     threads::start("bucket check", check).map(drop)
@@ -271,10 +271,10 @@ fn registration_of(
             LastStopError::Storage(error) => error.into(),
         })?;
     if let Some(why) = unusable_marker {
-        tell(format_args!("the last stop counts as unclean: {why}"));
+        warn(format_args!("the last stop counts as unclean: {why}"));
     }
     for damage in damages {
-        tell(format_args!("not as the last clean stop left it: {damage}"));
+        warn(format_args!("not as the last clean stop left it: {damage}"));
     }
     let incarnation = IncarnationId(Uuid::new_v4().into_bytes());
     let registration = registration(config, incarnation, data_directory);

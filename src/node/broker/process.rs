@@ -14,7 +14,8 @@ use crate::host::{HostError, Message, Opened, ShardEnv, ShardId};
 use crate::log_manager::{self, Log, LogManager, OpenReplicas};
 use crate::measure::clock;
 use crate::measure::traffic::Traffic;
-use crate::node::{announce, clean_shutdown, tell};
+use crate::node::logging::warn;
+use crate::node::{announce, clean_shutdown};
 use crate::object_storage;
 use crate::object_storage::service::{Reply, Service};
 use crate::protocol::broker::VouchedLog;
@@ -220,7 +221,7 @@ impl ShardEnv for Process {
     /// Logs the reason the first time that a connection is refused.
     fn refused(&mut self, most: u64) {
         if !std::mem::replace(&mut self.has_refused, true) {
-            tell(format_args!(
+            warn(format_args!(
                 "refuses connections: {most} are open already, and the limit on open files \
                  (`ulimit -n` or LimitNOFILE) leaves no more beside the replicas'"
             ));
@@ -231,7 +232,7 @@ impl ShardEnv for Process {
     fn on_protocol_error(&mut self, what: fmt::Arguments<'_>) {
         if self.protocol_errors < PROTOCOL_ERRORS_LOGGED_MAX {
             self.protocol_errors += 1;
-            tell(format_args!("closed a connection for what it sent: {what}"));
+            warn(format_args!("closed a connection for what it sent: {what}"));
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::config::workload::{Fault, GroupExperiment, Workload};
 use crate::environment::{drop_cached, write_back};
 use crate::measure::clocks::ClockHistory;
 use crate::results::clocks::Link;
-use crate::scenario::load::{Cells, Run, slices};
+use crate::scenario::load::{BlockRun, Run, slices};
 use crate::scenario::observe::isr_events::IsrEvents;
 use crate::scenario::observe::links;
 use crate::scenario::plan::cell;
@@ -31,7 +31,7 @@ const LOOP_DISK_SPARE_BYTES: u64 = 256 << 20;
 const PAUSE_AFTER_DELETION: Duration = Duration::from_secs(5);
 
 /// A running cluster, and what it was used for.
-pub(crate) struct Standing {
+pub(crate) struct RunningCluster {
     system: System,
     block: Block,
     repeats: RangeInclusive<usize>,
@@ -49,12 +49,12 @@ impl<'a> Run<'a> {
         block: &Block,
         index: usize,
         repeat: usize,
-        load: impl FnOnce(&mut Cells<'_, '_>) -> Result<(), RunError>,
+        load: impl FnOnce(&mut BlockRun<'_, '_>) -> Result<(), RunError>,
     ) -> Result<(), RunError> {
         let (launch, folder) = match self.deployment {
             Deployment::External(external) => {
                 let system = System::External(external.clone());
-                return load(&mut Cells::new(self, system, repeat, false));
+                return load(&mut BlockRun::new(self, system, repeat, false));
             }
             Deployment::Managed { launch, folder, .. } => (launch, folder),
         };
@@ -71,20 +71,23 @@ impl<'a> Run<'a> {
         standing.repeats = *standing.repeats.start()..=repeat;
         let _confined = standing.system.seen().map(Cluster::confine_driver).transpose()?;
         let (between, clock_history) = (self.between(&standing)?, standing.clock_history.clone());
-        let mut cells =
-            Cells { between, clock_history, ..Cells::new(self, standing.system, repeat, is_warm) };
+        let mut cells = BlockRun {
+            between,
+            clock_history,
+            ..BlockRun::new(self, standing.system, repeat, is_warm)
+        };
         let outcome = load(&mut cells);
         standing.system = cells.system;
         let (folder, is_reused) = (standing.folder.clone(), self.is_reused(block, repeat));
         match (standing.system, &mut self.slices) {
             (system, Some(slices)) if outcome.is_ok() && slices.method.keeps_clusters => {
-                slices.standing.push(Standing { system, ..standing });
+                slices.standing.push(RunningCluster { system, ..standing });
             }
             (System::Embedded(cluster), _) if outcome.is_ok() && is_reused => {
                 self.rest.put(cluster);
                 return Ok(());
             }
-            (system, _) => self.stop_cluster(Standing { system, ..standing }),
+            (system, _) => self.stop_cluster(RunningCluster { system, ..standing }),
         }
         // Free the page cache so that the next block reuses the same memory: a virtual machine is
         // slow to touch new pages.
@@ -100,7 +103,7 @@ impl<'a> Run<'a> {
             for folder in more.chain([folder.clone()]) {
                 let _ = write_back(&folder).and_then(|()| drop_cached(&folder));
                 if self.slices.is_none() {
-                    self.over.push(folder);
+                    self.stopped_folders.push(folder);
                 }
             }
         }
@@ -108,7 +111,7 @@ impl<'a> Run<'a> {
     }
 
     /// The round trips between the hosts of a cluster.
-    fn between(&mut self, cluster: &Standing) -> Result<Vec<Link>, RunError> {
+    fn between(&mut self, cluster: &RunningCluster) -> Result<Vec<Link>, RunError> {
         let Some(hosts) = &cluster.hosts else { return Ok(Vec::new()) };
         if let Some(known) = self.slices.as_ref().and_then(|it| it.between.clone()) {
             return Ok(known);
@@ -121,10 +124,10 @@ impl<'a> Run<'a> {
         Ok(measured)
     }
 
-    fn take_standing(&mut self, block: &Block) -> Option<Standing> {
+    fn take_standing(&mut self, block: &Block) -> Option<RunningCluster> {
         let standing = &mut self.slices.as_mut()?.standing;
         let is_it =
-            |it: &Standing| it.block.cells.iter().any(|it| it.index == block.cells[0].index);
+            |it: &RunningCluster| it.block.cells.iter().any(|it| it.index == block.cells[0].index);
         Some(standing.swap_remove(standing.iter().position(is_it)?))
     }
 
@@ -135,7 +138,7 @@ impl<'a> Run<'a> {
         plan: &Plan<'_>,
         block: &Block,
         repeat: usize,
-    ) -> Result<(Standing, bool), RunError> {
+    ) -> Result<(RunningCluster, bool), RunError> {
         let hosts = plan.hosts.map(|it| it.reserve(plan.settings, self.stop)).transpose()?;
         let mut settings = plan.settings.clone();
         settings.set_engines(&[self.settings.workload.engine_of(&block.cells[0])]);
@@ -151,7 +154,7 @@ impl<'a> Run<'a> {
         let driver_threads =
             load.threads + (load.subscriptions.saturating_sub(1) + drains).div_ceil(2);
         let cluster = rested.map_or_else(|| Cluster::start_beside(plan, driver_threads), Ok)?;
-        let standing = Standing {
+        let standing = RunningCluster {
             folder: cluster.folder().to_owned(),
             system: System::Embedded(cluster),
             block: block.clone(),
@@ -164,24 +167,28 @@ impl<'a> Run<'a> {
     }
 
     /// Stops a cluster and adds its ISR events to the measurements.
-    pub(crate) fn stop_cluster(&mut self, it: Standing) {
+    pub(crate) fn stop_cluster(&mut self, it: RunningCluster) {
         let mut complaints = it.system.stop();
         if let Some(hosts) = &it.hosts {
             complaints
                 .extend(hosts.fetch_events(&it.folder, self.settings.workload.cluster.brokers));
         }
         let files = it.events_files.iter().map(PathBuf::as_path);
-        let mut events = IsrEvents::read(files, &self.book.clocks, &it.clock_history);
+        let mut events = IsrEvents::read(files, &self.measurements.clocks, &it.clock_history);
         complaints.append(&mut events.complaints);
         for cell in &it.block.cells {
             let mut of_standing_topic = events.take(&slices::standing_topic(cell));
             for repeat in it.repeats.clone() {
-                self.book.add_events(cell, repeat, &mut events.take(&cell::topic(cell, repeat)));
-                self.book.add_events(cell, repeat, &mut of_standing_topic);
+                self.measurements.add_events(
+                    cell,
+                    repeat,
+                    &mut events.take(&cell::topic(cell, repeat)),
+                );
+                self.measurements.add_events(cell, repeat, &mut of_standing_topic);
             }
         }
         let what = describe(&self.settings.workload, &it.block);
-        self.book
+        self.measurements
             .warnings
             .extend(complaints.iter().map(|complaint| format!("{what}: {complaint}")));
     }
@@ -193,13 +200,15 @@ impl<'a> Run<'a> {
             return Ok(());
         };
         let workload = &self.settings.workload;
-        if !self.over.is_empty() && space::require((launch, hosts), workload, bytes).is_err() {
-            for folder in self.over.drain(..) {
+        if !self.stopped_folders.is_empty()
+            && space::require((launch, hosts), workload, bytes).is_err()
+        {
+            for folder in self.stopped_folders.drain(..) {
                 // If a removal fails, the space check below reports it.
                 let _ = hosts.map(|hosts| hosts.remove(&folder));
                 let _ = fs::remove_dir_all(folder);
             }
-            self.book.devices.write_back();
+            self.measurements.devices.write_back();
             thread::sleep(PAUSE_AFTER_DELETION);
         }
         Ok(space::require((launch, hosts), workload, bytes)?)

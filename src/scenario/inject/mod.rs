@@ -55,7 +55,7 @@ const LONGEST_LOG_BALANCED: i8 = 2;
 const COMPLETE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Everything that the load and the faults of one cell produced.
-pub(crate) struct Driven {
+pub(crate) struct LoadOutcome {
     pub(crate) outcome: CellOutcome,
     /// What the driver observed of its own load.
     pub(crate) load: LoadEvidence,
@@ -67,10 +67,10 @@ pub(crate) struct Driven {
     pub(crate) readers: ReadersMeasured,
 }
 
-impl Driven {
+impl LoadOutcome {
     /// Wraps the outcome of a cell without faults.
-    pub(crate) fn undisturbed((outcome, load): (CellOutcome, LoadEvidence)) -> Driven {
-        Driven {
+    pub(crate) fn undisturbed((outcome, load): (CellOutcome, LoadEvidence)) -> LoadOutcome {
+        LoadOutcome {
             outcome,
             load,
             events: Vec::new(),
@@ -93,7 +93,7 @@ pub(crate) fn drive(
     executable: &Path,
     stop: &AtomicBool,
     progress: &Progress,
-) -> Result<Driven, RunError> {
+) -> Result<LoadOutcome, RunError> {
     cluster.await_complete(COMPLETE_TIMEOUT)?;
     let group_run = workload.group.as_ref().zip(group);
     let folder = cluster.folder().to_owned();
@@ -134,7 +134,7 @@ pub(crate) fn drive(
     };
     let readers = injector.rebuilds.measured(&outcome);
     let events = injector.into_events(outcome.measured_from, decisions);
-    Ok(Driven { outcome, load, events, failovers, group, readers })
+    Ok(LoadOutcome { outcome, load, events, failovers, group, readers })
 }
 
 /// Runs the load and the faults, then waits for all brokers to rejoin.

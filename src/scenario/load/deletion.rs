@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::Cells;
+use super::BlockRun;
 use crate::client::blocking::Client;
 use crate::system::member::Member;
 use crate::types::SystemKind;
@@ -14,7 +14,7 @@ use crate::types::SystemKind;
 /// Longer than the controller may take for a deletion.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
-impl Cells<'_, '_> {
+impl BlockRun<'_, '_> {
     /// Does nothing unless this run started a Kafka cluster. A failure is a warning.
     pub(crate) fn delete_kafka_topic(&mut self, topic: &str) {
         let Some(cluster) = self.system.seen().filter(|it| it.system() == SystemKind::Kafka) else {
@@ -28,7 +28,7 @@ impl Cells<'_, '_> {
         let mut addresses = cluster.brokers().iter().filter_map(Member::address);
         if !self.run.is_stopped() && !addresses.any(delete) {
             let words = format!("kafka: topic {topic} was not deleted, and may slow later cells");
-            self.run.book.warnings.push(words);
+            self.run.measurements.warnings.push(words);
         }
     }
 }

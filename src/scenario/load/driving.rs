@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::assignment::assignment;
 use super::subscribers::Subscribers;
-use super::{Cells, Run};
+use super::{BlockRun, Run};
 use crate::client::cluster_view::unfenced;
 use crate::config::workload::{Group, Load};
 use crate::driver::error::DriverError;
@@ -23,7 +23,7 @@ use crate::measure::evidence::LoadEvidence;
 use crate::measure::stalls::attribution::attribute;
 use crate::results::stalls::Stall;
 use crate::scenario::deploy::deployment::Deployment;
-use crate::scenario::inject::{self, Driven};
+use crate::scenario::inject::{self, LoadOutcome};
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::RunError;
 use crate::system::System;
@@ -36,7 +36,7 @@ const REGISTER_POLL: Duration = Duration::from_millis(20);
 /// The timeout of one request for the unfenced brokers.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Cells<'_, '_> {
+impl BlockRun<'_, '_> {
     fn driver_options(&mut self) -> Options {
         let workload = &self.run.settings.workload;
         let is_local = self.system.seen().is_some() && self.run.deployment.hosts().is_none();
@@ -78,7 +78,7 @@ impl Cells<'_, '_> {
         &mut self,
         spec: &CellSpec,
         group: Option<Group>,
-    ) -> Result<Driven, RunError> {
+    ) -> Result<LoadOutcome, RunError> {
         let load = &self.run.settings.workload.load;
         let tap = Arc::new(Tap::new(load.backlog_bytes > 0));
         let options = Options { tap: Arc::clone(&tap), ..self.driver_options() };
@@ -121,7 +121,7 @@ impl Cells<'_, '_> {
         let options = self.driver_options();
         let tap = Arc::clone(&options.tap);
         Subscribers::new(&load, spec, &tap, &self.system)
-            .beside(|| self.drive_with(spec, options).map(Driven::undisturbed))
+            .beside(|| self.drive_with(spec, options).map(LoadOutcome::undisturbed))
             .map(|driven| (driven.outcome, driven.load))
     }
 
@@ -130,7 +130,7 @@ impl Cells<'_, '_> {
         spec: &CellSpec,
         options: Options,
         group: Option<Group>,
-    ) -> Result<Driven, RunError> {
+    ) -> Result<LoadOutcome, RunError> {
         let workload = &self.run.settings.workload;
         if !(workload.faults.is_empty() && group.is_none())
             && let Some(cluster) = self.system.seen_mut()
@@ -149,7 +149,7 @@ impl Cells<'_, '_> {
                 );
             }
         }
-        self.drive_with(spec, options).map(Driven::undisturbed)
+        self.drive_with(spec, options).map(LoadOutcome::undisturbed)
     }
 
     /// Runs the driver. Retries topic creation while newly started brokers are registering.
@@ -167,7 +167,7 @@ impl Cells<'_, '_> {
         options: Options,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
         let cutoff = self.method().cutoff;
-        let Cells { run: Run { progress, stop, .. }, system, cpu, watch, .. } = self;
+        let BlockRun { run: Run { progress, stop, .. }, system, cpu, watch, .. } = self;
         let deadline = Instant::now() + REGISTER_TIMEOUT;
         let bootstrap = system.bootstrap();
         let mut spec = spec.clone();

@@ -10,7 +10,7 @@ use crate::client::blocking::{Client, ClientError};
 use crate::system::System;
 use crate::types::ErrorCode;
 
-use super::Cells;
+use super::BlockRun;
 use crate::scenario::run::RunError;
 
 /// Keeps each topic small enough that creating it does not block a broker for long.
@@ -19,7 +19,7 @@ const TOPIC_PARTITIONS_MAX: u32 = 1_000;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-impl Cells<'_, '_> {
+impl BlockRun<'_, '_> {
     /// Creates `count` idle partitions and waits until every reachable broker knows them.
     pub(crate) fn create_idle(&mut self, count: u32) -> Result<(), RunError> {
         if count == 0 {

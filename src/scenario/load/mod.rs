@@ -45,7 +45,7 @@ use self::steady::Judge;
 use super::audit;
 use super::audit::replica_log::Logs;
 use super::deploy::deployment::Deployment;
-use super::inject::Driven;
+use super::inject::LoadOutcome;
 use super::observe::cpu_use::CpuUse;
 use super::observe::evidence::{Baseline, remote_placement};
 use super::observe::links;
@@ -54,7 +54,7 @@ use super::observe::traffic::flows;
 use super::plan::cell::{self, CellObservations};
 use super::progress::Progress;
 use super::reason::with_sources;
-use super::result::Book;
+use super::result::Measurements;
 use super::run::{RunError, Settings};
 
 /// The timeout for each broker's traffic counters. It is generous because hosts may be busy.
@@ -66,11 +66,11 @@ pub(crate) struct Run<'a> {
     pub(crate) deployment: Deployment<'a>,
     pub(crate) stop: &'a AtomicBool,
     pub(crate) progress: &'a mut Progress,
-    pub(crate) book: &'a mut Book,
+    pub(crate) measurements: &'a mut Measurements,
     /// Holds Kafka's cluster while ackmark's is measured.
     pub(crate) rest: Rest,
     /// The folders of stopped clusters, which have not been deleted yet.
-    pub(crate) over: Vec<PathBuf>,
+    pub(crate) stopped_folders: Vec<PathBuf>,
     /// Set if the run is one repeat of a session.
     pub(crate) slices: Option<&'a mut Slices>,
 }
@@ -81,16 +81,16 @@ impl<'a> Run<'a> {
         deployment: Deployment<'a>,
         stop: &'a AtomicBool,
         progress: &'a mut Progress,
-        book: &'a mut Book,
+        measurements: &'a mut Measurements,
     ) -> Run<'a> {
         Run {
             settings,
             deployment,
             stop,
             progress,
-            book,
+            measurements,
             rest: Rest::default(),
-            over: Vec::new(),
+            stopped_folders: Vec::new(),
             slices: None,
         }
     }
@@ -101,7 +101,7 @@ impl<'a> Run<'a> {
 }
 
 /// Runs the cells of one block on its cluster.
-pub(crate) struct Cells<'a, 'b> {
+pub(crate) struct BlockRun<'a, 'b> {
     pub(crate) run: &'a mut Run<'b>,
     pub(crate) system: System,
     pub(crate) repeat: usize,
@@ -117,14 +117,14 @@ pub(crate) struct Cells<'a, 'b> {
     pub(crate) topic: Option<Arc<StandingTopic>>,
 }
 
-impl<'a, 'b> Cells<'a, 'b> {
+impl<'a, 'b> BlockRun<'a, 'b> {
     pub(crate) fn new(
         run: &'a mut Run<'b>,
         system: System,
         repeat: usize,
         is_warm: bool,
-    ) -> Cells<'a, 'b> {
-        Cells {
+    ) -> BlockRun<'a, 'b> {
+        BlockRun {
             run,
             system,
             repeat,
@@ -150,7 +150,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         if self.run.is_stopped() || !self.find_saturation(cell)? {
             return Ok(None);
         }
-        let cell = self.run.book.resolved(cell);
+        let cell = self.run.measurements.resolved(cell);
         let spec = self.begin_cell(&cell)?;
         Ok(Some((cell, spec)))
     }
@@ -159,7 +159,7 @@ impl<'a, 'b> Cells<'a, 'b> {
     fn find_saturation(&mut self, planned: &Cell) -> Result<bool, RunError> {
         let Pacing::Share { arrival, .. } = planned.pacing else { return Ok(true) };
         let workload = &self.run.settings.workload;
-        if self.run.book.saturation(planned).is_none() {
+        if self.run.measurements.saturation(planned).is_none() {
             let name = described::cell_name(workload, planned);
             let mut number = 0;
             let probe = (arrival, workload.load.saturation_probe);
@@ -185,9 +185,9 @@ impl<'a, 'b> Cells<'a, 'b> {
                 let words = format!("{name}: no rate was sustained: its shares are not run");
                 self.run.progress.note(&words);
             }
-            self.run.book.add_saturation(planned, found);
+            self.run.measurements.add_saturation(planned, found);
         }
-        let resolved = self.run.book.resolved(planned);
+        let resolved = self.run.measurements.resolved(planned);
         let failure = match resolved.pacing.rate_per_s() {
             None => Some(saturation::NOT_FOUND.to_owned()),
             Some(_) => {
@@ -197,7 +197,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         };
         let may_run = failure.is_none();
         if !may_run {
-            self.run.book.failures[planned.index] = failure;
+            self.run.measurements.failures[planned.index] = failure;
         }
         Ok(may_run)
     }
@@ -207,7 +207,7 @@ impl<'a, 'b> Cells<'a, 'b> {
     fn settle(&self) {
         match self.run.deployment.hosts() {
             Some(hosts) => drop(hosts.each::<()>(&HostRequest::WriteBack)),
-            None => self.run.book.devices.write_back(),
+            None => self.run.measurements.devices.write_back(),
         }
     }
 
@@ -229,7 +229,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         &mut self,
         planned: &Cell,
         spec: CellSpec,
-        load: impl FnOnce(&mut Self, &CellSpec) -> Result<Driven, RunError>,
+        load: impl FnOnce(&mut Self, &CellSpec) -> Result<LoadOutcome, RunError>,
     ) -> Result<Option<(Measured, Option<History>)>, RunError> {
         let workload = &self.run.settings.workload;
         let repeat = self.repeat;
@@ -245,14 +245,15 @@ impl<'a, 'b> Cells<'a, 'b> {
         let access = self.system.access();
         let baseline = Baseline::take(&self.system, planned.cluster.shards);
         let exchanged = traffic(&access, self.system.bootstrap(), TRAFFIC_TIMEOUT);
-        self.cpu = CpuUse::new(self.run.book.samples_threads, self.run.deployment.hosts());
+        self.cpu = CpuUse::new(self.run.measurements.samples_threads, self.run.deployment.hosts());
         let bootstrap = self.system.bootstrap();
         let drift = DriftTracker::start(&access, bootstrap, TRAFFIC_TIMEOUT, &self.clock_history)
             .map_err(RunError::Thread)?;
         let spec = CellSpec { clocks: drift.clocks.clone(), ..spec };
         let judge = Judge::new(workload, planned);
         let spec = CellSpec { warmup: judge.warmup, duration: judge.window, ..spec };
-        let (recording, samplers) = self.run.book.devices.record().map_err(RunError::Thread)?;
+        let (recording, samplers) =
+            self.run.measurements.devices.record().map_err(RunError::Thread)?;
         self.watch = Some(Watch { judge, recording: recording.clone(), stalls: None });
         let (interference, flushers) = (self.run.watch_hosts()?, self.start_flushers()?);
         let driven = load(self, &spec);
@@ -261,7 +262,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         let contamination = interference.finish();
         self.cpu.finish();
         let watch = self.watch.take();
-        let Driven { mut outcome, load, events, failovers, group, readers } = match driven {
+        let LoadOutcome { mut outcome, load, events, failovers, group, readers } = match driven {
             Ok(driven) => driven,
             Err(RunError::Driver(DriverError::Stopped)) => return Ok(None),
             Err(error) => return Err(error),
@@ -270,7 +271,7 @@ impl<'a, 'b> Cells<'a, 'b> {
             let load_end = outcome.measured_from.plus(spec.duration.min(outcome.wall));
             slices.write_backs.push(at.since(load_end));
         }
-        self.run.book.clocks.clone_from(&drift.first);
+        self.run.measurements.clocks.clone_from(&drift.first);
         let offsets = drift.finish();
         let exchanged = exchanged.zip(traffic(&access, self.system.bootstrap(), TRAFFIC_TIMEOUT));
         let zones = &workload.cluster.zones;
@@ -292,13 +293,13 @@ impl<'a, 'b> Cells<'a, 'b> {
         };
         self.record_storage(planned, &storage, &mut outcome);
         if let Some(watch) = watch {
-            watch.finish(repeat, &outcome, &mut self.run.book.machine[planned.index]);
+            watch.finish(repeat, &outcome, &mut self.run.measurements.machine[planned.index]);
         }
         let mut evidence =
             baseline.evidence(&self.system, &spec.topic, load, self.cpu.cpus("driver"));
         evidence.placement = evidence.placement.or_else(|| self.remote_placement(planned));
-        self.run.book.evidence[planned.index].push(evidence);
-        self.run.book.readers[planned.index].push(readers);
+        self.run.measurements.evidence[planned.index].push(evidence);
+        self.run.measurements.readers[planned.index].push(readers);
         let history = outcome.history.clone();
         let mut measured = cell::measured(repeat, spec.duration, outcome, surroundings);
         if measured.cut_short.is_some() && self.method().cutoff.is_some() {
@@ -346,7 +347,7 @@ impl<'a, 'b> Cells<'a, 'b> {
         if let Err(error) = &running {
             measured.cut_short = Some(with_sources(error));
         }
-        self.run.book.repeats[planned.index].push(measured);
+        self.run.measurements.repeats[planned.index].push(measured);
         Ok(running.map_err(ClusterError::from)?)
     }
 

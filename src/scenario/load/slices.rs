@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Cells, Run};
+use super::{BlockRun, Run};
 use crate::config::cells::{Block, Cell};
 use crate::config::workload::{Arrival, Pacing};
 use crate::driver::error::DriverError;
@@ -18,7 +18,7 @@ use crate::measure::clock;
 use crate::measure::threads::Periodic;
 use crate::results::clocks::Link;
 use crate::results::measured::Measured;
-use crate::scenario::deploy::cluster::Standing;
+use crate::scenario::deploy::cluster::RunningCluster;
 use crate::scenario::deploy::deployment::Deployment;
 use crate::scenario::observe::interference::Interference;
 use crate::scenario::plan::cell;
@@ -95,7 +95,7 @@ pub(crate) fn standing_topic(cell: &Cell) -> String {
 #[derive(Default)]
 pub(crate) struct Slices {
     pub(crate) method: Method,
-    pub(crate) standing: Vec<Standing>,
+    pub(crate) standing: Vec<RunningCluster>,
     /// Each cell's topic, by cell index.
     pub(crate) topics: BTreeMap<usize, Arc<StandingTopic>>,
     /// From the end of each unbroken page-cache load until its records were on disk.
@@ -115,7 +115,7 @@ impl<'a> Run<'a> {
     }
 }
 
-impl Cells<'_, '_> {
+impl BlockRun<'_, '_> {
     pub(crate) fn method(&self) -> Method {
         self.run.slices.as_ref().map(|it| it.method).unwrap_or_default()
     }
@@ -174,7 +174,7 @@ impl Cells<'_, '_> {
         Some(clock::now())
     }
 
-    /// Starts continuous write-back. On remote hosts it runs until the next [`Cells::settle`].
+    /// Starts continuous write-back. On remote hosts it runs until the next [`BlockRun::settle`].
     pub(crate) fn start_flushers(&self) -> Result<Option<Periodic>, RunError> {
         let Some(cluster) = self.system.seen().filter(|_| self.method().writes_back) else {
             return Ok(None);

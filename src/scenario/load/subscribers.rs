@@ -15,7 +15,7 @@ use crate::environment::process::read_bytes;
 use crate::environment::{drop_cached, write_back};
 use crate::measure::{clock, threads};
 use crate::results::readers::{Drain, ReadersMeasured};
-use crate::scenario::inject::Driven;
+use crate::scenario::inject::LoadOutcome;
 use crate::scenario::run::RunError;
 use crate::system::System;
 use crate::types::{Acks, MonotonicTime};
@@ -66,8 +66,8 @@ impl<'a> Subscribers<'a> {
     /// Reads while `drive` runs the cell, whose recorders must write to the tap.
     pub(crate) fn beside(
         &self,
-        drive: impl FnOnce() -> Result<Driven, RunError>,
-    ) -> Result<Driven, RunError> {
+        drive: impl FnOnce() -> Result<LoadOutcome, RunError>,
+    ) -> Result<LoadOutcome, RunError> {
         let Subscribers { load, shared, .. } = self;
         let has_backlog = load.backlog_bytes > 0;
         thread::scope(|scope| {

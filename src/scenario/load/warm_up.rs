@@ -12,7 +12,7 @@ use crate::results::steady::{NOT_LEVEL, STILL_COMPILING};
 use crate::system::member::Member;
 use crate::types::{Acks, SystemKind};
 
-use super::Cells;
+use super::BlockRun;
 use crate::scenario::plan::cell;
 use crate::scenario::run::RunError;
 
@@ -33,7 +33,7 @@ const COMPILING_MAX: f64 = 0.5;
 /// A new topic's first records wait for its followers to find it.
 const WINDOW_WARMUP: Duration = Duration::from_secs(1);
 
-impl Cells<'_, '_> {
+impl BlockRun<'_, '_> {
     /// Runs each kind of cell once, then closed-loop windows until Kafka is warm. A cluster that
     /// was warmed up in an earlier round gets one window.
     pub(crate) fn warm_up_jvm(&mut self, block: &Block) -> Result<(), RunError> {
@@ -71,7 +71,7 @@ impl Cells<'_, '_> {
                 let words =
                     format!("{system}: {reason}; raise load.level_window, or use more CPUs");
                 self.run.progress.note(&words);
-                self.run.book.warnings.push(words);
+                self.run.measurements.warnings.push(words);
                 return Ok(());
             }
             if medians_ns.len().is_multiple_of(WINDOWS) {

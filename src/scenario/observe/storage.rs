@@ -14,7 +14,7 @@ use crate::measure::storage::stalls::StalledRead;
 use crate::results::storage::{Storage, StorageMark};
 use crate::types::MonotonicTime;
 
-use crate::scenario::load::Cells;
+use crate::scenario::load::BlockRun;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -27,7 +27,7 @@ pub(crate) struct StorageSample {
     device_bytes: Option<u64>,
 }
 
-impl Cells<'_, '_> {
+impl BlockRun<'_, '_> {
     /// Samples the counters, including the storage events since `earlier`.
     pub(crate) fn sample_storage(&self, earlier: Option<&StorageSample>) -> StorageSample {
         let earlier = earlier.map(|sample| &sample.reports);
@@ -86,7 +86,7 @@ impl Cells<'_, '_> {
             }
         }
         if reports().any(|report| report.is_truncated) {
-            self.run.book.warnings.push(format!(
+            self.run.measurements.warnings.push(format!(
                 "cell {} had more stalls or rolls than a broker keeps: the earliest are counted, \
                  but missing from the timeline and from the stage event_loop_stall",
                 cell.index
@@ -102,7 +102,7 @@ impl Cells<'_, '_> {
             kind: kind.to_owned(),
             count,
         };
-        self.run.book.storage[cell.index].push(Storage {
+        self.run.measurements.storage[cell.index].push(Storage {
             log_layout: distinct(|report| &report.layout),
             segment_preparation: distinct(|report| &report.preparation),
             counts: counts(&before.reports, &after.reports),

@@ -1,7 +1,8 @@
 //! Rare situations that runs must reach. A pinned seed silently stops reaching its situation when
 //! anything changes the order of events; a count of zero is noticed.
 //!
-//! Those that plain draws reach once in thousands of runs have seeds that are steered towards them.
+//! Some seeds are steered towards situations that random draws reach only once in thousands of
+//! runs.
 
 use std::time::Duration;
 
@@ -11,10 +12,10 @@ use super::retention::Limits;
 use crate::protocol::controller::{Compat, Quirks};
 use crate::types::{DurabilityMode, FetchPipeline, HwmGate, UncleanRecovery};
 
-/// So many consecutive seeds reach every scenario of their profile.
+/// This many consecutive seeds must reach every scenario of their profile.
 pub(super) const SEEDS_NEEDED: u64 = 300;
 
-/// What its followers held in the earlier epoch must not count.
+/// Such a leader must discard its followers' progress from the earlier epoch.
 pub(super) const SKIPPED_EPOCH: &str = "leaders that skipped a leader epoch";
 pub(super) const LONG_HEALING: &str = "healings that needed more time for copying";
 pub(super) const DESIGNATED_AFTER_REASSIGNMENT: &str = "designated elections after reassignments";
@@ -87,7 +88,7 @@ pub(super) fn steer(seed: u64, profile: Profile, options: &mut Options) {
         return;
     }
     match seed % 100 {
-        // A third of these reach it.
+        // About a third of these seeds reach the scenario.
         27 | 37 | 47 | 87 | 97 => towards_skipped_epoch(options),
         58 => towards_long_healing(options),
         11 | 61 => towards_designated_election(options),

@@ -155,12 +155,12 @@ pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
     if cluster.replication_factor > 1 && !shared.is_empty() {
         warnings.push(format!("replicas share a device: {}", shared.join(", ")));
     }
-    run.book.warnings.extend(warnings);
-    run.book.power_loss_doubt = devices.trial_doubt();
-    if let Some(doubt) = &run.book.power_loss_doubt {
+    run.measurements.warnings.extend(warnings);
+    run.measurements.power_loss_doubt = devices.trial_doubt();
+    if let Some(doubt) = &run.measurements.power_loss_doubt {
         run.progress.note(&format!("syncs are not shown to survive power loss: {doubt}"));
     }
-    run.book.devices = devices;
+    run.measurements.devices = devices;
     Ok(())
 }
 

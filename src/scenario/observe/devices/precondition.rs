@@ -21,7 +21,7 @@ pub(crate) fn precondition(run: &mut Run<'_>) -> Result<(), ClusterError> {
     let Some(limit_bytes) = workload.cluster.precondition_bytes else { return Ok(()) };
     let failed = |what: String, source| ClusterError::Files { path: what.into(), source };
     let mut plans = Vec::new();
-    for (index, host) in run.book.devices.hosts.iter_mut().enumerate() {
+    for (index, host) in run.measurements.devices.hosts.iter_mut().enumerate() {
         let mut filesystems = BTreeSet::new();
         let loaded = host.volumes.iter_mut().filter(|it| it.brokers > 0 || it.is_journals());
         for volume in loaded.filter(|it| filesystems.insert(it.probe.filesystem)) {
@@ -41,7 +41,7 @@ pub(crate) fn precondition(run: &mut Run<'_>) -> Result<(), ClusterError> {
             plans.push((index, volume.folder, plan, what));
         }
     }
-    let hosts = &run.book.devices.hosts;
+    let hosts = &run.measurements.devices.hosts;
     let busy: BTreeSet<usize> = plans.iter().map(|(host, ..)| *host).collect();
     let total: u64 = plans.iter().map(|(_, _, plan, _)| plan.written_bytes).sum();
     for (host, folder, plan, what) in plans {
