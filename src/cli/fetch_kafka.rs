@@ -7,6 +7,7 @@ use std::{fs, io};
 use clap::Args;
 
 use crate::system::kafka::Jars;
+use crate::types::cold::ColdSort;
 
 use super::exit::{Exit, Failure};
 
@@ -84,7 +85,7 @@ fn fetch(folder: &Path, scratch: &Path) -> Result<(), Failure> {
         )));
     }
     // `Jars::find` needs the broker's jar, so an interrupted move does not count as complete.
-    names.sort_by_key(|name| name.starts_with("kafka_"));
+    names.cold_sort_by_key(|name| name.starts_with("kafka_"));
     let install = |name: &String| fs::rename(downloaded.join(name), folder.join(name));
     names.iter().try_for_each(install).map_err(unusable)
 }

@@ -12,6 +12,7 @@ use super::each_broker::{ask_each, describe};
 use crate::measure::clock;
 use crate::measure::clocks::{ClockHistory, Clocks, Sighting};
 use crate::measure::threads::Periodic;
+use crate::types::cold::ColdSort;
 use crate::types::{BrokerId, ClockId, MonotonicTime};
 use crate::wire;
 
@@ -67,7 +68,7 @@ impl DriftTracker {
     ) -> io::Result<DriftTracker> {
         let mut all = read_all(access, bootstrap, timeout).unwrap_or_default();
         let first = Vec::from_iter(all.iter().map(|(broker, _, sighting)| (*broker, *sighting)));
-        all.sort_by_key(|(_, _, it)| (it.clock.0, it.round_trip_ns));
+        all.cold_sort_by_key(|(_, _, it)| (it.clock.0, it.round_trip_ns));
         all.dedup_by_key(|(_, _, it)| it.clock);
         let clocks = Clocks::new(all.iter().map(|(_, _, sighting)| *sighting));
         let (mut starts, mut threads) = (Vec::new(), Periodic::default());

@@ -8,6 +8,7 @@ use kafka_protocol::messages::DescribeClusterRequest;
 
 use super::access::Access;
 use super::each_broker::{ask_each, describe};
+use crate::types::cold::ColdCollect;
 use crate::types::{BrokerEpoch, BrokerId, Exchange};
 use crate::wire;
 
@@ -56,5 +57,5 @@ pub(crate) fn statuses(
         let status = wire::status::read(&describe(client, wire::status::request())?)?;
         Some((BrokerId(broker.broker_id.0), status))
     });
-    statuses.into_iter().flatten().collect()
+    statuses.into_iter().flatten().cold_collect()
 }

@@ -12,6 +12,7 @@ use serde_json::Value;
 pub(crate) use crate::measure::machine::differences;
 use crate::results::added_settings;
 use crate::results::schema::{Cell, Factors, RunResult, Samples};
+use crate::types::cold::ColdCollect;
 
 use super::cluster::Cluster;
 
@@ -197,7 +198,7 @@ pub fn settings(result: &RunResult) -> BTreeMap<String, String> {
         .filter(|(_, key, _)| !workload.matrix.contains_key(*key))
         .map(|(table, key, value)| (format!("{table}.{key}"), shown(value)))
         .chain(result.has_epoll_driver().then(|| (DRIVER_ENGINE.to_owned(), "epoll".to_owned())))
-        .collect()
+        .cold_collect()
 }
 
 /// Keys whose values differ. A key that one side does not have says nothing: another release may

@@ -12,6 +12,7 @@ use std::ops::Range;
 
 use super::changes::{SEGMENT_MIN, median};
 use super::noise::{self, NOISE_MIN};
+use crate::types::cold::ColdSort;
 
 /// Fewest runs of a linear segment.
 const SLOPE_RUNS_MIN: usize = 12;
@@ -165,7 +166,7 @@ fn boundaries(logs: &[f64], deviations: &[f64]) -> Vec<usize> {
         (sum(at..at + SEGMENT_MIN) - sum(at - SEGMENT_MIN..at)).abs() / deviations[at]
     };
     let mut chosen = Vec::from_iter(SEGMENT_MIN..=logs.len() - SEGMENT_MIN);
-    chosen.sort_by(|a, b| contrast(*b).total_cmp(&contrast(*a)));
+    chosen.cold_sort_by(|a, b| contrast(*b).total_cmp(&contrast(*a)));
     chosen.truncate(BOUNDARIES_MAX / 2);
     chosen.extend((0..logs.len()).step_by(2 * logs.len() / BOUNDARIES_MAX).chain([logs.len()]));
     chosen.sort_unstable();

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::report::document::{self, Block, UNLIMITED};
 use crate::report::numbers;
+use crate::types::cold::ColdSort;
 
 use super::changes::RUNS_MIN;
 use super::series::{MethodChange, Series, Step};
@@ -59,7 +60,7 @@ fn findings(trend: &Trend) -> Vec<Block> {
         Some((step.at, step.is_worse, format!("{size}, at a {}", environment(series, change))))
     });
     let mut all = Vec::from_iter(steps.chain(of_environment).chain(drifts));
-    all.sort_by_key(|(at, ..)| *at);
+    all.cold_sort_by_key(|(at, ..)| *at);
     let block = |(_, is_worse, words)| match is_worse {
         true => Block::Warnings(vec![words]),
         false => Block::List(vec![words]),

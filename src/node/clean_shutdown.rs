@@ -18,6 +18,7 @@ use crate::protocol::broker::{
     Damage, FoundLog, LogDirectory, VouchedLog, clean_registration, damages, previous_broker_epoch,
 };
 use crate::storage::{self, StorageError};
+use crate::types::cold::ColdCollect;
 use crate::types::{
     BrokerEpoch, Format, LeaderEpoch, Offset, PartitionId, StoredFile, TopicId, TopicPartition,
 };
@@ -144,7 +145,7 @@ fn examine(
     directories: &[String],
 ) -> Result<LastStop, LastStopError> {
     let files: BTreeMap<&str, &[StoredFile]> =
-        vouched.iter().map(|log| (log.directory.as_str(), log.files.as_slice())).collect();
+        vouched.iter().map(|log| (log.directory.as_str(), log.files.as_slice())).cold_collect();
     let files_of = |name: &str| files.get(name).copied().unwrap_or_default();
     let mut found = Vec::new();
     for name in directories {

@@ -18,6 +18,7 @@ use super::clean_shutdown;
 use super::controller::METADATA_LOG_DIRECTORY;
 use crate::measure::atomic_file;
 use crate::protocol::metadata::DirectoryId;
+use crate::types::cold::ColdCollect;
 use crate::types::{BrokerId, Format};
 
 const LOCK_FILE: &str = ".lock";
@@ -136,7 +137,7 @@ fn check(path: &Path, text: &str, owner: Owner<'_>) -> Result<DirectoryId, DataD
         .filter(|line| !line.trim_start().starts_with('#'))
         .filter_map(|line| line.split_once('='))
         .map(|(key, value)| (key.trim(), value.trim()))
-        .collect();
+        .cold_collect();
     if let Some(version) = found.get("version") {
         at(path, FORMAT.check(version).map_err(io::Error::from))?;
     }

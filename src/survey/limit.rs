@@ -2,6 +2,7 @@
 
 use crate::measure::stage::Stage;
 use crate::results::schema::{Cell, Repeat};
+use crate::types::cold::ColdSort;
 
 /// A thread or the CPUs count as saturated from this share on.
 const SATURATED: f64 = 0.8;
@@ -151,7 +152,7 @@ pub(super) fn tally(rounds: &[Evidence]) -> Vec<(Limit, usize)> {
     .map(count)
     .to_vec();
     counts.retain(|(_, count)| *count > 0);
-    counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+    counts.cold_sort_by_key(|(_, count)| std::cmp::Reverse(*count));
     counts
 }
 

@@ -19,6 +19,7 @@ use crate::results::schema::RunResult;
 use crate::results::{folder, time};
 use crate::system::child::end_with_parent;
 use crate::types::Engine;
+use crate::types::cold::ColdSort;
 
 use super::super::exit::{Exit, Failure};
 use super::super::workloads::Overrides;
@@ -112,7 +113,7 @@ impl Arguments {
                 let Some(result) = result else { return Ok(session) };
                 results.push((side, result));
             }
-            results.sort_by_key(|(side, _)| *side == Side::New);
+            results.cold_sort_by_key(|(side, _)| *side == Side::New);
             let mut results = results.into_iter().map(|(_, result)| result);
             session.rounds.extend(results.next().zip(results.next()));
         }

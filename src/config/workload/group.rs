@@ -13,6 +13,7 @@ use crate::experiment::rebalance::event::{GroupEvent, GroupEventKind, MemberRole
 use crate::experiment::rebalance::group::{Group, OffsetsTopic, Policy};
 use crate::experiment::rebalance::upgrade;
 use crate::experiment::rebalance::varied::Varied;
+use crate::types::cold::ColdSort;
 
 use super::fault::RawFault;
 use super::{Cluster, Load};
@@ -114,7 +115,7 @@ pub(super) fn read(
             return Err(source.refused("group_event.kind", kind.span(), kind.get_ref(), problem));
         }
     }
-    events.sort_by_key(|event| event.at);
+    events.cold_sort_by_key(|event| event.at);
     Ok(GroupExperiment { group, varied, events })
 }
 

@@ -7,6 +7,7 @@ use super::numbers;
 use crate::experiment;
 use crate::results::outages::{HoldUp, Outage};
 use crate::results::schema::{Cell, Factors, RunResult};
+use crate::types::cold::ColdSort;
 use crate::types::median::median;
 
 const TITLE: &str = "The cost of each event";
@@ -75,7 +76,7 @@ fn groups(result: &RunResult) -> Vec<Group<'_>> {
             side.extend(outages);
         }
     }
-    groups.sort_by_key(|group| group.event);
+    groups.cold_sort_by_key(|group| group.event);
     groups
 }
 

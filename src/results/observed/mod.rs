@@ -22,6 +22,7 @@ use super::measured::Measured;
 use super::schema::{Cell, RunResult, Status};
 use super::warnings::{ACHIEVED_SHARE_MIN, OVERLOADED};
 use crate::config::workload::Workload;
+use crate::types::cold::ColdSort;
 
 /// What a stall of a few milliseconds makes differ in a short repeat, and the share of the repeats
 /// that must differ for a mark. The stall is in the latencies either way. Up to half of the repeats
@@ -231,7 +232,7 @@ fn observations(
             rule.apply(&Context { key, asked: &asked, workload, cell, measured, evidence })
         });
         let mut found = Vec::from_iter(found);
-        found.sort_by_key(|observation| observation.verdict);
+        found.cold_sort_by_key(|observation| observation.verdict);
         if let Some((_, share)) = TRANSIENT.iter().find(|it| is_sliced(workload) && it.0 == key) {
             let marked = found.iter().filter(|it| it.verdict == Verdict::Differs).count();
             if (marked as f64) < share * found.len() as f64 {

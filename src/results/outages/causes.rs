@@ -5,6 +5,7 @@ use std::ops::Range;
 use super::Causes;
 use crate::measure::isr::{IsrChange, IsrEvent, IsrEventKind};
 use crate::types::Acks;
+use crate::types::cold::ColdSort;
 
 /// One proposed change of an ISR.
 struct Proposal {
@@ -49,7 +50,7 @@ pub(super) fn of(
     let own = events.iter().filter(|it| it.partition == last.partition);
     let own = Vec::from_iter(own.filter(|it| it.began_ns() <= resumed_ns).copied());
     let mut proposals = Vec::from_iter(own.iter().copied().filter_map(Proposal::of));
-    proposals.sort_unstable_by_key(|it| it.submitted_ns);
+    proposals.cold_sort_by_key(|it| it.submitted_ns);
     let shrunk_ns = proposals.iter().rfind(|it| it.is_shrink).map(|it| it.submitted_ns);
     let fenced = own.iter().find(|it| matches!(it.kind, IsrEventKind::UnderMinIsr { .. }));
     let detected_ns = shrunk_ns.or(fenced.map(|it| it.began_ns())).unwrap_or(return_ns);

@@ -8,6 +8,7 @@ use crate::measure::evidence::WaitEvidence;
 use crate::measure::isr::{IsrChange, IsrEvent, IsrEventKind, IsrOutcome};
 use crate::results::measured::Measured;
 use crate::types::Acks;
+use crate::types::cold::ColdSort;
 
 struct Repeat<'a> {
     acks: Acks,
@@ -33,7 +34,7 @@ pub(super) fn outages(
     };
     let acknowledged = measured.spans.acknowledged.iter().map(|it| it.dues.oldest().0..it.until.0);
     let mut events = Vec::from_iter(&measured.isr_events);
-    events.sort_unstable_by_key(|event| event.began_ns());
+    events.cold_sort_by_key(|event| event.began_ns());
     let repeat = Repeat {
         acks,
         zero_ns,

@@ -22,6 +22,7 @@ use crate::driver::inspect::Inspector;
 use crate::driver::spec::CellSpec;
 use crate::faults::plan::{self, Act};
 use crate::system::embedded::Cluster;
+use crate::types::cold::ColdSort;
 use crate::types::{Acks, HwmGate, IsrWait, Offset, PartitionId, UncleanRecovery};
 use crate::wire::{self, Request};
 
@@ -249,7 +250,7 @@ fn read(
 ) -> Result<Replicas, ReadError> {
     let mut brokers = described.replicas.clone();
     // The leader first: the others are compared with it.
-    brokers.sort_by_key(|broker| Some(*broker) != described.leader);
+    brokers.cold_sort_by_key(|broker| Some(*broker) != described.leader);
     let (mut held, mut batches) = (Vec::new(), Vec::new());
     for broker in &brokers {
         let (replica, stored) = logs.read(*broker, name, inspector)?;

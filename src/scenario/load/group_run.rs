@@ -21,6 +21,7 @@ use crate::results::group::Watched;
 use crate::system::embedded::Cluster;
 use crate::system::member::Member;
 use crate::types::MonotonicTime;
+use crate::types::cold::{ColdCollect, ColdSort};
 
 use super::member_hosts::{LaunchPaths, MemberHostError, MemberHosts};
 use crate::scenario::progress::SNAPSHOT_INTERVAL;
@@ -216,7 +217,7 @@ impl<'a> GroupRun<'a> {
         let readings = Reading::of_all(&observed, self.spec.partitions as usize);
         let mut happenings: Vec<Happening> =
             std::mem::take(&mut self.happenings).into_values().chain(faults).collect();
-        happenings.sort_by_key(|one| one.at_ns);
+        happenings.cold_sort_by_key(|one| one.at_ns);
         let account = Account::of(&observed, &readings, &happenings, until.0);
         let lost_offsets = self.lost_offsets(cluster, &readings);
         let group = self.spec.group;
@@ -241,7 +242,7 @@ impl<'a> GroupRun<'a> {
             .find_map(ask)?
             .into_iter()
             .map(|(partition, offset)| (partition.0, offset.0))
-            .collect();
+            .cold_collect();
         let is_lost = |(index, reading): &(i32, &Reading)| {
             reading.committed > stored.get(index).copied().unwrap_or(0)
         };

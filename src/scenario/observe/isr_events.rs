@@ -7,6 +7,7 @@ use std::path::Path;
 
 use crate::measure::clocks::{ClockHistory, Sighting};
 use crate::measure::isr::IsrEvent;
+use crate::types::cold::ColdSort;
 use crate::types::{BrokerId, MonotonicTime};
 
 #[derive(Debug, Default)]
@@ -41,7 +42,7 @@ impl IsrEvents {
             }
         }
         for list in events.by_topic.values_mut() {
-            list.sort_by_key(IsrEvent::ended_ns);
+            list.cold_sort_by_key(IsrEvent::ended_ns);
         }
         events
     }

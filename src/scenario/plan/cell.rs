@@ -19,6 +19,7 @@ use crate::results::measured::Measured;
 use crate::results::schema;
 use crate::results::traffic::Flow;
 use crate::system::kafka::RETENTION_KEY;
+use crate::types::cold::ColdCollect;
 use crate::types::{Acks, MonotonicTime, UncleanRecovery};
 
 /// How long to wait for outstanding responses after the measured part.
@@ -243,7 +244,7 @@ fn failover(failover: &Failover, zero: MonotonicTime) -> schema::Failover {
         lost_broker: failover.lost.0,
         next_broker: failover.successor.map(|(broker, _)| broker.0),
         successor: failover.successor.map(|(_, from)| from.name().to_owned()),
-        took_ns: FailoverInterval::ALL.into_iter().filter_map(took).collect(),
+        took_ns: FailoverInterval::ALL.into_iter().filter_map(took).cold_collect(),
     }
 }
 
@@ -299,7 +300,7 @@ fn errors(failures: &[FailureCount]) -> BTreeMap<String, schema::ErrorCount> {
         batches: failure.batches,
         records: failure.records,
     };
-    failures.iter().map(|failure| (failure.failure.to_string(), count(failure))).collect()
+    failures.iter().map(|failure| (failure.failure.to_string(), count(failure))).cold_collect()
 }
 
 fn interval(interval: &Interval) -> schema::Interval {

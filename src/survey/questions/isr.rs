@@ -9,6 +9,7 @@ use crate::survey::outage::Outage;
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Entry, Row, Section, Table, quantity};
 use crate::survey::workloads::{MODES, Part};
+use crate::types::cold::ColdSort;
 use crate::types::median::median;
 
 /// Label, `hwm_gate` and `isr_wait`.
@@ -183,7 +184,7 @@ fn rejoins(survey: &Survey, part: Part, mode: &str, figure: OfRejoin) -> Rounds 
     let cells = cells.filter(|it| it.factors.durability == mode && it.factors.hwm_gate == KIP.1);
     let repeats = cells.flat_map(|cell| counted_repeats(cell).map(move |(_, it)| (cell, it)));
     let mut events = Vec::from_iter(repeats.filter_map(|(cell, it)| events(cell, it)).flatten());
-    events.sort_by_key(|event| event.ended_ns());
+    events.cold_sort_by_key(|event| event.ended_ns());
     let rejoin = |event: &IsrEvent| {
         let intervals = event.intervals();
         let ms =

@@ -27,6 +27,7 @@ use crate::survey::search::Ladder;
 use crate::survey::slices::{Slice, disturbance};
 use crate::survey::stored::{Record, Survey};
 use crate::survey::workloads::{ALL_MODES, Part, Site};
+use crate::types::cold::ColdSort;
 use crate::types::median::median;
 use crate::types::{Acks, DurabilityMode};
 
@@ -453,7 +454,7 @@ impl<'a> Steps<'a> {
 fn slowed_after_bytes(open: &Open, repeat: usize) -> Option<f64> {
     let runs = open.session.cells().filter_map(|(cell, done)| Some((cell, done.get(repeat)?)));
     let mut runs = Vec::from_iter(runs);
-    runs.sort_by_key(|(_, run)| run.measured_from_ns);
+    runs.cold_sort_by_key(|(_, run)| run.measured_from_ns);
     let mut total = 0.0;
     runs.into_iter().find_map(|(cell, run)| {
         total += cost::written_bytes(&open.workload, cell.durability, run);

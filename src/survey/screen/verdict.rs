@@ -9,10 +9,11 @@ use crate::survey::questions::verdict::{rebuild_text, sentence};
 use crate::survey::questions::{drive, mode_label};
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Entry, ModeVerdict, Summary, UnbrokenRun, Verdict, number};
+use crate::types::cold::ColdSort;
 
 pub(super) fn findings(survey: &Survey, summary: &Summary, verdict: &Verdict) -> Vec<Block> {
     let mut modes = Vec::from_iter(&verdict.modes);
-    modes.sort_by_key(|it| {
+    modes.cold_sort_by_key(|it| {
         (!verdict.need.is_decided_by(&it.durability), it.outcome != verdict.outcome)
     });
     let deciding = modes.first().copied().filter(|it| verdict.need.is_decided_by(&it.durability));

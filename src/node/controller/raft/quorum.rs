@@ -25,6 +25,7 @@ use crate::measure::{clock, delay};
 use crate::node::controller::metadata_log::{MetadataLogError, Recovery};
 use crate::node::controller::metrics::Now;
 use crate::protocol::metadata::ClusterMetadata;
+use crate::types::cold::ColdCollect;
 use crate::types::{BrokerId, LeaderEpoch};
 
 /// The snapshot chunk size, well below the request size limit.
@@ -135,7 +136,7 @@ impl Quorum {
         }
         let voter = Rc::new(voter);
         let mut addresses: BTreeMap<_, _> =
-            config.voters.iter().map(|&(id, address)| (node_id(id), address)).collect();
+            config.voters.iter().map(|&(id, address)| (node_id(id), address)).cold_collect();
         addresses.entry(node).or_insert(config.listen);
         let addresses = Rc::new(addresses);
         let cluster = crate::types::crc::crc32c(config.cluster_id.as_bytes());

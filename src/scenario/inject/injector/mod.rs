@@ -21,6 +21,7 @@ use crate::results::schema;
 use crate::system::child::STOP_TIMEOUT;
 use crate::system::embedded::{Cluster, ClusterError};
 use crate::system::member::Member;
+use crate::types::cold::ColdSort;
 use crate::types::{BrokerId, MonotonicTime};
 
 use super::operator::Setting;
@@ -328,7 +329,7 @@ impl<'a> Injector<'a> {
     pub(crate) fn restore_settings(&mut self, cluster: &Cluster) {
         let mut own: Vec<Setting<'a>> =
             self.faults.iter().filter_map(|fault| self.configured_setting(fault.kind)).collect();
-        own.sort_by_key(|setting| setting.to_string());
+        own.cold_sort_by_key(|setting| setting.to_string());
         own.dedup();
         for setting in own {
             if let Err(why) = setting.apply_at_any(addresses(cluster)) {

@@ -5,6 +5,7 @@ use super::{Devices, Host, Volume};
 use crate::config::cells::Cell;
 use crate::config::workload::Workload;
 use crate::environment::monitor::Request;
+use crate::types::cold::ColdCollect;
 use crate::types::{Acks, DurabilityMode, LogLayout};
 
 impl Devices {
@@ -43,7 +44,8 @@ impl Recording {
             let device = volume.probe.device.as_deref()?;
             Some((track.host.qualified(device), track.writes_and_flushes(device)?))
         };
-        let by_device: std::collections::BTreeMap<_, _> = synced.iter().filter_map(sent).collect();
+        let by_device: std::collections::BTreeMap<_, _> =
+            synced.iter().filter_map(sent).cold_collect();
         let sum = by_device.values().fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
         synced.iter().find_map(|one @ (track, volume)| {
             let counts = sent(one).map(|(_, own)| if is_of_each { own } else { sum });

@@ -19,6 +19,7 @@ use crate::environment::scratch::Scratch;
 use crate::environment::{FloorError, FloorSettings, Floors};
 use crate::results::measured::Measured;
 use crate::results::schema;
+use crate::types::cold::ColdCollect;
 use crate::types::{
     BrokerId, DurabilityMode, LogLayout, Preparation, Replication, StorePlace, SystemKind,
 };
@@ -201,7 +202,7 @@ impl RunFloors {
         let known = |(name, value): (&str, Option<u64>)| Some((name.to_owned(), value?));
         let floor = schema::Floor {
             formula: formula(mode, cell.acks).to_owned(),
-            parts_ns: parts.into_iter().filter_map(known).collect::<BTreeMap<_, _>>(),
+            parts_ns: parts.into_iter().filter_map(known).cold_collect::<BTreeMap<_, _>>(),
             floor_ns: floors.bound_ns(mode, cell.acks)?,
             ratio: None,
         };
