@@ -7,15 +7,19 @@
 //! `FindController` back to `Versions`, on a connection to the controller.
 
 mod known;
-mod requests;
 mod view;
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    ApiVersionsResponse, CreateTopicsResponse, InitProducerIdResponse, MetadataResponse,
+    ApiVersionsRequest, ApiVersionsResponse, CreateTopicsRequest, CreateTopicsResponse,
+    InitProducerIdRequest, InitProducerIdResponse, MetadataRequest, MetadataResponse, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -29,7 +33,7 @@ use crate::driver::messages::{FETCH, PRODUCE, Versions};
 use crate::driver::spec::CellSpec;
 use crate::engine::{ConnectionId, Io};
 use crate::types::{Acks, BrokerId, ErrorCode, MonotonicTime, ProducerId};
-use crate::wire::{self, ApiKey, Response, VersionRange};
+use crate::wire::{self, ApiKey, Request, Response, VersionRange};
 
 const CREATE_TOPICS: VersionRange = VersionRange { min: 2, max: 7 };
 pub(super) const METADATA: VersionRange = VersionRange { min: 4, max: 12 };
@@ -42,6 +46,8 @@ const WRITE_OPERATION: i32 = 1 << 4;
 /// The pause between metadata requests while the topic is not ready. It is short, because it adds
 /// to every measured outage and an election takes only milliseconds.
 const RETRY_BACKOFF: Duration = Duration::from_millis(5);
+/// The first version of Metadata that reports authorized operations (KIP-430).
+const METADATA_WITH_OPERATIONS: i16 = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
@@ -422,5 +428,57 @@ impl MetadataClient {
             DriverError::refused(&self.topic.name, api, code, &self.link.address().to_string())
         });
         self.last_error.take_if(|_| error::is_fatal(code)).map_or(Ok(()), Err)
+    }
+
+    fn request(&self, api: ApiKey) -> Request {
+        match api {
+            ApiKey::ApiVersions if self.negotiated.api_versions == 0 => {
+                Request::ApiVersions(ApiVersionsRequest::default())
+            }
+            ApiKey::ApiVersions => versions::request(CLIENT_ID),
+            ApiKey::CreateTopics => Request::CreateTopics(self.create_request()),
+            ApiKey::InitProducerId => Request::InitProducerId(
+                InitProducerIdRequest::default()
+                    .with_transactional_id(None)
+                    .with_producer_id((-1).into())
+                    .with_producer_epoch(-1),
+            ),
+            _ => {
+                let topic = MetadataRequestTopic::default()
+                    .with_name(Some(TopicName(self.topic.name.clone())));
+                let wants_operations =
+                    self.wants_operations && self.negotiated.metadata >= METADATA_WITH_OPERATIONS;
+                let request = MetadataRequest::default()
+                    .with_topics(Some(vec![topic]))
+                    .with_include_topic_authorized_operations(wants_operations);
+                Request::Metadata(request.with_allow_auto_topic_creation(false))
+            }
+        }
+    }
+
+    fn create_request(&self) -> CreateTopicsRequest {
+        let configs = self.topic.configs.iter().map(|(name, value)| {
+            CreatableTopicConfig::default()
+                .with_name(StrBytes::from_string(name.clone()))
+                .with_value(Some(StrBytes::from_string(value.clone())))
+        });
+        let assigned = (0..self.topic.partitions).zip(self.topic.assignment.iter().cycle());
+        let assignments = assigned.map(|(partition, replicas)| {
+            CreatableReplicaAssignment::default()
+                .with_partition_index(partition)
+                .with_broker_ids(replicas.iter().map(|id| id.0.into()).collect())
+        });
+        let (partitions, replication_factor) = match self.topic.assignment.is_empty() {
+            true => (self.topic.partitions, self.topic.replication_factor),
+            false => (-1, -1),
+        };
+        let topic = CreatableTopic::default()
+            .with_name(TopicName(self.topic.name.clone()))
+            .with_num_partitions(partitions)
+            .with_replication_factor(replication_factor)
+            .with_assignments(assignments.collect())
+            .with_configs(configs.collect());
+        let timeout_ms = wire::millis(self.request_timeout);
+        CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(timeout_ms)
     }
 }

@@ -50,7 +50,7 @@ impl Process {
         open: OpenReplicas,
     ) -> Process {
         Process {
-            storage: LogManager::new(config.clone(), storage, open, |line| tell(line)),
+            storage: LogManager::new(config.clone(), storage, open, |line| warn(line)),
             config,
             mailboxes,
             metrics: None,
@@ -215,7 +215,7 @@ impl ShardEnv for Process {
     }
 
     fn log(&mut self, line: fmt::Arguments<'_>) {
-        tell(line);
+        warn(line);
     }
 
     /// Logs the reason the first time that a connection is refused.

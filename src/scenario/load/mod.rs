@@ -1,7 +1,6 @@
 //! Runs the cells of a block, one after another, on a running cluster.
 
 mod assignment;
-mod deletion;
 mod driving;
 pub(super) mod group_run;
 mod idle;
@@ -12,12 +11,14 @@ pub(super) mod steady;
 mod subscribers;
 mod warm_up;
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::checker::history::History;
+use crate::client::blocking::Client;
 use crate::client::clocks::DriftTracker;
 use crate::client::traffic::traffic;
 use crate::config::cells::{Block, Cell};
@@ -36,9 +37,10 @@ use crate::results::{described, schema};
 use crate::system::System;
 use crate::system::embedded::{Cluster, ClusterError};
 use crate::system::hosts::prefix;
+use crate::system::member::Member;
 use crate::system::monitor::agent::HostRequest;
 use crate::system::rest::Rest;
-use crate::types::DurabilityMode;
+use crate::types::{DurabilityMode, SystemKind};
 
 use self::slices::Slices;
 use self::steady::Judge;
@@ -59,6 +61,8 @@ use super::run::{RunError, Settings};
 
 /// The timeout for each broker's traffic counters. It is generous because hosts may be busy.
 const TRAFFIC_TIMEOUT: Duration = Duration::from_secs(5);
+/// Longer than the controller may take for a deletion.
+const DELETE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The state of a run in progress.
 pub(crate) struct Run<'a> {
@@ -370,6 +374,26 @@ impl<'a, 'b> BlockRun<'a, 'b> {
             schema::Node { process, name }
         };
         usage(cluster).into_iter().map(node).collect()
+    }
+
+    /// Deletes a finished topic if this run started a Kafka cluster. A failure is a warning.
+    ///
+    /// That cluster lives for the whole run, to stay warm, and its leaders read every partition of a
+    /// fetch session for each fetch. Idle topics would make each cell slower than the one before.
+    fn delete_kafka_topic(&mut self, topic: &str) {
+        let Some(cluster) = self.system.seen().filter(|it| it.system() == SystemKind::Kafka) else {
+            return;
+        };
+        let delete = |address: SocketAddr| {
+            let client = Client::connect(&address.to_string(), DELETE_TIMEOUT);
+            let results = client.and_then(|mut it| it.delete_topics(&[topic.to_owned()]));
+            results.is_ok_and(|results| results.iter().all(|it| it.error_code == 0))
+        };
+        let mut addresses = cluster.brokers().iter().filter_map(Member::address);
+        if !self.run.is_stopped() && !addresses.any(delete) {
+            let words = format!("kafka: topic {topic} was not deleted, and may slow later cells");
+            self.run.measurements.warnings.push(words);
+        }
     }
 }
 
