@@ -33,7 +33,7 @@ pub enum WorkbenchError {
     #[error("controller: {0}")]
     Client(#[from] ClientError),
     /// A response does not match its request.
-    #[error("the controller answered something else than {0}")]
+    #[error("the controller sent an unexpected response to {0}")]
     Answer(&'static str),
     /// The controller refused.
     #[error("{what}: {error}")]

@@ -96,7 +96,7 @@ pub enum DriverError {
     #[error(transparent)]
     Thread(std::io::Error),
     /// The cell was stopped before the load began.
-    #[error("stopped before it was over")]
+    #[error("stopped before the load began")]
     Stopped,
 }
 

@@ -299,7 +299,7 @@ fn in_folder(
                 let reason = with_sources(&error);
                 measurements
                     .warnings
-                    .push(format!("the floor is of before the cells only: {reason}"));
+                    .push(format!("the floor was measured only before the cells: {reason}"));
                 before
             }
         };

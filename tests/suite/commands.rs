@@ -95,7 +95,7 @@ fn a_direct_mode_on_memory_is_refused_by_name() {
         return;
     };
     let (message, _out) = run_in(folder.path(), "fixtures/workloads/floor.toml");
-    assert!(message.contains("durability direct-dsync is asked for"), "{message}");
+    assert!(message.contains("durability direct-dsync was requested"), "{message}");
     assert!(message.contains(&folder.path().display().to_string()), "{message}");
     assert!(message.contains("tmpfs"), "{message}");
 }

@@ -36,7 +36,7 @@ pub enum ClientError {
         source: io::Error,
     },
     /// The connection broke. A broker that cannot reach the controller closes it too.
-    #[error("{address} gave no answer to {api}: {source}")]
+    #[error("{address} did not respond to {api}: {source}")]
     Broken {
         /// The address as the caller gave it.
         address: String,
@@ -46,7 +46,7 @@ pub enum ClientError {
         source: io::Error,
     },
     /// The response exceeds the size limit.
-    #[error("{address} announces an answer of {size_bytes} bytes: {size_bytes_max} are read")]
+    #[error("{address} sent a response of {size_bytes} bytes; the limit is {size_bytes_max}")]
     Size {
         /// The address as the caller gave it.
         address: String,
@@ -56,7 +56,7 @@ pub enum ClientError {
         size_bytes_max: usize,
     },
     /// A plaintext request got a TLS record in response.
-    #[error("{address} speaks TLS: --tls does too")]
+    #[error("{address} requires TLS: pass --tls")]
     Encrypted {
         /// The address as the caller gave it.
         address: String,
@@ -76,7 +76,7 @@ pub enum ClientError {
     #[error(transparent)]
     Wire(#[from] WireError),
     /// The response does not match the request.
-    #[error("{address} answered something else than {api}")]
+    #[error("{address} sent an unexpected response to {api}")]
     Unexpected {
         /// The address as the caller gave it.
         address: String,

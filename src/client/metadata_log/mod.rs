@@ -50,7 +50,7 @@ pub enum Read {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// A record is malformed, or has an unknown type or version.
-    #[error("the metadata log cannot be read on from offset {offset}: {source}")]
+    #[error("cannot read the metadata log at offset {offset}: {source}")]
     Record {
         /// The record's offset.
         offset: Offset,
@@ -58,7 +58,7 @@ pub enum ReadError {
         source: MetadataRecordError,
     },
     /// A batch is damaged.
-    #[error("the metadata log cannot be read on from offset {next}: {source}")]
+    #[error("cannot read the metadata log at offset {next}: {source}")]
     Batch {
         /// The offset after the last record read.
         next: Offset,

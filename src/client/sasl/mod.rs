@@ -205,7 +205,7 @@ impl Talk {
                 return Ok(false);
             }
             Response::SaslAuthenticate(answer) => answer,
-            _ => return Err(LoginError::Malformed("it answers something else")),
+            _ => return Err(LoginError::Malformed("it is not a SASL response")),
         };
         if answer.error_code != ErrorCode::None.code() {
             return Err(LoginError::Refused {
@@ -220,7 +220,7 @@ impl Talk {
         match &self.step {
             Step::Last { signature, .. } => {
                 let is_proven = text.strip_prefix("v=") == Some(signature.as_str());
-                let unproven = LoginError::Malformed("it does not know the password itself");
+                let unproven = LoginError::Malformed("the server's SCRAM signature is wrong");
                 is_proven.then_some(true).ok_or(unproven)
             }
             // OAUTHBEARER rejects a token with a challenge that holds the reason (RFC 7628, 3.2.2).
@@ -259,11 +259,13 @@ impl Talk {
         let field = |name| theirs.split(',').find_map(|field| field.strip_prefix(name));
         let nonce = field("r=")
             .filter(|nonce| nonce.len() > self.nonce.len() && nonce.starts_with(&self.nonce));
-        let nonce = nonce.ok_or("it does not go on from this client's nonce")?;
-        let salt = field("s=").and_then(|salt| BASE64.decode(salt).ok()).ok_or("it has no salt")?;
+        let nonce = nonce.ok_or("the server's nonce does not begin with the client's")?;
+        let salt = field("s=")
+            .and_then(|salt| BASE64.decode(salt).ok())
+            .ok_or("the salt is missing or invalid")?;
         let rounds = field("i=").and_then(|rounds| rounds.parse().ok());
         let rounds = rounds.filter(|rounds| ROUNDS.contains(rounds));
-        let rounds = rounds.ok_or("the rounds of its hash are not 4096 to 1000000")?;
+        let rounds = rounds.ok_or("the iteration count must be 4096 to 1000000")?;
         let salted = match self.salted.take() {
             Some(known) if known.salt == salt && known.rounds == rounds => known.key,
             _ => hash.salted(&self.login.password, &salt, rounds),

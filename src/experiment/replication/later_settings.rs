@@ -25,14 +25,14 @@ keys! {
     /// The keys of `[cluster]` that are not fields of [`Cluster`].
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LaterSettings in "cluster" {
-        /// Round trip added to everything that crosses a zone. Without zones, each broker is one.
+        /// Round-trip time added between zones. Without zones, each broker is its own zone.
         zone_rtt: Duration = key(Duration::ZERO, RoundTrip);
         /// Each emulated round trip varies by up to this much, either way; at most zone_rtt.
         zone_jitter: Duration = key(Duration::ZERO, RoundTrip);
         /// The driver's zone under zone_rtt; own is one without brokers. By default the first of
         /// zones, or own without them.
         driver_zone: String = key(String::new(), words("one of zones (without them `broker-1`, …), or `own`"));
-        /// Round trip between every broker and every controller; with 0, that of their zones.
+        /// Round-trip time between brokers and controllers; with 0, zone_rtt applies.
         controller_rtt: Duration = key(Duration::ZERO, RoundTrip);
         /// remote-wal: local.retention.ms of the cells' topics. Comprehensive republishing into
         /// another zone's bucket skips older segments; nothing is deleted.

@@ -133,7 +133,9 @@ fn render(shards: &[Arc<Gauges>], exchanged: &Exchanged) -> Result<String, fmt::
         ("replicas", "Replicas here", |g| &g.replicas),
         ("leaders", "Replicas here that lead", |g| &g.leaders),
         ("under_min_isr", "Partitions led here under min ISR", |g| &g.under_min_isr),
-        ("isr_changes_pending", "Partitions led here with an ISR proposal out", |g| &g.isr_pending),
+        ("isr_changes_pending", "Partitions led here with a pending ISR change", |g| {
+            &g.isr_pending
+        }),
         ("hwm_stalled", "Partitions led here whose records wait for min ISR", |g| &g.stalled),
     ];
     for (name, help, of) in gauges {

@@ -274,7 +274,7 @@ fn registration_of(
         warn(format_args!("the last stop counts as unclean: {why}"));
     }
     for damage in damages {
-        warn(format_args!("not as the last clean stop left it: {damage}"));
+        warn(format_args!("changed since the last clean shutdown: {damage}"));
     }
     let incarnation = IncarnationId(Uuid::new_v4().into_bytes());
     let registration = registration(config, incarnation, data_directory);

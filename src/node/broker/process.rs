@@ -232,7 +232,7 @@ impl ShardEnv for Process {
     fn on_protocol_error(&mut self, what: fmt::Arguments<'_>) {
         if self.protocol_errors < PROTOCOL_ERRORS_LOGGED_MAX {
             self.protocol_errors += 1;
-            warn(format_args!("closed a connection for what it sent: {what}"));
+            warn(format_args!("closed a connection after an invalid request: {what}"));
         }
     }
 }

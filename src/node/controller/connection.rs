@@ -68,7 +68,7 @@ pub(super) enum Closed {
     #[error(transparent)]
     Wire(#[from] WireError),
     /// A Raft message came from another quorum or was addressed to another voter.
-    #[error("a call from a voter that is none of ours")]
+    #[error("a Raft message for another quorum or voter")]
     Voter,
     /// A frame began and did not end in time.
     #[error("a frame that did not end within {} s", FRAME_TIME_MAX.as_secs())]

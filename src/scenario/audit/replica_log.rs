@@ -25,7 +25,7 @@ pub enum ReadError {
     #[error(transparent)]
     Host(#[from] HostError),
     /// The remote host's response could not be decoded.
-    #[error("what was read on another host cannot be understood")]
+    #[error("cannot decode the replica that a remote host read")]
     Answer(#[from] postcard::Error),
     /// Reading the request or writing the response failed.
     #[error("standard input or output")]

@@ -205,7 +205,7 @@ fn elect_manually(cluster: &Cluster, spec: &CellSpec, injector: &mut Injector<'_
         && Instant::now() < deadline
     {
         if !is_reported {
-            let what = "the operator has the longest log elected, as Manual asks for";
+            let what = "the operator elects the longest log, as the Manual strategy requires";
             injector.note("elect-leaders", what.to_owned());
             is_reported = true;
         }

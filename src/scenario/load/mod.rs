@@ -186,7 +186,8 @@ impl<'a, 'b> BlockRun<'a, 'b> {
             })?;
             let Some(found) = found else { return Ok(false) };
             if found.rate_per_s.is_none() {
-                let words = format!("{name}: no rate was sustained: its shares are not run");
+                let words =
+                    format!("{name}: no rate was sustained, so percentage rates are skipped");
                 self.run.progress.note(&words);
             }
             self.run.measurements.add_saturation(planned, found);

@@ -53,7 +53,7 @@ pub enum UnfitError {
     #[error(transparent)]
     Space(#[from] NotEnoughSpace),
     /// The data directory does not support O_DIRECT.
-    #[error("durability {mode} is asked for, but {source}")]
+    #[error("durability {mode} was requested, but {source}")]
     Direct {
         /// The first durability mode that needs O_DIRECT.
         mode: &'static str,
@@ -101,7 +101,7 @@ pub enum UnfitError {
         bootstrap: String,
     },
     /// The workload uses a feature that needs all nodes on one machine.
-    #[error("{what}: cannot be had with --hosts, {why}")]
+    #[error("{what}: not supported with --hosts, {why}")]
     Hosts {
         /// The workload's key, and its value.
         what: &'static str,

@@ -19,8 +19,8 @@ pub fn json_schema() -> Value {
         "type": "string",
         "pattern": "^[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}$",
     });
-    let faults_about = "What is to go wrong during each cell's measured part.";
-    let group_events_about = "Members of the group that come and go.";
+    let faults_about = "Faults to inject during each cell's measured part.";
+    let group_events_about = "Membership changes of the consumer group.";
     let mut properties = Map::from_iter([
         ("name".to_owned(), described(name, "Names the result folder.")),
         ("fault".to_owned(), described(faults(), faults_about)),
@@ -52,12 +52,12 @@ fn faults() -> Value {
               the cluster's eligible.leader.replicas.version, for elr-level, from 0.";
     let above_zero = || time_above_zero().schema();
     let keys = [
-        ("kind", "What goes wrong.", json!({ "type": "string", "enum": kinds })),
+        ("kind", "The kind of fault.", json!({ "type": "string", "enum": kinds })),
         ("target", target, json!({ "type": "string" })),
-        ("at", "The first time, from the begin of the measured part.", time().schema()),
-        ("every", "From one time to the next; longer than for.", above_zero()),
-        ("for", "How long it lasts; without it until the load is over.", above_zero()),
-        ("by", "How much slower, for delay, slow-sync and bucket-slow.", above_zero()),
+        ("at", "First occurrence, from the start of the measured part.", time().schema()),
+        ("every", "The interval between occurrences; longer than for.", above_zero()),
+        ("for", "The duration; by default until the load ends.", above_zero()),
+        ("by", "The added latency, for delay, slow-sync and bucket-slow.", above_zero()),
         ("to", to, json!({ "type": "integer", "minimum": 0, "maximum": 64 })),
     ];
     several(keys.into(), &["kind", "target", "at"])
@@ -67,11 +67,15 @@ fn group_events() -> Value {
     let kinds = GroupEventKind::ALL.map(|(name, _)| name);
     let roles = MemberRole::ALL.map(|(name, _)| name);
     let keys = [
-        ("kind", "What befalls members.", json!({ "type": "string", "enum": kinds })),
-        ("target", "Which, for all but join and the rolling events.", json!({ "enum": roles })),
-        ("count", "How many.", json!({ "type": "integer", "minimum": 1, "maximum": 1000 })),
-        ("at", "The first, from the begin of the measured part.", time().schema()),
-        ("every", "From one member to the next; without it together.", time().schema()),
+        ("kind", "The kind of membership change.", json!({ "type": "string", "enum": kinds })),
+        ("target", "The member; not for join and rolling events.", json!({ "enum": roles })),
+        (
+            "count",
+            "The number of members.",
+            json!({ "type": "integer", "minimum": 1, "maximum": 1000 }),
+        ),
+        ("at", "First occurrence, from the start of the measured part.", time().schema()),
+        ("every", "The interval between members; by default none.", time().schema()),
         ("for", "How long each is away or paused.", time_above_zero().schema()),
     ];
     several(keys.into(), &["kind", "at"])

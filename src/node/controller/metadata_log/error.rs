@@ -39,7 +39,7 @@ pub enum MetadataLogError {
         source: BatchError,
     },
     /// A valid batch has an unexpected base offset.
-    #[error("{}: batch at byte {position} begins at offset {found}, {expected} belongs there", path.display())]
+    #[error("{}: batch at byte {position} begins at offset {found}, expected {expected}", path.display())]
     Gap {
         /// The file.
         path: PathBuf,
@@ -51,7 +51,7 @@ pub enum MetadataLogError {
         expected: Offset,
     },
     /// A file of the log is missing, or the snapshot that it continues.
-    #[error("{}: begins with entry {found}, {expected} belongs there: a file is missing", path.display())]
+    #[error("{}: begins with entry {found}, expected {expected}: a file is missing", path.display())]
     Missing {
         /// The file after the gap.
         path: PathBuf,
@@ -82,7 +82,7 @@ pub enum MetadataLogError {
         source: MetadataRecordError,
     },
     /// A control record, a snapshot header or the vote cannot be decoded.
-    #[error("{}: {what} makes no sense", path.display())]
+    #[error("{}: {what} cannot be decoded", path.display())]
     Foreign {
         /// The file.
         path: PathBuf,

@@ -174,8 +174,8 @@ fn a_damaged_file_of_an_only_voter_is_told_and_not_waited_for() {
     for (name, damage, says) in [
         (&*log, empty, "the metadata log is empty"),
         (&*log, directory, ""),
-        (VOTE, empty, "the vote makes no sense"),
-        (VOTE, no_text, "the vote makes no sense"),
+        (VOTE, empty, "the vote cannot be decoded"),
+        (VOTE, no_text, "the vote cannot be decoded"),
         (VOTE, directory, ""),
     ] {
         let dir = tempfile::tempdir().unwrap();

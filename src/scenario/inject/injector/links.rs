@@ -33,7 +33,7 @@ impl Injector<'_> {
             None => None,
         };
         if to == Some(from) {
-            return Err("both roles are the same node's now".into());
+            return Err("both ends of the link are currently the same node".into());
         }
         let nodes = cluster.brokers().iter().chain(cluster.controllers()).map(|node| node.id);
         let others: Vec<End> = match to {

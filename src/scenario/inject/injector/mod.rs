@@ -301,9 +301,9 @@ impl<'a> Injector<'a> {
                 (at, format!(": {done}"))
             }
             FaultKind::MinIsr(_) | FaultKind::ElrLevel(_) => {
-                let setting =
-                    Setting::for_fault(kind, self.roles.topic).ok_or("it is no setting")?;
-                let address = member.address().ok_or("it does not listen")?;
+                let setting = Setting::for_fault(kind, self.roles.topic)
+                    .ok_or("this fault changes no setting")?;
+                let address = member.address().ok_or("the node is not listening")?;
                 let at = clock::now();
                 (at, setting.ask(address).map_err(NotInjected::Impossible)?)
             }
@@ -333,7 +333,7 @@ impl<'a> Injector<'a> {
         own.dedup();
         for setting in own {
             if let Err(why) = setting.apply_at_any(addresses(cluster)) {
-                self.note("settings", format!("the settings were not set back: {why}"));
+                self.note("settings", format!("the settings were not restored: {why}"));
             }
         }
     }
@@ -351,8 +351,9 @@ impl<'a> Injector<'a> {
             }
             _ => None,
         };
-        let restored = failed
-            .map(|failed| (clock::now(), failed.map(|why| format!("it was not set back: {why}"))));
+        let restored = failed.map(|failed| {
+            (clock::now(), failed.map(|why| format!("the setting was not restored: {why}")))
+        });
         let event = &mut self.events[event];
         self.progress.event(&format!("ends: {}", event.what));
         match hit {
