@@ -3,7 +3,7 @@
 
 use crate::results::outages::Outage;
 use crate::results::schema::Cell;
-use crate::types::median::median;
+use crate::statistics::median::median;
 
 use super::blocks::Endpoint;
 

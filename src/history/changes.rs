@@ -102,5 +102,5 @@ pub(crate) fn analyse(values: &[f64], same_within: f64) -> Analysis {
 
 /// The middle value, or the mean of the two middle ones; NaN without values.
 pub fn median(values: &[f64]) -> f64 {
-    crate::types::median::median(values.iter().copied()).unwrap_or(f64::NAN)
+    crate::statistics::median::median(values.iter().copied()).unwrap_or(f64::NAN)
 }

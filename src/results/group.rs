@@ -9,9 +9,9 @@ use crate::measure::group::observed::{GroupApi, Trouble};
 use crate::measure::group::reading::{Gap, Reading};
 use crate::measure::group::window::Class;
 use crate::measure::histogram::LatencyHistogram;
+use crate::statistics::median::lower_median;
 use crate::types::ErrorCode;
 use crate::types::cold::ColdCollect;
-use crate::types::median::lower_median;
 
 use super::measured::{latency, rounded};
 use super::schema::{self, GroupCell, GroupRepeat};

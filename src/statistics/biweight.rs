@@ -6,7 +6,7 @@
 //! shrink to nothing on a machine that drifts.
 
 use super::t_95;
-use crate::types::median::median;
+use crate::statistics::median::median;
 
 /// Fewer rounds give no range.
 pub(crate) const ROUNDS_MIN: usize = 3;

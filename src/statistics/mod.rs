@@ -8,6 +8,7 @@
 
 pub(crate) mod biweight;
 pub mod bootstrap;
+pub(crate) mod median;
 
 use statrs::distribution::{ContinuousCDF, StudentsT};
 use statrs::statistics::Statistics;

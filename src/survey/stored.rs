@@ -17,7 +17,7 @@ use super::summary::{Summary, Verdict};
 use super::workloads::Part;
 use crate::results::folder::{self, LoadError, WriteError};
 use crate::results::schema::{Cell, RunResult};
-use crate::types::median::median;
+use crate::statistics::median::median;
 
 /// The folder of all surveys below `OUT`.
 pub(crate) const NAME: &str = "survey";

@@ -18,7 +18,6 @@ mod format;
 mod id_map;
 mod ids;
 mod log_layout;
-pub(crate) mod median;
 mod producer;
 mod recovery;
 mod replication;

@@ -21,9 +21,9 @@ use crate::config::ConfigError;
 use crate::config::node::ControllerConfig;
 use crate::environment::scratch::{Scratch, ScratchError};
 use crate::node::controller::{SeedError, seed};
+use crate::statistics::median::median_of_rounds;
 use crate::system::child::{Child, ChildError, Launch, free_addresses};
 use crate::system::node_files::CONTROLLER_ADDRESS;
-use crate::types::median::median_of_rounds;
 use crate::types::{BrokerId, ErrorCode};
 
 use self::parts::{Loopback, SyncedFile, cold_read, median_ratio, timed};

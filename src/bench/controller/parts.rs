@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use rustix::fs::{Advice, fadvise};
 
 use crate::measure::threads;
-use crate::types::median::median_of_rounds;
+use crate::statistics::median::median_of_rounds;
 
 use super::{BenchControllerError, Result, floor};
 

@@ -26,8 +26,8 @@ use crate::environment::scratch::{Scratch, ScratchError};
 use crate::environment::{
     Contamination, DirectIoUnavailable, HostSample, NotEnoughSpace, direct_io, require_free_space,
 };
+use crate::statistics::median::median_of_rounds;
 use crate::storage::default_route;
-use crate::types::median::median_of_rounds;
 use crate::types::{CommitRoute, DurabilityMode, EngineKind, Preparation};
 
 pub use render::render;

@@ -7,8 +7,8 @@ use super::numbers;
 use crate::experiment;
 use crate::results::outages::{HoldUp, Outage};
 use crate::results::schema::{Cell, Factors, RunResult};
+use crate::statistics::median::median;
 use crate::types::cold::ColdSort;
-use crate::types::median::median;
 
 const TITLE: &str = "The cost of each event";
 const CONTROLS: &str = ", with and without the min-ISR gate and the wait for the controller";

@@ -4,13 +4,13 @@ use super::{Rounds, counted_repeats, drift, find, mode_label, rate_text, rounds}
 use crate::measure::isr::{IsrEvent, IsrEventKind, IsrInterval, StallReason};
 use crate::results::outages::{self, ONE_FOLLOWER, TWO_FOLLOWERS};
 use crate::results::schema::{Cell, Factors, Repeat};
+use crate::statistics::median::median;
 use crate::survey::estimate::Estimate;
 use crate::survey::outage::Outage;
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Entry, Row, Section, Table, quantity};
 use crate::survey::workloads::{MODES, Part};
 use crate::types::cold::ColdSort;
-use crate::types::median::median;
 
 /// Label, `hwm_gate` and `isr_wait`.
 type Rule = (&'static str, &'static str, &'static str);

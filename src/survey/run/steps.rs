@@ -17,6 +17,7 @@ use crate::results::observed::keeps_up;
 use crate::scenario::run::RunError;
 use crate::scenario::session::Session;
 use crate::scenario::subject::{LaunchOptions, UnfitError, broker_rings};
+use crate::statistics::median::median;
 use crate::survey::budget::Budget;
 use crate::survey::drive::{self, SLOW_SAMPLES, Sample};
 use crate::survey::need::Need;
@@ -28,7 +29,6 @@ use crate::survey::slices::{Slice, disturbance};
 use crate::survey::stored::{Record, Survey};
 use crate::survey::workloads::{ALL_MODES, Part, Site};
 use crate::types::cold::ColdSort;
-use crate::types::median::median;
 use crate::types::{Acks, DurabilityMode};
 
 /// Until a deletion has been timed: how long it takes, as a share of the time spent writing.

@@ -2,6 +2,7 @@
 
 use super::{labelled, untested};
 use crate::report::document::{Block, Table};
+use crate::statistics::median::median;
 use crate::survey::limit::Limit;
 use crate::survey::questions::durability::{ALL, LOADS, Series};
 use crate::survey::questions::throughput::Peak;
@@ -9,7 +10,6 @@ use crate::survey::questions::{drive, isr, mode_label, rate_text, scale, tails};
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Entry, Summary, number};
 use crate::survey::workloads::{MANY_PARTITIONS, MODES, Part, ZONE_RTT_MS};
-use crate::types::median::median;
 
 /// Each column's heading, and the table that has its figures.
 const FIGURES: [(&str, &str); 4] =
