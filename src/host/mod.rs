@@ -390,7 +390,7 @@ impl<P: ShardEnv> Host<P> {
         } else if let Some(leader) = self.following.leader_of(connection) {
             self.following.on_response(cx!(self, io), &mut self.replicas, leader, frame, received);
         } else if let Some(link) = &mut self.link {
-            link.on_response(cx!(self, io), connection, frame);
+            link.on_frame(cx!(self, io), connection, frame);
         }
     }
 

@@ -251,7 +251,7 @@ impl ControllerLink {
     }
 
     /// Handles a response. Closes the connection if it is malformed or unexpected.
-    pub(super) fn on_response<P: ShardEnv>(
+    pub(super) fn on_frame<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         connection: ConnectionId,
