@@ -14,7 +14,7 @@ pub struct Access {
 }
 
 impl Access {
-    /// For the broker that advertises `address` (`host:port`): its host is the TLS server name.
+    /// The settings for the broker that advertises `address`, with its host as the TLS server name.
     pub(crate) fn for_broker(&self, address: &str) -> Access {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let tls = self.tls.as_ref().map(|tls| tls.for_host(host.trim_matches(['[', ']'])));

@@ -8,7 +8,7 @@ use kafka_protocol::messages::DescribeClusterRequest;
 
 use super::access::Access;
 use super::blocking::Client;
-use super::each_broker::{ask_each, describe};
+use super::each_broker::{describe, query_each};
 use crate::measure::clock;
 use crate::measure::clocks::{ClockHistory, Clocks, Sighting};
 use crate::measure::threads::Periodic;
@@ -41,7 +41,7 @@ fn read_all(
     bootstrap: SocketAddr,
     timeout: Duration,
 ) -> Option<Vec<(BrokerId, String, Sighting)>> {
-    ask_each(access, bootstrap, timeout, |client, broker| {
+    query_each(access, bootstrap, timeout, |client, broker| {
         let address = format!("{}:{}", &*broker.host, broker.port);
         Some((BrokerId(broker.broker_id.0), address, fastest(client, FIRST_READINGS)?))
     })

@@ -13,7 +13,7 @@ const DESCRIBE_CLUSTER_VERSION: i16 = 0;
 
 /// Calls `ask` with a new connection to each live broker. Returns `None` if any call fails.
 /// `timeout` applies to each request.
-pub(super) fn ask_each<T>(
+pub(super) fn query_each<T>(
     access: &Access,
     bootstrap: SocketAddr,
     timeout: Duration,

@@ -95,7 +95,7 @@ fn quorum(partition: &Described, nodes: &[Node]) -> Quorum {
         leader_epoch: partition.leader_epoch,
         high_watermark: partition.high_watermark,
         log_end_offset,
-        // A voter that has not answered may lack everything.
+        // A voter that has not responded counts as lacking the whole log.
         max_follower_lag: voters.iter().map(|v| v.lag.unwrap_or(log_end_offset)).max().unwrap_or(0),
         voters,
         observers: partition.observers.iter().map(member).collect(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kafka_protocol::messages::DescribeClusterRequest;
 
 use super::access::Access;
-use super::each_broker::{ask_each, describe};
+use super::each_broker::{describe, query_each};
 use crate::types::cold::ColdCollect;
 use crate::types::{BrokerEpoch, BrokerId, Exchange};
 use crate::wire;
@@ -32,7 +32,7 @@ pub fn traffic(
     bootstrap: SocketAddr,
     timeout: Duration,
 ) -> Option<Vec<BrokerTraffic>> {
-    ask_each(access, bootstrap, timeout, |client, broker| {
+    query_each(access, bootstrap, timeout, |client, broker| {
         let request = wire::ask_traffic(DescribeClusterRequest::default());
         let told = wire::told_traffic(&describe(client, request)?)?;
         Some(BrokerTraffic {
@@ -53,7 +53,7 @@ pub(crate) fn statuses(
     bootstrap: SocketAddr,
     timeout: Duration,
 ) -> BTreeMap<BrokerId, BrokerStatus> {
-    let statuses = ask_each(access, bootstrap, timeout, |client, broker| {
+    let statuses = query_each(access, bootstrap, timeout, |client, broker| {
         let status = wire::status::read(&describe(client, wire::status::request())?)?;
         Some((BrokerId(broker.broker_id.0), status))
     });

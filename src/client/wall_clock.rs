@@ -8,7 +8,7 @@ use crate::measure::clock;
 use crate::types::MonotonicTime;
 use crate::wire::ApiKey;
 
-/// Of so many requests, the fastest counts.
+/// How often a clock is read. The fastest round trip is used.
 const READINGS: usize = 3;
 /// A drift of 100 ppm is half a millisecond in this time.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);

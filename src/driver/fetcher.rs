@@ -26,7 +26,7 @@ use crate::wire::{FetchPartitionResponse, TopicRef};
 /// How long the leader may park a fetch: Kafka's own default for consumers.
 const MAX_WAIT: Duration = Duration::from_millis(500);
 
-/// Pause after a fetch that was answered with an error.
+/// The backoff after a fetch error.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Copy, Debug)]
@@ -65,7 +65,7 @@ pub struct Fetchers {
     error_count: u64,
     last_failure: Option<Failure>,
     throttle: Throttle,
-    /// Partitions whose log lacks the offset that was asked for, each with its log start.
+    /// Partitions whose fetch offset was out of range, each with its log start offset.
     resets: Vec<(PartitionId, Offset)>,
 }
 
@@ -291,7 +291,7 @@ impl Fetchers {
         partitions
     }
 
-    /// Partitions that no longer hold the offset asked for, with their log start offsets; each once.
+    /// Takes the partitions whose fetch offset was out of range, with their log start offsets.
     pub(super) fn take_out_of_range(&mut self) -> Vec<(PartitionId, Offset)> {
         std::mem::take(&mut self.resets)
     }

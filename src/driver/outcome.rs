@@ -119,7 +119,7 @@ pub struct Interval {
 /// What one cell measured.
 #[derive(Clone, Debug)]
 pub struct CellOutcome {
-    /// Records per second asked for; `None` where the load mode names no rate.
+    /// The requested rate; `None` if the load mode has none.
     pub asked_records_per_s: Option<f64>,
     /// Records acknowledged (`acks=0`: delivered) per second within the measured part's wall time.
     pub achieved_records_per_s: f64,

@@ -27,7 +27,7 @@ use crate::record::{self, BatchHeader};
 use crate::types::{MonotonicTime, Offset};
 use crate::wire::FetchPartitionResponse;
 
-/// How often an idle subscriber looks at [`Shared`].
+/// How often an idle subscriber polls [`Shared`].
 const TICK: Duration = Duration::from_millis(10);
 
 /// What all subscribers of a cell have in common.

@@ -163,7 +163,8 @@ pub(crate) fn run_with_topics(
         Subject::External(bootstrap, access) => {
             let workload = &fitted.workload;
             subject::check_external(workload, &bootstrap.to_string())?;
-            connected = subject::ask((*bootstrap, access), workload, &settings.run_id, topics)?;
+            connected =
+                subject::probe_external((*bootstrap, access), workload, &settings.run_id, topics)?;
             Target::External(&connected)
         }
     };

@@ -63,7 +63,7 @@ impl Profile {
         Profile::ALL.into_iter().chain([("early-roles", Profile::EarlyRoles)])
     }
 
-    /// As written on a command line.
+    /// The profile's name on the command line.
     pub fn name(self) -> &'static str {
         Profile::accepted().find(|(_, profile)| *profile == self).map_or("", |(name, _)| name)
     }

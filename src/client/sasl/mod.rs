@@ -90,7 +90,7 @@ pub enum LoginError {
         known: Vec<String>,
     },
     /// The broker rejected the credentials.
-    #[error("user {user} is refused: {error}{}", words(.message))]
+    #[error("user {user} is refused: {error}{}", message_suffix(.message))]
     Refused {
         /// The user name.
         user: String,
@@ -111,7 +111,7 @@ fn offered(known: &[String]) -> String {
     }
 }
 
-fn words(message: &Option<String>) -> String {
+fn message_suffix(message: &Option<String>) -> String {
     message.as_ref().map_or_else(String::new, |message| format!(": {message}"))
 }
 

@@ -144,7 +144,7 @@ struct Rules {
     window_total: usize,
     /// The most bytes queued for a socket. Under `acks=0` this replaces the windows.
     unsent_bytes_max: usize,
-    /// As in the [`CellSpec`].
+    /// See [`CellSpec::injected_slowdown`].
     injected_slowdown: f64,
 }
 

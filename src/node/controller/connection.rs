@@ -92,25 +92,25 @@ pub(super) async fn serve(mut stream: TcpStream, service: Rc<Service>) -> Result
             // A follower sends nothing until the next election, so its connection never counts as
             // idle.
             idle_max = Duration::MAX;
-            let answer = service.quorum.answer(&frame).await.ok_or(Closed::Voter)?;
+            let answer = service.quorum.respond(&frame).await.ok_or(Closed::Voter)?;
             write_frame(&mut stream, &[answer]).await?;
             continue;
         }
         let (head, request) = wire::parse_request(Listener::Controller, frame)?;
-        let pieces = service.answer(&head, request).await?;
+        let pieces = service.respond(&head, request).await?;
         write_frame(&mut stream, &pieces).await?;
     }
 }
 
 impl Service {
-    async fn answer(
+    async fn respond(
         &self,
         head: &RequestHead,
         request: wire::Request,
     ) -> Result<Vec<Bytes>, Closed> {
         let response = match request {
             wire::Request::Fetch(fetch) => {
-                let response = self.reader.answer(&fetch).await;
+                let response = self.reader.respond(&fetch).await;
                 return Ok(wire::encode_fetch_response(head, &response));
             }
             wire::Request::ApiVersions(_) | wire::Request::UnsupportedApiVersions => {
@@ -126,12 +126,12 @@ impl Service {
             wire::Request::DescribeQuorum(request) => {
                 wire::Response::DescribeQuorum(self.describe_quorum(head, request).await)
             }
-            request => self.ask(head, request).await?,
+            request => self.enqueue(head, request).await?,
         };
         Ok(vec![wire::encode_response(head, &response)?])
     }
 
-    async fn ask(
+    async fn enqueue(
         &self,
         head: &RequestHead,
         request: wire::Request,

@@ -40,7 +40,7 @@ pub(super) struct MetadataReader {
 
 impl MetadataReader {
     /// Serves a fetch, waiting up to its maximum wait for records.
-    pub(super) async fn answer(&self, request: &FetchRequest) -> FetchResponse {
+    pub(super) async fn respond(&self, request: &FetchRequest) -> FetchResponse {
         let asked = match self.only_partition(request) {
             Ok(asked) => asked,
             Err(error) => return FetchResponse { error, session_id: 0, topics: vec![] },

@@ -19,7 +19,7 @@ use crate::protocol::metadata::{ClusterMetadata, Record};
 
 type Stages = Family<[(&'static str, &'static str); 1], Histogram, fn() -> Histogram>;
 
-/// From 16 us to 4 s, each bucket twice the one before.
+/// A histogram with buckets that double from 16 us.
 fn latency() -> Histogram {
     Histogram::new(exponential_buckets(16e-6, 2.0, 18))
 }

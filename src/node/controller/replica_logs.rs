@@ -29,7 +29,7 @@ pub(super) struct LogInfoQuery {
 }
 
 /// Sends the request and queues its result, or its failure after the timeout.
-pub(super) async fn ask(question: LogInfoQuery, queue: mpsc::Sender<QueuedRequest>) {
+pub(super) async fn query(question: LogInfoQuery, queue: mpsc::Sender<QueuedRequest>) {
     let answer = tokio::time::timeout(REQUEST_TIMEOUT, exchange(&question)).await;
     // All failures are treated alike: the request is retried.
     let answer = answer.ok().and_then(Result::ok).flatten();

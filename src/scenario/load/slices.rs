@@ -98,7 +98,7 @@ pub(crate) struct Slices {
     pub(crate) standing: Vec<RunningCluster>,
     /// Each cell's topic, by cell index.
     pub(crate) topics: BTreeMap<usize, Arc<StandingTopic>>,
-    /// From the end of each unbroken page-cache load until its records were on disk.
+    /// For each long page-cache run, the time from the end of its load until its data was on disk.
     pub(crate) write_backs: Vec<Duration>,
     /// The round trips between hosts, which a session measures once.
     pub(crate) between: Option<Vec<Link>>,

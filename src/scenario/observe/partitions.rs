@@ -121,9 +121,9 @@ impl Brokers {
             .with_topics(vec![topic])
             .with_response_partition_limit(PARTITIONS_MAX);
         let ids: Vec<i32> = self.addresses.keys().copied().collect();
-        let mut responses = ids
-            .into_iter()
-            .filter_map(|id| Some((id, self.ask(id, DESCRIBE_TOPICS_VERSION, request.clone())?)));
+        let mut responses = ids.into_iter().filter_map(|id| {
+            Some((id, self.send_request(id, DESCRIBE_TOPICS_VERSION, request.clone())?))
+        });
         let (id, response) = responses.next()?;
         self.learn_addresses(id)?;
         let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
@@ -146,7 +146,7 @@ impl Brokers {
             return Some(());
         }
         let cluster =
-            self.ask(from, DESCRIBE_CLUSTER_VERSION, DescribeClusterRequest::default())?;
+            self.send_request(from, DESCRIBE_CLUSTER_VERSION, DescribeClusterRequest::default())?;
         for broker in cluster.brokers {
             self.addresses.insert(broker.broker_id.0, format!("{}:{}", &*broker.host, broker.port));
         }
@@ -162,14 +162,19 @@ impl Brokers {
             .with_partitions(indexes.iter().map(asked).collect());
         let request =
             ListOffsetsRequest::default().with_replica_id(CONSUMER).with_topics(vec![topic]);
-        let response = self.ask(leader, LIST_OFFSETS_VERSION, request)?;
+        let response = self.send_request(leader, LIST_OFFSETS_VERSION, request)?;
         let partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
         let succeeded = partitions.filter(|partition| partition.error_code == 0);
         Some(succeeded.map(|partition| (partition.partition_index, partition.offset)).collect())
     }
 
     /// Sends one request to broker `id`. A failed connection is reopened on the next call.
-    fn ask<R: TypedRequest>(&mut self, id: i32, version: i16, request: R) -> Option<R::Response> {
+    fn send_request<R: TypedRequest>(
+        &mut self,
+        id: i32,
+        version: i16,
+        request: R,
+    ) -> Option<R::Response> {
         let mut client = match self.connections.remove(&id) {
             Some(client) => client,
             None => {

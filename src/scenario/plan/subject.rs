@@ -246,7 +246,7 @@ pub fn check_external(workload: &Workload, bootstrap: &str) -> Result<(), UnfitE
 
 /// Connects to the brokers of the cluster at `bootstrap`, and validates the workload's topic settings
 /// there. `run_id` makes the names unique.
-pub(crate) fn ask(
+pub(crate) fn probe_external(
     bootstrap: (SocketAddr, &Access),
     workload: &Workload,
     run_id: &str,
@@ -256,7 +256,7 @@ pub(crate) fn ask(
     let first = cells.first();
     let settings = first.map(|cell| cell::topic_configs(workload, cell)).unwrap_or_default();
     let name = format!("{}asks-{run_id}", topics.prefix());
-    let mut external = External::ask(bootstrap, &name, &settings)?.with_topics(topics);
+    let mut external = External::probe_external(bootstrap, &name, &settings)?.with_topics(topics);
     if let Some(cell) = first.filter(|_| !external.knows(cell::HWM_GATE)) {
         external = external.with_flushes(cell.durability);
     }

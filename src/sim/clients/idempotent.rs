@@ -136,7 +136,12 @@ impl Clients {
             return;
         }
         if !has_id {
-            return self.ask(io, leader, producer_id_request(), PendingRequest::ProducerId(index));
+            return self.send_request(
+                io,
+                leader,
+                producer_id_request(),
+                PendingRequest::ProducerId(index),
+            );
         }
         if may_begin && random.chance(400) {
             self.begin_sequenced(io.now(), index, 1 + random.below(3));

@@ -69,7 +69,7 @@ pub struct Clients {
     producers: Vec<Idempotent>,
     links: BTreeMap<BrokerId, Link>,
     archive: Archive,
-    /// `acks=all` produces that were answered with success.
+    /// The number of successful `acks=all` produce requests.
     pub acknowledged: u64,
     /// Batches of idempotent producers that were acknowledged.
     pub idempotent: u64,
@@ -275,7 +275,7 @@ impl Clients {
         let Some(consumer) = self.consumers.get_mut(&partition) else { return };
         let is_open = |&(_, at): &(u64, _)| self.links.values().any(|link| link.connection == at);
         if asks_latest || consumer.call.as_ref().is_some_and(is_open) {
-            return self.ask(
+            return self.send_request(
                 io,
                 leader,
                 latest_request(partition),
@@ -284,15 +284,21 @@ impl Clients {
         }
         consumer.call = Some((call, link));
         let frame = fetch_request(partition, consumer.position, epoch.filter(|_| knows_epoch));
-        self.ask(io, leader, frame, PendingRequest::Fetch(partition, call));
+        self.send_request(io, leader, frame, PendingRequest::Fetch(partition, call));
     }
 
     fn send(&mut self, io: &mut SimIo<'_>, broker: BrokerId, sent: Sent, batch: Bytes) {
         let frame = produce_request(sent.partition, sent.acks, batch);
-        self.ask(io, broker, frame, PendingRequest::Produce(sent));
+        self.send_request(io, broker, frame, PendingRequest::Produce(sent));
     }
 
-    fn ask(&mut self, io: &mut SimIo<'_>, broker: BrokerId, frame: Bytes, asked: PendingRequest) {
+    fn send_request(
+        &mut self,
+        io: &mut SimIo<'_>,
+        broker: BrokerId,
+        frame: Bytes,
+        asked: PendingRequest,
+    ) {
         if let Some(link) = self.links.get_mut(&broker) {
             io.send(link.connection, frame, &[]);
             link.asked.push_back(asked);

@@ -64,7 +64,7 @@ enum Busy {
     Parked { head: RequestHead, fetch: FetchRequest, deadline: MonotonicTime },
 }
 
-/// A request that the machine has not answered.
+/// A request that awaits the state machine's response.
 #[derive(Debug)]
 pub struct Waiting {
     connection: ConnectionId,
@@ -194,7 +194,7 @@ impl Controllers {
             }
             Event::Closed { connection, .. } => {
                 self.served.remove(&connection);
-                self.answered(connection, None, out);
+                self.on_log_info(connection, None, out);
             }
             Event::Frame { connection, frame, .. } => {
                 if let Some(served) = self.served.get_mut(&connection) {
@@ -202,7 +202,7 @@ impl Controllers {
                     self.serve(connection, out);
                 } else {
                     out.io.close(connection);
-                    self.answered(connection, replica_logs::answer(frame.freeze()), out);
+                    self.on_log_info(connection, replica_logs::answer(frame.freeze()), out);
                 }
             }
             Event::Deadline => {
@@ -308,7 +308,7 @@ impl Controllers {
     }
 
     /// Handles a broker's GetReplicaLogInfo response, if `connection` carried such a request.
-    fn answered(
+    fn on_log_info(
         &mut self,
         connection: ConnectionId,
         answer: Option<ReplicaLogsAnswer>,

@@ -89,7 +89,7 @@ impl Broker {
 }
 
 /// Converts a member's request for the coordinator. `new_id` is the id that a new member would get.
-pub(super) fn asked(request: &Request, new_id: String, partition_count: i32) -> Asked {
+pub(super) fn to_coordinator(request: &Request, new_id: String, partition_count: i32) -> Asked {
     match request {
         Request::JoinGroup(join) => Asked::Join(Join {
             identity: MemberIdentity {
@@ -158,7 +158,7 @@ fn identity(of: &Membership) -> MemberIdentity {
 }
 
 /// Converts the coordinator's response for the member; `None` for APIs that members do not use.
-pub(super) fn answered(told: Told) -> Option<Answer> {
+pub(super) fn to_member(told: Told) -> Option<Answer> {
     Some(match told {
         Told::Join(Ok(joined)) => Answer::JoinGroup(Ok(Joined {
             generation: joined.generation,

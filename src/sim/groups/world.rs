@@ -115,7 +115,7 @@ impl World<'_> {
                 if !self.is_connected(context.host, context.epoch) {
                     return Ok(());
                 }
-                let Some(answer) = coordinator::answered(*told) else { return Ok(()) };
+                let Some(answer) = coordinator::to_member(*told) else { return Ok(()) };
                 self.tell(context.host, Input::Answered(context.request, answer))
             }
             Event::Found(host, epoch) => {
@@ -264,7 +264,8 @@ impl World<'_> {
         let epoch = self.hosts[host].epoch;
         let context = RequestContext { host, epoch, request, connection: asked.connection() };
         let new_id = format!("member-{host}-{}", request.0);
-        let asked = Box::new(coordinator::asked(asked, new_id, self.options.partition_count));
+        let asked =
+            Box::new(coordinator::to_coordinator(asked, new_id, self.options.partition_count));
         let arrives = self.arrives(context, true);
         self.queue.add_at(arrives, Event::Ask(context, asked));
     }

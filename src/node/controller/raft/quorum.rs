@@ -266,7 +266,7 @@ impl Quorum {
     }
 
     /// Handles another voter's RPC. `None` means that the connection must be closed.
-    pub(in crate::node::controller) async fn answer(&self, frame: &[u8]) -> Option<Bytes> {
+    pub(in crate::node::controller) async fn respond(&self, frame: &[u8]) -> Option<Bytes> {
         let Envelope { cluster, to, call } = parse_call(frame)?;
         if cluster != self.cluster || to.is_some_and(|to| to != self.voter.node) {
             return None;

@@ -143,7 +143,7 @@ impl Shell {
             // wait.
             self.follow_role().await;
             if let Some(ask) = first {
-                self.ask(ask);
+                self.on_request(ask);
             }
             self.take_committed();
             self.drain(&mut asked);
@@ -222,13 +222,13 @@ impl Shell {
 
     fn drain(&mut self, asked: &mut mpsc::Receiver<QueuedRequest>) {
         while let Ok(ask) = asked.try_recv() {
-            self.ask(ask);
+            self.on_request(ask);
         }
     }
 
-    fn ask(&mut self, ask: QueuedRequest) {
+    fn on_request(&mut self, ask: QueuedRequest) {
         match &mut self.machine {
-            Some(machine) => machine.ask(ask),
+            Some(machine) => machine.on_request(ask),
             None => {
                 if let Some(response) = not_controller(&ask.body) {
                     // The client may have disconnected.
@@ -268,7 +268,7 @@ impl Shell {
 }
 
 impl Machine {
-    fn ask(&mut self, ask: QueuedRequest) {
+    fn on_request(&mut self, ask: QueuedRequest) {
         let request = RequestId(self.next_request);
         self.next_request += 1;
         let now = clock::now();
@@ -341,7 +341,7 @@ impl Machine {
                 }
                 Output::AskReplicaLogs { query, broker, endpoint, partitions } => {
                     let question = LogInfoQuery { query, broker, endpoint, partitions };
-                    let ask = replica_logs::ask(question, self.queue.clone());
+                    let ask = replica_logs::query(question, self.queue.clone());
                     tokio::task::spawn_local(ask);
                 }
             }

@@ -20,7 +20,7 @@ fn register(machine: &mut Machine) -> oneshot::Receiver<Response> {
         previous_epoch: None,
         damaged: vec![],
     };
-    machine.ask(QueuedRequest::new(Request::RegisterBroker(registration), answer));
+    machine.on_request(QueuedRequest::new(Request::RegisterBroker(registration), answer));
     answered
 }
 

@@ -152,7 +152,7 @@ impl Client {
         }
     }
 
-    /// Gives (caught up, fenced).
+    /// Returns whether the broker is caught up, and whether it is fenced.
     pub(super) fn heartbeat(&mut self, broker: i32, epoch: i64, applied: i64) -> (bool, bool) {
         let request = BrokerHeartbeatRequest::default()
             .with_broker_id(broker.into())

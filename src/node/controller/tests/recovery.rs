@@ -18,7 +18,7 @@ use crate::wire::{
     parse_request,
 };
 
-/// What a broker answers.
+/// The log state that a broker reports.
 #[derive(Clone, Copy)]
 struct Log {
     broker_epoch: i64,

@@ -42,7 +42,7 @@ fn scenarios_hold_through_real_requests() {
 struct Cluster {
     client: Client,
     topic: TopicId,
-    /// Of registered brokers.
+    /// The epoch of each registered broker.
     epochs: BTreeMap<i32, i64>,
     incarnations: u8,
     start: PartitionRegistration,
