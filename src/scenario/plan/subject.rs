@@ -256,7 +256,7 @@ pub(crate) fn probe_external(
     let first = cells.first();
     let settings = first.map(|cell| cell::topic_configs(workload, cell)).unwrap_or_default();
     let name = format!("{}asks-{run_id}", topics.prefix());
-    let mut external = External::probe_external(bootstrap, &name, &settings)?.with_topics(topics);
+    let mut external = External::ask(bootstrap, &name, &settings)?.with_topics(topics);
     if let Some(cell) = first.filter(|_| !external.knows(cell::HWM_GATE)) {
         external = external.with_flushes(cell.durability);
     }
