@@ -165,19 +165,19 @@ impl Processes {
         let topic = &self.spec.topic;
         let name = format!("{topic}-member-{number}-{}", self.observation_files.len());
         let config = self.folder.join(format!("{name}.toml"));
-        let observation_files = PathBuf::from(format!("{name}.jsonl"));
+        let notes = PathBuf::from(format!("{name}.jsonl"));
         let told = MemberConfig {
             bootstrap: self.bootstrap,
             group_id: self.spec.id.clone(),
             topic: topic.clone(),
             partitions: self.spec.partitions,
             number,
-            observation_files: observation_files.clone(),
+            notes: notes.clone(),
             group: self.spec.group,
         };
         fs::write(&config, told.to_toml()?)
             .map_err(|source| MemberHostError::Files { path: config.clone(), source })?;
-        self.observation_files.push((number, self.folder.join(observation_files)));
+        self.observation_files.push((number, self.folder.join(notes)));
         let name = format!("member-{number}");
         let mut launch = Launch::node(&self.executable, "member", &name, &config);
         // The executable may be an earlier release, which lacks the flag.
