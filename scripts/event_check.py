@@ -30,7 +30,12 @@ Verdict = tuple[bool | None, str]
 RULES = ("durability=page-cache", "hwm_gate=kip966", "isr_wait=controller")
 DELAY_MS = 20
 # The workloads, with the fewest and the most commits that their events wait for.
-COMMITS = {"1-followers": (1, 1), "2-partitions": (1, 2), "3-failover": (1, 1), "4-distance": (1, 1)}
+COMMITS = {
+    "1-followers": (1, 1),
+    "2-partitions": (1, 2),
+    "3-failover": (1, 1),
+    "4-distance": (1, 1),
+}
 # The time between two batches, which is how exactly clients see an instant.
 RESOLUTION_MS = 1
 OUTAGES_MIN = 3
@@ -57,10 +62,14 @@ def events(cells: list[Json], system: str = "ackmark") -> Events:
     for cell in (it for it in cells if it["factors"]["system"] == system):
         for window in cell["steady_state"]["windows"]:
             for outage in window.get("outages", []):
-                own = found.setdefault(f"acks={cell['factors']['acks']}, {outage['event']}", {})
+                own = found.setdefault(
+                    f"acks={cell['factors']['acks']}, {outage['event']}", {}
+                )
                 for name, value in figures(outage):
                     own.setdefault(name, []).append(value)
-    return {event: it for event, it in found.items() if len(it["reads held"]) >= OUTAGES_MIN}
+    return {
+        event: it for event, it in found.items() if len(it["reads held"]) >= OUTAGES_MIN
+    }
 
 
 def pairs(one: Events, other: Events) -> Iterator[tuple[str, Figures, Figures]]:
@@ -82,38 +91,65 @@ class Bench:
         command = [self.options.ackmark, *arguments]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode != 0:
-            raise NotMeasuredError(f"exit status {done.returncode}: {done.stderr[-600:]}")
+            raise NotMeasuredError(
+                f"exit status {done.returncode}: {done.stderr[-600:]}"
+            )
         return done.stdout
 
     def cells(self, workload: str, *settings: str) -> list[Json]:
         """Runs a shipped workload with these keys set, unless that has been done."""
-        arguments = (workload, *(f"--set={it}" for it in (*settings, *self.options.set)))
+        arguments = (
+            workload,
+            *(f"--set={it}" for it in (*settings, *self.options.set)),
+        )
         if arguments not in self.measured:
             with tempfile.TemporaryDirectory(dir=self.options.data) as folder:
-                places = (f"--data={folder}", f"--out={folder}", f"--kafka={self.options.kafka}")
+                places = (
+                    f"--data={folder}",
+                    f"--out={folder}",
+                    f"--kafka={self.options.kafka}",
+                )
                 self.ackmark("run", *arguments, "--no-floors", *places)
                 result = next(Path(folder).glob("*/*/result.json"))
                 self.measured[arguments] = json.loads(result.read_text())["cells"]
         return self.measured[arguments]
 
-    def changed(self, name: str, *settings: str) -> Iterator[tuple[str, Figures, Figures]]:
+    def changed(
+        self, name: str, *settings: str
+    ) -> Iterator[tuple[str, Figures, Figures]]:
         """Each event as shipped and with `settings`. Only the first workload runs acks=1 too."""
-        base = (f"isr-events-{name}", *RULES, "acks=1,all" if name == min(COMMITS) else "acks=all")
+        base = (
+            f"isr-events-{name}",
+            *RULES,
+            "acks=1,all" if name == min(COMMITS) else "acks=all",
+        )
         return pairs(events(self.cells(*base)), events(self.cells(*base, *settings)))
 
 
 def frequency(bench: Bench) -> Iterator[Verdict]:
     for name in bench.options.workloads:
         tables = tomllib.loads(bench.ackmark("workloads", f"isr-events-{name}"))
-        times = {f"fault.{at}.every": it["every"] for at, it in enumerate(tables["fault"], 1)}
+        times = {
+            f"fault.{at}.every": it["every"] for at, it in enumerate(tables["fault"], 1)
+        }
         times["load.duration"] = tables["load"]["duration"]
-        doubled = (f"{key}={2 * int(time.removesuffix('ms'))}ms" for key, time in times.items())
+        doubled = (
+            f"{key}={2 * int(time.removesuffix('ms'))}ms" for key, time in times.items()
+        )
         for event, often, rarely in bench.changed(name, *doubled):
             both = {it: (often[it], rarely[it]) for it in often if it in rarely}
-            gaps = {it: max(min(a) - max(b), min(b) - max(a)) for it, (a, b) in both.items()}
+            gaps = {
+                it: max(min(a) - max(b), min(b) - max(a)) for it, (a, b) in both.items()
+            }
             moved = [it for it, gap in gaps.items() if gap > RESOLUTION_MS]
-            shown = (f"{it} {spread(often[it])}, then {spread(rarely[it])}" for it in moved or ["reads held"])
-            yield not moved, f"{name}, {event}: {len(moved)} of {len(both)} moved; {'; '.join(shown)}"
+            shown = (
+                f"{it} {spread(often[it])}, then {spread(rarely[it])}"
+                for it in moved or ["reads held"]
+            )
+            yield (
+                not moved,
+                f"{name}, {event}: {len(moved)} of {len(both)} moved; {'; '.join(shown)}",
+            )
 
 
 def commit(bench: Bench) -> Iterator[Verdict]:
@@ -128,7 +164,10 @@ def commit(bench: Bench) -> Iterator[Verdict]:
             predicted = fewest if fewest == most else f"{fewest} to {most}"
             text = f"{figure} {spread(plain[figure])}, then {spread(delayed[figure])}"
             is_met = fewest - 0.25 <= count <= most + 0.25
-            yield is_met, f"{name}, {event}: {count:.2f} commits for {predicted}; {text}"
+            yield (
+                is_met,
+                f"{name}, {event}: {count:.2f} commits for {predicted}; {text}",
+            )
 
 
 def kafka(bench: Bench) -> Iterator[Verdict]:
@@ -136,8 +175,14 @@ def kafka(bench: Bench) -> Iterator[Verdict]:
     for event, ours, theirs in pairs(events(cells), events(cells, "kafka")):
         side = "writes" if event.startswith("acks=all") else "reads"
         held, after_return = f"{side} held", f"{side} after_return"
-        is_met = abs(median(ours[held]) - median(theirs[held])) <= KAFKA_TOLERANCE * median(theirs[held])
-        for figure, verdict in (held, is_met), (after_return, None), ("refused records", None):
+        is_met = abs(
+            median(ours[held]) - median(theirs[held])
+        ) <= KAFKA_TOLERANCE * median(theirs[held])
+        for figure, verdict in (
+            (held, is_met),
+            (after_return, None),
+            ("refused records", None),
+        ):
             if figure == held or median(ours[figure]) or median(theirs[figure]):
                 text = f"{spread(ours[figure])}, Kafka {spread(theirs[figure])}"
                 yield verdict, f"{event}: {figure} {text}"
@@ -155,8 +200,12 @@ def verdicts(bench: Bench, part: str) -> Iterator[Verdict]:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)}; default all")
-    parser.add_argument("--workloads", nargs="+", choices=COMMITS, default=list(COMMITS))
+    parser.add_argument(
+        "parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)}; default all"
+    )
+    parser.add_argument(
+        "--workloads", nargs="+", choices=COMMITS, default=list(COMMITS)
+    )
     parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE")
     parser.add_argument("--ackmark", default="target/release/ackmark")
     parser.add_argument("--data", type=Path, default=Path())

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from stored import Json, ack, consumed, median, significant, time
+from stored import Json, ack, median, significant, time
 
 Rows = Iterator[dict[str, object]]
 
