@@ -129,7 +129,8 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     }
     check_journal_directory(&source, &raw.cluster, &workload)?;
     super::distance::check(&later, &workload)?;
-    let reader = Reader { source: &source, prefix: "cluster.", raw: &raw.cluster };
+    let reader =
+        Reader { source: &source, prefix: "cluster.", raw: &raw.cluster.within::<Cluster>("") };
     super::distance::check_timeouts(&reader, &workload)?;
     workload.notes.extend(workload.group.as_ref().and_then(GroupExperiment::initial_delay_note));
     super::backlog::check(&Reader { source: &source, prefix: "load.", raw: &raw.load }, &workload)?;
