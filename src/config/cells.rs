@@ -67,7 +67,7 @@ impl Workload {
         (0..self.load.repeats).map(round).collect()
     }
 
-    pub(super) fn blocks(&self) -> Vec<Block> {
+    pub(crate) fn blocks(&self) -> Vec<Block> {
         let cells = self.cells();
         let of_one_cluster = |a: &Cell, b: &Cell| match a.system {
             SystemKind::Kafka => {

@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn a_fact_that_a_release_could_not_read_is_no_difference() {
         let count = |key: &str| differences(&fact(key, UNKNOWN), &fact(key, "x")).count();
-        assert_eq!(FORMERLY_UNKNOWN.map(count), [0; 4]);
+        assert_eq!(FORMERLY_UNKNOWN.map(count), [0; 5]);
         assert_eq!(count("cpu.governor"), 1);
     }
 }
