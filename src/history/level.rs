@@ -175,6 +175,9 @@ impl<'a> Level<'a> {
     fn has_crept(&self, sample: &Sample<'_>, noise: &Noise) -> bool {
         let anchor = median_cost(&self.anchor);
         let creep = median(latest(&self.costs, CREEP_RUNS)) - anchor;
+        // The machine may have been noisier then.
+        let squares: f64 = self.anchor.iter().map(|run| (run.cost - anchor).powi(2)).sum();
+        let noise = Noise { variance: noise.variance.max(squares / CREEP_RUNS as f64), ..*noise };
         self.anchor.len() == CREEP_RUNS
             && creep > self.rules.allowed
             && sample.cost - anchor > self.rules.allowed.max(creep / 2.0)
@@ -203,7 +206,7 @@ impl<'a> Level<'a> {
         let mut lengths = Vec::from_iter(high.map(<[f64]>::len));
         lengths.sort_unstable();
         // The longest may have been an earlier level.
-        lengths.len() >= PRECEDENTS_MIN && runs < 3 * lengths[lengths.len() - 2]
+        lengths.len() >= PRECEDENTS_MIN && runs + 2 < 5 * lengths[lengths.len() - 2]
     }
 
     pub(super) fn add(&mut self, sample: Sample<'a>, is_accepted: bool) {

@@ -21,7 +21,7 @@ const BOUNDARY_COST: f64 = 3.4;
 const BEND_COST: f64 = 1.4;
 const SLOPE_COST: f64 = 1.8;
 /// Cost of a jump where the series is known to move, and the question is only how.
-const STAIR_COST: f64 = 1.6;
+const STAIR_COST: f64 = 1.3;
 /// Fewest runs of a ramp. A shorter one is hard to tell from a step in noise.
 const RAMP_RUNS_MIN: usize = 20;
 /// Most segments that one ramp replaces.
@@ -58,6 +58,14 @@ impl Segment {
         self.mean + self.slope.unwrap_or(0.0) * (run - self.centre)
     }
 
+    fn cost(&self) -> f64 {
+        self.slope.map_or(0.0, |_| SLOPE_COST) + if self.is_joined { BEND_COST } else { BOUNDARY_COST }
+    }
+
+    fn stair_cost(&self) -> f64 {
+        if self.is_joined { 0.0 } else { STAIR_COST }
+    }
+
     /// Variance of the fit at either end, in units of the noise's.
     pub(super) fn end_variance(&self) -> f64 {
         (if self.slope.is_some() { 4.0 } else { 1.0 }) / self.weight
@@ -90,15 +98,11 @@ impl Fit {
                 .map(|slopes| partition(&sums, &boundaries, factor * unit * noise * noise, slopes))
         });
         let allowed = if logs.len() < SLOPE_RUNS_MIN { 1 } else { 2 };
-        let score = |segments: &[Segment], jump_cost: f64| {
-            let cost = |segment: &Segment| {
-                segment.slope.map_or(0.0, |_| SLOPE_COST)
-                    + if segment.is_joined { BEND_COST } else { jump_cost }
-            };
+        let score = |segments: &[Segment], cost: fn(&Segment) -> f64| {
             let (innovation, _) = residual_noise(&logs, &weights, segments);
             logs.len() as f64 * innovation.ln() + unit * segments.iter().map(cost).sum::<f64>()
         };
-        let scored = |segments: Vec<Segment>| (score(&segments, BOUNDARY_COST), segments);
+        let scored = |segments: Vec<Segment>| (score(&segments, Segment::cost), segments);
         let lower = |a: &(f64, _), b: &(f64, _)| a.0.total_cmp(&b.0);
         let candidates = Vec::from_iter(whole.into_iter().take(allowed).chain(split).map(scored));
         let mut best = candidates.iter().cloned().min_by(lower).unwrap_or_default();
@@ -115,7 +119,7 @@ impl Fit {
         let staircases = candidates.into_iter().filter(|(_, it)| it.len() > 2 && is_flat(it));
         if let Some((_, stairs)) = staircases.min_by(lower)
             && !is_flat(&segments)
-            && score(&stairs, STAIR_COST) < score(&segments, STAIR_COST)
+            && score(&stairs, Segment::stair_cost) < score(&segments, Segment::stair_cost)
         {
             segments = stairs;
         }
