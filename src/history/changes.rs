@@ -19,6 +19,9 @@ pub const RUNS_MIN: usize = 10;
 /// Largest [`Change::probability`] of a step that is reported.
 pub const SIGNIFICANCE: f64 = 0.01;
 
+/// The least rise of a drift that is reported, in standard errors.
+const DRIFT_DEVIATIONS: f64 = 3.8;
+
 /// A change of level.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Change {
@@ -92,7 +95,14 @@ pub(crate) fn analyse(values: &[f64], same_within: f64) -> Analysis {
     let stretch = |segment: &Segment| {
         let runs = segment.runs.clone();
         let ends = (level(segment, runs.start as f64), level(segment, (runs.end - 1) as f64));
-        Stretch { runs, ends, is_drift: segment.slope.is_some() && matters(ends.0, ends.1) }
+        // A line's rise has three times the variance of its end. A ramp is also held by its levels.
+        let error = (3.0 * fit.variance * segment.end_variance()).sqrt();
+        let is_clear = segment.is_joined || (ends.1 / ends.0).ln().abs() > DRIFT_DEVIATIONS * error;
+        Stretch {
+            runs,
+            ends,
+            is_drift: segment.slope.is_some() && is_clear && matters(ends.0, ends.1),
+        }
     };
     Analysis {
         steps: fit.segments.windows(2).filter_map(step).collect(),

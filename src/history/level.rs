@@ -12,23 +12,26 @@ use crate::compare::gate::Decision;
 use crate::compare::interval::{CONFIDENCE, Estimate};
 
 use super::changes::{SEGMENT_MIN, median};
-use super::noise::NORMAL_PER_MEDIAN_DEVIATION;
+use super::noise::{self, NORMAL_PER_MEDIAN_DEVIATION};
 
 /// The most recent runs that give level and noise.
 pub(super) const WINDOW: usize = 30;
 /// The latest runs give the noise instead if their variance is [`NOISE_RISE`] times the window's.
 const LATEST_RUNS: usize = 5;
 const NOISE_RISE: f64 = 3.0;
+/// A lower correlation between consecutive runs of a window may be chance.
+const CORRELATION_MIN: f64 = 0.35;
 /// Most consecutive slow runs that are tested together.
 const POOLED_RUNS_MAX: usize = 4;
 /// The first and the latest runs whose medians show a creep.
 const CREEP_RUNS: usize = 10;
-/// So many excursions within [`MEMORY`] runs are noise; fewer may be regressions that were fixed.
-const PRECEDENTS_MIN: usize = 3;
-const MEMORY: usize = 200;
+/// So many excursions within so many runs are noise; fewer may be regressions that were fixed.
+const PRECEDENTS: [(usize, usize); 2] = [(2, 40), (3, 200)];
 /// The share of an excess that an excursion must have reached to be a precedent: for a single run,
 /// and for several.
 const PRECEDENT_SHARE: (f64, f64) = (0.55, 0.75);
+/// An excursion may last about this many times as long as its precedents.
+const STAY_FACTOR: usize = 4;
 /// An excursion ends below this share of the excess.
 const RETURN_SHARE: f64 = 0.3;
 /// Degrees of freedom of [`Rules::assumed_noise`], and of a run's own error.
@@ -135,9 +138,10 @@ impl<'a> Level<'a> {
             noise.is_significant(mean, earlier + 1)
                 && !self.has_precedents(level, mean, self.runs_above(level, mean))
         };
+        // A level of few runs may have been luck, so a failure against it is tested again.
+        let is_open = continues && self.has_failed && current.len() >= SEGMENT_MIN;
         let has_stepped = side == Side::Worse
-            && (continues && self.has_failed
-                || (0..POOLED_RUNS_MAX.min(slow.len() + 1)).any(fails_with));
+            && (is_open || (0..POOLED_RUNS_MAX.min(slow.len() + 1)).any(fails_with));
         let has_crept = !has_stepped && self.has_crept(sample, &noise);
         let decision = if has_stepped || has_crept {
             Decision::Regression
@@ -177,7 +181,9 @@ impl<'a> Level<'a> {
         let creep = median(latest(&self.costs, CREEP_RUNS)) - anchor;
         // The machine may have been noisier then.
         let squares: f64 = self.anchor.iter().map(|run| (run.cost - anchor).powi(2)).sum();
-        let noise = Noise { variance: noise.variance.max(squares / CREEP_RUNS as f64), ..*noise };
+        let variance = noise.variance.max(squares / CREEP_RUNS as f64);
+        // The creep itself correlates the runs.
+        let noise = Noise { variance, correlation: 0.0, ..*noise };
         self.anchor.len() == CREEP_RUNS
             && creep > self.rules.allowed
             && sample.cost - anchor > self.rules.allowed.max(creep / 2.0)
@@ -198,15 +204,18 @@ impl<'a> Level<'a> {
     /// Whether earlier excursions that ended explain one to `excess` that has lasted for `runs`.
     fn has_precedents(&self, level: f64, excess: f64, runs: usize) -> bool {
         let share = if runs == 1 { PRECEDENT_SHARE.0 } else { PRECEDENT_SHARE.1 };
-        let excursions =
-            latest(&self.costs, MEMORY).rsplit(|cost| cost - level <= RETURN_SHARE * excess);
-        // The latest has not ended.
-        let high =
-            excursions.skip(1).filter(|it| it.iter().any(|cost| cost - level >= share * excess));
-        let mut lengths = Vec::from_iter(high.map(<[f64]>::len));
-        lengths.sort_unstable();
-        // The longest may have been an earlier level.
-        lengths.len() >= PRECEDENTS_MIN && runs + 2 < 5 * lengths[lengths.len() - 2]
+        let before = &self.costs[..self.costs.len() + 1 - self.runs_above(level, excess)];
+        PRECEDENTS.into_iter().any(|(count, within)| {
+            let excursions =
+                latest(before, within).split(|cost| cost - level <= RETURN_SHARE * excess);
+            let high = excursions.filter(|it| it.iter().any(|cost| cost - level >= share * excess));
+            let lengths = Vec::from_iter(high.map(<[f64]>::len));
+            // One that long was a level.
+            let brief = lengths.iter().filter(|length| **length < WINDOW);
+            // Single spikes excuse two runs.
+            lengths.len() >= count
+                && brief.max().is_some_and(|longest| runs <= 2 + STAY_FACTOR * (longest - 1))
+        })
     }
 
     pub(super) fn add(&mut self, sample: Sample<'a>, is_accepted: bool) {
@@ -271,15 +280,26 @@ impl<'a> Level<'a> {
         residuals.iter_mut().for_each(|it| *it = it.clamp(-cap, cap));
         let squares = |residuals: &[f64]| residuals.iter().map(|it| it * it).sum::<f64>();
         let products: f64 = residuals.windows(2).map(|pair| pair[0] * pair[1]).sum();
-        let freedom = (residuals.len() - self.levels.len()) as f64;
-        let variance = squares(&residuals) / freedom.max(1.0);
+        let correlation = products / squares(&residuals);
+        let mut freedom = (residuals.len() - self.levels.len()) as f64;
+        let mut variance = squares(&residuals) / freedom.max(1.0);
         let of_latest = squares(latest(&residuals, LATEST_RUNS)) / LATEST_RUNS as f64;
+        if of_latest > NOISE_RISE * variance {
+            variance = of_latest;
+        }
+        // Slow runs are not in the level, but their scatter shows noise too.
+        let all = latest(&self.costs, WINDOW);
+        let of_all = noise::typical(all).powi(2);
+        if all.len() > LATEST_RUNS && of_all > NOISE_RISE * variance {
+            (variance, freedom) = (of_all, freedom.max(all.len() as f64 / 3.0));
+        }
         let errors = Vec::from_iter(self.current().iter().map(|run| run.error.unwrap_or(0.0)));
         Noise {
             rules: self.rules,
-            variance: if of_latest > NOISE_RISE * variance { of_latest } else { variance },
+            variance,
             freedom,
-            correlation: (products / squares(&residuals)).max(0.0),
+            // A window underestimates a correlation.
+            correlation: if correlation > CORRELATION_MIN { correlation.sqrt() } else { 0.0 },
             level_runs: errors.len(),
             level_error: median(&errors),
             own_error: sample.error,
@@ -324,7 +344,9 @@ impl Noise {
     /// The standard error of the mean excess of `runs`, given the variance between runs.
     fn error(&self, variance: f64, runs: usize) -> f64 {
         let of_median = if self.level_runs > 2 { std::f64::consts::FRAC_PI_2 } else { 1.0 };
-        let of_level = variance.max(self.level_error.powi(2)) * of_median / self.level_runs as f64;
+        let independent =
+            self.level_runs as f64 * (1.0 - self.correlation) / (1.0 + self.correlation);
+        let of_level = variance.max(self.level_error.powi(2)) * (of_median / independent).min(1.0);
         // A short history cannot show that runs are independent.
         let correlation = self.correlation.max(1.0 - self.freedom / (WINDOW - 1) as f64);
         let of_mean = correlation + (1.0 - correlation) / runs as f64;

@@ -36,11 +36,16 @@ pub(super) fn deviations(logs: &[f64]) -> Vec<f64> {
     let mut between = Vec::new();
     for period in path[1..].chunk_by(|a, b| a == b) {
         let (start, end) = (between.len(), between.len() + period.len());
-        between.resize(end, (deviation(&distances[start..end]) / SQRT_2).max(NOISE_MIN));
+        between.resize(end, typical(&logs[start..=end]).max(NOISE_MIN));
     }
     let of_run =
         |run: usize| f64::max(between[run.saturating_sub(1)], between[run.min(between.len() - 1)]);
     (0..logs.len()).map(of_run).collect()
+}
+
+/// The standard deviation of all of `logs`, whatever their steps and spikes.
+pub(super) fn typical(logs: &[f64]) -> f64 {
+    deviation(&distances(logs)) / SQRT_2
 }
 
 /// If the series keeps switching between two modes, moves the rarer one onto the other.
@@ -69,13 +74,17 @@ pub(super) fn in_one_mode(logs: &[f64]) -> Option<Vec<f64>> {
 
 /// The common size of the large differences, if they have one, and the deviation of the others.
 fn gap_between_modes(logs: &[f64]) -> Option<(f64, f64)> {
-    let mut distances = distances(logs);
+    let in_order = distances(logs);
+    let mut distances = in_order.clone();
     distances.sort_unstable_by(f64::total_cmp);
     let split = |gap: f64| distances.split_at(distances.partition_point(|it| *it < gap / 2.0));
     let first_guess = *distances.iter().rev().nth(SWITCHES_MIN - 1)?;
     let gap = (0..3).fold(first_guess, |gap, _| median(split(gap).1));
     let (small, large) = split(gap);
-    let within = deviation(small).max(NOISE_MIN);
+    // In a noisy period of a quiet series, the differences beside the large ones are not small.
+    let mixed = in_order.windows(2).filter(|pair| (pair[0] < gap / 2.0) != (pair[1] < gap / 2.0));
+    let beside = Vec::from_iter(mixed.map(|pair| pair[0].min(pair[1])));
+    let within = deviation(small).max(deviation(&beside)).max(NOISE_MIN);
     let spread = deviation(&Vec::from_iter(large.iter().map(|it| (it - gap).abs())));
     (gap > GAP_DEVIATIONS * within.max(spread) && spread < 3.0 * within).then_some((gap, within))
 }

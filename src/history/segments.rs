@@ -21,7 +21,9 @@ const BOUNDARY_COST: f64 = 3.4;
 const BEND_COST: f64 = 1.4;
 const SLOPE_COST: f64 = 1.8;
 /// Cost of a jump where the series is known to move, and the question is only how.
-const STAIR_COST: f64 = 1.3;
+const STAIR_COST: f64 = 1.0;
+/// The least median jump of a staircase, in standard deviations. Lower stairs also fit a drift.
+const STAIR_DEVIATIONS: f64 = 2.5;
 /// Fewest runs of a ramp. A shorter one is hard to tell from a step in noise.
 const RAMP_RUNS_MIN: usize = 20;
 /// Most segments that one ramp replaces.
@@ -59,7 +61,8 @@ impl Segment {
     }
 
     fn cost(&self) -> f64 {
-        self.slope.map_or(0.0, |_| SLOPE_COST) + if self.is_joined { BEND_COST } else { BOUNDARY_COST }
+        self.slope.map_or(0.0, |_| SLOPE_COST)
+            + if self.is_joined { BEND_COST } else { BOUNDARY_COST }
     }
 
     fn stair_cost(&self) -> f64 {
@@ -119,6 +122,7 @@ impl Fit {
         let staircases = candidates.into_iter().filter(|(_, it)| it.len() > 2 && is_flat(it));
         if let Some((_, stairs)) = staircases.min_by(lower)
             && !is_flat(&segments)
+            && median_jump(&stairs, &deviations) >= STAIR_DEVIATIONS
             && score(&stairs, Segment::stair_cost) < score(&segments, Segment::stair_cost)
         {
             segments = stairs;
@@ -147,6 +151,13 @@ impl Fit {
         let later = furthest(&mut (at..after.runs.end - 1), -1.0);
         (at - earlier, at + later)
     }
+}
+
+/// Between constant segments, in standard deviations.
+fn median_jump(segments: &[Segment], deviations: &[f64]) -> f64 {
+    let jump =
+        |pair: &[Segment]| (pair[1].mean - pair[0].mean).abs() / deviations[pair[1].runs.start];
+    median(&Vec::from_iter(segments.windows(2).map(jump)))
 }
 
 /// The window is as wide as possible without erasing a level of [`SEGMENT_MIN`] runs.

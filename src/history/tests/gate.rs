@@ -145,8 +145,8 @@ fn a_creep_fails_until_it_is_fixed_or_accepted() {
 #[test]
 fn a_familiar_slow_mode_fails_only_if_it_lasts() {
     let mut history = steady(10);
-    let early = jobs(&mut history, &[140.0, 100.0, 101.0].repeat(3));
-    assert_eq!(early, [Regression, Pass, Pass].repeat(3));
+    let early = jobs(&mut history, &[140.0, 100.0, 101.0].repeat(2));
+    assert_eq!(early, [Regression, Pass, Pass].repeat(2));
     assert_eq!(jobs(&mut history.clone(), &[300.0]), [Regression]);
     let lasting = jobs(&mut history, &[140.0; 8]);
     assert_eq!((lasting[0], lasting[7]), (Inconclusive, Regression));
