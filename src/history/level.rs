@@ -214,7 +214,9 @@ impl<'a> Level<'a> {
             let brief = lengths.iter().filter(|length| **length < WINDOW);
             // Single spikes excuse two runs.
             lengths.len() >= count
-                && brief.max().is_some_and(|longest| runs <= 2 + STAY_FACTOR * (longest - 1))
+                && brief
+                    .max()
+                    .is_some_and(|longest| runs <= WINDOW.min(2 + STAY_FACTOR * (longest - 1)))
         })
     }
 
