@@ -127,12 +127,15 @@ fn lowering_retention_frees_a_full_disk_also_after_a_kill() {
                 cluster.restart_broker(1);
                 wait_for("a leader", || list_offset(cluster.address(1), -1));
                 cluster.kill_broker(1);
-            }
-            fill(&cluster.data_dir(1).join("filler"));
-            if is_killed {
+                fill(&cluster.data_dir(1).join("filler"));
                 cluster.restart_broker(1);
                 assert_eq!(wait_for("a leader", || list_offset(cluster.address(1), -1)), 17);
                 assert_eq!(append(cluster), Err(ErrorCode::KafkaStorageError));
+            } else {
+                // A fallocate that is in progress would take each block that the reserve releases.
+                cluster.pause_broker(1, true);
+                fill(&cluster.data_dir(1).join("filler"));
+                cluster.pause_broker(1, false);
             }
             command(
                 cluster.address(2),
