@@ -20,6 +20,8 @@ const DISCARD_BYTES_MIN: u64 = 32 << 20;
 const BURST_BYTES_MIN: u64 = 8 << 20;
 /// The kernel reports stolen time in ticks of twice this length.
 const STEAL_ROUNDING_NS: u64 = 5_000_000;
+/// Less stolen time shows no pattern.
+const STEAL_EVIDENCE_NS: u64 = 100_000_000;
 
 // Parts of the names of kernel functions in which a thread waits.
 const FREEZE_WAITS: &[&str] = &["percpu_rwsem_wait", "sb_start_write"];
@@ -266,23 +268,56 @@ impl Suspect<'_> {
             return self.mostly(&is_held).then_some(Cause::DiskLimit);
         }
         let increase = |of: fn(Drives) -> u64| self.increase(&|process| process.drives.map(of));
-        let is_burst = |(bytes, usual): (u64, u64)| bytes >= 2 * usual + BURST_BYTES_MIN;
-        let flushes = |thread: &Thread| {
-            thread.role == Role::Background
-                && kernel_wait(thread).is_some_and(|wait| is(wait, DATA_WAITS))
-        };
         // The usual bytes say nothing here: discards of free space are huge and take no time.
         let (discard_ns, usual_ns) = increase(|it| it.discard_ns);
         let is_discarding = self.window.is_most(discard_ns.saturating_sub(usual_ns));
         Some(if is_discarding && increase(|it| it.discarded_bytes).0 >= DISCARD_BYTES_MIN {
             Cause::Discard
-        } else if !is_burst(increase(|it| it.written_bytes)) {
+        } else if !self.met_write_burst() {
             Cause::Device
-        } else if self.mostly(&|process| process.threads.iter().any(flushes)) {
+        } else if self.mostly(&is_flushing) {
             Cause::RollFlush
         } else {
             Cause::WriteBack
         })
+    }
+
+    fn met_write_burst(&self) -> bool {
+        let (bytes, usual) = self.increase(&|it| Some(it.drives?.written_bytes));
+        bytes >= 2 * usual + BURST_BYTES_MIN
+    }
+
+    /// A hypervisor may emulate the disk on the guest's CPUs. A burst of writes then steals them.
+    fn why_stolen(&self) -> Cause {
+        let window = self.window;
+        let brokers = (0..window.all[0].processes.len()).map(|index| Suspect { index, ..*self });
+        let writers = brokers.filter(|it| it.met_write_burst() && it.steal_follows_writes());
+        match writers.map(|it| it.time(&is_flushing)).max() {
+            None => Cause::CpuStolen,
+            Some(0) => Cause::WriteBack,
+            Some(_) => Cause::RollFlush,
+        }
+    }
+
+    /// Whether the cell's other stalls lost their CPU time while the drives were busy, although the
+    /// drives are mostly idle.
+    fn steal_follows_writes(&self) -> bool {
+        let Window { all, before, after, .. } = *self.window;
+        let own = before.map_or(0, |it| it.at_ns)..after.map_or(u64::MAX, |it| it.at_ns);
+        let is_busy =
+            |it: &Sample| it.processes[self.index].drives.is_some_and(|it| it.in_flight > 0);
+        let mut stolen_ns = [0, 0];
+        for (from, to) in all.iter().zip(&all[1..]) {
+            if !from.is_baseline && !to.is_baseline && !own.contains(&from.at_ns) {
+                let [first, second] = [from, to].map(|it| it.stolen_ns.unwrap_or(0));
+                stolen_ns[usize::from(is_busy(from) || is_busy(to))] +=
+                    second.saturating_sub(first);
+            }
+        }
+        let [while_idle_ns, while_busy_ns] = stolen_ns;
+        let baselines = || all.iter().filter(|it| it.is_baseline);
+        while_busy_ns > 2 * while_idle_ns + STEAL_EVIDENCE_NS
+            && 2 * baselines().filter(|it| is_busy(it)).count() < baselines().count()
     }
 
     /// A lack of CPU time often stops the sampler too. Time without samples therefore counts as
@@ -308,7 +343,7 @@ impl Suspect<'_> {
             Cause::CpuQuota
         } else if was_held && window.is_most(stolen_ns.saturating_sub(usual_ns + STEAL_ROUNDING_NS))
         {
-            Cause::CpuStolen
+            self.why_stolen()
         } else if !window.is_most(ran_ns + queued_ns) {
             return None;
         } else if queued_ns > ran_ns {
@@ -321,6 +356,12 @@ impl Suspect<'_> {
         let broker = self.broker.filter(|_| window.is_most(seen_ns.max(ran_ns + queued_ns)));
         Some(Finding { broker, ..self.finding(cause, seen_ns) })
     }
+}
+
+/// Whether a background thread waits for a segment's data to be written.
+fn is_flushing(process: &Process) -> bool {
+    let background = process.threads.iter().filter(|it| it.role == Role::Background);
+    background.filter_map(kernel_wait).any(|wait| is(wait, DATA_WAITS))
 }
 
 fn kernel_wait(thread: &Thread) -> Option<&str> {
