@@ -103,6 +103,8 @@ def main():
     parser.add_argument("--data", default=".")
     parser.add_argument("--clients", default="target/peers")
     parser.add_argument("--patience", type=int, default=90)
+    parser.add_argument("--only-ackmark", action="store_true",
+                        help="skip Kafka, whose outcomes only fill a column of the page")
     parser.add_argument("--check", nargs=2)
     arguments = parser.parse_args()
     if arguments.check:
@@ -123,7 +125,7 @@ def main():
     with tempfile.TemporaryDirectory(dir=arguments.data, prefix="ackmark-peers-") as data:
         own = [arguments.ackmark, "cluster", f"{data}/own", "--port", "0"]
         peer = [arguments.ackmark, "peer", "--data", data, "--kafka", arguments.kafka]
-        for name, command in [("ackmark", own), ("kafka", peer)]:
+        for name, command in [("ackmark", own), ("kafka", peer)][:1 if arguments.only_ackmark else 2]:
             cluster, bootstrap, words = start(command)
             places = [arguments.kafka, arguments.ackmark, arguments.clients]
             system = System(name, bootstrap, data, *map(os.path.abspath, places))
@@ -133,7 +135,7 @@ def main():
             finally:
                 stop(cluster)
     kafka = words.split(";")[0]
-    if os.environ.get("UPDATE_EXPECT"):
+    if os.environ.get("UPDATE_EXPECT") and not arguments.only_ackmark:
         with open(PAGE, "w", encoding="utf-8") as file:
             file.write(page(outcomes, kafka))
     now = {(client, feature): own for (client, feature, _), own in zip(CHECKS, outcomes[0])}
@@ -145,7 +147,8 @@ def main():
         print(f"more works than {PAGE} says: UPDATE_EXPECT=1 make test-peers")
     counts = [one.count("yes") for one in outcomes]
     took = time.monotonic() - began
-    print(f"of {len(CHECKS)} checks {counts[0]} pass on ackmark, {counts[1]} on {kafka}; {took:.0f} s")
+    on_kafka = "".join(f", {count} on {kafka}" for count in counts[1:])
+    print(f"of {len(CHECKS)} checks {counts[0]} pass on ackmark{on_kafka}; {took:.0f} s")
     sys.exit(bool(lost))
 
 
