@@ -87,10 +87,7 @@ impl Disks {
     pub(super) fn device_count(&self) -> Result<usize, SurveyError> {
         let all: Vec<(&str, Directory)> = match &self.hosts {
             Some(hosts) => hosts.directories()?,
-            None => self
-                .of_replicas()
-                .map(|it| (kernel_id(), Directory::probe(it, false, false)))
-                .collect(),
+            None => self.of_replicas().map(|it| (kernel_id(), Directory::locate(it))).collect(),
         };
         let is_new = |at: &usize| {
             let (kernel, directory) = &all[*at];

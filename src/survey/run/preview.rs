@@ -7,10 +7,10 @@ use serde_json::json;
 
 use super::disks::Disks;
 use super::{Request, Runner, SurveyError, machines, plan, write_cap};
-use crate::environment::FilesystemFacts;
 use crate::environment::cpu::placement::Placement;
 use crate::environment::cpu::topology::Core;
 use crate::environment::host_facts::HostFacts;
+use crate::environment::monitor::Directory;
 use crate::report::document::{self, Block};
 use crate::survey::drive::{Drive, Sample};
 use crate::survey::plan::{Plan, REPLICAS};
@@ -69,9 +69,9 @@ fn assumed_drive(request: &Request, devices: usize) -> (Drive, String) {
     let sharing = (REPLICAS as usize).div_ceil(devices) as f64;
     let earlier = request.earlier.as_ref().and_then(|(_, record)| record.disk_speed());
     let bytes_per_s = earlier.unwrap_or(ASSUMED_BYTES_PER_S / sharing);
-    let filesystem = FilesystemFacts::capture(&request.directories[0]).to_json();
+    let total_bytes = Directory::locate(&request.directories[0]).total_bytes;
     let drive = Drive {
-        environment: json!({ "filesystem": filesystem }),
+        environment: json!({ "filesystem": { "total_bytes": total_bytes } }),
         probes: vec![Sample { written_bytes: 0.0, bytes_per_s }],
         ..Drive::default()
     };
