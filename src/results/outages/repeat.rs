@@ -10,6 +10,9 @@ use crate::results::measured::Measured;
 use crate::types::Acks;
 use crate::types::cold::ColdSort;
 
+/// So long before a fault, but at most for half of the pause before it, latency counts as usual.
+const CALM_NS: u64 = 100_000_000;
+
 struct Repeat<'a> {
     acks: Acks,
     zero_ns: u64,
@@ -35,12 +38,17 @@ pub(super) fn outages(
     let acknowledged = measured.spans.acknowledged.iter().map(|it| it.dues.oldest().0..it.until.0);
     let mut events = Vec::from_iter(&measured.isr_events);
     events.cold_sort_by_key(|event| event.began_ns());
+    let pauses = [0].into_iter().chain(injected.iter().map(|it| it.over_ns)).zip(&injected);
+    let calm = Vec::from_iter(pauses.map(|(since_ns, next): (u64, &Injected)| {
+        let until_ns = zero_ns + next.first_ns.start;
+        until_ns - CALM_NS.min((next.first_ns.start - since_ns) / 2)..until_ns
+    }));
     let repeat = Repeat {
         acks,
         zero_ns,
         length_ns,
-        writes: Waits::new(acknowledged.collect(), &evidence.given_up),
-        reads: Waits::new(evidence.consumed.clone(), &[]),
+        writes: Waits::new(acknowledged.collect(), &evidence.given_up, &calm),
+        reads: Waits::new(evidence.consumed.clone(), &[], &calm),
         refused: &evidence.refused,
         events,
     };
@@ -74,9 +82,10 @@ impl Repeat<'_> {
         let begun = &self.events[..self.events.partition_point(|it| it.began_ns() < limit_ns)];
         let events = Vec::from_iter(begun.iter().filter(|it| it.ended_ns() >= from_ns).copied());
         // What follows the last change of an ISR is left out: the longer the pause between
-        // faults, the more unrelated stalls it would contribute.
-        let settled_ns = events.iter().map(|it| it.ended_ns()).fold(over_ns, u64::max);
-        let span = from_ns..settled_ns.min(limit_ns);
+        // faults, the more unrelated stalls it would contribute. The next outage's stall may
+        // begin just before its fault.
+        let ends = events.iter().map(|it| it.ended_ns()).filter(|end_ns| *end_ns < limit_ns);
+        let span = from_ns..ends.fold(over_ns, u64::max);
         let clients = [self.writes.as_ref(), self.reads.as_ref()];
         let held = clients.map(|waits| waits?.held(&span, limit_ns));
         let [writes, reads] = clients.map(|it| Some(it?.hold_up(&span, return_ns, limit_ns)));

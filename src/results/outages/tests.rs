@@ -177,3 +177,19 @@ fn failovers_and_faults_that_outlast_the_load_are_left_out() {
     assert_eq!(outage.event, "one follower stops and the active controller stops");
     assert_eq!((outage.fault_ns, outage.causes), (400 * MS, None));
 }
+
+#[test]
+fn a_stall_that_begins_just_before_the_next_fault_belongs_to_that() {
+    let mut scene = one_follower(1_000, 3);
+    scene.held[1] = 1_099..1_600;
+    scene.events[5] = stall(1_099..1_599);
+    assert_eq!(scene.outages(Acks::All)[0], one_follower(1_000, 3).outages(Acks::All)[0]);
+}
+
+#[test]
+fn latency_that_is_usual_between_faults_does_not_prolong_an_outage() {
+    let mut scene = one_follower(1_000, 3);
+    scene.held.extend((0..4_000).step_by(25).map(|at| at..at + 25));
+    let outage = &scene.outages(Acks::All)[0];
+    assert_eq!((outage.writes.as_ref().unwrap().held_ns, outage.recovered), (256 * MS, true));
+}

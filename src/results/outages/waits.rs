@@ -21,13 +21,27 @@ pub(super) fn length(span: &Range<u64>) -> u64 {
     span.end.saturating_sub(span.start)
 }
 
+fn decile(mut values: Vec<u64>, tenths: usize) -> Option<u64> {
+    let index = values.len().checked_sub(1)? * tenths / 10;
+    Some(*values.select_nth_unstable(index).1)
+}
+
 impl Waits {
-    /// `None` if nothing `arrived`.
-    pub(super) fn new(arrived: Vec<Range<u64>>, given_up: &[Range<u64>]) -> Option<Waits> {
-        let mut lengths = Vec::from_iter(arrived.iter().map(length));
-        // Outages may fill most of a run, so the median is not the usual latency.
-        let decile = lengths.len().checked_sub(1)? / 10;
-        let threshold_ns = MARGIN_NS + 2 * *lengths.select_nth_unstable(decile).1;
+    /// The usual latency is the p90 of what `arrived` within one of the `calm` periods, which are
+    /// in order. `None` if nothing arrived.
+    pub(super) fn new(
+        arrived: Vec<Range<u64>>,
+        given_up: &[Range<u64>],
+        calm: &[Range<u64>],
+    ) -> Option<Waits> {
+        let is_calm = |wait: &&Range<u64>| {
+            let period = calm.get(calm.partition_point(|period| period.end < wait.end));
+            period.is_some_and(|period| period.start <= wait.start)
+        };
+        let calm_ns = decile(arrived.iter().filter(is_calm).map(length).collect(), 9);
+        // Records may take longer than a calm period lasts.
+        let usual_ns = calm_ns.max(decile(arrived.iter().map(length).collect(), 1))?;
+        let threshold_ns = MARGIN_NS + 2 * usual_ns;
         let mut all = arrived;
         all.extend_from_slice(given_up);
         all.sort_unstable_by_key(|wait| wait.start);
