@@ -84,6 +84,9 @@ struct Guarded {
     name: String,
     limit: f64,
     assumed_noise: f64,
+    /// Consumers' latency mostly varies with the acknowledgements', so it adds few false alarms and
+    /// takes no share of [`SIGNIFICANCE`].
+    shares_noise: bool,
 }
 
 /// One cell's earlier runs, oldest first.
@@ -122,7 +125,8 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         }
         planned.push((cell, guarded(latest, options), earlier));
     }
-    let count: usize = planned.iter().map(|(_, guarded, _)| guarded.len()).sum();
+    let count =
+        planned.iter().flat_map(|(_, guarded, _)| guarded).filter(|it| !it.shares_noise).count();
     let significance = SIGNIFICANCE / count.max(1) as f64;
     let mut figures = Vec::new();
     for (cell, guarded, earlier) in &planned {
@@ -166,12 +170,15 @@ fn guarded(cell: &EntryCell, options: &Options<'_>) -> Vec<Guarded> {
         name: metric.name(),
         limit: options.limits.of(metric),
         assumed_noise: if metric.is_tail() { ASSUMED_NOISE.1 } else { ASSUMED_NOISE.0 },
+        shares_noise: matches!(metric, Metric::Latency(Endpoint::Consumed, _))
+            && has(&Endpoint::Acknowledged),
     });
     let of_outages = cell.figures.iter().filter(|it| outages::split_name(&it.name).is_some());
     let of_outages = of_outages.map(|figure| Guarded {
         name: figure.name.clone(),
         limit: options.limits.max_regression,
         assumed_noise: ASSUMED_NOISE.1,
+        shares_noise: false,
     });
     of_load.chain(of_outages).collect()
 }
