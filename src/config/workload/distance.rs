@@ -116,7 +116,7 @@ mod tests {
     fn timeouts_must_allow_for_the_distance() {
         let with = |keys: &str| read(&format!("matrix.zone_rtt = [0, '400ms']\n[cluster]\n{keys}"));
         for (keys, words) in [
-            ("controllers = 3", ["controller_election_timeout", "at least 1200ms"]),
+            ("controllers = 3", ["controller_election_timeout", "at least 1s200ms"]),
             (
                 "session_timeout = '400ms'\nheartbeat_interval = '50ms'",
                 ["session_timeout", "round trip"],

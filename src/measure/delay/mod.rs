@@ -120,8 +120,10 @@ pub(crate) struct Hold {
 #[derive(Debug, Default)]
 pub(crate) struct Link {
     delay: Delay,
-    /// Makes the jitter of different links independent.
-    seed: u64,
+    /// Seeds the jitter, anew whenever a frame finds the link empty.
+    seed: AtomicU64,
+    /// When the last frame on its way is due.
+    busy_until_ns: AtomicU64,
     /// How much earlier than due timers are set.
     lead_ns: AtomicU64,
     arrivals: AtomicU64,
@@ -131,7 +133,11 @@ pub(crate) struct Link {
 impl Link {
     pub(crate) fn new(delay: Delay) -> Link {
         let jitter = delay.jitter.min(delay.round_trip);
-        Link { delay: Delay { jitter, ..delay }, seed: rand::random(), ..Link::default() }
+        Link {
+            delay: Delay { jitter, ..delay },
+            seed: AtomicU64::new(rand::random()),
+            ..Link::default()
+        }
     }
 
     pub(crate) fn is_instant(&self) -> bool {
@@ -143,7 +149,9 @@ impl Link {
         let Delay { round_trip, jitter, .. } = self.delay;
         let length_ns = ((round_trip - jitter) / 2 + extra).as_nanos() as u64 + self.jitter_ns(now);
         let lead_ns = self.lead_ns.load(Relaxed).min(lead_max_ns(length_ns));
-        Hold { since: now, length_ns, until: MonotonicTime(now.0 + length_ns - lead_ns) }
+        let until = MonotonicTime(now.0 + length_ns - lead_ns);
+        self.busy_until_ns.fetch_max(until.0, Relaxed);
+        Hold { since: now, length_ns, until }
     }
 
     /// Between 0 and the jitter. A connection keeps its order, so with a draw per frame each would
@@ -152,7 +160,13 @@ impl Link {
     fn jitter_ns(&self, now: MonotonicTime) -> u64 {
         let span = self.delay.jitter.as_nanos() as u64;
         let Some(period) = now.0.checked_div(span) else { return 0 };
-        let draw = |period: u64| mix(self.seed.wrapping_add(period)) % (span + 1);
+        let mut seed = self.seed.load(Relaxed);
+        if now.0 >= self.busy_until_ns.load(Relaxed) {
+            // Otherwise a peer that waits for each response would send most while the delay is low.
+            seed = mix(seed ^ now.0);
+            self.seed.store(seed, Relaxed);
+        }
+        let draw = |period: u64| mix(seed.wrapping_add(period)) % (span + 1);
         let passed = now.0 % span;
         (draw(period) * (span - passed) + draw(period + 1) * passed) / span
     }

@@ -34,15 +34,24 @@ fn lateness_that_cannot_be_compensated_is_recorded() {
 
 #[test]
 fn jitter_spreads_around_half_the_round_trip_and_no_frame_waits_for_another() {
-    let link = Link { seed: 1, ..Link::new(micros(1_000, 200)) };
+    let link = Link { seed: 1.into(), ..Link::new(micros(1_000, 200)) };
     let depart = |frame: u64| link.depart(MonotonicTime(frame * 50_000), Duration::ZERO);
     let holds = Vec::from_iter((0..10_000).map(depart));
     assert!(holds.is_sorted_by_key(|hold| hold.until));
     let mut lengths = Vec::from_iter(holds.iter().map(|hold| hold.length_ns / 1_000));
     lengths.sort_unstable();
-    assert_eq!((lengths[0], lengths[9_999]), (400, 599));
+    assert!((400..405).contains(&lengths[0]) && (595..=600).contains(&lengths[9_999]));
     assert!((495..=505).contains(&lengths[5_000]), "{}", lengths[5_000]);
     assert_eq!(Link::new(micros(0, 200)).depart(MonotonicTime(5), Duration::ZERO).until.0, 5);
+}
+
+#[test]
+fn jitter_does_not_shorten_the_round_trips_of_a_peer_that_waits_for_each_response() {
+    let link = Link { seed: 1.into(), ..Link::new(micros(1_000, 1_000)) };
+    let end =
+        (0..10_000).fold(MonotonicTime::ZERO, |now, _| link.depart(now, Duration::ZERO).until);
+    let round_trip_us = end.0 / 5_000 / 1_000;
+    assert!((980..=1_020).contains(&round_trip_us), "{round_trip_us}");
 }
 
 #[test]
