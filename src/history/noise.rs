@@ -11,11 +11,11 @@ pub(super) const NORMAL_PER_MEDIAN_DEVIATION: f64 = 1.4826;
 /// The histograms' resolution.
 pub(super) const NOISE_MIN: f64 = 0.001;
 /// The sizes of noise that are tried. Each is the previous one times the square root of two.
-const SIZES: usize = 24;
+const SIZES: usize = 21;
 /// Costs are in squared standard deviations. A step or a spike costs at most this much.
-const OUTLIER_COST: f64 = 10.0;
+const OUTLIER_COST: f64 = 9.0;
 /// The cost of a change of the noise's size.
-const CHANGE_COST: f64 = 26.0;
+const CHANGE_COST: f64 = 22.0;
 /// Fewest switches between two modes; fewer may be regressions and their fixes.
 const SWITCHES_MIN: usize = 8;
 /// The least gap between two modes, in standard deviations of a difference within one.
@@ -26,12 +26,9 @@ const STAY_FACTOR: f64 = 10.0;
 /// The standard deviation at each run. `logs` has at least two values.
 pub(super) fn deviations(logs: &[f64]) -> Vec<f64> {
     let distances = distances(logs);
-    let sizes = Vec::from_iter((0..SIZES).map(|size| NOISE_MIN * SQRT_2.powi(size as i32)));
+    let misfits = Vec::from_iter(distances.iter().map(|distance| misfits(*distance)));
     let path = cheapest_path(distances.len(), SIZES, &|at, from, to| {
-        let change = if from == to { 0.0 } else { CHANGE_COST };
-        // Equal values come from rounding as often as from a quiet machine.
-        let fit = (distances[at] / sizes[to]).powi(2).min(OUTLIER_COST) + 2.0 * sizes[to].ln();
-        change + if distances[at] > 0.0 { fit } else { 0.0 }
+        misfits[at][to] + if from == to { 0.0 } else { CHANGE_COST }
     });
     let mut between = Vec::new();
     for period in path[1..].chunk_by(|a, b| a == b) {
@@ -41,6 +38,19 @@ pub(super) fn deviations(logs: &[f64]) -> Vec<f64> {
     let of_run =
         |run: usize| f64::max(between[run.saturating_sub(1)], between[run.min(between.len() - 1)]);
     (0..logs.len()).map(of_run).collect()
+}
+
+/// Twice the negative log-likelihood of a difference under each size of noise.
+fn misfits(distance: f64) -> [f64; SIZES] {
+    // Equal values come from rounding as often as from a quiet machine.
+    if distance == 0.0 {
+        return [0.0; SIZES];
+    }
+    std::array::from_fn(|index| {
+        let size = NOISE_MIN * SQRT_2.powi(index as i32);
+        let as_outlier = OUTLIER_COST + 2.0 * distance.max(size).ln();
+        as_outlier.min((distance / size).powi(2) + 2.0 * size.ln())
+    })
 }
 
 /// The standard deviation of all of `logs`, whatever their steps and spikes.

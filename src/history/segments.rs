@@ -122,7 +122,7 @@ impl Fit {
         let staircases = candidates.into_iter().filter(|(_, it)| it.len() > 2 && is_flat(it));
         if let Some((_, stairs)) = staircases.min_by(lower)
             && !is_flat(&segments)
-            && median_jump(&stairs, &deviations) >= STAIR_DEVIATIONS
+            && median_jump(&stairs) >= STAIR_DEVIATIONS * noise
             && score(&stairs, Segment::stair_cost) < score(&segments, Segment::stair_cost)
         {
             segments = stairs;
@@ -153,10 +153,13 @@ impl Fit {
     }
 }
 
-/// Between constant segments, in standard deviations.
-fn median_jump(segments: &[Segment], deviations: &[f64]) -> f64 {
-    let jump =
-        |pair: &[Segment]| (pair[1].mean - pair[0].mean).abs() / deviations[pair[1].runs.start];
+/// Between constant segments, scaled to the noise of the quietest runs.
+fn median_jump(segments: &[Segment]) -> f64 {
+    let jump = |pair: &[Segment]| {
+        let weight =
+            (pair[0].weight + pair[1].weight) / (pair[1].runs.end - pair[0].runs.start) as f64;
+        (pair[1].mean - pair[0].mean).abs() * weight.sqrt()
+    };
     median(&Vec::from_iter(segments.windows(2).map(jump)))
 }
 
