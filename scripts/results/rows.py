@@ -203,7 +203,7 @@ def republishing(result: Json) -> Rows:
         flows = cell.get("traffic", [])
         puts = [it for it in flows if it["purpose"] == "put"]
         yield {
-            "Strategy": f"`{cell['factors']['republish']}`{caveat(cell, OUTAGE)}",
+            "Strategy": f"`{cell['factors']['republish']}`{caveat(cell, (*OUTAGE, 'replication'))}",
             "First ack": time(median(failover_times(cell["repeats"], "acknowledged"))),
             "To zones' buckets": megabytes([it for it in puts if it["to_zone"] != "tier"]),
             "To the slow tier": megabytes([it for it in puts if it["to_zone"] == "tier"]),

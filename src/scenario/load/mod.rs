@@ -177,7 +177,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
                 self.run.make_room(most)?;
                 self.settle();
                 let probed = self.drive_probe(&spec);
-                self.delete_kafka_topic(&spec.topic);
+                self.delete_finished_topic(&spec.topic);
                 match probed {
                     Ok(outcome) => Ok(Some(outcome)),
                     Err(RunError::Driver(DriverError::Stopped)) => Ok(None),
@@ -346,7 +346,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let name = described::cell_name(&self.run.settings.workload, planned);
         let p50 = measured.acknowledged.percentile_ns(&PERCENTILES[0]).map(Duration::from_nanos);
         self.run.progress.cell_is_over(&name, self.repeat, p50);
-        self.delete_kafka_topic(&spec.topic);
+        self.delete_finished_topic(&spec.topic);
         // The driver only sees connections close, so report the node's exit as the cause.
         let running = self.system.check_running();
         if let Err(error) = &running {
@@ -377,14 +377,18 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         usage(cluster).into_iter().map(node).collect()
     }
 
-    /// Deletes a finished topic if this run started a Kafka cluster. A failure is a warning.
+    /// Deletes a finished topic where it would disturb later cells. A failure is a warning.
     ///
-    /// That cluster lives for the whole run, to stay warm, and its leaders read every partition of a
-    /// fetch session for each fetch. Idle topics would make each cell slower than the one before.
-    fn delete_kafka_topic(&mut self, topic: &str) {
-        let Some(cluster) = self.system.seen().filter(|it| it.system() == SystemKind::Kafka) else {
-            return;
-        };
+    /// A Kafka cluster lives for the whole run, to stay warm, and its leaders read every partition of
+    /// a fetch session for each fetch. A topic that republishes its log would do so again at a later
+    /// cell's fault, and add to that cell's traffic.
+    fn delete_finished_topic(&mut self, topic: &str) {
+        let workload = &self.run.settings.workload;
+        let republishes = !workload.faults.is_empty()
+            && workload.matrix.republishes.iter().any(|it| it.needs_topic());
+        let cluster =
+            self.system.seen().filter(|it| republishes || it.system() == SystemKind::Kafka);
+        let Some(cluster) = cluster else { return };
         let delete = |address: SocketAddr| {
             let client = Client::connect(&address.to_string(), DELETE_TIMEOUT);
             let results = client.and_then(|mut it| it.delete_topics(&[topic.to_owned()]));
@@ -392,7 +396,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         };
         let mut addresses = cluster.brokers().iter().filter_map(Member::address);
         if !self.run.is_stopped() && !addresses.any(delete) {
-            let words = format!("kafka: topic {topic} was not deleted, and may slow later cells");
+            let words = format!("topic {topic} was not deleted, and may slow later cells");
             self.run.measurements.warnings.push(words);
         }
     }

@@ -99,7 +99,7 @@ impl BlockRun<'_, '_> {
         let spec = CellSpec { topic, warmup: WINDOW_WARMUP, duration, ..spec };
         let spec = self.fit(spec, cell.durability);
         let driven = self.drive(&spec);
-        self.delete_kafka_topic(&spec.topic);
+        self.delete_finished_topic(&spec.topic);
         match driven {
             Ok((outcome, _)) => Ok(outcome.acknowledged_latency.response.value_at_quantile(0.5)),
             Err(RunError::Driver(DriverError::Stopped)) => Ok(None),
