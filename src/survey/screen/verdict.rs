@@ -100,8 +100,8 @@ fn crossed(run: &UnbrokenRun) -> String {
     format!(
         "{} GB; {:.0} rolls, {:.0} deletions a log{}",
         number(run.written_bytes / 1e9),
-        run.rolls_per_log,
-        run.deletions_per_log,
+        run.rolls_per_log.floor(),
+        run.deletions_per_log.floor(),
         if run.has_scaled_segments { &scaled } else { "" },
     )
 }
