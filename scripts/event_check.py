@@ -61,7 +61,10 @@ def events(cells: list[Json], system: str = "ackmark") -> Events:
     found: Events = {}
     for cell in (it for it in cells if it["factors"]["system"] == system):
         for window in cell["steady_state"]["windows"]:
-            for outage in window.get("outages", []):
+            outages = window.get("outages", [])
+            if 2 * sum(it["recovered"] for it in outages) <= len(outages):
+                raise NotMeasuredError(f"{cell['name']} did not recover between most faults")
+            for outage in outages:
                 own = found.setdefault(
                     f"acks={cell['factors']['acks']}, {outage['event']}", {}
                 )

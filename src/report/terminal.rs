@@ -17,7 +17,8 @@ pub(crate) fn events(results: &[RunResult]) -> String {
             doubts.push(format!("{name}, {}: not as labelled in {marks}", cell.name));
         }
     }
-    document::text(&[section, Block::Warnings(doubts)], WIDTH)
+    // Long lower bounds must not split the table.
+    document::text(&[section, Block::Warnings(doubts)], WIDTH + 10)
 }
 
 /// The whole report, lines ended with `\n`.

@@ -43,12 +43,13 @@ pub(super) fn outages(
         let until_ns = zero_ns + next.first_ns.start;
         until_ns - CALM_NS.min((next.first_ns.start - since_ns) / 2)..until_ns
     }));
+    let fault_ns = injected.iter().map(|it| length(&it.first_ns)).min().unwrap_or(0);
     let repeat = Repeat {
         acks,
         zero_ns,
         length_ns,
-        writes: Waits::new(acknowledged.collect(), &evidence.given_up, &calm),
-        reads: Waits::new(evidence.consumed.clone(), &[], &calm),
+        writes: Waits::new(acknowledged.collect(), &evidence.given_up, &calm, fault_ns),
+        reads: Waits::new(evidence.consumed.clone(), &[], &calm, fault_ns),
         refused: &evidence.refused,
         events,
     };

@@ -193,3 +193,11 @@ fn latency_that_is_usual_between_faults_does_not_prolong_an_outage() {
     let outage = &scene.outages(Acks::All)[0];
     assert_eq!((outage.writes.as_ref().unwrap().held_ns, outage.recovered), (256 * MS, true));
 }
+
+#[test]
+fn an_overloaded_cluster_does_not_read_as_unaffected() {
+    let mut scene = one_follower(1_000, 3);
+    scene.held[0] = 0..9_000;
+    let outage = &scene.outages(Acks::All)[0];
+    assert_eq!((outage.writes.as_ref().unwrap().held_ns, outage.recovered), (1_000 * MS, false));
+}

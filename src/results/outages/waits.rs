@@ -33,6 +33,7 @@ impl Waits {
         arrived: Vec<Range<u64>>,
         given_up: &[Range<u64>],
         calm: &[Range<u64>],
+        fault_ns: u64,
     ) -> Option<Waits> {
         let is_calm = |wait: &&Range<u64>| {
             let period = calm.get(calm.partition_point(|period| period.end < wait.end));
@@ -41,7 +42,8 @@ impl Waits {
         let calm_ns = decile(arrived.iter().filter(is_calm).map(length).collect(), 9);
         // Records may take longer than a calm period lasts.
         let usual_ns = calm_ns.max(decile(arrived.iter().map(length).collect(), 1))?;
-        let threshold_ns = MARGIN_NS + 2 * usual_ns;
+        // An overloaded cluster must show as never recovering, not as unaffected by its faults.
+        let threshold_ns = MARGIN_NS + (2 * usual_ns).min(fault_ns / 2);
         let mut all = arrived;
         all.extend_from_slice(given_up);
         all.sort_unstable_by_key(|wait| wait.start);
