@@ -64,8 +64,8 @@ type OfOutage = fn(&outages::Outage) -> Option<u64>;
 
 /// Heading, `acks` and figure in nanoseconds.
 const HELD: [(&str, &str, OfOutage); 3] = [
-    ("acks=1 reads", "1", |it| Some(it.reads.as_ref()?.held_ns)),
-    ("acks=all writes", "all", |it| Some(it.writes.as_ref()?.held_ns)),
+    ("acks=1 reads", "1", |it| Some(it.reads.as_ref().filter(|_| it.recovered)?.held_ns)),
+    ("acks=all writes", "all", |it| Some(it.writes.as_ref().filter(|_| it.recovered)?.held_ns)),
     (CONTROLLER, "all", |it| Some(it.causes?.controller_ns())),
 ];
 
@@ -96,9 +96,7 @@ fn events_table(survey: &Survey) -> Option<Table> {
         let entries = HELD.map(|(_, acks, figure_ns)| {
             let cell = find(survey, part, |it| it.durability == mode && it.acks == acks);
             let outages = cell.into_iter().flat_map(counted_outages).filter(|it| it.event == event);
-            Entry::of(&Vec::from_iter(
-                outages.map(|it| Some(figure_ns(it).filter(|_| it.recovered)? as f64 / 1e6)),
-            ))
+            Entry::of(&Vec::from_iter(outages.map(|it| Some(figure_ns(it)? as f64 / 1e6))))
         });
         Row { label: format!("{who}, {}, {}", mode_label(mode), rule.0), entries: entries.into() }
     };
