@@ -40,7 +40,7 @@ fn a_bad_workload_is_refused_before_anything_starts() {
     );
     let message = refused(&[text("run"), text("no-such.toml")], 2);
     assert!(message.starts_with("ackmark: cannot read no-such.toml: No such file"), "{message}");
-    let message = refused(&[text("run"), text("--engine"), text("epoll")], 2);
+    let message = refused(&[text("run"), text("--engine"), text("kqueue")], 2);
     assert!(message.contains("[possible values: uring, glommio, epoll]"), "{message}");
 }
 
