@@ -282,6 +282,11 @@ impl Schedule {
         self.accounts.iter().map(|it| it.step)
     }
 
+    /// The steps that have not had the repeat that they are owed.
+    pub(super) fn missed(&self) -> impl Iterator<Item = Step> {
+        self.accounts.iter().filter(|it| it.units < it.units_min).map(|it| it.step)
+    }
+
     pub(super) fn is_short_of_bytes(&self) -> bool {
         self.level().is_finite()
     }

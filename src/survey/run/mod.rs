@@ -389,6 +389,11 @@ impl Runner<'_> {
                 }
             }
         }
+        let missed = Vec::from_iter(schedule.missed().map(Step::label)).join(", ");
+        let is_plain = self.request.options.need.is_none();
+        if is_plain && !missed.is_empty() && !self.interrupt.load(Ordering::Relaxed) {
+            self.steps.record.notes.push(format!("--budget left no room for {missed}"));
+        }
         if schedule.is_short_of_bytes() {
             self.steps.record.notes.push("--max-write left some figures fewer rounds".to_owned());
         }
