@@ -297,7 +297,7 @@ impl Broker {
         host.filter(|host| node.life == self.starts && !host.is_finished())
     }
 
-    /// All loops of the running process.
+    /// The shards of the running process.
     pub fn shards(&self) -> impl Iterator<Item = &Host<SimEnv>> {
         self.shards.iter()
     }

@@ -105,7 +105,7 @@ pub struct Options {
     pub faults: FaultOptions,
     /// Client rates.
     pub clients: ClientOptions,
-    /// What the settings promise.
+    /// The guarantees that must hold under these settings.
     pub promises: Promises,
     /// Faults and load end after this long.
     pub duration: Duration,

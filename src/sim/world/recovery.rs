@@ -15,7 +15,7 @@ use crate::types::{Acks, TopicPartition};
 const HEAL_WITHIN: Duration = Duration::from_secs(6);
 /// Time producers have, once the cluster is healed, until their last batches are acknowledged.
 const RETRY_WITHIN: Duration = Duration::from_secs(20);
-/// Time the last write has to be acknowledged and read.
+/// The last write must be acknowledged and read within this time.
 const WRITE_WITHIN: Duration = Duration::from_secs(2);
 /// Time until all that was stored is deleted. The last leader may first store its whole log again.
 const DELETE_WITHIN: Duration = Duration::from_secs(20);
