@@ -2,8 +2,7 @@
 """Measure how often `ackmark gate --history` fails unchanged and slowed jobs, with real runs.
 
 The unchanged jobs start from an empty history. Each slowed commit then runs twice on a copy of that
-history, and is recorded as the action would record it. With --commit-delay the controller is slowed
-instead of the data path, and a failure counts only if it names the wait for the controller.
+history, and is recorded as the action would record it.
 Exit status: 0 if at most 1 in 30 unchanged jobs fails and at least 9 in 10 slowed commits fail
 both times, else 1.
 """
@@ -21,15 +20,6 @@ from collections import Counter, defaultdict
 from pathlib import Path
 
 
-def disguise(file: Path, unchanged: Path) -> None:
-    """Gives a slowed result the settings of an unchanged one, as a real regression would have."""
-    result, model = (json.loads(path.read_text()) for path in (file, unchanged))
-    result["workload"] = model["workload"]
-    for cell, twin in zip(result["cells"], model["cells"], strict=True):
-        cell.update({key: twin[key] for key in ("name", "factors", "observed") if key in twin})
-    file.write_text(json.dumps(result))
-
-
 def job(
     options: argparse.Namespace, history: Path, commit: str, slowed: bool
 ) -> tuple[str, dict[str, float]]:
@@ -37,18 +27,15 @@ def job(
     with tempfile.TemporaryDirectory(dir=history.parent) as out:
         run = [options.ackmark, "run", options.workload, "--no-floors", "--data", options.data]
         run += [f"--set={setting}" for setting in options.set]
-        if slowed and options.commit_delay:
-            run.append(f"--set=cluster.commit_delay={options.commit_delay}")
-        elif slowed:
-            run.append(f"--inject-slowdown={options.slowdown}")
+        run += [f"--inject-slowdown={options.slowdown}"] if slowed else []
         done = subprocess.run([*run, "--out", out], capture_output=True, text=True, check=False)
         if done.returncode != 0:
             sys.exit(done.stderr)
         file = next(Path(out).glob("*/*/result.json"))
-        if slowed:
-            disguise(file, history.parent / "unchanged.json")
-        else:
-            shutil.copy(file, history.parent / "unchanged.json")
+        result = json.loads(file.read_text())
+        # A history refuses a result with this mark, which a real regression would not have.
+        result["workload"]["load"].pop("injected_slowdown", None)
+        file.write_text(json.dumps(result))
         gate = [options.ackmark, "gate", str(file), "--history", str(history), "--record", "--json"]
         gate += ["--commit", commit, *(f"--allow={kind}" for kind in options.allow)]
         done = subprocess.run(gate, capture_output=True, text=True, check=False)
@@ -56,15 +43,9 @@ def job(
         sys.exit(done.stdout + done.stderr)
     judgement = json.loads(done.stdout)
     rows = [row for row in judgement["figures"] if "new" in row]
-    decision = judgement["decision"]
-    counts = Counter(row["decision"] for row in judgement["figures"])
-    print(f"{commit}: {decision} {dict(counts)}", flush=True)
-    failed = [row for row in rows if row["decision"] == "regression"]
-    for row in failed:
-        print(f"  {row['cell']}: {row['figure']} {row['new'] / row['base'] - 1:+.0%}", flush=True)
-    if slowed and options.commit_delay and not any("controller" in row["figure"] for row in failed):
-        decision = "controller not named"
-    return decision, {f"{row['cell']}: {row['figure']}": row["new"] for row in rows}
+    changes = " ".join(f"{row['new'] / row['base'] - 1:+.0%}" for row in rows)
+    print(f"{commit}: {judgement['decision']} {changes}", flush=True)
+    return judgement["decision"], {f"{row['cell']}: {row['figure']}": row["new"] for row in rows}
 
 
 def calibrate(options: argparse.Namespace, folder: Path) -> bool:
@@ -87,8 +68,7 @@ def calibrate(options: argparse.Namespace, folder: Path) -> bool:
         if len(values) > 1:
             print(f"noise between unchanged jobs, {name}: {statistics.stdev(values):.1%}")
     print(f"unchanged: {decisions['regression']} of {options.unchanged} failed {dict(decisions)}")
-    slowdown = options.commit_delay or options.slowdown
-    print(f"{slowdown} slower: {first} of {options.slowed} failed, {both} also when rerun")
+    print(f"{options.slowdown} slower: {first} of {options.slowed} failed, {both} also when rerun")
     return bool(30 * decisions["regression"] <= options.unchanged and 10 * both >= 9 * options.slowed)
 
 
@@ -109,7 +89,6 @@ def main() -> None:
     parser.add_argument("--unchanged", type=positive, default=30, metavar="JOBS")
     parser.add_argument("--slowed", type=positive, default=10, metavar="COMMITS")
     parser.add_argument("--slowdown", default="25%")
-    parser.add_argument("--commit-delay", metavar="TIME", help="slow the controller instead")
     options = parser.parse_args()
     options.out.mkdir(parents=True, exist_ok=True)
     folder = Path(tempfile.mkdtemp(prefix="history-calibration-", dir=options.out))

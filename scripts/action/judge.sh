@@ -26,9 +26,7 @@ case $status:${outcome,,} in
 1:*) verdict=regression ;;
 *) verdict=error ;;
 esac
-title=${verdict/-/ }
-[[ $outcome != "INCONCLUSIVE for "* ]] || title=${outcome,,}
-summarise "ackmark: $title" "$log"
+summarise "ackmark: ${verdict/-/ }" "$log"
 summarise "Measurements" "$WORK/out/report.txt"
 [[ $verdict != error ]] || exit "$status"
 [[ $verdict != not-compared ]] || echo "::warning::ackmark found no comparable run in $BRANCH"

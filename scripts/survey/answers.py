@@ -128,7 +128,8 @@ def noise(bench: Bench) -> bool:
             burner.terminate()
     print(survey.screen)
     figures = [it for row in survey.table("p50_ms").values() for it in row if it and it["range"]]
-    return "`burner`" in survey.screen and any(not it["too_noisy"] for it in figures)
+    ranges = [it["range"] for it in figures if not it["too_noisy"]]
+    return "`burner`" in survey.screen and bool(ranges) and all(b <= 3 * a for a, b in ranges)
 
 
 def outage(bench: Bench) -> bool:

@@ -1,8 +1,8 @@
-//! Measures elections by following the metadata log, as a broker does. Reports leader changes of a
-//! topic's first partition and the fencing of brokers. Calls block.
+//! Watches who leads a topic's first partition, and which brokers come and go, as an observer of the
+//! metadata log: what a broker hears, when a broker hears it. For measuring elections from outside. Blocks.
 //!
-//! Each decision has two times: when the controller wrote its batch, and when the committed batch
-//! was read here.
+//! A controller stamps each batch of records when it writes them down, so what is told holds both
+//! that instant and the one at which the batch, committed by then, had been read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -12,33 +12,35 @@ use std::time::Duration;
 
 use super::blocking::{Client, ClientError};
 use super::metadata_log::{FETCH_VERSION, MetadataLogReader, Read, ReadError, Unknown};
-use super::wall_clock::WallClock;
 use crate::measure::clock;
 use crate::measure::failover::{Decision, Ruling, Successor};
 use crate::protocol::metadata::{Endpoint, PartitionChange, Record};
-use crate::types::{BrokerId, ErrorCode, Offset, PartitionId, TopicId, TopicPartition};
+use crate::types::{
+    BrokerId, ErrorCode, MonotonicTime, Offset, PartitionId, TopicId, TopicPartition,
+};
+use crate::wire::{ApiKey, Request, Response};
 
-/// The fetch's maximum wait, which bounds how long a stop request goes unnoticed.
+/// How long a fetch waits for records: an end of the watch is looked for this often.
 const FETCH_WAIT: Duration = Duration::from_millis(100);
-/// Must exceed [`FETCH_WAIT`].
+/// How long a controller may take to answer; longer than it waits.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The pause between attempts to find the active controller.
-const RETRY_BACKOFF: Duration = Duration::from_millis(20);
+/// Between two attempts to find the active controller.
+const ASK_AGAIN: Duration = Duration::from_millis(20);
 
-/// An event from the metadata log.
+/// What is heard.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Heard {
-    /// A decision, with the new leader's address if it elects one.
+    /// A decision, and where the broker it names as leader listens.
     Decision(Decision, Option<SocketAddr>),
-    /// A note that a record of an unknown type was skipped.
+    /// Something in the log is not known, and does not matter here; in words.
     Note(String),
 }
 
-/// Reads the log from its start until `stop` is set. Calls `hear` for each decision about a broker
-/// or the first partition of `topic`.
+/// Tells everything about the first partition of `topic`, and of the cluster's brokers, to `hear`, until
+/// `stop`. Begins with the oldest, from before the call.
 ///
 /// # Errors
-/// [`ReadError`] if a record cannot be decoded, which ends the watch.
+/// [`ReadError`]: the log cannot be read on, so that nothing later was heard.
 pub fn watch(
     controllers: &[SocketAddr],
     topic: &str,
@@ -54,10 +56,10 @@ pub fn watch(
         }
         match follow(*controller, &mut observed, &mut log, stop, hear) {
             Err(Ended::Log(error)) => return Err(error),
-            // This controller is down or inactive; try the next one.
+            // One that is down, or not active, is asked again after the others.
             Ok(()) | Err(Ended::Client(_)) => {}
         }
-        thread::sleep(RETRY_BACKOFF);
+        thread::sleep(ASK_AGAIN);
     }
     Ok(())
 }
@@ -71,7 +73,7 @@ enum Ended {
     Log(#[from] ReadError),
 }
 
-/// Follows one controller's log until it returns an error or `stop` is set.
+/// Reads one controller's log until it has no more to say.
 fn follow(
     controller: SocketAddr,
     observed: &mut Observed,
@@ -80,13 +82,15 @@ fn follow(
     hear: &mut dyn FnMut(Heard),
 ) -> Result<(), Ended> {
     let mut client = Client::connect(&controller.to_string(), RESPONSE_TIMEOUT)?;
-    let mut wall_clock = WallClock::of(controller);
     while !stop.load(Ordering::Relaxed) {
         let (asked, from) = (clock::now(), log.next_offset());
-        let request = log.request(None, FETCH_WAIT);
-        let response = client.request_in(FETCH_VERSION, request)?;
+        let request = Request::Fetch(log.request(None, FETCH_WAIT));
+        let answer = client.ask(FETCH_VERSION, &request)?;
         let seen = clock::now();
-        let answered = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+        let Response::Fetch(answer) = answer else {
+            return Err(client.unexpected(ApiKey::Fetch).into());
+        };
+        let answered = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
         let Some(answered) = answered else { return Ok(()) };
         if answered.error != ErrorCode::None {
             match log.refused(answered.current_leader) {
@@ -94,12 +98,11 @@ fn follow(
                 false => return Ok(()),
             }
         }
-        wall_clock.update(&mut client, answered.records.is_empty())?;
         let high_watermark = answered.high_watermark.unwrap_or(Offset::ZERO);
         log.read(&answered.records, high_watermark, &mut |read| match read {
             Read::PassedOver(words) => hear(Heard::Note(words)),
             Read::Record { written_ms, record, .. } => {
-                let decided = wall_clock.to_monotonic(written_ms).min(seen);
+                let decided = on_monotonic_clock(written_ms).min(seen);
                 let Observed { partition, leaders } = &mut *observed;
                 for what in partition.apply(&record).into_iter().chain(leaders.apply(&record)) {
                     let address = partition.address_of(what);
@@ -107,22 +110,22 @@ fn follow(
                 }
             }
         })?;
-        // Kafka's controller returns uncommitted records immediately, so avoid a busy loop.
+        // Kafka's controller answers at once with what is not committed yet.
         if log.next_offset() == from && seen.since(asked) < FETCH_WAIT {
-            thread::sleep(RETRY_BACKOFF);
+            thread::sleep(ASK_AGAIN);
         }
     }
     Ok(())
 }
 
-/// The state built from the records read so far.
+/// What the log said so far.
 #[derive(Default)]
 struct Observed {
     partition: Partition,
     leaders: Leaders,
 }
 
-/// The leader of every partition, and how many partitions each broker leads.
+/// Who leads how many partitions of the cluster.
 #[derive(Default)]
 struct Leaders {
     by_partition: BTreeMap<TopicPartition, BrokerId>,
@@ -148,7 +151,7 @@ impl Leaders {
                 let gone: Vec<_> = self.by_partition.keys().filter(of_it).copied().collect();
                 gone.into_iter().filter_map(|partition| self.moved(partition, None)).last()
             }
-            // A newly registered broker starts out fenced.
+            // It registers again before it is unfenced.
             Record::RegisterBroker(broker) => self.fenced(broker.broker),
             _ => None,
         }
@@ -175,7 +178,7 @@ impl Leaders {
     }
 }
 
-/// The state of the watched partition.
+/// What the log said of the partition so far.
 #[derive(Default)]
 struct Partition {
     topic: String,
@@ -186,7 +189,7 @@ struct Partition {
 }
 
 impl Partition {
-    /// The address of the leader that `ruling` elects.
+    /// Where the leader of a ruling listens.
     fn address_of(&self, ruling: Ruling) -> Option<SocketAddr> {
         match ruling {
             Ruling::Leader { broker, .. } => self.brokers.get(&broker).copied(),
@@ -201,7 +204,7 @@ impl Partition {
                 address.and_then(|address| self.brokers.insert(broker.broker, address));
             }
             Record::Topic { name, id } if *name == self.topic => self.id = Some(*id),
-            Record::Partition(id, created) if self.is_watched(*id) => {
+            Record::Partition(id, created) if self.is_it(*id) => {
                 self.isr.clone_from(&created.isr);
                 self.elr.clone_from(&created.elr);
                 return created.leader.map(|broker| {
@@ -209,7 +212,7 @@ impl Partition {
                     Ruling::Leader { broker, from, known: None }
                 });
             }
-            Record::PartitionChange(change) if self.is_watched(change.id) => {
+            Record::PartitionChange(change) if self.is_it(change.id) => {
                 return self.changed(change);
             }
             Record::BrokerRegistrationChange(change) if change.fenced == Some(true) => {
@@ -220,7 +223,7 @@ impl Partition {
         None
     }
 
-    fn is_watched(&self, id: TopicPartition) -> bool {
+    fn is_it(&self, id: TopicPartition) -> bool {
         Some(id.topic) == self.id && id.partition == PartitionId(0)
     }
 
@@ -245,6 +248,14 @@ impl Partition {
         }
         ruling
     }
+}
+
+/// An instant of the wall clock on the monotonic one, as far apart as the two are now.
+fn on_monotonic_clock(wall_ms: i64) -> MonotonicTime {
+    let ago_ms = clock::wall_ms().saturating_sub(wall_ms);
+    let ago = Duration::from_millis(u64::try_from(ago_ms).unwrap_or(0));
+    let ago_ns = u64::try_from(ago.as_nanos()).unwrap_or(u64::MAX);
+    MonotonicTime(clock::now().0.saturating_sub(ago_ns))
 }
 
 fn address_of(endpoint: &Endpoint) -> Option<SocketAddr> {

@@ -1,6 +1,6 @@
-//! A connection to one node that reconnects after a backoff.
+//! One connection to one node that is meant to stay up: opened, and reopened after a pause.
 //!
-//! A link tracks only the connection's state. A [`Dial`] opens and closes the connection.
+//! Leaves to others what is sent over it, and to a [`Dial`] how connections are made.
 
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
@@ -14,8 +14,8 @@ use crate::types::MonotonicTime;
 /// broker needs, short against any outage worth reporting.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Opens and closes connections, on an engine or a simulated network. Outcomes arrive later as
-/// events.
+/// What makes and ends connections: an engine, or a network that is made up. That one is up or gone
+/// is told later.
 pub trait Dial<C> {
     /// Starts to connect.
     fn dial(&mut self, address: SocketAddr) -> C;
@@ -51,7 +51,7 @@ enum State<C> {
     Up(C),
 }
 
-/// A reconnecting connection to one address.
+/// A connection to `address`.
 #[derive(Debug)]
 pub struct Link<C = ConnectionId> {
     address: SocketAddr,
@@ -84,7 +84,7 @@ impl<C: Copy + PartialEq> Link<C> {
         *self.tls = tls;
     }
 
-    /// The address that the link connects to.
+    /// Where to.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -105,7 +105,7 @@ impl<C: Copy + PartialEq> Link<C> {
         }
     }
 
-    /// Marks the connection as established.
+    /// It is told that the connection is up.
     pub fn on_connected(&mut self) {
         if let State::Connecting(connection) = self.state {
             self.state = State::Up(connection);
@@ -117,7 +117,8 @@ impl<C: Copy + PartialEq> Link<C> {
         self.address = address;
     }
 
-    /// Changes the address. If it differs and the link is down, the remaining backoff is skipped.
+    /// It listens at `address` now. If that is elsewhere and the connection is down, the pause
+    /// after an attempt at the old place has no meaning any more.
     pub fn moved_to(&mut self, address: SocketAddr) {
         if address != self.address
             && let State::Down { retry_at } = &mut self.state
@@ -127,12 +128,12 @@ impl<C: Copy + PartialEq> Link<C> {
         self.redirect(address);
     }
 
-    /// Marks the connection as closed and starts the backoff.
+    /// It is told that the connection is gone.
     pub fn on_closed(&mut self, now: MonotonicTime) {
         self.state = State::Down { retry_at: now.plus(RECONNECT_PAUSE) };
     }
 
-    /// Closes the connection and starts the backoff.
+    /// Gives the connection up: it is closed, and reopened after the pause.
     pub fn give_up(&mut self, dial: &mut (impl Dial<C> + ?Sized), now: MonotonicTime) {
         if let State::Connecting(connection) | State::Up(connection) = self.state {
             dial.hang_up(connection);

@@ -83,12 +83,12 @@ impl Session {
 }
 
 impl<A> LoggedIn<A> {
-    /// Wraps `app` so that its connections authenticate with `login`.
+    /// `app`, whose connections all log in as `login` says.
     pub fn new(app: A, login: Login) -> LoggedIn<A> {
         LoggedIn { app, login, sessions: BTreeMap::new() }
     }
 
-    /// Returns the wrapped app.
+    /// The app alone.
     pub fn into_app(self) -> A {
         self.app
     }

@@ -1,4 +1,4 @@
-//! Describes the controller quorum: its leader, its voters and their progress.
+//! The voters of the metadata log, how far each is, and who leads them: the active controller.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use serde::Serialize;
 
 use super::blocking::{Client, ClientError, accepted};
-use crate::wire::{ApiKey, QUORUM_VOTER_CLIENT_ID};
+use crate::wire::{ApiKey, QUORUM_VOTER_CLIENT_ID, Request, Response};
 
 const VERSION: i16 = 2;
 const TOPIC: &str = "__cluster_metadata";
@@ -22,7 +22,7 @@ const TOPIC: &str = "__cluster_metadata";
 pub struct Quorum {
     /// The active controller.
     pub leader: i32,
-    /// The leader's epoch, which is the Raft term.
+    /// Its epoch: the term.
     pub leader_epoch: i32,
     /// Offset after the last committed record.
     pub high_watermark: i64,
@@ -30,9 +30,9 @@ pub struct Quorum {
     pub log_end_offset: i64,
     /// Records that the slowest voter lacks.
     pub max_follower_lag: i64,
-    /// All voters, including the leader.
+    /// All of them, its leader among them.
     pub voters: Vec<Member>,
-    /// The brokers that follow the log.
+    /// Brokers.
     pub observers: Vec<Member>,
 }
 
@@ -41,36 +41,39 @@ pub struct Quorum {
 pub struct Member {
     /// Its node id.
     pub id: i32,
-    /// `host:port`; `None` for observers.
+    /// `host:port`; unknown of observers.
     pub address: Option<String>,
-    /// `None` for a voter that has not responded to this leader yet.
+    /// Unknown of a voter that has not answered this leader yet.
     pub log_end_offset: Option<i64>,
-    /// How many records it is behind the leader.
+    /// Records it lacks.
     pub lag: Option<i64>,
-    /// The Unix time of its last fetch. For the leader, this is the current time.
+    /// Milliseconds since the epoch; the leader's own is now.
     pub last_fetch_timestamp_ms: Option<i64>,
-    /// The Unix time at which it was last caught up.
+    /// The same clock: when it last had all there was.
     pub last_caught_up_timestamp_ms: Option<i64>,
 }
 
 impl Client {
-    /// Describes the quorum. Any node forwards the request to the active controller.
+    /// Any node tells: one that does not lead the voters asks the one that does.
     ///
     /// # Errors
-    /// [`ClientError`]; `Refused` with LEADER_NOT_AVAILABLE while the quorum has no leader.
+    /// [`ClientError`]; `Refused` with LEADER_NOT_AVAILABLE while there is none.
     pub fn quorum(&mut self) -> Result<Quorum, ClientError> {
         let name = TopicName(StrBytes::from_static_str(TOPIC));
         let topic = TopicData::default()
             .with_topic_name(name)
             .with_partitions(vec![PartitionData::default().with_partition_index(0)]);
         let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-        let response = self.request(VERSION, request)?;
+        let answer = self.call(VERSION, &Request::DescribeQuorum(request))?;
+        let Response::DescribeQuorum(answer) = answer else {
+            return Err(self.unexpected(ApiKey::DescribeQuorum));
+        };
         let what = "describe the quorum";
-        accepted(what, response.error_code, response.error_message.as_deref())?;
-        let partition = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+        accepted(what, answer.error_code, answer.error_message.as_deref())?;
+        let partition = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
         let partition = partition.ok_or_else(|| self.unexpected(ApiKey::DescribeQuorum))?;
         accepted(what, partition.error_code, partition.error_message.as_deref())?;
-        Ok(quorum(&partition, &response.nodes))
+        Ok(quorum(&partition, &answer.nodes))
     }
 }
 
@@ -95,7 +98,7 @@ fn quorum(partition: &Described, nodes: &[Node]) -> Quorum {
         leader_epoch: partition.leader_epoch,
         high_watermark: partition.high_watermark,
         log_end_offset,
-        // A voter that has not responded counts as lacking the whole log.
+        // A voter that has not answered may lack everything.
         max_follower_lag: voters.iter().map(|v| v.lag.unwrap_or(log_end_offset)).max().unwrap_or(0),
         voters,
         observers: partition.observers.iter().map(member).collect(),
@@ -106,7 +109,8 @@ fn known(value: i64) -> Option<i64> {
     (value >= 0).then_some(value)
 }
 
-/// Describes the quorum only if the controller at `address` leads it. The request is not forwarded.
+/// The quorum if the controller at `address` leads it, which nobody else is asked about; every wait
+/// ends after `timeout`.
 ///
 /// # Errors
 /// As [`Client::quorum`]: `Refused` says that it does not lead.

@@ -1,4 +1,4 @@
-//! Changes dynamic settings of a topic or the cluster.
+//! Settings of a topic or of the cluster, changed while it runs.
 
 use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
@@ -8,20 +8,21 @@ use kafka_protocol::messages::{IncrementalAlterConfigsRequest, UpdateFeaturesReq
 
 use super::blocking::{Client, ClientError, accepted};
 use crate::wire::config_numbers::{BROKER, TOPIC};
+use crate::wire::{ApiKey, Request, Response};
 
 const VERSION: i16 = 1;
 const UPDATE_FEATURES_VERSION: i16 = 2;
-/// The upgrade types of UpdateFeatures. An unsafe downgrade may lose metadata.
+/// UpdateFeatures' types of upgrade: up, and down whatever is lost by it.
 const UPGRADE: i8 = 1;
 const UNSAFE_DOWNGRADE: i8 = 3;
 const DELETE: i8 = 1;
 
-/// The resource that settings belong to.
+/// Whose settings.
 #[derive(Clone, Copy, Debug)]
 pub enum Whose<'a> {
-    /// One topic.
+    /// A topic's own.
     Topic(&'a str),
-    /// The cluster-wide defaults for all topics.
+    /// Those that hold for every topic without its own.
     Cluster,
 }
 
@@ -36,11 +37,10 @@ impl<'a> Whose<'a> {
 }
 
 impl Client {
-    /// Sets and deletes settings atomically.
+    /// Sets values and removes others: all of it is done, or nothing.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] if the change was rejected. After other errors it may still be
-    /// applied.
+    /// [`ClientError::Refused`]; under the others the change may come about nevertheless.
     pub fn alter_settings(
         &mut self,
         whose: Whose<'_>,
@@ -64,17 +64,21 @@ impl Client {
             .with_resource_name(name.to_owned().into())
             .with_configs(set.chain(delete).collect());
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-        let response = self.request(VERSION, request)?;
+        let request = Request::IncrementalAlterConfigs(request);
+        let Response::IncrementalAlterConfigs(answer) = self.call(VERSION, &request)? else {
+            return Err(self.unexpected(ApiKey::IncrementalAlterConfigs));
+        };
         let what = match whose {
             Whose::Topic(name) => format!("alter topic {name}"),
             Whose::Cluster => "alter the cluster's defaults".to_owned(),
         };
-        response.responses.iter().try_for_each(|outcome| {
+        answer.responses.iter().try_for_each(|outcome| {
             accepted(&what, outcome.error_code, outcome.error_message.as_deref())
         })
     }
 
-    /// Finalizes a feature at `level`. With `is_downgrade` this is an unsafe downgrade.
+    /// Finalizes a feature at `level`: above the one it is at, or below (`is_downgrade`), whatever is
+    /// lost by that.
     ///
     /// # Errors
     /// As [`Client::alter_settings`].
@@ -89,8 +93,11 @@ impl Client {
             .with_max_version_level(level)
             .with_upgrade_type(if is_downgrade { UNSAFE_DOWNGRADE } else { UPGRADE });
         let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
-        let response = self.request(UPDATE_FEATURES_VERSION, request)?;
+        let request = Request::UpdateFeatures(request);
+        let Response::UpdateFeatures(answer) = self.call(UPDATE_FEATURES_VERSION, &request)? else {
+            return Err(self.unexpected(ApiKey::UpdateFeatures));
+        };
         let what = format!("finalize {feature} at level {level}");
-        accepted(&what, response.error_code, response.error_message.as_deref())
+        accepted(&what, answer.error_code, answer.error_message.as_deref())
     }
 }

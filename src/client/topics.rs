@@ -12,13 +12,13 @@ use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, TopicNa
 use super::access::Access;
 use super::blocking::{Client, ClientError, accepted};
 use crate::types::ErrorCode;
-use crate::wire::{ApiKey, millis};
+use crate::wire::{ApiKey, Request, Response, millis};
 
 const CREATE_TOPICS_VERSION: i16 = 7;
 const DELETE_TOPICS_VERSION: i16 = 6;
 /// How long the controller may take to delete topics.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(15);
-/// The pause between attempts while the cluster has no controller.
+/// While the cluster has no controller.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 impl Client {
@@ -33,17 +33,22 @@ impl Client {
         let request = DeleteTopicsRequest::default()
             .with_topics(names.iter().map(topic).collect())
             .with_timeout_ms(millis(DELETE_TIMEOUT));
-        Ok(self.request(DELETE_TOPICS_VERSION, request)?.responses)
+        match self.call(DELETE_TOPICS_VERSION, &Request::DeleteTopics(request))? {
+            Response::DeleteTopics(response) => Ok(response.responses),
+            _ => Err(self.unexpected(ApiKey::DeleteTopics)),
+        }
     }
 
     /// Creates `topics`.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] for the first rejected topic; others may have been created. After
-    /// any other error, all may have been created.
+    /// [`ClientError::Refused`] for the first that the cluster refused; others may be there. Under the
+    /// other errors the topics may come about nevertheless.
     pub fn create_topics(&mut self, topics: Vec<CreatableTopic>) -> Result<(), ClientError> {
-        let request = CreateTopicsRequest::default().with_topics(topics);
-        let answer = self.request(CREATE_TOPICS_VERSION, request)?;
+        let request = Request::CreateTopics(CreateTopicsRequest::default().with_topics(topics));
+        let Response::CreateTopics(answer) = self.call(CREATE_TOPICS_VERSION, &request)? else {
+            return Err(self.unexpected(ApiKey::CreateTopics));
+        };
         answer.topics.iter().try_for_each(|topic| {
             let what = format!("create topic {}", topic.name.0);
             accepted(&what, topic.error_code, topic.error_message.as_deref())
@@ -94,7 +99,7 @@ fn creatable(name: &str, shape: (i32, i16), settings: &[(String, String)]) -> Cr
         .with_configs(settings.iter().map(config).collect())
 }
 
-/// Sends a validate-only request and returns one error code per topic.
+/// One code for each of `topics`.
 fn validate(
     broker: (SocketAddr, &Access),
     topics: &[CreatableTopic],
@@ -133,7 +138,10 @@ fn validate_once(
         .with_timeout_ms(millis(timeout))
         .with_validate_only(true);
     let mut client = Client::connect_as(access, &address.to_string(), timeout)?;
-    let response = client.request(CREATE_TOPICS_VERSION, request)?;
+    let response = client.call(CREATE_TOPICS_VERSION, &Request::CreateTopics(request))?;
+    let Response::CreateTopics(response) = response else {
+        return Err(client.unexpected(ApiKey::CreateTopics));
+    };
     let code = |topic: &CreatableTopic| {
         let result = response.topics.iter().find(|result| result.name == topic.name);
         result.map(|result| ErrorCode::from_code(result.error_code))

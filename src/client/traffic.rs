@@ -1,4 +1,4 @@
-//! Reads the traffic counters and the status of a cluster's brokers.
+//! What the brokers of a cluster have exchanged with each other and with everybody else.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -7,32 +7,31 @@ use std::time::Duration;
 use kafka_protocol::messages::DescribeClusterRequest;
 
 use super::access::Access;
-use super::each_broker::{describe, query_each};
-use crate::types::cold::ColdCollect;
+use super::each_broker::{ask_each, describe};
 use crate::types::{BrokerEpoch, BrokerId, Exchange};
 use crate::wire;
 
-/// One broker's traffic counters.
+/// One broker's count.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerTraffic {
-    /// The broker's id.
+    /// Whose.
     pub broker: BrokerId,
-    /// The broker epoch. A change means that the counters were reset.
+    /// Its epoch: with another one it has begun to count anew.
     pub epoch: Option<BrokerEpoch>,
     /// Its zone.
     pub zone: Option<String>,
-    /// The traffic since the broker started, by peer and purpose.
+    /// With whom and what for, since it started.
     pub exchanges: Vec<Exchange>,
 }
 
-/// Reads the counters of every live broker. Returns `None` if a broker is down or does not report
-/// them, as with Apache Kafka. `timeout` applies to each request.
+/// Of every broker that the one at `bootstrap` knows to be there. `None` if one does not tell: another
+/// product's, or one that is gone. Every wait ends after `timeout`.
 pub fn traffic(
     access: &Access,
     bootstrap: SocketAddr,
     timeout: Duration,
 ) -> Option<Vec<BrokerTraffic>> {
-    query_each(access, bootstrap, timeout, |client, broker| {
+    ask_each(access, bootstrap, timeout, |client, broker| {
         let request = wire::ask_traffic(DescribeClusterRequest::default());
         let told = wire::told_traffic(&describe(client, request)?)?;
         Some(BrokerTraffic {
@@ -53,9 +52,9 @@ pub(crate) fn statuses(
     bootstrap: SocketAddr,
     timeout: Duration,
 ) -> BTreeMap<BrokerId, BrokerStatus> {
-    let statuses = query_each(access, bootstrap, timeout, |client, broker| {
+    let statuses = ask_each(access, bootstrap, timeout, |client, broker| {
         let status = wire::status::read(&describe(client, wire::status::request())?)?;
         Some((BrokerId(broker.broker_id.0), status))
     });
-    statuses.into_iter().flatten().cold_collect()
+    statuses.into_iter().flatten().collect()
 }

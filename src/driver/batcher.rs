@@ -1,7 +1,7 @@
-//! Encodes a partition's due records into batches.
+//! Makes the batches: takes due records from a partition's load and encodes them.
 //!
-//! Hot path: nothing is allocated per record. Each batch needs its records' intended times and one
-//! buffer, which is reused once the previous batch has been dropped.
+//! Hot path: no allocation per record; one buffer per batch, which the builder takes back where the
+//! batch before it is gone, and its records' intended times.
 
 use bytes::Bytes;
 
@@ -20,10 +20,9 @@ pub struct Batcher {
     payload: Payload,
     builder: BatchBuilder,
     times: Vec<MonotonicTime>,
-    /// The start of the load, to which all schedules are relative.
+    /// When the load began: the zero of its schedules.
     began: MonotonicTime,
-    /// The wall clock at `began`. Record timestamps are not used for measuring, so one reading is
-    /// enough.
+    /// The wall clock at `began`: record timestamps are for people, so one reading will do.
     began_wall_ms: i64,
 }
 
@@ -39,8 +38,8 @@ impl Batcher {
         }
     }
 
-    /// Encodes the next batch of `partition` if it has closed by `now`. An idempotent producer
-    /// passes its `sequence`.
+    /// The batch of `partition` that has closed by `now`, if one has, and what is known of it; it
+    /// is not sent yet. `sequence` is an idempotent producer's.
     pub fn next(
         &mut self,
         partition: PartitionId,

@@ -11,10 +11,10 @@ use crate::engine::tls::TlsError;
 use crate::types::{ErrorCode, PartitionId};
 use crate::wire::{ApiKey, VersionRange, WireError};
 
-/// Why a cell could not be run.
+/// Why a cell, or the reading back of one, could not be run.
 #[derive(Debug, thiserror::Error)]
 pub enum DriverError {
-    /// The cell's specification is invalid.
+    /// The cell makes no sense.
     #[error(transparent)]
     Spec(#[from] SpecError),
     /// The event loop failed.
@@ -23,21 +23,21 @@ pub enum DriverError {
     /// A request timed out during set-up.
     #[error("bootstrap {address}: no response to {waiting_for} within {waited:?}")]
     Bootstrap {
-        /// The bootstrap address.
+        /// The address given.
         address: SocketAddr,
-        /// The API of the request that timed out.
+        /// The request.
         waiting_for: ApiKey,
-        /// How long the driver waited.
+        /// How long.
         waited: Duration,
     },
     /// The cluster is too old or too new.
     #[error("bootstrap {address}: serves no {api} of version {} to {}", usable.min, usable.max)]
     Version {
-        /// The broker's address.
+        /// Who was asked.
         address: SocketAddr,
         /// The API the driver needs.
         api: ApiKey,
-        /// The versions that the driver supports.
+        /// In one of these versions.
         usable: VersionRange,
     },
     /// A cell needs a topic of its own, so that offsets begin at zero.
@@ -46,21 +46,21 @@ pub enum DriverError {
     /// The topic was not created, or cannot be used.
     #[error("topic {topic} was refused: {code}{reason}")]
     TopicRefused {
-        /// The topic's name.
+        /// Its name.
         topic: String,
-        /// The error code in the response.
+        /// The cluster's code.
         code: ErrorCode,
         /// Appended to the code: the broker's message led by `: `, the request that failed, or nothing.
         reason: String,
     },
-    /// A partition had no leader or an incomplete ISR when setup timed out.
+    /// The topic has no leader, or not all replicas in sync, in time.
     #[error("topic {topic}: partition {partition} has no leader or no full ISR after {waited:?}")]
     NotReady {
-        /// The topic's name.
+        /// Its name.
         topic: String,
-        /// The first partition that was not ready.
+        /// The first such partition.
         partition: PartitionId,
-        /// How long the driver waited.
+        /// How long.
         waited: Duration,
     },
     /// A leader does not accept connections.
@@ -68,7 +68,7 @@ pub enum DriverError {
     Unreachable {
         /// The topic.
         topic: String,
-        /// How long the driver waited.
+        /// How long.
         waited: Duration,
     },
     /// The TLS handshake failed.
@@ -84,9 +84,9 @@ pub enum DriverError {
     /// A response cannot be decoded.
     #[error("response from {address}: {source}")]
     Answer {
-        /// The broker's address.
+        /// Who.
         address: SocketAddr,
-        /// The decoding error.
+        /// What is wrong.
         source: WireError,
     },
     /// A request cannot be encoded.
@@ -95,8 +95,8 @@ pub enum DriverError {
     /// A thread cannot be started.
     #[error(transparent)]
     Thread(std::io::Error),
-    /// The cell was stopped before the load began.
-    #[error("stopped before the load began")]
+    /// Stopped from outside, before the load began.
+    #[error("stopped before it was over")]
     Stopped,
 }
 

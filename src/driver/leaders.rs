@@ -1,23 +1,23 @@
-//! Records when the driver noticed leader changes of the first partition, which faults target.
+//! When the driver saw the topic's first partition change hands: the one whose leader faults hit.
 //!
-//! [`crate::measure::failover`] turns these marks into failover times.
+//! Owns which sightings are kept; what they mean together is [`crate::measure::failover`]'s.
 
 use crate::measure::failover::{Mark, Marks};
 use crate::types::{BrokerId, MonotonicTime, Offset};
 
-/// Collects the [`Marks`] of one partition.
+/// Keeps [`Marks`].
 #[derive(Clone, Debug, Default)]
 pub struct LeaderWatch {
     marks: Marks,
     known: Option<BrokerId>,
     answering: Option<u64>,
-    /// The connection that last advanced the high watermark.
+    /// The connection that last moved the high watermark, and how far it is.
     advancing: Option<u64>,
     high_watermark: Option<Offset>,
 }
 
 impl LeaderWatch {
-    /// Records the leader from a Metadata response.
+    /// A metadata answer named the leader.
     pub fn learned(&mut self, leader: Option<BrokerId>, at: MonotonicTime) {
         if let Some(leader) = leader.filter(|leader| self.known != Some(*leader)) {
             self.known = Some(leader);
@@ -25,7 +25,7 @@ impl LeaderWatch {
         }
     }
 
-    /// Records an acknowledgement, if it is the first since the connection changed.
+    /// An acknowledgement came over `connection`.
     pub fn answered(&mut self, connection: u64, leader: BrokerId, at: MonotonicTime) {
         if self.answering != Some(connection) {
             self.answering = Some(connection);
@@ -33,7 +33,7 @@ impl LeaderWatch {
         }
     }
 
-    /// Records the high watermark of a fetch response from `leader`.
+    /// A fetch answer over `connection`, sent to the leader known then, told the high watermark.
     pub fn told(&mut self, connection: u64, leader: BrokerId, told: Offset, at: MonotonicTime) {
         if told <= self.high_watermark.unwrap_or(Offset::ZERO) {
             return;
@@ -45,7 +45,7 @@ impl LeaderWatch {
         }
     }
 
-    /// Returns the collected marks.
+    /// What was seen.
     pub fn into_marks(self) -> Marks {
         self.marks
     }

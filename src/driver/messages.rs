@@ -1,6 +1,6 @@
 //! The API versions that the driver speaks, and its fetch requests and responses.
 //!
-//! `wire` does the encoding.
+//! Leaves the bytes to `wire`.
 
 use std::time::Duration;
 
@@ -16,19 +16,19 @@ use crate::wire::{
 
 use super::CLIENT_ID;
 
-/// These Produce versions identify topics by name. From 9 on they carry
-/// [`crate::types::BrokerStamps`].
+/// Versions that name topics; from 9 on they have tagged fields for [`crate::types::BrokerStamps`].
 pub const PRODUCE: VersionRange = VersionRange { min: 3, max: 12 };
 
-/// Fetch carries the high watermark trace from version 12. ackmark's brokers keep sessions from 13.
+/// From 12 on they have tagged fields for the high watermark's trace, from 13 on this product's brokers
+/// keep fetch sessions.
 pub const FETCH: VersionRange = VersionRange { min: 4, max: 17 };
 
-/// The API versions negotiated with a cluster.
+/// The versions in which a cluster is spoken to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Versions {
-    /// The Produce version.
+    /// Of Produce.
     pub produce: i16,
-    /// The Fetch version.
+    /// Of Fetch.
     pub fetch: i16,
 }
 
@@ -38,12 +38,12 @@ const FETCH_PARTITION_BYTES_MAX: i32 = 1 << 20;
 /// Bytes a fetch asks for over all partitions: well below any frame limit.
 const FETCH_BYTES_MAX: i32 = 32 << 20;
 
-/// A response could not be decoded.
+/// An answer that is none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
 
-/// Encodes a consumer's fetch request, asking for the high watermark trace. The broker may wait for
-/// `max_wait`, unless the request opens a session.
+/// The frame of a consumer's fetch request, with the high watermark's trace. The answer may wait for
+/// `max_wait`, unless it is to open a session.
 pub fn fetch(
     correlation_id: i32,
     version: i16,
@@ -68,7 +68,7 @@ pub fn fetch(
     wire::encode_fetch_request(correlation_id, CLIENT_ID, version, &request)
 }
 
-/// Decodes the response to a [`fetch`], and returns it with its correlation id.
+/// Reads the answer to a [`fetch`] request of this `version`, with its correlation id.
 pub fn read_fetch(
     version: i16,
     frame: BytesMut,
@@ -82,7 +82,7 @@ pub fn read_fetch(
     }
 }
 
-/// Whether `error` requires a new fetch session.
+/// Whether an error says that a fetch session has to begin anew.
 pub fn says_session_is_over(error: ErrorCode) -> bool {
     matches!(error, ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch)
 }

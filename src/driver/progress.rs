@@ -1,32 +1,32 @@
-//! The progress reports of a running cell.
+//! What a cell tells of itself while it runs.
 
 use std::time::Duration;
 
 use crate::measure::histogram::LatencyHistogram;
 
-/// The phase of a cell.
+/// Where a cell is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// Creating the topic and waiting for its leaders.
+    /// The topic is created and its leaders waited for.
     Describing,
-    /// Connecting to the leaders.
+    /// The leaders are connected to.
     Connecting,
     /// Load without measurement.
     WarmUp,
     /// Load with measurement.
     Measuring,
-    /// Waiting for outstanding responses, without new load.
+    /// No new load; answers are waited for.
     Draining,
-    /// The cell has ended.
+    /// Over.
     Finished,
 }
 
-/// A running cell's state, reported ten times a second.
+/// What a cell tells of itself while it runs, every tenth of a second.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress<'a> {
-    /// The current phase.
+    /// Where it is.
     pub phase: Phase,
-    /// The time since the load began.
+    /// Since the load began.
     pub elapsed: Duration,
     /// Warm-up and measured part together.
     pub load_length: Duration,
@@ -34,11 +34,11 @@ pub struct Progress<'a> {
     pub records_sent: u64,
     /// Measured records acknowledged.
     pub records_acknowledged: u64,
-    /// Measured records that failed permanently.
+    /// Measured records given up.
     pub records_failed: u64,
-    /// Batches that await a response.
+    /// Produce requests without an answer.
     pub in_flight_batches: usize,
-    /// The acknowledgement latency so far. Reading a percentile costs the load's thread about 10
-    /// us.
+    /// Intended send to acknowledgement, of the measured part so far. A look into it takes some ten
+    /// microseconds of the load's own thread.
     pub acknowledged: &'a LatencyHistogram,
 }

@@ -20,7 +20,6 @@ use crate::driver::timeline::{Exchange, Slice};
 use crate::measure::histogram::LatencyHistogram;
 use crate::measure::{clock, threads};
 use crate::types::MonotonicTime;
-use crate::types::cold::ColdSort;
 
 /// Empty slices per thread: one for a tick, one for the end of a second.
 const SPARE_SLICES: usize = 2;
@@ -98,7 +97,7 @@ pub(super) fn run(
         Ok::<Vec<_>, DriverError>(results.collect())
     })?;
     // One thread's failure stops the others: report the cause. The sort is stable.
-    results.cold_sort_by_key(|result| matches!(result, Err(DriverError::Stopped)));
+    results.sort_by_key(|result| matches!(result, Err(DriverError::Stopped)));
     let parts = results.into_iter().collect::<Result<Vec<Part>, _>>()?;
     let mut whole = merge::all(spec, roles, parts).ok_or(DriverError::Stopped)?;
     monitor.close_seconds_before(u64::MAX);
@@ -193,7 +192,7 @@ impl<'a> Monitor<'a> {
                     .merge(&slice);
             }
             slice.clear();
-            // This fails only after all threads have exited.
+            // Refused only when no thread needs it any more.
             let _ = self.empty.send(slice);
         }
         while let Some(entry) = self.open.first_entry().filter(|entry| *entry.key() < end) {

@@ -4,16 +4,13 @@ use std::collections::BTreeSet;
 
 use crate::report::document::{self, Block, UNLIMITED};
 use crate::report::numbers;
-use crate::types::cold::ColdSort;
 
 use super::changes::RUNS_MIN;
 use super::series::{MethodChange, Series, Step};
 use super::trend::{Drift, EnvironmentChange, StepRange, Trend};
 
-/// Digits of a commit id that are shown.
+/// Characters of a commit that are shown.
 const COMMIT_WIDTH: usize = 12;
-/// Digits of a full commit id, at least.
-const COMMIT_ID_DIGITS: usize = 40;
 
 /// The series with their changes, lines ended with `\n`.
 pub fn render(workload: &str, series: &[Series]) -> String {
@@ -38,9 +35,7 @@ pub(super) fn summary(workload: &str, trends: &[Trend]) -> Block {
     let (long, short): (Vec<&Trend>, Vec<&Trend>) =
         trends.iter().partition(|trend| trend.series.is_long_enough());
     let steady = long.iter().filter(|trend| trend.is_steady()).count();
-    if !long.is_empty() {
-        blocks.push(Block::Paragraph(format!("{steady} series without a step or drift")));
-    }
+    blocks.push(Block::Paragraph(format!("{steady} series without a step or drift")));
     if !short.is_empty() {
         let text = format!("{} series too short: detection needs {RUNS_MIN} runs", short.len());
         blocks.push(Block::Paragraph(text));
@@ -60,7 +55,7 @@ fn findings(trend: &Trend) -> Vec<Block> {
         Some((step.at, step.is_worse, format!("{size}, at a {}", environment(series, change))))
     });
     let mut all = Vec::from_iter(steps.chain(of_environment).chain(drifts));
-    all.cold_sort_by_key(|(at, ..)| *at);
+    all.sort_by_key(|(at, ..)| *at);
     let block = |(_, is_worse, words)| match is_worse {
         true => Block::Warnings(vec![words]),
         false => Block::List(vec![words]),
@@ -137,10 +132,9 @@ pub fn value(series: &Series, value: f64) -> String {
     numbers::rate_or_latency(value, series.bigger_is_better)
 }
 
-/// A full commit id is abbreviated. Any other label stays whole, since its end may tell it apart.
+/// A commit, short.
 pub fn commit(commit: &str) -> &str {
-    let is_id = commit.len() >= COMMIT_ID_DIGITS && commit.bytes().all(|it| it.is_ascii_hexdigit());
-    if is_id { &commit[..COMMIT_WIDTH] } else { commit }
+    commit.char_indices().nth(COMMIT_WIDTH).map_or(commit, |(end, _)| &commit[..end])
 }
 
 /// The day of an RFC 3339 time.

@@ -20,7 +20,7 @@ use crate::types::{BucketUrl, StorePlace};
 /// Bucket of brokers without a zone.
 const NO_ZONE: &str = "no-zone";
 
-/// A client for one bucket.
+/// See the module.
 #[derive(Clone, Debug)]
 pub struct Bucket {
     store: Arc<dyn ObjectStore>,

@@ -1,7 +1,7 @@
-//! Progress updates from a run. The `live` module displays them.
+//! What a run tells of itself while it goes on. Who listens, and how it looks, is `live`'s.
 //!
-//! An update costs one channel send, so a run never waits for a terminal or a scraper. Snapshots
-//! are sent a few times a second, and only if the run is watched.
+//! A message on a channel is all that telling costs: nobody here waits for a terminal or a scraper.
+//! A cell under load tells a few times a second, and only if somebody looks.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -13,37 +13,37 @@ use crate::driver::spec::CellSpec;
 use crate::driver::{Phase, Progress as CellProgress};
 use crate::measure::histogram::{LatencyHistogram, PERCENTILES, Percentile};
 
-use super::observe::partitions::{Partition, Watch};
+use super::partitions::{Partition, Watch};
 
-/// The interval between two [`Snapshot`]s.
+/// Between two [`Snapshot`]s: often enough for the eye.
 pub const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(333);
-/// Snapshots are dropped while this many updates are queued, for example behind a blocked terminal.
-const QUEUED_MAX: usize = 64;
+/// A listener that is so far behind, such as one whose terminal is held, misses snapshots.
+const BEHIND_MAX: usize = 64;
 
 const P50: &Percentile = &PERCENTILES[0];
 const P99: &Percentile = &PERCENTILES[3];
 
-/// A progress update.
+/// One thing that a run tells.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Update {
-    /// A status message between cells.
+    /// What is done between cells.
     Note(String),
     /// A cell begins.
     CellBegins(CellId),
-    /// A snapshot of the running cell. Sent only if the run is watched.
+    /// A cell goes on; only if somebody looks.
     CellGoesOn(Snapshot),
     /// A cell is over; `p50` is absent where the sample is too small for it.
     CellIsOver {
-        /// The cell that ended.
+        /// Which.
         cell: CellId,
-        /// The median acknowledgement latency.
+        /// Of its acknowledgements.
         p50: Option<Duration>,
     },
-    /// The state of the running cell's partitions. Sent only if the run is watched.
+    /// The partitions of the present cell, as the cluster tells them; only if somebody looks.
     Partitions(Vec<Partition>),
-    /// A description of the consumer group's state. Sent only if the run is watched.
+    /// How the cell's consumer group stands, in words; only if somebody looks.
     Group(String),
-    /// A fault that was injected or detected.
+    /// A fault, made or found.
     Event(String),
     /// The run is over.
     Finished,
@@ -52,22 +52,22 @@ pub enum Update {
 /// One repeat of one cell.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CellId {
-    /// The position among all repeats of all cells, starting at 1.
+    /// Counts the cells of the run, repeats too, from 1.
     pub step: usize,
     /// The cell's name in its workload.
     pub name: String,
-    /// The repeat, starting at 0.
+    /// From 0.
     pub repeat: usize,
 }
 
 /// A cell under load, at one instant. Counts and percentiles are of its measured part so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Snapshot {
-    /// When the snapshot was taken.
+    /// When.
     pub at: Instant,
-    /// The cell's current phase.
+    /// Where the cell is.
     pub phase: Phase,
-    /// The time since the load began.
+    /// Since the load began.
     pub elapsed: Duration,
     /// Warm-up and measured part together.
     pub load_length: Duration,
@@ -75,17 +75,17 @@ pub struct Snapshot {
     pub records_sent: u64,
     /// Records acknowledged.
     pub records_acknowledged: u64,
-    /// Records that failed permanently.
+    /// Records given up.
     pub records_failed: u64,
-    /// Produce requests that await a response.
+    /// Produce requests without an answer now.
     pub in_flight_batches: usize,
-    /// The median acknowledgement latency; `None` with too few samples.
+    /// Of the acknowledgement latency; absent where the sample is too small.
     pub p50_ns: Option<u64>,
-    /// The p99 acknowledgement latency; `None` with too few samples.
+    /// Of the acknowledgement latency; absent where the sample is too small.
     pub p99_ns: Option<u64>,
 }
 
-/// Sends a run's progress updates.
+/// The run's side of the channel.
 #[derive(Debug)]
 pub struct Progress {
     updates: Sender<Update>,
@@ -96,53 +96,54 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Sends to `updates`. Snapshots and partition states are sent only if `is_watched`.
+    /// Tells `updates`. Unless the run `is_watched`, cells under load and partitions are not told.
     pub fn new(updates: Sender<Update>, is_watched: bool) -> Progress {
         let snapshot_due = AtomicCell::new(Instant::now());
         Progress { updates, is_watched, step: 0, snapshot_due, partitions: None }
     }
 
-    /// Sends a status message between cells.
+    /// Says what is done between cells.
     pub fn note(&self, text: &str) {
-        self.publish(Update::Note(text.to_owned()));
+        self.tell(Update::Note(text.to_owned()));
     }
 
-    /// Reports an injected or detected fault.
+    /// Says that a fault was made or found.
     pub fn event(&self, text: &str) {
-        self.publish(Update::Event(text.to_owned()));
+        self.tell(Update::Event(text.to_owned()));
     }
 
-    /// Reports the consumer group's state. The closure is called only if the run is watched.
-    pub fn group(&self, describe: impl FnOnce() -> Option<String>) {
+    /// Says how the cell's consumer group stands, if somebody looks; `stands` is asked then only.
+    pub fn group(&self, stands: impl FnOnce() -> Option<String>) {
         if self.is_watched
-            && let Some(text) = describe()
+            && let Some(text) = stands()
         {
-            self.publish(Update::Group(text));
+            self.tell(Update::Group(text));
         }
     }
 
-    /// Reports the start of a repeat of the cell `name`.
+    /// A cell begins: repeat `repeat` of `name`.
     pub fn cell_begins(&mut self, name: &str, repeat: usize) {
         self.step += 1;
-        self.publish(Update::CellBegins(self.cell(name, repeat)));
+        self.tell(Update::CellBegins(self.cell(name, repeat)));
     }
 
-    /// Polls and reports the partitions of the cell's topic until the cell ends.
+    /// From now until the cell is over, tells the partitions of its topic as the cluster at
+    /// `bootstrap` knows them.
     pub fn watch_partitions(&mut self, bootstrap: SocketAddr, cell: &CellSpec) {
         if self.is_watched {
             self.partitions = Watch::start(bootstrap, cell, self.updates.clone());
         }
     }
 
-    /// Sends a snapshot if one is due. The load's thread calls this ten times a second.
+    /// A cell goes on; called ten times a second, on the load's own thread.
     pub fn cell_goes_on(&self, now: CellProgress) {
         let at = Instant::now();
-        if !self.is_watched || at < self.snapshot_due.load() || self.updates.len() > QUEUED_MAX {
+        if !self.is_watched || at < self.snapshot_due.load() || self.updates.len() > BEHIND_MAX {
             return;
         }
         self.snapshot_due.store(at + SNAPSHOT_INTERVAL);
         let percentile_ns = |which| LatencyHistogram::percentile_ns(now.acknowledged, which);
-        self.publish(Update::CellGoesOn(Snapshot {
+        self.tell(Update::CellGoesOn(Snapshot {
             at,
             phase: now.phase,
             elapsed: now.elapsed,
@@ -156,18 +157,18 @@ impl Progress {
         }));
     }
 
-    /// Reports the end of a repeat. `p50` is `None` with too few samples.
+    /// A cell is over; `p50` is absent where the sample is too small for it.
     pub fn cell_is_over(&mut self, name: &str, repeat: usize, p50: Option<Duration>) {
         self.partitions = None;
-        self.publish(Update::CellIsOver { cell: self.cell(name, repeat), p50 });
+        self.tell(Update::CellIsOver { cell: self.cell(name, repeat), p50 });
     }
 
     fn cell(&self, name: &str, repeat: usize) -> CellId {
         CellId { step: self.step, name: name.to_owned(), repeat }
     }
 
-    fn publish(&self, update: Update) {
-        // The run continues even if the receiver is gone.
+    fn tell(&self, update: Update) {
+        // A run goes on whether anybody listens or not.
         let _ = self.updates.send(update);
     }
 }

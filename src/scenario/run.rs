@@ -1,8 +1,8 @@
-//! Runs a whole workload: the floors, each block in turn, then the floors again. Managed and
-//! external clusters take the same path.
+//! A whole workload: floors, then block by block a system and its cells, then floors again. Whether
+//! the system is started here or was there before makes no other path.
 //!
-//! An interrupt or a failed node leaves partial cells but never discards earlier measurements. Only
-//! files that this run created are removed.
+//! What was measured is kept whatever happens later: an interrupt or a failed node makes cells
+//! partial, never the run empty. Only what this run created is removed.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +10,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 use crate::client::blocking::ClientError;
 use crate::client::run_topics::RunTopics;
-use crate::config::cells::Block;
 use crate::config::workload::Workload;
 use crate::driver::error::DriverError;
 use crate::driver::schedule::RateError;
@@ -18,26 +17,25 @@ use crate::environment::{Environment, FloorError};
 use crate::measure::clock::BothClocks;
 use crate::results::schema;
 use crate::system::embedded::ClusterError;
-use crate::system::external::External;
 use crate::system::hosts::{HostError, Hosts};
 
-use super::deploy::deployment::Deployment;
-use super::deploy::identity;
-use super::deploy::objects::RunObjects;
-use super::deploy::remote;
+use super::block::Run;
+use super::book::{Book, Origin};
+use super::deployment::Deployment;
 #[allow(deprecated, reason = "keeps a released path")]
 pub use super::deprecated::preflight;
-use super::load::Run;
-use super::load::member_hosts::MemberHostError;
-use super::observe::devices;
-use super::observe::floors::RunFloors;
-use super::plan::subject::{self, LaunchOptions, RunFolder, Subject, UnfitError};
-use super::plan::{engines, space};
+use super::devices;
+use super::floors::RunFloors;
+use super::identity;
+use super::member_hosts::MemberHostError;
+use super::objects::RunObjects;
 use super::progress::Progress;
 use super::reason::with_sources;
-use super::result::{Measurements, Origin};
+use super::remote;
+use super::space;
+use super::subject::{self, LaunchOptions, RunFolder, Subject, UnfitError};
 
-/// The workload and the system to run it on.
+/// What to run on what.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The experiment.
@@ -54,16 +52,16 @@ pub enum RunError {
     /// The data directory cannot be used.
     #[error("data directory {}: cannot create a folder in it", directory.display())]
     DataDirectory {
-        /// The data directory.
+        /// Which.
         directory: PathBuf,
-        /// The underlying I/O error.
+        /// The system's reason.
         #[source]
         source: std::io::Error,
     },
-    /// The workload cannot run on this system.
+    /// The workload cannot run there.
     #[error(transparent)]
     Unfit(#[from] UnfitError),
-    /// An admin request to the cluster failed.
+    /// The cluster does not say what it knows.
     #[error(transparent)]
     Client(#[from] ClientError),
     /// The floors could not be measured.
@@ -78,52 +76,30 @@ pub enum RunError {
     /// The first cell failed.
     #[error(transparent)]
     Driver(#[from] DriverError),
-    /// Group members could not be started, or their observations could not be read.
+    /// Members of a consumer group cannot be started, or what they saw is lost.
     #[error(transparent)]
     Crew(#[from] MemberHostError),
-    /// A cell's rate is invalid.
+    /// A rate cannot be kept.
     #[error(transparent)]
     Rate(#[from] RateError),
-    /// The idle partitions did not reach every broker in time.
+    /// Brokers do not get to know what was created beside the load.
     #[error("idle partitions: not every broker knew all of topic {topic} after {waited:?}")]
     Idle {
-        /// The first topic that a broker did not know.
+        /// The first such topic.
         topic: String,
-        /// How long the run waited.
+        /// How long that was.
         waited: Duration,
     },
-    /// A thread could not be started.
+    /// The system gives no thread.
     #[error(transparent)]
     Thread(std::io::Error),
 }
 
 impl RunError {
     /// Whether a node ended only because the connection to its host did.
-    pub(crate) fn is_connection_lost(&self) -> bool {
+    pub(super) fn is_connection_lost(&self) -> bool {
         matches!(self, RunError::Cluster(ClusterError::Child(it)) if it.is_connection_lost())
     }
-}
-
-/// Takes one block, the `index`th of round `repeat`, through every step from deployment to result.
-pub(super) fn run_block(
-    run: &mut Run<'_>,
-    block: &Block,
-    index: usize,
-    repeat: usize,
-) -> Result<(), RunError> {
-    run.with_cluster(block, index, repeat, |cells| {
-        cells.prepare(block)?;
-        for cell in &block.cells {
-            let Some((cell, spec)) = cells.plan(cell)? else { continue };
-            let observed = cells.observe(&cell, spec.clone(), |cells, spec| {
-                cells.load_and_inject(spec, cell.group)
-            })?;
-            let Some((mut measured, history)) = observed else { continue };
-            cells.audit(&cell, &spec, history, &mut measured);
-            cells.record(&cell, &spec, measured)?;
-        }
-        Ok(())
-    })
 }
 
 /// Runs the workload until it is over or `stop` is set.
@@ -140,13 +116,6 @@ pub fn run(
     run_with_topics(settings, &RunTopics::default(), stop, progress)
 }
 
-/// A [`Subject`] whose cluster, if it is external, has responded.
-#[derive(Clone, Copy)]
-enum Target<'a> {
-    Embedded(&'a LaunchOptions),
-    External(&'a External),
-}
-
 /// As [`run`]; `topics` names and records the topics created on an external cluster.
 pub(crate) fn run_with_topics(
     settings: &Settings,
@@ -156,23 +125,7 @@ pub(crate) fn run_with_topics(
 ) -> Result<schema::RunResult, RunError> {
     let hosts = connect(settings, stop, progress)?;
     let hosts = hosts.as_ref();
-    let mut fitted = space::with_retention(settings, hosts, progress);
-    let connected;
-    let target = match &settings.subject {
-        Subject::Embedded(launch) => Target::Embedded(launch),
-        Subject::External(bootstrap, access) => {
-            let workload = &fitted.workload;
-            subject::check_external(workload, &bootstrap.to_string())?;
-            connected =
-                subject::probe_external((*bootstrap, access), workload, &settings.run_id, topics)?;
-            Target::External(&connected)
-        }
-    };
-    let external = if let Target::External(external) = target { Some(external) } else { None };
-    if let Some(note) = engines::resolve(&mut fitted.workload, hosts, external) {
-        progress.note(&note);
-    }
-    let settings = &fitted;
+    let settings = &space::with_retention(settings, hosts, progress);
     let workload = &settings.workload;
     let origin = Origin {
         workload,
@@ -181,28 +134,29 @@ pub(crate) fn run_with_topics(
         started: (SystemTime::now(), Instant::now()),
         clocks: BothClocks::read(),
     };
-    let mut measurements = Measurements::new(workload);
+    let mut book = Book::new(workload);
     let mut cluster = None;
-    let (environment, floors) = match target {
-        Target::Embedded(launch) => {
-            run_in_folder(settings, (launch, hosts), stop, progress, &mut measurements)?
+    let (environment, floors) = match &settings.subject {
+        Subject::Embedded(launch) => {
+            run_in_folder(settings, (launch, hosts), stop, progress, &mut book)?
         }
-        Target::External(external) => {
-            subject::check_factors(workload, external)?;
-            cluster = Some(identity::of(external.bootstrap(), external.access())?);
-            subject::left_out(external).iter().for_each(|words| progress.note(words));
-            measurements.power_loss_doubt =
+        Subject::External(bootstrap, access) => {
+            subject::check_external(workload, &bootstrap.to_string())?;
+            let external = subject::ask((*bootstrap, access), workload, &settings.run_id, topics)?;
+            subject::check_factors(workload, &external)?;
+            cluster = Some(identity::of(*bootstrap, access)?);
+            subject::left_out(&external).iter().for_each(|words| progress.note(words));
+            book.power_loss_doubt =
                 Some("the cluster's flushes cannot be counted from here".to_owned());
             let environment = Environment::capture(Path::new("."));
-            let deployment = Deployment::External(external);
-            let measurements = &mut measurements;
-            run_rounds(&mut Run::new(settings, deployment, stop, progress, measurements))?;
-            measurements.warnings.extend(subject::warnings(external));
+            let deployment = Deployment::External(&external);
+            let book = &mut book;
+            run_rounds(&mut Run::new(settings, deployment, stop, progress, book))?;
+            book.warnings.extend(subject::warnings(&external));
             (environment, RunFloors::default())
         }
     };
-    let mut result =
-        measurements.result(&origin, &environment, &floors, stop.load(Ordering::Relaxed));
+    let mut result = book.result(&origin, &environment, &floors, stop.load(Ordering::Relaxed));
     if let Some(cluster) = cluster {
         result.environment["cluster"] = cluster;
     }
@@ -213,7 +167,7 @@ pub(crate) fn run_with_topics(
     Ok(result)
 }
 
-/// Prepares the run's remote hosts, if any, and checks that they can reach each other.
+/// The hosts of a run, if it has any, once their nodes are shown to reach each other.
 fn connect(
     settings: &Settings,
     stop: &AtomicBool,
@@ -228,7 +182,7 @@ fn connect(
     Ok(Some(hosts))
 }
 
-/// The number of processes on this host, including the driver.
+/// On this host: nodes, and this one too.
 fn processes(settings: &Settings) -> usize {
     let cluster = &settings.workload.cluster;
     match &settings.subject {
@@ -244,7 +198,7 @@ fn run_in_folder(
     (launch, hosts): (&LaunchOptions, Option<&Hosts>),
     stop: &AtomicBool,
     progress: &mut Progress,
-    measurements: &mut Measurements,
+    book: &mut Book,
 ) -> Result<(Environment, RunFloors), RunError> {
     let workload = &settings.workload;
     let folder = RunFolder::create(&launch.data_dir, &settings.run_id)
@@ -252,16 +206,16 @@ fn run_in_folder(
     launch.check(workload)?;
     let _journals = space::journal_folder(settings)?;
     let objects = RunObjects::of(workload, folder.path()).map_err(UnfitError::from)?;
-    let outcome = in_folder(settings, (launch, hosts), &folder, stop, progress, measurements);
+    let outcome = in_folder(settings, (launch, hosts), &folder, stop, progress, book);
     let mut leftovers = objects.map(|mut objects| objects.clear()).unwrap_or_default();
     if let Err(error) = std::fs::remove_dir_all(folder.path())
         && folder.path().exists()
     {
         leftovers.push(format!("clean-up failed, {} remains: {error}", folder.path().display()));
     }
-    // Show the warnings now, since a failed run has no result to carry them.
+    // Also without a result to carry them.
     leftovers.iter().for_each(|warning| progress.note(warning));
-    measurements.warnings.extend(leftovers);
+    book.warnings.extend(leftovers);
     outcome
 }
 
@@ -271,7 +225,7 @@ fn in_folder(
     folder: &RunFolder,
     stop: &AtomicBool,
     progress: &mut Progress,
-    measurements: &mut Measurements,
+    book: &mut Book,
 ) -> Result<(Environment, RunFloors), RunError> {
     let workload = &settings.workload;
     let environment = Environment::capture(&launch.data_dir);
@@ -280,34 +234,31 @@ fn in_folder(
         space::require((launch, hosts), workload, bytes).map_err(UnfitError::from)?;
     }
     let deployment = Deployment::Managed { launch, folder: folder.path(), hosts };
-    devices::attach(&mut Run::new(settings, deployment, stop, progress, measurements))?;
+    devices::attach(&mut Run::new(settings, deployment, stop, progress, book))?;
     let wants_floors = launch.floors && hosts.is_none();
     let before = match wants_floors {
         true => floors_before(workload, folder.path(), stop, progress)?,
         false => RunFloors::default(),
     };
-    run_rounds(&mut Run::new(settings, deployment, stop, progress, measurements))?;
+    run_rounds(&mut Run::new(settings, deployment, stop, progress, book))?;
     if stop.load(Ordering::Relaxed) || !wants_floors {
         return Ok((environment, before));
     }
     progress.note("measuring the floor again");
-    let floors =
-        match RunFloors::measure_observed(workload, &measurements.repeats, folder.path(), stop) {
-            Ok(after) => before.merged(after),
-            Err(FloorError::Stopped) => before,
-            // Keep the measured cells even though the second floor failed.
-            Err(error) => {
-                let reason = with_sources(&error);
-                measurements
-                    .warnings
-                    .push(format!("the floor was measured only before the cells: {reason}"));
-                before
-            }
-        };
+    let floors = match RunFloors::measure_observed(workload, &book.repeats, folder.path(), stop) {
+        Ok(after) => before.merged(after),
+        Err(FloorError::Stopped) => before,
+        // The cells are measured; this is no reason to lose them.
+        Err(error) => {
+            let reason = with_sources(&error);
+            book.warnings.push(format!("the floor is of before the cells only: {reason}"));
+            before
+        }
+    };
     Ok((environment, floors))
 }
 
-/// Measures the floors before the first cell. They are empty if the run is stopped meanwhile.
+/// Nothing if the run is stopped meanwhile.
 fn floors_before(
     workload: &Workload,
     folder: &Path,
@@ -329,24 +280,20 @@ fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
             if run.is_stopped() {
                 return Ok(());
             }
-            let Err(error) = run_block(run, block, index, round.repeat) else { continue };
-            // Before the first measurement, a permanent error fails the run; later it fails only
-            // the block. The signal that stops a run may also have killed its nodes, which is not a
-            // failure.
-            if run.measurements.is_empty() && !run.is_stopped() && !error.is_connection_lost() {
+            let Err(error) = run.block(block, index, round.repeat) else { continue };
+            // With nothing measured yet the failure is the run's, unless it is transient; later it is
+            // the block's. Whoever stops the run may have stopped its nodes with the same signal.
+            if run.book.is_empty() && !run.is_stopped() && !error.is_connection_lost() {
                 return Err(error);
             }
             let reason = with_sources(&error);
             for cell in &block.cells {
-                if run.measurements.repeats[cell.index]
-                    .iter()
-                    .all(|done| done.repeat != round.repeat)
-                {
-                    run.measurements.failures[cell.index] = Some(reason.clone());
+                if run.book.repeats[cell.index].iter().all(|done| done.repeat != round.repeat) {
+                    run.book.failures[cell.index] = Some(reason.clone());
                 }
             }
             lost = lost.or(error.is_connection_lost().then_some(error));
         }
     }
-    lost.filter(|_| run.measurements.is_empty()).map_or(Ok(()), Err)
+    lost.filter(|_| run.book.is_empty()).map_or(Ok(()), Err)
 }

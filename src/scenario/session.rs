@@ -16,23 +16,23 @@ use crate::results::schema::RunResult;
 use crate::system::hosts::Hosts;
 use crate::types::DurabilityMode;
 
-use super::deploy::deployment::Deployment;
-use super::deploy::remote::{self, SharedHosts};
-use super::load::Run;
-use super::load::slices::Slices;
-pub(crate) use super::load::slices::{Cutoff, Method};
-use super::observe::floors::RunFloors;
-use super::observe::machine::MachineUse;
-use super::plan::subject::{LaunchOptions, RunFolder, Subject, UnfitError};
-use super::plan::{engines, space};
+use super::block::Run;
+use super::block::machine::MachineUse;
+use super::block::slices::Slices;
+pub(crate) use super::block::slices::{Cutoff, Method};
+use super::book::{Book, Origin};
+use super::deployment::Deployment;
+use super::floors::RunFloors;
 use super::progress::Progress;
 use super::reason::with_sources;
-use super::result::{Measurements, Origin};
-use super::run::{RunError, Settings, run_block};
+use super::remote::{self, SharedHosts};
+use super::run::{RunError, Settings};
+use super::space;
+use super::subject::{LaunchOptions, RunFolder, Subject, UnfitError};
 
 /// Dropping it removes its data on this machine.
 pub(crate) struct Session {
-    /// Declared first, so that the clusters stop before their folders are removed.
+    /// First, so that its clusters end before their folders are removed.
     slices: Slices,
     settings: Settings,
     launch: LaunchOptions,
@@ -40,7 +40,7 @@ pub(crate) struct Session {
     folder: RunFolder,
     journal_folder: Option<RunFolder>,
     environment: Environment,
-    measurements: Measurements,
+    book: Book,
     started: (SystemTime, Instant),
     clocks: BothClocks,
     repeats: usize,
@@ -71,16 +71,15 @@ impl Session {
         if let Some(hosts) = hosts {
             workload.cluster.set_zones(hosts.file.zones());
         }
-        engines::resolve(&mut workload, hosts.map(|it| &it.hosts), None);
         let run_id = uuid::Uuid::new_v4().to_string();
         let directory = &launch.data_dir;
         let folder = RunFolder::create(directory, &run_id)
             .map_err(|source| RunError::DataDirectory { directory: directory.clone(), source })?;
         Session::check(&workload, &launch, hosts)?;
-        let mut measurements = Measurements::new(&workload);
+        let mut book = Book::new(&workload);
         let name = if method.cutoff.is_some() { UNBROKEN_RUN } else { STANDING_TOPIC };
-        measurements.method = method.warms_topics.then_some(name);
-        measurements.samples_threads = method.samples_threads;
+        book.method = method.warms_topics.then_some(name);
+        book.samples_threads = method.samples_threads;
         let settings = Settings { workload, subject: Subject::Embedded(launch.clone()), run_id };
         Ok(Session {
             slices: Slices { method, ..Slices::default() },
@@ -90,7 +89,7 @@ impl Session {
             launch,
             hosts: hosts.map(|it| it.hosts.clone()),
             folder,
-            measurements,
+            book,
             started: (SystemTime::now(), Instant::now()),
             clocks: BothClocks::read(),
             repeats: 0,
@@ -102,7 +101,7 @@ impl Session {
     /// after a stop or an error.
     pub(crate) fn repeat(&mut self, stop: &AtomicBool) -> Result<(), RunError> {
         let repeat = self.repeats;
-        let machine = self.measurements.machine.clone();
+        let machine = self.book.machine.clone();
         let outcome = self.run_blocks(stop);
         let is_kept = self.has_wrong_data() || self.slices.method.keeps_partial;
         if stop.load(Ordering::Relaxed) && !is_kept {
@@ -111,7 +110,7 @@ impl Session {
         }
         self.repeats += 1;
         if let Err(error) = &outcome {
-            let cells = self.measurements.repeats.iter().zip(&mut self.measurements.failures);
+            let cells = self.book.repeats.iter().zip(&mut self.book.failures);
             for (_, failure) in cells.filter(|(done, _)| done.len() <= repeat) {
                 *failure = Some(with_sources(error));
             }
@@ -121,17 +120,17 @@ impl Session {
 
     fn has_wrong_data(&self) -> bool {
         let is_wrong = |it: &Measured| it.check.iter().any(|check| !check.violations.is_empty());
-        self.measurements.repeats.iter().flatten().any(is_wrong)
+        self.book.repeats.iter().flatten().any(is_wrong)
     }
 
-    /// Discards the current repeat, and restores `machine` as it was before the repeat.
+    /// Forgets the current repeat. `machine` is as before it.
     fn discard(&mut self, machine: Vec<MachineUse>) {
-        let (measurements, repeat) = (&mut self.measurements, self.repeats);
-        measurements.repeats.iter_mut().for_each(|cell| cell.retain(|it| it.repeat < repeat));
-        measurements.storage.iter_mut().for_each(|cell| cell.truncate(repeat));
-        measurements.evidence.iter_mut().for_each(|cell| cell.truncate(repeat));
-        measurements.readers.iter_mut().for_each(|cell| cell.truncate(repeat));
-        measurements.machine = machine;
+        let (book, repeat) = (&mut self.book, self.repeats);
+        book.repeats.iter_mut().for_each(|cell| cell.retain(|it| it.repeat < repeat));
+        book.storage.iter_mut().for_each(|cell| cell.truncate(repeat));
+        book.evidence.iter_mut().for_each(|cell| cell.truncate(repeat));
+        book.readers.iter_mut().for_each(|cell| cell.truncate(repeat));
+        book.machine = machine;
     }
 
     fn run_blocks(&mut self, stop: &AtomicBool) -> Result<(), RunError> {
@@ -142,15 +141,14 @@ impl Session {
 
     /// A repeat that loses the connection to a host is measured once more, on new clusters.
     fn run(&mut self, blocks: &[Block], stop: &AtomicBool) -> Result<(), RunError> {
-        let (machine, write_backs) =
-            (self.measurements.machine.clone(), self.slices.write_backs.len());
+        let (machine, write_backs) = (self.book.machine.clone(), self.slices.write_backs.len());
         match self.attempt(blocks, stop) {
             Err(error) if error.is_connection_lost() && !self.has_wrong_data() => {
-                self.measurements.warnings.push(format!("a slice was repeated: {error}"));
+                self.book.warnings.push(format!("a slice was repeated: {error}"));
                 self.discard(machine);
                 self.slices.write_backs.truncate(write_backs);
                 self.stop_clusters();
-                // The new clusters reuse these folder names, and fail to start if old data remains.
+                // The new clusters get the same names. What stays makes their start fail.
                 for cluster in fs::read_dir(self.folder.path()).into_iter().flatten().flatten() {
                     let _ = self.hosts.as_ref().map(|hosts| hosts.remove(&cluster.path()));
                     let _ = fs::remove_dir_all(cluster.path());
@@ -165,16 +163,16 @@ impl Session {
         let repeat = self.repeats;
         let outcome = self.with_run(stop, |run| {
             if repeat == 0 {
-                super::observe::devices::attach(run)?;
+                super::devices::attach(run)?;
             }
             for (index, block) in blocks.iter().enumerate() {
                 if !run.is_stopped() {
-                    run_block(run, block, index, repeat)?;
+                    run.block(block, index, repeat)?;
                 }
             }
             Ok(())
         });
-        self.measurements.repeats.iter_mut().filter_map(|cell| cell.last_mut()).for_each(pack);
+        self.book.repeats.iter_mut().filter_map(|cell| cell.last_mut()).for_each(pack);
         outcome
     }
 
@@ -185,7 +183,7 @@ impl Session {
             folder: self.folder.path(),
             hosts: self.hosts.as_ref(),
         };
-        let run = Run::new(&self.settings, deployment, stop, &mut progress, &mut self.measurements);
+        let run = Run::new(&self.settings, deployment, stop, &mut progress, &mut self.book);
         act(&mut Run { slices: Some(&mut self.slices), ..run })
     }
 
@@ -204,7 +202,7 @@ impl Session {
         let index = block.cells[0].index;
         self.run(&[block], stop)?;
         self.repeats += 1;
-        Ok(self.measurements.repeats[index].pop().filter(|it| it.cut_short.is_none()))
+        Ok(self.book.repeats[index].pop().filter(|it| it.cut_short.is_none()))
     }
 
     /// Stops the clusters that were kept. The next repeat starts new ones.
@@ -217,14 +215,10 @@ impl Session {
 
     /// Each cell with its repeats so far.
     pub(crate) fn cells(&self) -> impl Iterator<Item = (Cell, &[Measured])> {
-        self.settings
-            .workload
-            .cells()
-            .into_iter()
-            .zip(self.measurements.repeats.iter().map(Vec::as_slice))
+        self.settings.workload.cells().into_iter().zip(self.book.repeats.iter().map(Vec::as_slice))
     }
 
-    /// For each long page-cache run, the time from the end of its load until its data was on disk.
+    /// How long after its load each unbroken run into the page cache was on disk.
     pub(crate) fn write_backs(&self) -> &[Duration] {
         &self.slices.write_backs
     }
@@ -240,7 +234,7 @@ impl Session {
     /// `None` if nothing was measured.
     pub(crate) fn finish(mut self) -> Option<RunResult> {
         self.stop_clusters();
-        if self.measurements.is_empty() {
+        if self.book.is_empty() {
             return None;
         }
         self.settings.workload.load.repeats = self.repeats;
@@ -253,8 +247,7 @@ impl Session {
             started: self.started,
             clocks: self.clocks,
         };
-        let mut result =
-            self.measurements.result(&origin, &self.environment, &RunFloors::default(), false);
+        let mut result = self.book.result(&origin, &self.environment, &RunFloors::default(), false);
         if let Some(hosts) = &self.hosts {
             remote::describe(&mut result, hosts, &self.environment, &workload.cluster);
         }
@@ -262,7 +255,7 @@ impl Session {
     }
 }
 
-/// Compacts the histograms, since a session keeps hundreds of repeats with about twenty each.
+/// A session keeps hundreds of repeats, each with a score of histograms.
 fn pack(it: &mut Measured) {
     it.stages.pack();
     it.acknowledged.pack();

@@ -1,8 +1,9 @@
-//! Schedules events in virtual time: packets, messages between shards, timers and disk operations.
+//! What is to happen, in virtual time: packets under way, mail between loops, timers, operations of the
+//! disk. Whoever does it is not known here.
 //!
-//! Connections behave like TCP. Frames in one direction arrive in order or not at all. Frames held
-//! by a cut link arrive once it is restored, even if the sender has closed the connection. A
-//! connection may break and lose all frames in flight.
+//! Connections are as TCP has them: frames of one direction arrive in order or not at all; what a cut
+//! link holds back arrives when it is mended, though whoever sent it may have given up the connection
+//! long before; a connection may break with everything on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,16 +23,16 @@ use crate::types::{BrokerId, MonotonicTime, Offset};
 /// Longest time a message takes between two loops of a broker.
 const MAIL_DELAY_MAX: Duration = Duration::from_millis(2);
 
-/// A scheduled event.
+/// What happens.
 #[derive(Debug)]
 pub(crate) enum Event {
     /// A packet arrives at this end of a connection.
     Arrive(ConnectionId, Packet),
-    /// A message arrives from another shard of the same broker.
+    /// A message of another shard of its broker arrives.
     Mail(Node, Message),
-    /// An event loop's timer may be due.
+    /// A loop may have something due.
     Wake(Node),
-    /// An event loop's I/O operation completes.
+    /// An operation of a loop is done.
     Done(Node, engine::Event),
     /// An operation of a loop on a real file is executed and completes.
     Transfer(Node, Transfer),
@@ -41,13 +42,13 @@ pub(crate) enum Event {
     FreeSpace(BrokerId),
     /// A broker's process starts, if none runs.
     StartBroker(BrokerId),
-    /// The owner of this end of a connection times out.
+    /// Whoever has this end of a connection has waited for long enough.
     GiveUp(ConnectionId),
-    /// The metadata log is committed up to this offset, unless the controller has restarted since.
+    /// The metadata log is committed up to here, if the controller's machine is still that one.
     Commit(u64, Offset),
-    /// A client takes its next action.
+    /// A client does something.
     Client(Call),
-    /// The next fault is injected.
+    /// Something fails.
     Fault,
     /// These cut links work again.
     Mend(Vec<(Address, Address)>),
@@ -58,14 +59,14 @@ pub(crate) enum Event {
 pub struct Node {
     /// Where it runs.
     pub address: Address,
-    /// The process's incarnation: how often the broker had started.
+    /// A broker's process starts, up to its own.
     pub life: u32,
-    /// The index of the event loop within the process.
+    /// Which of the process's loops.
     pub shard: u8,
 }
 
 impl Node {
-    /// The event loop of a voter, in any incarnation.
+    /// The loop of a voter: whatever process runs there.
     pub fn controller(voter: u8) -> Node {
         Node { address: Address::Controller(voter), life: 0, shard: 0 }
     }
@@ -74,44 +75,44 @@ impl Node {
 /// What goes over a connection.
 #[derive(Clone, Debug)]
 pub enum Packet {
-    /// A connection request.
+    /// Somebody wants to connect.
     Open,
-    /// The connection was accepted.
+    /// Somebody listens there.
     Accept,
     /// A frame.
     Frame(Bytes),
-    /// The connection was refused or closed.
+    /// The end: nobody listens, or whoever was there is gone.
     Close,
 }
 
 /// One end of a connection.
 #[derive(Debug)]
 struct End {
-    /// The local and the remote address.
+    /// From here to the other end.
     link: (Address, Address),
-    /// The owner; `None` before the accept and after the close.
+    /// Who has it; nobody yet, or nobody any more.
     node: Option<Node>,
-    /// Whether the owner has closed it and awaits the close event.
+    /// Whoever has it wants it no more, and has not been told of its end yet.
     is_given_up: bool,
     is_closed: bool,
-    /// Outgoing packets that a cut link holds back.
+    /// Sent from here into a cut link.
     held: Vec<Packet>,
-    /// The arrival time of the latest outgoing packet.
+    /// When the newest packet from here arrives.
     arrives: MonotonicTime,
 }
 
+/// See the module.
 #[derive(Debug)]
 pub(crate) struct Agenda {
     queue: Queue<Event>,
     options: NetworkOptions,
     cut: BTreeSet<(Address, Address)>,
     ends: BTreeMap<ConnectionId, End>,
-    /// The number of connections opened so far.
+    /// Connections so far.
     opened: u64,
     /// Wake-ups that are scheduled, so that each is scheduled once.
     wakes: BTreeMap<Node, MonotonicTime>,
-    /// The arrival time of the latest message between each pair of shards, to keep messages in
-    /// order.
+    /// When the newest message between two loops arrives: none overtakes another.
     mail: BTreeMap<(Node, u8), MonotonicTime>,
 }
 
@@ -121,7 +122,7 @@ fn peer(end: ConnectionId) -> ConnectionId {
 }
 
 impl Agenda {
-    /// Creates an empty agenda.
+    /// Nothing is to happen yet.
     pub fn new(options: NetworkOptions) -> Agenda {
         Agenda {
             queue: Queue::new(),
@@ -134,29 +135,29 @@ impl Agenda {
         }
     }
 
-    /// The time of the current event.
+    /// The time of the event at hand.
     pub fn now(&self) -> MonotonicTime {
         self.queue.now()
     }
 
-    /// The engine interface for one step of a node.
+    /// The event loop of a node for a step now.
     pub fn io(&mut self) -> SimIo<'_> {
         SimIo::new(self.queue.now(), &mut self.opened)
     }
 
-    /// Schedules `event` after `delay`.
+    /// Has an event happen after `delay`.
     pub fn add(&mut self, delay: Duration, event: Event) {
         self.queue.add(delay, event);
     }
 
-    /// Advances the clock to the next event and returns it.
+    /// Goes on to the next event, if there is one.
     pub fn advance(&mut self) -> Option<Event> {
         self.queue.advance()
     }
 
     // --- connections -----------------------------------------------------------------------------
 
-    /// Opens a connection from `from` to `to`. `end` is the initiator's end.
+    /// `from` begins a connection to `to`; `end` is its end of it.
     pub fn open(&mut self, random: &mut Random, end: ConnectionId, from: Node, to: Address) {
         let ends = [(end, (from.address, to), Some(from)), (peer(end), (to, from.address), None)];
         for (end, link, node) in ends {
@@ -167,17 +168,17 @@ impl Agenda {
         self.send(random, end, Packet::Open);
     }
 
-    /// The owner of `end`, unless it has closed the connection.
+    /// Who has an end, and has not given it up.
     pub fn node(&self, end: ConnectionId) -> Option<Node> {
         self.ends.get(&end).filter(|end| !end.is_given_up)?.node
     }
 
-    /// The local address of `end`.
+    /// Where an end is.
     pub fn address(&self, end: ConnectionId) -> Option<Address> {
         self.ends.get(&end).map(|end| end.link.0)
     }
 
-    /// Accepts the connection at `end` for `node`.
+    /// Somebody accepts at this end.
     pub fn accept(&mut self, random: &mut Random, end: ConnectionId, node: Node) {
         if let Some(accepting) = self.ends.get_mut(&end) {
             accepting.node = Some(node);
@@ -185,7 +186,7 @@ impl Agenda {
         }
     }
 
-    /// Closes `end` at its owner's request. The owner then receives a [`Packet::Close`].
+    /// Whoever has `end` gives the connection up, and is told with the next [`Packet::Close`].
     pub fn give_up(&mut self, random: &mut Random, end: ConnectionId) {
         if self.node(end).is_some()
             && let Some(given_up) = self.ends.get_mut(&end)
@@ -196,7 +197,7 @@ impl Agenda {
         }
     }
 
-    /// Marks `end` as closed and returns the node to notify.
+    /// An end is gone; gives whom to tell.
     pub fn close(&mut self, end: ConnectionId) -> Option<Node> {
         let closed = self.ends.get_mut(&end)?;
         closed.is_closed = true;
@@ -208,13 +209,13 @@ impl Agenda {
         node
     }
 
-    /// Closes or refuses `end`, and notifies the peer.
+    /// Nobody is there any more, or nobody was: the other end hears of it.
     pub fn hang_up(&mut self, random: &mut Random, end: ConnectionId) {
         self.close(end);
         self.send(random, end, Packet::Close);
     }
 
-    /// Closes all connections of the process at `address`.
+    /// The process there is gone, and with it every connection it had.
     pub fn end_process(&mut self, random: &mut Random, address: Address) {
         let is_its = |end: &End| end.node.is_some_and(|node| node.address == address);
         let ends = self.ends.iter().filter(|(_, end)| is_its(end)).map(|(&id, _)| id);
@@ -222,7 +223,7 @@ impl Agenda {
         ends.into_iter().for_each(|end| self.hang_up(random, end));
     }
 
-    /// Sends a packet to the peer of `from`. This may randomly break the connection at both ends.
+    /// A packet leaves `from` for the other end. A connection that breaks closes at both.
     pub fn send(&mut self, random: &mut Random, from: ConnectionId, packet: Packet) {
         let Some(end) = self.ends.get_mut(&from) else { return };
         if self.cut.contains(&end.link) || !end.held.is_empty() {
@@ -237,7 +238,7 @@ impl Agenda {
         }
     }
 
-    /// Delivers a packet after a random delay, preserving order.
+    /// A packet gets through, behind those before it.
     fn carry(&mut self, random: &mut Random, from: ConnectionId, packet: Packet) {
         let options = &self.options;
         let is_slow = random.chance(options.slow_per_mille);
@@ -260,7 +261,7 @@ impl Agenda {
         }
     }
 
-    /// Breaks every connection of `address` at both ends, dropping the frames in flight.
+    /// Every connection of `address` breaks at both ends, with all that is on it.
     pub fn reset(&mut self, address: Address) {
         for (&id, end) in &mut self.ends {
             if end.link.0 == address || end.link.1 == address {
@@ -270,12 +271,12 @@ impl Agenda {
         }
     }
 
-    /// Cuts the directed `links`.
+    /// Nothing gets from one to the other any more.
     pub fn cut(&mut self, links: &[(Address, Address)]) {
         self.cut.extend(links);
     }
 
-    /// Restores `links` and delivers the packets that they held.
+    /// Cut links work again, with all that they held back.
     pub fn mend(&mut self, random: &mut Random, links: Vec<(Address, Address)>) {
         for link in links {
             self.cut.remove(&link);
@@ -287,7 +288,7 @@ impl Agenda {
         }
     }
 
-    /// Ends all network faults.
+    /// Nothing is slow, broken or cut from now on.
     pub fn calm(&mut self, random: &mut Random) {
         let delay_max = self.options.delay_max.min(Duration::from_millis(2));
         self.options =
@@ -295,14 +296,14 @@ impl Agenda {
         self.mend(random, self.cut.iter().copied().collect());
     }
 
-    /// The current failure rate of object store requests.
+    /// Requests to the object store that are not answered well now, of a thousand.
     pub fn store_fails_per_mille(&self) -> usize {
         self.options.store_fails_per_mille
     }
 
     // --- loops -----------------------------------------------------------------------------------
 
-    /// Delivers messages from one shard to others, in order.
+    /// Messages of one loop of a broker to others; none overtakes another.
     pub fn post(&mut self, random: &mut Random, node: Node, mail: Vec<(ShardId, Message)>) {
         for (shard, message) in mail {
             let delay = random.between(Duration::from_micros(5), MAIL_DELAY_MAX);
@@ -312,7 +313,7 @@ impl Agenda {
         }
     }
 
-    /// Schedules a wake-up for `at`, or now if that has passed.
+    /// A loop has something due then, or now if that is past.
     pub fn wake(&mut self, node: Node, at: MonotonicTime) {
         let at = at.max(self.now());
         if self.wakes.get(&node).is_none_or(|&wake| at < wake) {
@@ -321,7 +322,7 @@ impl Agenda {
         }
     }
 
-    /// Consumes the current wake-up. Returns false if an earlier one has superseded it.
+    /// Whether the wake-up at hand is the one meant: another has come before it otherwise.
     pub fn take_wake(&mut self, node: Node) -> bool {
         let is_due = self.wakes.get(&node) == Some(&self.now());
         if is_due {

@@ -1,5 +1,5 @@
-//! A simulated broker: its persistent state, and a process that runs the real [`crate::host`] in a
-//! simulated environment.
+//! A simulated broker: what survives its process (logs, the mark of a clean stop), and the process,
+//! which is the broker's own shell ([`crate::host`]) in surroundings made here.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -29,32 +29,32 @@ use crate::protocol::remote_wal::event::METADATA_TOPIC;
 use crate::storage::StorageError;
 use crate::types::{BrokerEpoch, BrokerId, ClockId, MonotonicTime, Offset, TopicPartition};
 
-/// A shard's simulated environment.
-pub(super) struct SimEnv {
+/// What a shard is given.
+pub(super) struct SimPlace {
     config: Arc<BrokerConfig>,
     /// Logs of this shard's partitions that are not open.
     disks: BTreeMap<TopicPartition, Disk>,
-    /// Outgoing messages for other shards.
+    /// For other shards.
     pub mail: Vec<(ShardId, Message)>,
-    /// Outgoing requests for the object store.
+    /// For the object store.
     pub asked: Vec<object_storage::Request>,
-    /// The epoch in the clean shutdown marker, once written.
+    /// Left at a clean stop.
     mark: Option<BrokerEpoch>,
-    /// The latest protocol error that closed a connection.
+    /// What a client was last left for.
     pub misunderstood: Option<String>,
     events: (),
     traffic: Traffic,
     archive: Archive,
-    /// The virtual wall clock.
+    /// Virtual time.
     pub wall_ms: i64,
-    /// Real storage; `None` if logs are models.
+    /// Without it, logs are models.
     pub stored: Option<StoredPlace>,
 }
 
-impl SimEnv {
-    /// Creates the environment of a shard whose logs are `disks`.
-    pub fn new(config: Arc<BrokerConfig>, disks: BTreeMap<TopicPartition, Disk>) -> SimEnv {
-        SimEnv {
+impl SimPlace {
+    /// A shard's, with the logs on these disks.
+    pub fn new(config: Arc<BrokerConfig>, disks: BTreeMap<TopicPartition, Disk>) -> SimPlace {
+        SimPlace {
             config,
             disks,
             mail: Vec::new(),
@@ -70,7 +70,7 @@ impl SimEnv {
     }
 }
 
-impl ShardEnv for SimEnv {
+impl ShardEnv for SimPlace {
     type Log = SimLog;
     type Events = ();
 
@@ -88,7 +88,7 @@ impl ShardEnv for SimEnv {
             let log = stored.open_log(id, &mut self.disks, io)?.map(Box::new);
             return Ok(log.map_or(Opened::NotServed, |log| Opened::Log(SimLog::Stored(log))));
         }
-        // Real logs are stored by topic name, so an older topic's log would be in the way.
+        // Real logs are found by name.
         let is_in_the_way = |other: &&TopicPartition| {
             is_under_load(other.topic) && other.topic != id.topic && other.partition == id.partition
         };
@@ -200,7 +200,7 @@ impl ShardEnv for SimEnv {
     }
 
     fn mark_clean(&mut self, epoch: BrokerEpoch, _: &[VouchedLog]) -> Result<(), HostError> {
-        // The marker cannot cover logs that were never opened.
+        // Nothing vouches for a log that was not opened.
         let is_complete = self.stored.iter().all(|it| it.logs.open_replicas().are_complete());
         self.mark = is_complete.then_some(epoch);
         Ok(())
@@ -227,19 +227,19 @@ impl ShardEnv for SimEnv {
 pub(super) struct Broker {
     config: Arc<BrokerConfig>,
     controller_silence_max: Duration,
-    /// The logs while no process is running.
+    /// Logs that no process has.
     disks: BTreeMap<TopicPartition, Disk>,
     /// Epoch in the mark of a clean stop.
     mark: Option<BrokerEpoch>,
-    /// The running process's shards; empty while the broker is down.
-    shards: Vec<Host<SimEnv>>,
-    /// How often the process has started.
+    /// The process's; none if none runs.
+    shards: Vec<Host<SimPlace>>,
+    /// Process starts so far.
     starts: u32,
     archive: Archive,
     /// Disk replacements so far.
     replacements: u32,
     early_roles: bool,
-    /// The simulated machine, if the run uses real storage.
+    /// With real storage.
     pub machine: Option<Machine>,
     /// When its drive last stopped being full.
     pub space_freed_at: Option<MonotonicTime>,
@@ -271,12 +271,12 @@ impl Broker {
         }
     }
 
-    /// The broker's id.
+    /// Which.
     pub fn id(&self) -> BrokerId {
         self.config.node_id
     }
 
-    /// The first event loop of the current process.
+    /// The first loop of the process at hand.
     pub fn node(&self) -> Node {
         Node { address: Address::Broker(self.id()), life: self.starts, shard: 0 }
     }
@@ -291,18 +291,18 @@ impl Broker {
         self.config.log.durability.is_synced()
     }
 
-    /// The shard of `node`, if it belongs to the current process and is still running.
-    pub fn running(&mut self, node: Node) -> Option<&mut Host<SimEnv>> {
+    /// A loop that runs, if its process is still the one at hand.
+    pub fn running(&mut self, node: Node) -> Option<&mut Host<SimPlace>> {
         let host = self.shards.get_mut(usize::from(node.shard));
         host.filter(|host| node.life == self.starts && !host.is_finished())
     }
 
-    /// The shards of the running process.
-    pub fn shards(&self) -> impl Iterator<Item = &Host<SimEnv>> {
+    /// All loops of the running process.
+    pub fn shards(&self) -> impl Iterator<Item = &Host<SimPlace>> {
         self.shards.iter()
     }
 
-    /// Whether the clean shutdown marker exists while a shard still has open logs.
+    /// Whether the mark of a clean stop is there while some loop has logs open.
     pub fn is_marked_too_early(&self) -> bool {
         let is_marked = self.shards.iter().any(|host| host.place().mark.is_some());
         is_marked && self.shards.iter().any(|host| !host.is_finished())
@@ -321,8 +321,7 @@ impl Broker {
         open.or_else(unopened).or_else(|| self.disks.get(&id))
     }
 
-    /// Starts a process, consuming the clean shutdown marker. The caller must then start each
-    /// shard.
+    /// Starts a process: it takes the mark away first. Each of its loops is then to be started.
     pub fn start(&mut self) -> Result<(), StorageError> {
         let stored = self.machine.as_mut().map(|machine| machine.start(self.mark.is_some()));
         let mut stored = stored.transpose()?.into_iter().flatten();
@@ -332,15 +331,15 @@ impl Broker {
         for shard in 0..self.config.shards {
             let owned = |id: &TopicPartition| {
                 let name = if is_under_load(id.topic) { TOPIC_NAME } else { METADATA_TOPIC };
-                usize::from(host::shard_of(name, id.partition, &self.config).0) == shard
+                usize::from(host::shard_of(name, id.partition, self.config.shards).0) == shard
             };
             let (own, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
                 disks.into_iter().partition(|(id, _)| owned(id));
             disks = others;
-            let place = SimEnv {
+            let place = SimPlace {
                 archive: self.archive.clone(),
                 stored: stored.next(),
-                ..SimEnv::new(self.config.clone(), own)
+                ..SimPlace::new(self.config.clone(), own)
             };
             let id = ShardId(u8::try_from(shard).unwrap_or(u8::MAX));
             let link = (id == ShardId::FIRST).then(|| self.link(mark));
@@ -362,7 +361,7 @@ impl Broker {
 
     /// The id of its current disk.
     pub fn directory(&self) -> DirectoryId {
-        // Kafka reserves the lowest directory ids.
+        // The first directory ids are Kafka's own.
         let id = u128::from(self.id().0.unsigned_abs()) << 96;
         DirectoryId((id | u128::from(self.replacements)).to_be_bytes())
     }
@@ -383,7 +382,7 @@ impl Broker {
         open.chain(unopened).chain(self.machine.iter().flat_map(Machine::stored))
     }
 
-    /// The process's exit result, if it has finished or failed.
+    /// How the process wants to end by itself, if it does.
     pub fn end(&self) -> Option<Result<(), &HostError>> {
         let failure = self.shards.iter().find_map(Host::failure).map(Err);
         failure.or_else(|| self.shards.first()?.is_finished().then_some(Ok(())))
@@ -411,8 +410,8 @@ impl Broker {
         }
     }
 
-    /// Simulates a power failure: each log keeps only a prefix of its unflushed batches. Returns
-    /// the number lost.
+    /// Power fails: of what was not flushed in each log only the first batches are left. Gives how many
+    /// are lost.
     fn lose_unflushed(&mut self, random: &mut Random) -> usize {
         let lost = self.disks.values_mut().map(|disk| {
             let unflushed = disk.unflushed_count();

@@ -1,4 +1,4 @@
-//! The simulated nodes, and the checks that the cluster has healed.
+//! The nodes of the world, and whether they are as a healthy cluster's.
 
 use super::agenda::Node;
 use super::broker::Broker;
@@ -12,27 +12,26 @@ use crate::protocol::metadata::{ClusterMetadata, PartitionRegistration};
 use crate::protocol::partition::Partition;
 use crate::types::{BrokerId, Offset, TopicPartition};
 
-/// All controllers and brokers of a run.
+/// See the module.
 pub struct Cluster {
     /// All voters; one is active.
     pub controllers: Controllers,
-    /// All brokers, running or not.
+    /// With or without a process.
     pub brokers: Vec<Broker>,
 }
 
 impl Cluster {
-    /// The active controller's metadata, including uncommitted changes.
+    /// The metadata as decided.
     pub fn metadata(&self) -> &ClusterMetadata {
         self.controllers.metadata()
     }
 
-    /// The index of broker `id` in `brokers`.
+    /// A broker's place among all.
     pub fn index_of(&self, id: BrokerId) -> Option<usize> {
         self.brokers.iter().position(|broker| broker.id() == id)
     }
 
-    /// The event loop that accepts a connection to `address`: a random shard, if the process is
-    /// running.
+    /// Who takes a new connection there: any loop of the process that runs.
     pub fn listening(&self, random: &mut Random, address: Address) -> Option<Node> {
         match address {
             Address::Controller(voter) => Some(Node::controller(voter)),
@@ -50,7 +49,7 @@ impl Cluster {
         replicas.map(|(machine, _)| machine)
     }
 
-    /// The leader's log end offset, if the partition has a leader.
+    /// Where the log of the partition's leader ends, if somebody leads.
     pub fn leader_end(&self, id: TopicPartition) -> Option<Offset> {
         self.machines(id).find(|machine| machine.is_leader()).map(Partition::log_end_offset)
     }
@@ -97,7 +96,7 @@ impl Cluster {
             })
     }
 
-    /// The total number of records by which replicas trail the longest log of their partition.
+    /// Records that replicas lack of the longest log of their partition.
     pub fn lacking_count(&self) -> i64 {
         let lacking = self.metadata().partitions().map(|(id, partition)| {
             let replicas = self.brokers.iter().filter(|it| partition.replicas.contains(&it.id()));
@@ -109,7 +108,7 @@ impl Cluster {
         lacking.sum()
     }
 
-    /// Describes all partitions and replicas, for the report on a cluster that does not heal.
+    /// Everything a person wants to know of a cluster that does not heal.
     pub fn describe(&self) -> String {
         let replicas = (0..self.brokers.len()).flat_map(|index| self.describe_replicas(index));
         self.describe_partitions().into_iter().chain(replicas).collect::<Vec<_>>().join(" | ")
@@ -130,7 +129,7 @@ impl Cluster {
         lines.collect()
     }
 
-    /// One line for each partition in the controller's metadata.
+    /// A line for each partition as decided.
     pub fn describe_partitions(&self) -> Vec<String> {
         let metadata = self.metadata();
         let active: Vec<BrokerId> =

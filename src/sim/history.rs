@@ -1,5 +1,6 @@
-//! The true history of a partition: commits, acknowledgements, leaders and data loss. After each
-//! step the invariants compare the current state with it, and the state is then added.
+//! What has happened to one partition, as nobody inside the cluster can know it: what was committed
+//! and acknowledged, who led when, whose disk lost something. The invariants compare the present
+//! with it; then the present is added.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +9,10 @@ use super::invariants::Present;
 use crate::protocol::metadata::ClusterMetadata;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition};
 
-/// An appended `acks=all` batch.
+/// An `acks=all` batch from its append on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Write {
-    /// Identifies the batch within the run.
+    /// Its name in the whole run.
     pub number: u64,
     /// Offset after its last record.
     pub end: Offset,
@@ -21,25 +22,25 @@ pub struct Write {
     pub is_acknowledged: bool,
     /// Brokers that had an unclean shutdown since the append and have not rejoined the ISR since.
     pub unclean: Vec<BrokerId>,
-    /// The lowest min ISR that any node has used since the append.
+    /// The lowest min ISR by which somebody decided since the append.
     pub min_isr: usize,
 }
 
 /// One leader in one leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Reign {
-    /// The leader.
+    /// Who led.
     pub leader: BrokerId,
-    /// The last high watermark observed.
+    /// Its high watermark when last looked at.
     pub high_watermark: Offset,
-    /// The lowest and highest offset that ListOffsets(latest) has returned.
+    /// Lowest and highest latest offset told to clients.
     pub latest_told: Option<(Offset, Offset)>,
 }
 
-/// The controller's latest state of a partition.
+/// What the controller decided last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Decided {
-    /// The combined size of the ISR and ELR.
+    /// Members of ISR and ELR together.
     pub eligible: usize,
     /// Effective min ISR.
     pub min_isr: usize,
@@ -53,23 +54,22 @@ pub struct History {
     /// End and digest of the log at every batch that some leader's high watermark has passed.
     committed: Vec<(Offset, u64)>,
     writes: Vec<Write>,
-    /// The leader of each epoch.
+    /// All leaders.
     pub reigns: BTreeMap<LeaderEpoch, Reign>,
     /// Where the consumer is, and the digest of what it has read.
     pub consumed: Option<(Offset, u64)>,
-    /// Each broker's registered epoch at its last unclean shutdown.
+    /// Last unclean shutdown of each broker: the epoch the controller knew it by then.
     crashes: BTreeMap<BrokerId, Option<BrokerEpoch>>,
-    /// The controller's latest ISR.
+    /// The ISR as last decided.
     isr: Vec<BrokerId>,
-    /// The controller's latest state; `None` if a restart may have lost it.
+    /// What the controller decided last, unless it has forgotten it since.
     pub decided: Option<Decided>,
-    /// Set once the faults exceed what the protocol tolerates, so that committed records may be
-    /// lost.
+    /// More was lost than the rules promise to survive: what is committed is void.
     pub is_excused: bool,
 }
 
 impl History {
-    /// The highest high watermark of any leader.
+    /// Exclusive end of what some leader called committed.
     pub fn committed_end(&self) -> Offset {
         self.committed.last().map_or(Offset::ZERO, |&(end, _)| end)
     }
@@ -88,7 +88,7 @@ impl History {
         self.writes.iter().filter(|write| write.is_acknowledged)
     }
 
-    /// Whether `broker` has crashed and not registered again since.
+    /// Whether `broker` crashed and the controller still takes it for the life that crashed.
     pub fn crash_is_unheard(&self, broker: BrokerId, metadata: &ClusterMetadata) -> bool {
         let registered = metadata.broker(broker).map(|registered| registered.epoch);
         self.crashes.get(&broker).is_some_and(|&known| registered <= known)
@@ -100,7 +100,7 @@ impl History {
         self.writes.push(Write { number, end, digest, is_acknowledged: false, unclean, min_isr });
     }
 
-    /// Records a leader's response to an `acks=all` batch.
+    /// A leader answered an `acks=all` batch.
     pub fn answered(&mut self, number: u64, is_acknowledged: bool) {
         if is_acknowledged {
             let write = self.writes.iter_mut().rev().find(|write| write.number == number);
@@ -110,8 +110,8 @@ impl History {
         }
     }
 
-    /// Records the acknowledgement of an idempotent batch. It applies to the copy in the responding
-    /// leader's log, whichever leader appended it.
+    /// A leader answered one of the times that a batch was sent with success. It is
+    /// acknowledged as it lies in that leader's log, whoever appended it.
     pub fn repeated(&mut self, number: u64, disk: &Disk) {
         let is_it = |write: &&mut Write| {
             write.number == number && disk.digest_at(write.end) == Some(write.digest)
@@ -128,7 +128,7 @@ impl History {
         }
     }
 
-    /// Records an unclean shutdown of a broker whose registered epoch was `registered`.
+    /// A broker's process ended without the clean mark while the controller knew it as `registered`.
     pub fn crashed(&mut self, broker: BrokerId, registered: Option<BrokerEpoch>) {
         let known = self.crashes.entry(broker).or_default();
         *known = registered.max(*known);
@@ -140,7 +140,7 @@ impl History {
         }
     }
 
-    /// Waives the durability guarantee, after a lossy election or under a setting that gives none.
+    /// Somebody asked for an election that may lose records, or a rule that promises nothing is on.
     pub fn excuse(&mut self) {
         self.is_excused = true;
         self.writes.clear();
@@ -148,7 +148,7 @@ impl History {
         self.consumed = None;
     }
 
-    /// Adds the current state to the history.
+    /// Adds the present.
     pub fn observe(&mut self, now: &Present<'_>) {
         self.observe_decisions(now);
         let min_isr = now.lowest_min_isr();
@@ -162,7 +162,7 @@ impl History {
         }
     }
 
-    /// Extends the committed log to a leader's high watermark.
+    /// A leader whose log is `disk` has this high watermark.
     pub(super) fn commit(&mut self, high_watermark: Offset, disk: &super::disk::Disk) {
         let from = self.committed_end();
         if !self.is_excused && high_watermark > from {
@@ -173,8 +173,8 @@ impl History {
     fn observe_decisions(&mut self, now: &Present<'_>) {
         let Some(partition) = now.partition() else { return };
         for &broker in &partition.isr {
-            // A broker elected from the ELR before its crash was known has not recovered its
-            // records.
+            // A broker elected from the ELR before the controller heard of its crash holds nothing
+            // again.
             if !self.isr.contains(&broker) && !self.crash_is_unheard(broker, now.metadata) {
                 self.writes.iter_mut().for_each(|write| write.unclean.retain(|&id| id != broker));
             }

@@ -1,5 +1,5 @@
-//! The engine of a simulated node for one step. It records the requested I/O, which `world` then
-//! performs.
+//! The event loop of a simulated node, for the time of one step: what it is asked for is noted, and
+//! the world carries it out.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -26,7 +26,7 @@ pub enum Address {
 }
 
 impl Address {
-    /// The socket address that nodes use for it.
+    /// The address as a node is told it.
     pub fn socket(self) -> SocketAddr {
         let (network, host) = match self {
             Address::Controller(voter) => (1, voter),
@@ -36,7 +36,7 @@ impl Address {
         SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, network, host)), 9092)
     }
 
-    /// The inverse of [`Address::socket`].
+    /// Whose address that is.
     pub fn of(socket: SocketAddr) -> Address {
         let IpAddr::V4(ip) = socket.ip() else { return Address::Client };
         match ip.octets() {
@@ -47,7 +47,7 @@ impl Address {
     }
 }
 
-/// An I/O request that the simulation must perform.
+/// What the world has to do.
 #[derive(Debug)]
 pub(crate) enum Action {
     /// Begin a connection; this end of it has this id.
@@ -56,28 +56,28 @@ pub(crate) enum Action {
     Send(ConnectionId, Bytes),
     /// Close a connection.
     Close(ConnectionId),
-    /// Complete a write or sync later.
+    /// A write or sync will be done.
     Write(OperationId),
-    /// Complete a read later.
+    /// A read will be done.
     Read(OperationId),
-    /// Execute an operation on a real file later.
+    /// An operation on a real file will be done.
     Transfer(Transfer),
 }
 
-/// An [`Io`] that records requests instead of performing them.
+/// See the module.
 #[derive(Debug)]
 pub struct SimIo<'a> {
     now: MonotonicTime,
-    /// The number of connections opened in the whole run.
+    /// Connections so far, in the whole run.
     opened: &'a mut u64,
-    /// The requests of this step, in order.
+    /// Noted, in order.
     pub(crate) actions: Vec<Action>,
-    /// The shard's files, if it has real logs.
+    /// Of a loop with real logs.
     pub(crate) files: Option<LoopFiles>,
 }
 
 impl<'a> SimIo<'a> {
-    /// Creates the engine for a step at `now`.
+    /// For a step at `now`.
     pub fn new(now: MonotonicTime, opened: &'a mut u64) -> SimIo<'a> {
         SimIo { now, opened, actions: Vec::new(), files: None }
     }
@@ -96,11 +96,11 @@ impl Io for SimIo<'_> {
         Ok(address)
     }
 
+    /// The ends of connection *n* are 2*n* (whoever began it) and 2*n* + 1.
     fn encrypt(&mut self, _: Tls) {
         unreachable!("brokers speak plainly")
     }
 
-    /// The ends of connection *n* are 2*n* for the initiator and 2*n* + 1 for the acceptor.
     fn connect(&mut self, address: SocketAddr) -> ConnectionId {
         *self.opened += 1;
         let connection = ConnectionId(*self.opened * 2);

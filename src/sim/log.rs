@@ -1,5 +1,5 @@
-//! A model of a replica's log: a [`Disk`] with the interface of `storage`. Flushes and reads of old
-//! records complete asynchronously.
+//! The model of a replica's log: a [`Disk`] behind the operations that
+//! `storage` has. Flushes and old records take their time, as operations of the event loop.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,12 +16,12 @@ use crate::record;
 use crate::storage::{Contents, SegmentSummary, StorageError};
 use crate::types::{DurabilityMode, LeaderEpoch, Offset, Sync, TopicPartition};
 
-/// A placeholder: the simulation only needs to know which shard an operation belongs to.
+/// The file of every operation: the world needs to know only whose it is.
 const FILE: FileId = FileId(0);
 
 const SEGMENT_BATCHES: usize = 5;
 
-/// An in-memory implementation of [`Log`].
+/// See the module.
 #[derive(Debug)]
 pub struct ModelLog {
     disk: Disk,
@@ -32,7 +32,7 @@ pub struct ModelLog {
     /// End and digest of the log as it was when the flush under way began.
     flush: Option<(Offset, u64)>,
     cuts: u64,
-    /// The log start offset, which the next flush makes durable.
+    /// Reaches the disk with the next flush.
     start: Offset,
     /// When the log reached each end, in milliseconds: records carry no time here.
     written_ms: BTreeMap<Offset, i64>,
@@ -41,8 +41,7 @@ pub struct ModelLog {
 }
 
 impl ModelLog {
-    /// Opens the log on `disk`. In a synced mode, existing batches are synced before they count as
-    /// durable.
+    /// What a process finds on the disk. With synced logs, what it finds is synced before it counts.
     pub fn open(
         id: TopicPartition,
         mut disk: Disk,
@@ -76,12 +75,12 @@ impl ModelLog {
         }
     }
 
-    /// The stored batches.
+    /// What lies on the disk.
     pub fn disk(&self) -> &Disk {
         &self.disk
     }
 
-    /// Returns the stored batches when the process ends.
+    /// The process is gone.
     pub fn into_disk(self) -> Disk {
         self.disk
     }
@@ -99,8 +98,7 @@ impl ModelLog {
         end
     }
 
-    /// Advances the durable offset to `end` if the log has this `durability`. Returns it if it
-    /// moved.
+    /// Everything up to `end` is durable; gives it if that is news.
     fn reached(&mut self, end: Offset, durability: DurabilityMode) -> Option<Offset> {
         let has_moved = self.config.durability == durability && self.durable_offset < end;
         has_moved.then(|| {
@@ -111,7 +109,7 @@ impl ModelLog {
 }
 
 impl Log for ModelLog {
-    /// The requested range, and the number of truncations before the read.
+    /// What is wanted, and the cuts before.
     type DiskRead = (Wanted, u64);
 
     fn append(
@@ -199,7 +197,7 @@ impl Log for ModelLog {
     ) -> Result<Option<Offset>, StorageError> {
         let unknown = StorageError::UnknownOperation(operation.0);
         let (end, digest) = self.flush.take().ok_or(unknown)?;
-        // Ignore the flush if the log has since been truncated and rewritten.
+        // It says nothing if the log was cut since and holds other records now.
         if self.disk.digest_at(end) != Some(digest) {
             return Ok(None);
         }

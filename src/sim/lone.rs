@@ -1,4 +1,5 @@
-//! Feeds arbitrary bytes to a single broker without a cluster, from framing to responses.
+//! A broker alone with a client that may send anything: what the bytes of a connection come to, from
+//! their framing to the answers, without a cluster around it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -6,7 +7,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
-use super::broker::SimEnv;
+use super::broker::SimPlace;
 use super::io::{Action, SimIo};
 use crate::config::node::{BrokerConfig, LogConfig};
 use crate::engine::framing::FrameReader;
@@ -21,43 +22,43 @@ use crate::types::{
 
 const OWN: BrokerId = BrokerId(1);
 const EPOCH: BrokerEpoch = BrokerEpoch(1);
-/// Connections that the broker opens have even ids, so the client's is odd.
+/// The ids of connections that a broker begins are even: see [`SimIo`].
 const CLIENT: ConnectionId = ConnectionId(1);
-/// The frames in `fixtures` use the first topic. The second makes the broker a group coordinator.
+/// The first is the one that frames in `fixtures` name; the second makes it a coordinator of groups.
 const TOPICS: [&str; 2] = ["topic", "__consumer_offsets"];
 /// When the batches in `fixtures` were written. An earlier clock would refuse them.
 const WALL_MS: i64 = 1_700_000_000_000;
 const PARTITIONS: i32 = 2;
-/// Long enough for any request with a usual timeout to complete.
+/// Whoever waits has been answered by then, if it asked for a usual time.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The outcome of a client's connection.
+/// What became of a client.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Meeting {
-    /// The response frames.
+    /// What it was answered, frame by frame.
     pub answers: Vec<Bytes>,
-    /// Why the broker closed the connection, if it did.
+    /// Why it was left, if it was.
     pub ended: Option<String>,
 }
 
-/// A single broker that leads every partition.
+/// See the module.
 #[non_exhaustive]
 pub struct LoneBroker {}
 
-/// The broker's state during one connection.
+/// The broker, while it has its client.
 struct Session {
-    host: Host<SimEnv>,
+    host: Host<SimPlace>,
     now: MonotonicTime,
     opened: u64,
     meeting: Meeting,
 }
 
 impl LoneBroker {
-    /// Connects a client, sends `bytes` and runs for a minute of virtual time.
+    /// Has one client connect, send `bytes` and wait for a minute.
     pub fn meet(bytes: &[u8]) -> Meeting {
         let log = LogConfig::plain();
         let config = Arc::new(BrokerConfig { node_id: OWN, log, ..BrokerConfig::plain() });
-        let mut place = SimEnv::new(config.clone(), Default::default());
+        let mut place = SimPlace::new(config.clone(), Default::default());
         place.wall_ms = WALL_MS;
         let mut broker = Session {
             host: Host::new(ShardId::FIRST, config, ClockId(0), place, None),
@@ -75,7 +76,7 @@ impl LoneBroker {
 }
 
 impl Session {
-    /// Applies metadata that makes the broker the leader of every partition.
+    /// What a controller would have told it: it leads everything.
     fn lead(&mut self) {
         let mut records = vec![Record::RegisterBroker(registration())];
         for (number, name) in (1..).zip(TOPICS) {
@@ -113,7 +114,7 @@ impl Session {
         }
     }
 
-    /// Delivers an event and all events that it causes.
+    /// Hands over an event and all that follows from it.
     fn take(&mut self, event: Event) {
         let mut events = VecDeque::from([event]);
         while let Some(event) = events.pop_front() {

@@ -1,5 +1,5 @@
-//! The settings of a run, all drawn from its seed (swarm testing). Runs that omit some faults find
-//! bugs that a constant mix of all faults would hide.
+//! Which rules, rates and sizes a run has. Every option is drawn from the seed ("swarm"): runs in
+//! which a fault never happens find what a constant mixture of all faults hides.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,10 +19,10 @@ use crate::types::{
 
 /// The cluster all brokers belong to.
 const CLUSTER: &str = "simulated";
-/// The number of controllers.
+/// Voters of the metadata log.
 pub const VOTERS: u8 = 2;
 
-/// The family of settings from which a run is drawn.
+/// Which part of all settings a run is drawn from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Profile {
     /// Settings under which KIP-966 promises that records survive.
@@ -37,9 +37,9 @@ pub enum Profile {
     NoIsrWait,
     /// Settings change under `compat = kafka-4.2`, and the KIP's promises claimed nevertheless.
     ShippedSettings,
-    /// As `Kip966`, with the remote WAL.
+    /// As `Kip966`, with followers that read what their leader stored.
     RemoteWal,
-    /// A separate simulation of a consumer group, with its own options.
+    /// A consumer group in a world of its own, which draws what it needs.
     Groups,
     /// Deprecated: brokers take roles before their own registration is applied.
     EarlyRoles,
@@ -63,7 +63,7 @@ impl Profile {
         Profile::ALL.into_iter().chain([("early-roles", Profile::EarlyRoles)])
     }
 
-    /// The profile's name on the command line.
+    /// As written on a command line.
     pub fn name(self) -> &'static str {
         Profile::accepted().find(|(_, profile)| *profile == self).map_or("", |(name, _)| name)
     }
@@ -72,30 +72,30 @@ impl Profile {
 /// The cluster and its rules.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The number of brokers. Each replicates every partition.
+    /// Brokers, each a replica of every partition.
     pub broker_count: usize,
-    /// The number of partitions.
+    /// Partitions of the one topic.
     pub partition_count: usize,
-    /// The initial `min.insync.replicas`.
+    /// `min.insync.replicas` at first.
     pub min_isr: usize,
-    /// The high watermark gate; `None` derives it from the compatibility mode and feature level.
+    /// Rules of the topic; `None` is what follows from compat and level.
     pub hwm_gate: Option<HwmGate>,
-    /// Whether leaders wait for the controller to commit an ISR change.
+    /// Rules of the topic.
     pub isr_wait: IsrWait,
-    /// The rule by which followers rejoin the ISR.
+    /// Rules of the topic.
     pub isr_expand: IsrExpand,
-    /// What a new leader republishes under the remote WAL.
+    /// What a new leader stores again, where followers read objects.
     pub republish: Republish,
     /// `unclean.leader.election.enable`.
     pub unclean_election: bool,
     /// `unclean.recovery.strategy`, unless it follows from `unclean_election`.
     pub unclean_recovery: Option<UncleanRecovery>,
-    /// The controllers' settings.
+    /// What the controllers are started with.
     pub controller: ControllerSettings,
-    /// The configuration of every broker, apart from its identity. Model logs interpret byte limits
-    /// as batch counts.
+    /// The same for all brokers, each of which adds who it is. Where the configuration counts bytes of a
+    /// log, its simulated log counts batches.
     pub broker: BrokerConfig,
-    /// The timeout after which a broker tries another controller.
+    /// A controller that is silent for so long is given up.
     pub controller_silence_max: Duration,
     /// Time until an unanswered call counts as lost.
     pub call_timeout: Duration,
@@ -105,43 +105,43 @@ pub struct Options {
     pub faults: FaultOptions,
     /// Client rates.
     pub clients: ClientOptions,
-    /// The guarantees that must hold under these settings.
+    /// What the settings promise.
     pub promises: Promises,
     /// Faults and load end after this long.
     pub duration: Duration,
 }
 
-/// Network delays and failure rates.
+/// Network rates, in frames of a thousand.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NetworkOptions {
-    /// The longest delay of a normal frame.
+    /// Usual delay.
     pub delay_max: Duration,
     /// Delay of a slow frame, and of those behind it.
     pub slow_delay_max: Duration,
-    /// The share of frames that are slow.
+    /// Slow frames.
     pub slow_per_mille: usize,
-    /// The share of frames that break their connection.
+    /// Frames with which their connection breaks.
     pub break_per_mille: usize,
-    /// The share of object store requests that fail. A failed PUT may still take effect.
+    /// Requests to the object store that are not answered well, though a PUT may be carried out.
     pub store_fails_per_mille: usize,
 }
 
 /// Fault rates.
 #[derive(Clone, Debug)]
 pub struct FaultOptions {
-    /// The relative frequency of each fault.
+    /// How often each happens, against the others.
     pub weights: BTreeMap<Fault, usize>,
     /// Longest pause between two faults.
     pub pause_max: Duration,
-    /// The lowest feature level that the operator sets.
+    /// Feature levels are changed to this at the lowest.
     pub level_min: i16,
     /// Longest time until a process starts again, or a cut heals.
     pub outage_max: Duration,
-    /// The most brokers that may be recovering from an unclean shutdown at once.
+    /// No more brokers at once than this are without what they had before an unclean shutdown.
     pub unclean_limit: usize,
     /// Brokers take roles before their own registration is applied.
     pub early_roles: bool,
-    /// Whether the operator uses designated elections.
+    /// An operator who has to elect leaders names them.
     pub designates: bool,
 }
 
@@ -161,19 +161,19 @@ impl FaultOptions {
 pub struct ClientOptions {
     /// Longest pause between two produces.
     pub produce_pause_max: Duration,
-    /// The share of produce requests with `acks=all`; the others use `acks=1`.
+    /// Produces with `acks=all`, of a thousand; the others have `acks=1`.
     pub acks_all_per_mille: usize,
-    /// The share of requests that go to a random broker.
+    /// Produces and fetches that go to any broker, of a thousand.
     pub misdirected_per_mille: usize,
     /// Longest pause between two fetches of a consumer.
     pub consume_pause_max: Duration,
-    /// The number of idempotent producers.
+    /// Idempotent producers, which retry whatever happens.
     pub idempotent_producers: usize,
-    /// The longest pause between two sends of an idempotent producer.
+    /// Longest pause between two batches of theirs.
     pub retry_pause_max: Duration,
-    /// The topic's retention limits.
+    /// How much of what they write is kept.
     pub retention: Limits,
-    /// The record payloads; with `None` a record holds only its number.
+    /// Without them a record is only its number.
     pub payloads: Option<Payloads>,
 }
 
@@ -217,9 +217,9 @@ impl Options {
             promises: Promises { kip966: true, lossless: false, elr_outlives_min_isr: false },
             duration: random.between(MS(3_000), MS(8_000)),
         };
-        options.apply_profile(random, profile);
+        options.bend(random, profile);
         options.derive_promises();
-        // These are drawn last, so that they do not change the earlier draws of a seed.
+        // Last, so that what is drawn before stays as it was.
         options.clients.idempotent_producers = random.pick(&[0, 1, 3]);
         options.clients.retry_pause_max = random.between(MS(5), MS(40));
         if profile == Profile::RemoteWal {
@@ -241,28 +241,27 @@ impl Options {
     /// Sets the promises that follow from the other options.
     pub(super) fn derive_promises(&mut self) {
         self.promises.elr_outlives_min_isr = self.has_quirks_of(Compat::Kafka42);
-        // Even an unclean election loses nothing here: it picks the last leader (level 1) or the
-        // best log of the eligible replicas.
+        // A leader elected uncleanly holds whatever anybody eligible held: it is the last leader
+        // (level 1), or has the best of their logs.
         self.promises.lossless = self.broker.log.durability.is_synced()
             && (self.controller.elr_level == 1 || self.inspects_logs())
             && self.promises.kip966
             && !CHANGES.iter().any(|&change| self.faults.has(change));
     }
 
-    /// Enables disk replacement, topic recreation, read errors and late requests, each in some
-    /// runs.
+    /// Disks, topics, damaged logs and connections are replaced, each in some of the runs.
     fn add_replacements(&mut self, random: &mut Random) {
         self.faults.weigh(&[Fault::TopicRecreation], random.pick(&[0, 0, 0, 1]));
         self.faults.weigh(&[Fault::ReadError], random.pick(&[0, 0, 2]));
         self.faults.weigh(&[Fault::LateAlterPartition], random.pick(&[0, 0, 3]));
-        // Feature level 0 does not tolerate a lost disk, just as it tolerates no unclean shutdown.
+        // As with unclean ends: level 0 does not promise to survive one.
         if self.faults.level_min > 0 {
             self.faults.weigh(&[Fault::DiskReplacement], random.pick(&[0, 0, 1, 2]));
         }
     }
 
-    /// Applies the profile's deviations from KIP-966.
-    fn apply_profile(&mut self, random: &mut Random, profile: Profile) {
+    /// Departs from what KIP-966 asks for, as the profile says.
+    fn bend(&mut self, random: &mut Random, profile: Profile) {
         match profile {
             Profile::Kip966 if self.has_quirks_of(Compat::Kip) && random.chance(500) => {
                 self.change_settings(random);
@@ -306,8 +305,8 @@ impl Options {
         }
     }
 
-    /// Enables setting changes under load. Runs that may reach feature level 0 get no unclean
-    /// shutdowns, since that level tolerates none.
+    /// Settings change under load. The promises stay, but those of level 0, which survives no unclean
+    /// end: where it is among the levels there is none.
     fn change_settings(&mut self, random: &mut Random) {
         CHANGES.iter().for_each(|&change| self.faults.weigh(&[change], random.pick(&[0, 1, 2])));
         self.faults.pause_max = self.faults.pause_max.min(MS(400));
@@ -327,14 +326,14 @@ impl Options {
         self.controller.elr_level == 2 && self.controller.unclean_recovery_manager
     }
 
-    /// Whether partitions always regain a leader without an operator. Level 0 keeps a replica in
-    /// the ISR, level 1 re-elects the last leader, and level 2 compares the logs.
+    /// At feature level 0 somebody stays in the ISR, at level 1 the last leader comes back, at level
+    /// 2 the logs decide: by themselves, whatever happened.
     pub fn promises_recovery(&self) -> bool {
         let mapped = UncleanRecovery::of_unclean_election(self.unclean_election);
         let logs_decide = self.controller.unclean_recovery_manager
             && self.unclean_recovery.unwrap_or(mapped) != UncleanRecovery::Manual;
         match self.controller.elr_level {
-            // One level's recovery state is meaningless at another.
+            // What one level remembers of who led or was lost means nothing to another.
             _ if self.faults.has(Fault::LevelChange) => false,
             _ if logs_decide => true,
             // The last leader may have come back empty.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// A seeded random stream.
+/// One stream.
 #[derive(Clone, Debug)]
 pub struct Random(ChaCha8Rng);
 
@@ -15,11 +15,11 @@ pub struct Random(ChaCha8Rng);
 pub struct Streams {
     /// Which options and rates the run has.
     pub options: Random,
-    /// Network delays and failures.
+    /// Delays, losses, copies.
     pub network: Random,
     /// Flush times, and what survives a power failure.
     pub disk: Random,
-    /// The kinds and times of faults.
+    /// What fails when.
     pub faults: Random,
     /// What clients do.
     pub clients: Random,
@@ -69,7 +69,7 @@ impl Random {
         Duration::from_micros(self.0.random_range(low..=high.max(low)))
     }
 
-    /// Draws the duration of a disk operation.
+    /// The time of a disk's operation.
     pub fn operation(&mut self, longest: Duration) -> Duration {
         self.between(Duration::from_micros(100), longest)
     }

@@ -9,7 +9,7 @@ use super::{Failure, scenarios};
 pub(crate) struct Simulation {
     pub(super) profile: Profile,
     pub(super) has_storage: bool,
-    /// A deliberate bug, which only tests set.
+    /// Only tests set one.
     pub(super) defect: Option<Defect>,
 }
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-/// One file of a stored log.
+/// See the module.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct StoredFile {
     /// In its log's directory.

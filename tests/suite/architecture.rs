@@ -4,10 +4,8 @@
 use std::path::{Path, PathBuf};
 
 /// A room and the rooms it may import. Think hard before adding a word here.
-const IMPORTS: [(&str, &str); 32] = [
+const IMPORTS: [(&str, &str); 30] = [
     ("types", ""),
-    // Every module may import it.
-    ("statistics", "types"),
     ("record", "types"),
     ("protocol", "types"),
     ("wire", "types record protocol"),
@@ -45,17 +43,12 @@ const IMPORTS: [(&str, &str); 32] = [
     // `compare` for what makes two machines differ.
     ("model", "experiment results report compare"),
     ("history", "types measure results report compare"),
-    // `record` and `storage` are for reading replicas back.
+    // `record` and `storage` are for `bench_floor`, which sets the log writer itself against fio.
     // `wire` is for asking a cluster about itself.
     (
         "scenario",
-        "types record wire engine storage object_storage config environment client driver checker \
+        "types record wire engine storage object_storage config environment node client driver checker \
          faults system measure results report",
-    ),
-    (
-        "bench",
-        "types record engine storage config environment node client driver system measure report \
-         scenario",
     ),
     ("survey", "types measure experiment config environment results report scenario"),
     ("api", "types config results compare scenario system survey"),
@@ -63,7 +56,7 @@ const IMPORTS: [(&str, &str); 32] = [
     (
         "cli",
         "types record protocol wire measure engine storage config environment node client driver \
-         checker faults system results report compare model history scenario live sim survey bench",
+         checker faults system results report compare model history scenario live sim survey",
     ),
 ];
 
@@ -74,9 +67,9 @@ const UNSAFE: [&str; 7] = [
     "environment/",
     "measure/clock.rs",
     "measure/pages.rs",
-    "system/child/mod.rs",
+    "system/child.rs",
     // unshare(2) and the file system's shutdown ioctl.
-    "faults/loop_disk/mod.rs",
+    "faults/loop_disk.rs",
 ];
 
 fn source_files(folder: &Path, files: &mut Vec<PathBuf>) {
@@ -168,11 +161,7 @@ fn rooms_import_only_what_the_table_allows() {
             continue;
         };
         for (position, import) in imported_rooms(&code) {
-            // Two benchmarks were released as modules of `scenario`.
-            if (file.as_str(), import.as_str()) == ("scenario/deprecated.rs", "bench") {
-                continue;
-            }
-            if !allowed.split_whitespace().chain([room, "statistics"]).any(|name| name == import) {
+            if import != room && !allowed.split_whitespace().any(|name| name == import) {
                 let line = code[..position].matches('\n').count() + 1;
                 violations.push(format!("src/{file}:{line}: {room} may not import {import}"));
             }

@@ -18,8 +18,7 @@ use crate::compare::gate::Judgement;
 use crate::results::schema::RunResult;
 use crate::results::{folder, time};
 use crate::system::child::end_with_parent;
-use crate::types::Engine;
-use crate::types::cold::ColdSort;
+use crate::types::EngineKind;
 
 use super::super::exit::{Exit, Failure};
 use super::super::workloads::Overrides;
@@ -52,7 +51,7 @@ pub struct Arguments {
     quick: bool,
     /// Run every cell on this engine
     #[arg(long, value_parser = run::engine_parser())]
-    engine: Option<Engine>,
+    engine: Option<EngineKind>,
     /// Slow this program's runs down, to test the gate
     #[arg(long, value_name = "PERCENT", value_parser = share::parse, hide = true)]
     inject_slowdown: Option<f64>,
@@ -113,7 +112,7 @@ impl Arguments {
                 let Some(result) = result else { return Ok(session) };
                 results.push((side, result));
             }
-            results.cold_sort_by_key(|(side, _)| *side == Side::New);
+            results.sort_by_key(|(side, _)| *side == Side::New);
             let mut results = results.into_iter().map(|(_, result)| result);
             session.rounds.extend(results.next().zip(results.next()));
         }

@@ -1,4 +1,4 @@
-//! Tests both policies with known and unknown records.
+//! What each kind of reader makes of records that it knows and of others.
 
 use super::*;
 use crate::record::BatchBuilder;
@@ -29,7 +29,7 @@ fn known(base: i64, levels: &[i16]) -> Bytes {
     batch(base, &values.iter().map(|value| &value[..]).collect::<Vec<_>>())
 }
 
-/// The offsets of decoded records, and the notes about skipped ones.
+/// Offsets of the records and the words about others.
 #[derive(Debug, Default, PartialEq)]
 struct Taken {
     offsets: Vec<i64>,

@@ -1,4 +1,4 @@
-//! One group member: its state machine, connections, partitions and observations.
+//! One member: the machine, its connections, its partitions, and what it notes.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -9,8 +9,8 @@ use kafka_protocol::messages::GroupId;
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
+use super::asking::Names;
 use super::coordinator::Coordinator;
-use super::messages::Names;
 use super::reader::Reader;
 use super::spec::GroupSpec;
 use crate::config::workload::Offers;
@@ -24,16 +24,16 @@ use crate::protocol::group::member::{
 use crate::protocol::group::{GroupPartition, MemberId};
 use crate::types::{ErrorCode, MonotonicTime, Offset, PartitionId};
 
-/// How long a fetch may take beyond its maximum wait. A paused broker keeps its connections open,
-/// so only a timeout detects it.
+/// How long an answer to a fetch may take beyond what the leader may hold it back: a broker that
+/// stands still keeps its connections.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A member's state, used to select the target of a group event.
+/// How a member stands, for whoever chooses among them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// The member has joined or is joining.
+    /// It is in the group, or on its way.
     Member(Membership),
-    /// The member has left or was killed.
+    /// It is gone.
     Gone,
 }
 
@@ -44,7 +44,7 @@ pub struct Membership {
     pub is_leader: bool,
     /// The generation whose assignment is in force; 0 before the first.
     pub generation: i32,
-    /// The number of partitions that it reads.
+    /// Partitions that it reads.
     pub partitions: usize,
 }
 
@@ -54,17 +54,17 @@ pub(super) struct Member {
     names: Names,
     machine: Machine,
     coordinator: Option<Coordinator>,
-    /// The offsets of the commit in flight. There is at most one such commit.
+    /// What is being committed: one commit is out at most.
     committing: Vec<(GroupPartition, Offset)>,
-    /// Whether the member is waiting for a coordinator lookup.
-    pub(super) awaits_coordinator: bool,
+    /// It waits to be told who coordinates.
+    pub(super) is_looking: bool,
     fetchers: Fetchers,
     readers: BTreeMap<u32, Reader>,
     spec: GroupSpec,
     view: Option<View>,
-    /// Whether partitions must be reassigned to fetchers.
-    must_reassign: bool,
-    /// When the simulated processing of the current record ends.
+    /// Whether fetches must be dealt out anew.
+    is_redealt: bool,
+    /// Processes the record at hand until then.
     busy_until: MonotonicTime,
     generation: i32,
     id: Option<MemberId>,
@@ -74,14 +74,14 @@ pub(super) struct Member {
     pub(super) standing: Standing,
 }
 
-/// The engine and the observation log, borrowed for one call.
+/// What a member works with for a moment.
 pub(super) struct Turn<'a> {
     pub(super) io: &'a mut dyn Io,
     pub(super) observed: &'a mut Vec<Observed>,
 }
 
 impl Member {
-    /// Creates a member that has not joined yet.
+    /// Number `number`, which has not joined yet.
     pub(super) fn new(spec: &GroupSpec, number: u32, offers: Offers) -> Member {
         Member {
             number,
@@ -93,12 +93,12 @@ impl Member {
             machine: Machine::new(spec.settings(number, offers)),
             coordinator: None,
             committing: Vec::new(),
-            awaits_coordinator: false,
+            is_looking: false,
             fetchers: Fetchers::new(&spec.topic, FETCH_TIMEOUT),
             readers: BTreeMap::new(),
             spec: spec.clone(),
             view: None,
-            must_reassign: false,
+            is_redealt: false,
             busy_until: MonotonicTime::ZERO,
             generation: -1,
             id: None,
@@ -109,15 +109,16 @@ impl Member {
         }
     }
 
+    /// Its number.
     pub(super) fn number(&self) -> u32 {
         self.number
     }
 
-    /// Applies new topic metadata.
+    /// It is told who leads.
     pub(super) fn on_view(&mut self, turn: &mut Turn<'_>, view: &View) {
         self.view = Some(view.clone());
         self.names.topic_id = view.topic_id;
-        self.must_reassign = true;
+        self.is_redealt = true;
         let partitions = (0_i32..).zip(&view.leaders).map(|(index, _)| GroupPartition {
             topic: self.names.topic.clone(),
             partition: PartitionId(index),
@@ -125,9 +126,9 @@ impl Member {
         self.step(turn, Input::Partitions(partitions.collect()));
     }
 
-    /// Handles the result of a coordinator lookup.
+    /// It is told who coordinates its group, or that nobody does.
     pub(super) fn on_coordinator(&mut self, turn: &mut Turn<'_>, address: Option<SocketAddr>) {
-        self.awaits_coordinator = false;
+        self.is_looking = false;
         match address {
             Some(address) => {
                 let shares = self.spec.group.one_connection;
@@ -137,24 +138,24 @@ impl Member {
         }
     }
 
-    /// Starts a clean shutdown.
+    /// It is to leave in order.
     pub(super) fn leave(&mut self, turn: &mut Turn<'_>) {
         self.is_leaving = true;
         self.step(turn, Input::Leave);
     }
 
-    /// Records a fatal error and stops the member.
+    /// It cannot be in the group.
     fn fail(&mut self, turn: &mut Turn<'_>, trouble: Trouble) {
         self.note(turn, Sight::Failed(trouble));
         self.end(turn);
     }
 
-    /// Closes the member's connections without leaving the group, as if its process were killed.
+    /// It ends without a word, as a process that is killed: its sockets close.
     pub(super) fn end(&mut self, turn: &mut Turn<'_>) {
         self.readers.clear();
         self.fetchers.hang_up(turn.io);
         self.lose_coordinator(turn.io);
-        self.awaits_coordinator = false;
+        self.is_looking = false;
         if self.standing != Standing::Gone {
             self.standing = Standing::Gone;
             self.note(turn, Sight::Gone);
@@ -195,10 +196,10 @@ impl Member {
     ) {
         if let Some(coordinator) = self.coordinator.as_mut().filter(|one| one.owns(connection)) {
             match coordinator.on_frame(&self.names, connection, frame, received) {
-                Some(completed) => {
-                    self.note(turn, Sight::Answered(completed.exchange));
-                    self.learn(turn, &completed.answer);
-                    self.step(turn, Input::Answered(completed.request, completed.answer));
+                Some(heard) => {
+                    self.note(turn, Sight::Answered(heard.exchange));
+                    self.learn(turn, &heard.answer);
+                    self.step(turn, Input::Answered(heard.request, heard.answer));
                 }
                 None => {
                     self.lose_coordinator(turn.io);
@@ -220,12 +221,12 @@ impl Member {
         }
     }
 
-    /// Returns and clears the flag that a failure suggests stale metadata.
+    /// Whether a failure says that leaders have moved; asked once, then forgotten.
     pub(super) fn take_is_stale(&mut self) -> bool {
         self.fetchers.take_is_stale()
     }
 
-    /// Runs due timers, processes fetched batches and sends fetches.
+    /// Does what is due.
     pub(super) fn pump(&mut self, turn: &mut Turn<'_>) {
         let now = turn.io.now();
         if self.machine.deadline().is_some_and(|at| at <= now) {
@@ -233,7 +234,7 @@ impl Member {
         }
         self.process(turn);
         self.finish_drains(turn);
-        if std::mem::take(&mut self.must_reassign)
+        if std::mem::take(&mut self.is_redealt)
             && let Some(view) = &self.view
         {
             let reads = |partition: usize| {
@@ -279,7 +280,8 @@ impl Member {
         MonotonicTime::earliest(times)
     }
 
-    /// Processes fetched batches while the lease is valid, checking the clock before each batch.
+    /// Processes what is taken, as long as its lease lasts: the clock is looked at before every
+    /// batch.
     fn process(&mut self, turn: &mut Turn<'_>) {
         let mut next = 0;
         while let Some((&partition, reader)) = self.readers.range_mut(next..).next() {
@@ -314,8 +316,7 @@ impl Member {
     fn step(&mut self, turn: &mut Turn<'_>, input: Input) {
         let mut outputs = Vec::new();
         self.machine.step(turn.io.now(), input, &mut outputs);
-        // Update the generation first, since a partition's start may precede `Applied` in the
-        // outputs.
+        // Partitions start with the assignment that names them, whichever is said first.
         for output in &outputs {
             if let Output::Applied { generation, .. } = output {
                 self.generation = generation.0;
@@ -328,14 +329,14 @@ impl Member {
         match output {
             Output::FindCoordinator => {
                 self.lose_coordinator(turn.io);
-                self.awaits_coordinator = true;
+                self.is_looking = true;
             }
             Output::Send(id, request) => self.send(turn, id, &request),
             Output::Start(partition, offset) => {
                 let reader = Reader::new(offset.unwrap_or(Offset::ZERO), self.generation);
                 let partition = partition.partition.0.unsigned_abs();
                 self.readers.insert(partition, reader);
-                self.must_reassign = true;
+                self.is_redealt = true;
                 self.note(turn, Sight::Started { partition, generation: self.generation });
             }
             Output::Stop(partition) => {
@@ -344,12 +345,12 @@ impl Member {
                 if let Some(reader) = self.readers.get_mut(&partition) {
                     reader.drained_at = Some(turn.io.now().plus(drain));
                 }
-                self.must_reassign = true;
+                self.is_redealt = true;
                 self.note(turn, Sight::Stopped { partition, is_revoked: !self.is_leaving });
             }
             Output::Released(_) => {}
             Output::Abandon => {
-                self.must_reassign = true;
+                self.is_redealt = true;
                 for (partition, reader) in std::mem::take(&mut self.readers) {
                     if reader.is_reading() {
                         self.note(turn, Sight::Stopped { partition, is_revoked: false });
@@ -374,12 +375,12 @@ impl Member {
             self.committing.clone_from(offsets);
         }
         let Some(coordinator) = &mut self.coordinator else { return };
-        if coordinator.send_request(turn.io, &self.names, id, request).is_err() {
+        if coordinator.ask(turn.io, &self.names, id, request).is_err() {
             self.fail(turn, Trouble::Unsayable);
         }
     }
 
-    /// Records the member id, the group leader and commit results from a response.
+    /// What an answer says beside what the machine makes of it.
     fn learn(&mut self, turn: &mut Turn<'_>, answer: &Answer) {
         match answer {
             Answer::JoinGroup(Ok(joined)) => {

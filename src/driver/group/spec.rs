@@ -1,4 +1,4 @@
-//! The settings of a group's members.
+//! What the members of a group are told.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,8 +12,8 @@ use crate::protocol::group::policy::{
 };
 use crate::protocol::group::subscription::EmbeddedProtocol;
 
-/// The retry backoff. It is short, because it adds to every measured pause and an election takes
-/// only milliseconds.
+/// Pause before something that failed is tried again: an election takes a few milliseconds, and what
+/// is waited here is part of every pause that is measured.
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
 /// A group and what it reads.
@@ -21,16 +21,16 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 pub struct GroupSpec {
     /// The group's id.
     pub id: String,
-    /// The topic to read, which must exist.
+    /// The topic, which exists.
     pub topic: String,
-    /// The topic's partition count.
+    /// Its partitions.
     pub partitions: u32,
     /// How the group is run.
     pub group: Group,
 }
 
 impl GroupSpec {
-    /// The state machine's settings for member `number`.
+    /// What member number `number` is told.
     pub(super) fn settings(&self, number: u32, offers: Offers) -> Settings {
         let Group { session_timeout, rebalance_timeout, heartbeat_interval, .. } = self.group;
         let is_static = self.group.policy == Chosen::Static;
@@ -40,7 +40,7 @@ impl GroupSpec {
             instance_id: is_static.then(|| Arc::from(format!("member-{number}"))),
             offers: offered(&self.group, offers),
             reconciled_as: is_reconciled.then(|| {
-                // A restarted member must have a new id.
+                // A member that is back is another one.
                 let id = format!("{}-{number}-{}", self.id, clock::now().0);
                 MemberId(id.into())
             }),
@@ -61,20 +61,20 @@ impl GroupSpec {
         }
     }
 
-    /// How long a member takes to release a partition.
+    /// How long a member needs to let go of a partition.
     pub(super) fn drain(&self) -> Drain {
         self.group.drain
     }
 }
 
-/// A member's heartbeat phase, from 0 to 1. In a long-lived group the phases are spread out, and an
-/// eager rebalance waits for the last one. Multiples of the golden ratio spread evenly for any
-/// group size.
+/// Where in the time between two heartbeats a member's are: those of members that have been together
+/// for long are anywhere, and an eager round stands until the last of them has heard of it. Multiples
+/// of the golden ratio lie apart, however many there are.
 fn phase(number: u32) -> f64 {
     (f64::from(number) * 0.618_033_988_75).fract()
 }
 
-/// The protocols that a member offers, in order of preference.
+/// In order of preference.
 fn offered(group: &Group, offers: Offers) -> Vec<Offer> {
     let own = offer(group);
     // All protocols of a group have one protocol type.
@@ -114,11 +114,11 @@ fn offer(group: &Group) -> Offer {
     let (protocol, policy) = match group.policy {
         Chosen::Eager | Chosen::Static => (EmbeddedProtocol::Eager, Policy::Eager(Assignor::Range)),
         Chosen::EagerSticky => (EmbeddedProtocol::Eager, Policy::Eager(Assignor::Sticky)),
-        // Backoff needs the timers of version 2.
+        // Only the second version has timers.
         Chosen::CoopImmediate if group.backoff => {
             (EmbeddedProtocol::Cooperative2, Policy::Immediate)
         }
-        // Under `ServerReconcile` the coordinator computes the assignment.
+        // The coordinator plans for `ServerReconcile`.
         Chosen::CoopImmediate | Chosen::ServerReconcile => {
             (EmbeddedProtocol::Cooperative1, Policy::Immediate)
         }

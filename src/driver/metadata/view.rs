@@ -34,7 +34,8 @@ pub struct View {
 }
 
 impl View {
-    /// Builds the view of the only topic in `response`, which has `partitions` partitions.
+    /// What `response` says of its one topic, which has so many `partitions`; its leaders are to be
+    /// spoken to in `versions`.
     ///
     /// Errors: [`DriverError::Address`].
     pub fn of(

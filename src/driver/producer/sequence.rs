@@ -1,19 +1,20 @@
-//! An idempotent producer's sequence numbers, which let brokers deduplicate retries.
+//! What an idempotent producer keeps of one partition, so that a batch that is sent again is in the
+//! log once.
 //!
-//! Records are never resent under a new sequence number, since that could duplicate them. If the
-//! log has lost acknowledged batches and rejects their successors, the pending batches fail and a
-//! new epoch begins.
+//! It never sends records again under another sequence: whether they are in the log is then
+//! anybody's guess. Where the log has lost acknowledged batches, and so refuses what follows them,
+//! the batches at hand have failed and the next ones begin a new epoch.
 
 use crate::types::{ErrorCode, ProducerEpoch, ProducerId};
 
-/// The most batches in flight per partition. Brokers remember only this many, as in Kafka.
+/// Batches of a partition that may be unanswered: brokers remember no more (as Kafka's).
 const IN_FLIGHT_MAX: usize = 5;
 
-/// This many consecutive out-of-order errors mean that the log has lost batches. A deposed leader
-/// may return some too, so the limit takes two seconds to reach: five responses per 20 ms backoff.
+/// Refusals in a row that mean a loss. A leader that was deposed may refuse too: at most five
+/// answers come between two pauses of 20 ms, so this takes two seconds.
 const REFUSALS_MAX: u32 = 500;
 
-/// The sequence state of one partition.
+/// See the module.
 #[derive(Debug)]
 pub struct Sequence {
     id: ProducerId,
@@ -24,12 +25,12 @@ pub struct Sequence {
 }
 
 impl Sequence {
+    /// Of producer `id`, which has sent nothing yet.
     pub(super) fn new(id: ProducerId) -> Sequence {
         Sequence { id, epoch: ProducerEpoch(0), next: 0, in_flight: 0, refusals: 0 }
     }
 
-    /// Reserves `record_count` sequence numbers. Returns the producer id, the epoch and the first
-    /// number.
+    /// Whose batch comes next, and its first sequence number; it has so many records.
     pub fn take(&mut self, record_count: i32) -> (ProducerId, ProducerEpoch, i32) {
         if self.has_lost() {
             let epoch = ProducerEpoch(self.epoch.0 + 1);
@@ -40,7 +41,7 @@ impl Sequence {
         (self.id, self.epoch, base_sequence)
     }
 
-    /// Whether another batch may be sent. After a loss, all batches in flight must complete first.
+    /// Whether another batch may leave: after a loss, once nothing is out.
     pub(super) fn has_room(&self) -> bool {
         match self.has_lost() {
             true => self.in_flight == 0,
@@ -52,7 +53,7 @@ impl Sequence {
         self.in_flight += 1;
     }
 
-    /// Completes a batch. `error` is the broker's code, or `None` if there was no response.
+    /// A batch is not out any more; `error` is the broker's, if it answered.
     pub(super) fn ended(&mut self, error: Option<ErrorCode>) {
         self.in_flight -= 1;
         match error {
@@ -62,7 +63,7 @@ impl Sequence {
         }
     }
 
-    /// Whether the log has lost acknowledged batches, so that no pending batch can be appended.
+    /// Whether acknowledged batches are missing in the log: none of those at hand will be appended.
     pub(super) fn has_lost(&self) -> bool {
         self.refusals > REFUSALS_MAX
     }

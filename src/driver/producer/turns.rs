@@ -1,24 +1,25 @@
-//! A queue of one connection's partitions, ordered by when they have something to send.
+//! Whose turn it is on one connection: of the partitions that have something to send the one that
+//! was served longest ago, found without looking at the others.
 
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::types::MonotonicTime;
 
-/// A partition's key in [`Turns`]: its send time and insertion number. The partition stores it.
+/// A partition's place in [`Turns`], which it keeps itself.
 pub(super) type Turn = (MonotonicTime, u64);
 
-/// Entries only move earlier. If a partition's send time is postponed, its stale entry comes up
-/// once with nothing to send.
+/// When each partition has something to send. One that has moved back stays until its time has come, and
+/// is looked at in vain.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
     order: BTreeSet<(Turn, usize)>,
-    /// Counts insertions, so that ties are first in, first out.
+    /// Of those with one time, who came first is first.
     count: u64,
 }
 
 impl Turns {
-    /// Schedules `partition` for `at`, unless it is already scheduled earlier.
+    /// `partition` has something to send by `at`.
     pub(super) fn set(&mut self, partition: usize, known: &mut Option<Turn>, at: MonotonicTime) {
         if known.is_some_and(|(known, _)| known <= at) {
             return;
@@ -30,18 +31,18 @@ impl Turns {
         self.order.insert(((at, self.count), partition));
     }
 
-    /// The earliest scheduled time.
+    /// When [`Turns::take`] has one.
     pub(super) fn next(&self) -> Option<MonotonicTime> {
         self.order.first().map(|((at, _), _)| *at)
     }
 
-    /// The number of insertions so far.
+    /// Places given so far.
     pub(super) fn count(&self) -> u64 {
         self.count
     }
 
-    /// Removes the first partition, if it is due at `now` and was among the first `count`
-    /// insertions.
+    /// The first partition whose time has come by `now`, if its place is among the first `count` given; it
+    /// has none any more.
     pub(super) fn take(&mut self, now: MonotonicTime, count: u64) -> Option<usize> {
         let is_taken = |((at, number), _): &&(Turn, usize)| *at <= now && *number <= count;
         let &(turn, partition) = self.order.first().filter(is_taken)?;
@@ -49,8 +50,8 @@ impl Turns {
         Some(partition)
     }
 
-    /// The first entry after `previous` that is due by `until` and was among the first `count`
-    /// insertions.
+    /// The first entry after `previous` whose time is at most `until` and whose place is among the
+    /// first `count` given. It keeps its place.
     pub(super) fn after(
         &self,
         previous: Option<(Turn, usize)>,
@@ -61,10 +62,12 @@ impl Turns {
         later.take_while(|((at, _), _)| *at <= until).find(|((_, number), _)| *number <= count)
     }
 
+    /// Removes the place of `partition`.
     pub(super) fn remove(&mut self, partition: usize, turn: Turn) {
         self.order.remove(&(turn, partition));
     }
 
+    /// Nobody has a place any more.
     pub(super) fn clear(&mut self) {
         self.order.clear();
     }

@@ -1,13 +1,15 @@
 //! What is in flight: each operation owns the memory the kernel may still touch.
 
-use std::os::fd::RawFd;
+use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use slab::Slab;
 
-use super::super::reactor::Read;
 use super::super::socket::RawAddress;
-use super::super::{ConnectionId, Write};
+use super::super::{ConnectionId, FileId, OperationId, Write};
+
+/// Alignment that satisfies O_DIRECT memory on every device known.
+const DIRECT_ALIGNMENT_BYTES: usize = 4096;
 
 /// One submitted entry.
 pub(super) enum Operation {
@@ -39,17 +41,23 @@ pub(super) enum Operation {
         write: Write,
         write_result: i32,
     },
-    Read(Read),
+    Read {
+        operation: OperationId,
+        file: FileId,
+        buffer: BytesMut,
+        pad: usize,
+    },
 }
 
 /// All operations in flight, by the key that travels through the ring.
 pub(super) struct Operations {
     in_flight: Slab<Operation>,
+    listeners: Vec<OwnedFd>,
 }
 
 impl Operations {
     pub(super) fn new() -> Operations {
-        Operations { in_flight: Slab::with_capacity(256) }
+        Operations { in_flight: Slab::with_capacity(256), listeners: Vec::new() }
     }
 
     pub(super) fn start(&mut self, operation: Operation) -> u64 {
@@ -69,12 +77,18 @@ impl Operations {
         }
     }
 
+    pub(super) fn keep_listener(&mut self, listener: OwnedFd) -> RawFd {
+        let fd = listener.as_raw_fd();
+        self.listeners.push(listener);
+        fd
+    }
+
     pub(super) fn uses_disk(&self) -> bool {
         self.in_flight.iter().any(|(_, operation)| match operation {
             Operation::Write { .. }
             | Operation::LinkedWrite { .. }
             | Operation::LinkedSync { .. }
-            | Operation::Read(_) => true,
+            | Operation::Read { .. } => true,
             Operation::Accept { .. }
             | Operation::Connect { .. }
             | Operation::Receive { .. }
@@ -89,4 +103,14 @@ impl Operations {
     pub(super) fn is_idle(&self) -> bool {
         self.in_flight.is_empty()
     }
+}
+
+/// A buffer of `length` bytes from `pad` on, aligned there if the file is direct.
+pub(super) fn read_buffer(length: usize, direct: bool) -> (BytesMut, usize) {
+    if !direct {
+        return (BytesMut::zeroed(length), 0);
+    }
+    let buffer = BytesMut::zeroed(length + DIRECT_ALIGNMENT_BYTES);
+    let pad = buffer.as_ptr().align_offset(DIRECT_ALIGNMENT_BYTES);
+    (buffer, pad)
 }

@@ -43,8 +43,7 @@ keys! {
         on_state_loss: OnStateLoss = key(OnStateLoss::RestartTimer, choice(&OnStateLoss::ALL));
         /// Whether members report their remaining delay to a new group leader.
         delay_hint: bool = key(true, Flag);
-        /// How long a new group waits for more members; coop-deferred, coop-incremental and connect
-        /// only.
+        /// How long a new group waits for more members.
         initial_delay: Duration = key(Duration::ZERO, time());
         /// Exponential back-off between consecutive revoking rebalances.
         backoff: bool = key(false, Flag);

@@ -66,7 +66,7 @@ macro_rules! varied {
             fn rows() -> Vec<Row> {
                 vec![$( Row::several(
                     stringify!($field),
-                    concat!("Values of group.", stringify!($field), " to compare."),
+                    concat!("As group.", stringify!($field), ", varied."),
                     &Group::$field(),
                 ) ),*]
             }

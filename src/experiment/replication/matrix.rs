@@ -174,50 +174,50 @@ matrix! {
         system in systems: SystemKind = key(SystemKind::Ackmark, choice(&SystemKind::ALL));
         /// The brokers' event loops.
         engine in engines: EngineKind = Cluster::engine();
-        /// How a replica stores a record before acknowledging it.
+        /// What an acknowledgement promises.
         durability in durabilities: DurabilityMode = key(DurabilityMode::PageCache, Modes);
     }
     cluster {
-        /// Values of cluster.fetch_pipeline to compare.
+        /// As cluster.fetch_pipeline, varied.
         fetch_pipeline in fetch_pipelines: FetchPipeline = Cluster::fetch_pipeline();
-        /// Values of cluster.serve_followers to compare.
+        /// As cluster.serve_followers, varied.
         serve_followers in serve_followers: ServeFollowers = Cluster::serve_followers();
-        /// Values of cluster.commit_pipeline_depth to compare.
+        /// As cluster.commit_pipeline_depth, varied.
         commit_pipeline_depth in commit_pipeline_depths: usize = Cluster::commit_pipeline_depth();
-        /// Values of cluster.commit_delay to compare.
+        /// As cluster.commit_delay, varied.
         commit_delay in commit_delays: Duration = Cluster::commit_delay();
-        /// Values of cluster.replication to compare.
+        /// As cluster.replication, varied.
         replication in replications: Replication = Cluster::replication();
-        /// Values of cluster.upload_interval to compare.
+        /// As cluster.upload_interval, varied.
         upload_interval in upload_intervals: Duration = Cluster::upload_interval();
-        /// Values of cluster.store_profile to compare.
+        /// As cluster.store_profile, varied.
         store_profile in store_profiles: StoreProfile = Cluster::store_profile();
-        /// Values of cluster.shards to compare.
+        /// As cluster.shards, varied.
         shards in shards: usize = Cluster::shards();
-        /// Values of cluster.idle to compare.
+        /// As cluster.idle, varied.
         idle in idles: Idle = Cluster::idle();
-        /// Values of cluster.idle_partitions to compare.
+        /// As cluster.idle_partitions, varied.
         idle_partitions in idle_partitions: u32 = Cluster::idle_partitions();
-        /// Values of cluster.log_layout to compare.
+        /// As cluster.log_layout, varied.
         log_layout in log_layouts: LogLayout = Cluster::log_layout();
-        /// Values of cluster.zone_rtt to compare.
+        /// As cluster.zone_rtt, varied.
         zone_rtt in zone_rtts: Duration = LaterSettings::zone_rtt();
     }
     cell {
         /// Whether the high watermark waits for min ISR as KIP-966 asks, and for which ISR.
         hwm_gate in hwm_gates: HwmGate = key(HwmGate::Kip966, choice(&HwmGate::ALL));
-        /// Whether a leader waits for the controller to commit an ISR change.
+        /// Whether an ISR change waits for the controller's answer.
         isr_wait in isr_waits: IsrWait = key(IsrWait::Controller, choice(&IsrWait::ALL));
-        /// Which followers may rejoin the ISR. The default depends on election.compat and
-        /// election.elr_level.
+        /// Which followers may rejoin the ISR; by default as election.compat and
+        /// election.elr_level have it.
         isr_expand in isr_expands: IsrExpand = key(IsrExpand::CaughtUp, choice(&IsrExpand::ALL));
-        /// Values of cluster.republish to compare.
+        /// As cluster.republish, varied.
         republish in republishes: Republish = Cluster::republish();
         /// Partitions of the cell's topic.
         partitions in partitions: u32 = key(1, count(1..=10_000));
-        /// Values of load.connections to compare.
+        /// As load.connections, varied.
         connections in connections: usize = Load::connections();
-        /// Values of load.idempotent to compare.
+        /// As load.idempotent, varied.
         idempotent in idempotents: bool = Load::idempotent();
         /// Value size of a record; must fit into cluster.message_bytes_max.
         record_bytes in record_bytes: usize = key(1_024, bytes(RECORD_BYTES_MIN..=64 << 20));

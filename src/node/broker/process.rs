@@ -1,5 +1,5 @@
-//! A shard's environment in a real process: logs on disk, the other shards' mailboxes, the data
-//! directory and resource limits.
+//! What a shard is given by the process it lives in: logs on disk, other shards' mailboxes, the
+//! broker's directory and its limits.
 
 use std::fmt;
 use std::io;
@@ -14,8 +14,7 @@ use crate::host::{HostError, Message, Opened, ShardEnv, ShardId};
 use crate::log_manager::{self, Log, LogManager, OpenReplicas};
 use crate::measure::clock;
 use crate::measure::traffic::Traffic;
-use crate::node::logging::warn;
-use crate::node::{announce, clean_shutdown};
+use crate::node::{announce, clean_shutdown, tell};
 use crate::object_storage;
 use crate::object_storage::service::{Reply, Service};
 use crate::protocol::broker::VouchedLog;
@@ -23,23 +22,24 @@ use crate::protocol::controller::Resources;
 use crate::storage::{self, ShardStorage, StorageError, reserve};
 use crate::types::{BrokerEpoch, MonotonicTime, Offset, TopicPartition};
 
-/// The most protocol errors that a shard logs.
-const PROTOCOL_ERRORS_LOGGED_MAX: u32 = 10;
+/// Connections closed for what they sent of which a shard tells.
+const MISUNDERSTOOD_TOLD_MAX: u32 = 10;
 
+/// See the module.
 pub(super) struct Process {
     config: Arc<BrokerConfig>,
     mailboxes: Vec<Mailbox>,
     pub(super) storage: LogManager,
-    /// The metrics address, which is announced with the broker's own.
+    /// Where metrics are served; told together with the broker's own address.
     metrics: Option<SocketAddr>,
     events: EventSink,
-    /// Traffic counters shared by all shards.
+    /// Of all shards.
     traffic: Arc<Traffic>,
-    /// The object store and the callback for its responses.
+    /// The object store, and the way back from it.
     store: Option<(Service, Reply)>,
     has_refused: bool,
-    /// The number of protocol errors logged so far.
-    protocol_errors: u32,
+    /// Connections that were closed for what came over them, as far as they were told.
+    misunderstood: u32,
 }
 
 impl Process {
@@ -50,32 +50,35 @@ impl Process {
         open: OpenReplicas,
     ) -> Process {
         Process {
-            storage: LogManager::new(config.clone(), storage, open, |line| warn(line)),
+            storage: LogManager::new(config.clone(), storage, open, |line| tell(line)),
             config,
             mailboxes,
             metrics: None,
-            events: EventSink::discarding(),
+            events: EventSink::nowhere(),
             traffic: Arc::default(),
             store: None,
             has_refused: false,
-            protocol_errors: 0,
+            misunderstood: 0,
         }
     }
 
+    /// With metrics served there.
     pub(super) fn with_metrics(self, metrics: Option<SocketAddr>) -> Process {
         Process { metrics, ..self }
     }
 
+    /// With the count of all shards' bytes.
     pub(super) fn with_traffic(self, traffic: Arc<Traffic>) -> Process {
         Process { traffic, ..self }
     }
 
-    /// Adds an object store whose responses go to `mailbox`.
+    /// With an object store that answers to `mailbox`.
     pub(super) fn with_store(self, service: Option<Service>, mailbox: Mailbox) -> Process {
         let reply: Reply = Arc::new(move |answer| mailbox.send(Message::Store(answer)));
         Process { store: service.map(|service| (service, reply)), ..self }
     }
 
+    /// With ears for the ISR's life.
     pub(super) fn with_events(self, events: EventSink) -> Process {
         Process { events, ..self }
     }
@@ -172,7 +175,7 @@ impl ShardEnv for Process {
     }
 
     fn mark_clean(&mut self, epoch: BrokerEpoch, logs: &[VouchedLog]) -> Result<(), HostError> {
-        // The marker cannot cover logs that were never opened.
+        // What was not even opened, nobody vouches for.
         if !self.storage.open_replicas().are_complete() {
             return Ok(());
         }
@@ -215,24 +218,24 @@ impl ShardEnv for Process {
     }
 
     fn log(&mut self, line: fmt::Arguments<'_>) {
-        warn(line);
+        tell(line);
     }
 
-    /// Logs the reason the first time that a connection is refused.
+    /// Said when it happens first: who is refused wants to know why.
     fn refused(&mut self, most: u64) {
         if !std::mem::replace(&mut self.has_refused, true) {
-            warn(format_args!(
+            tell(format_args!(
                 "refuses connections: {most} are open already, and the limit on open files \
                  (`ulimit -n` or LimitNOFILE) leaves no more beside the replicas'"
             ));
         }
     }
 
-    /// Only the first few errors are logged, because a client could cause any number.
+    /// Only the first are logged: a client may cause them without end.
     fn on_protocol_error(&mut self, what: fmt::Arguments<'_>) {
-        if self.protocol_errors < PROTOCOL_ERRORS_LOGGED_MAX {
-            self.protocol_errors += 1;
-            warn(format_args!("closed a connection after an invalid request: {what}"));
+        if self.misunderstood < MISUNDERSTOOD_TOLD_MAX {
+            self.misunderstood += 1;
+            tell(format_args!("closed a connection for what it sent: {what}"));
         }
     }
 }

@@ -1,5 +1,5 @@
-//! One event loop of a broker. It passes events to [`Host`], and adds messages between shards,
-//! injected disk delays and metrics.
+//! One event loop of a broker: hands events to [`Host`], and adds what only a process has: other
+//! shards' messages, a disk that can be made slow, gauges.
 
 use crossbeam::channel::Receiver;
 
@@ -14,15 +14,16 @@ use crate::measure::storage::stalls::StallDetector;
 use crate::storage::ShardStorage;
 use crate::types::MonotonicTime;
 
+/// See the module.
 pub(super) struct Shard {
     pub(super) host: Host<Process>,
     mailbox: Mailbox,
     inbox: Receiver<Message>,
     /// The batching handles through which the host posts to other shards.
     pub(super) peers: Vec<Mailbox>,
-    /// Set if metrics are served.
+    /// If anybody is to see the figures.
     pub(super) publisher: Option<Publisher>,
-    /// Set if disk delays can be injected.
+    /// If the disk can be made slow.
     pub(super) slow_disk: Option<SlowDisk>,
     stalls: StallDetector<'static>,
 }
@@ -96,7 +97,7 @@ impl App for Shard {
 
     fn on_batch_end(&mut self, io: &mut dyn Io) {
         self.stalls.working(|| io.now());
-        // Wake the other shards before the host's writes, which may block.
+        // Before the host's writes, which may block.
         self.peers.iter().for_each(Mailbox::flush);
         self.host.on_batch_end(io);
         self.peers.iter().for_each(Mailbox::flush);

@@ -1,12 +1,13 @@
 //! Metadata Fetch: brokers follow the metadata log with Kafka's long-polled Fetch.
 //!
-//! Only the active controller serves records; other voters return the leader that they know. The
-//! high watermark is the applied offset, so only committed records are readable. Source:
-//! spec/kafka-wire.md 2.2.
+//! The active controller answers; another voter says who it believes is. Only committed records
+//! are readable: the high watermark of every answer is how far this voter has applied the log.
+//! Source: spec/kafka-wire.md 2.2.
 //!
-//! Snapshots need no separate protocol. A snapshot is a log with gaps that ends where the retained
-//! entries begin, and a fetch at offset 0 returns all of it, regardless of size limits. A fetch
-//! inside the snapshot gets OFFSET_OUT_OF_RANGE and must restart from 0.
+//! Where the log begins with a snapshot there is no second protocol for it. Its records are a log
+//! with gaps that ends where the kept entries begin, so a fetch at offset 0 gets all of it, however
+//! large, as the batch that Kafka gives even above the limits. A reader that stopped in between the
+//! two has nowhere to go on from: OFFSET_OUT_OF_RANGE, start over.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -22,16 +23,16 @@ use crate::wire::{
     FetchTopicResponse,
 };
 
-/// Caps the wait that a fetch may request.
+/// Longest wait of a fetch, whatever it asks for.
 const WAIT_MAX: Duration = Duration::from_secs(30);
-/// The response size limit, which a single batch may exceed.
-const RESPONSE_BYTES_MAX: usize = 8 << 20;
+/// Most bytes of one answer, unless a single batch is larger.
+const ANSWER_BYTES_MAX: usize = 8 << 20;
 
 /// What connections need to answer fetches.
 #[derive(Clone)]
 pub(super) struct MetadataReader {
     pub(super) quorum: Quorum,
-    /// The current epoch while this voter is the active controller.
+    /// The epoch of the active controller, while it is this one.
     pub(super) active: watch::Receiver<Option<LeaderEpoch>>,
     pub(super) cluster_id: Rc<str>,
     pub(super) node_id: BrokerId,
@@ -39,8 +40,8 @@ pub(super) struct MetadataReader {
 }
 
 impl MetadataReader {
-    /// Serves a fetch, waiting up to its maximum wait for records.
-    pub(super) async fn respond(&self, request: &FetchRequest) -> FetchResponse {
+    /// Answers a fetch, waiting for records as long as it asks for.
+    pub(super) async fn answer(&self, request: &FetchRequest) -> FetchResponse {
         let asked = match self.only_partition(request) {
             Ok(asked) => asked,
             Err(error) => return FetchResponse { error, session_id: 0, topics: vec![] },
@@ -74,7 +75,7 @@ impl MetadataReader {
         Ok((topic, partition))
     }
 
-    /// Validates the fetch, and returns the epoch in which this controller is active.
+    /// The epoch under which this controller is active.
     fn check(&self, topic: &FetchTopic, asked: &FetchPartition) -> Result<LeaderEpoch, ErrorCode> {
         if topic.topic.id != TopicId::METADATA {
             return Err(ErrorCode::UnknownTopicId);
@@ -112,7 +113,7 @@ impl MetadataReader {
                     _ = active.wait_for(|active| *active != Some(epoch)) => {}
                 }
             };
-            // After a timeout or a shutdown, respond with what is readable now.
+            // Neither the end of the wait nor of the process changes what is readable now.
             let _ = tokio::time::timeout(wait.min(WAIT_MAX), moved).await;
         }
         if *self.active.borrow() != Some(epoch) {
@@ -120,14 +121,13 @@ impl MetadataReader {
         }
         let log = self.quorum.voter.log.borrow();
         if asked.fetch_offset < log.start_offset() {
-            // A snapshot is consistent only as a whole. Entries may have been purged during the
-            // wait.
+            // Only the whole snapshot is a state; entries may have been dropped during the wait.
             let is_whole = asked.fetch_offset == Offset::ZERO;
             let records = is_whole.then(|| self.quorum.snapshot_records());
             return records.ok_or(ErrorCode::OffsetOutOfRange);
         }
         let bytes_max = request.max_bytes.min(asked.partition_max_bytes);
-        let bytes_max = usize::try_from(bytes_max).unwrap_or(0).min(RESPONSE_BYTES_MAX);
+        let bytes_max = usize::try_from(bytes_max).unwrap_or(0).min(ANSWER_BYTES_MAX);
         Ok(log.read(asked.fetch_offset, self.committed(), bytes_max))
     }
 

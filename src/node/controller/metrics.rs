@@ -1,7 +1,7 @@
-//! A controller's metrics. Events are counted as they happen, and gauges are computed from the
-//! metadata on each scrape.
+//! What a controller tells about itself. Counted as it happens; what is a property of the metadata is
+//! counted when somebody asks.
 //!
-//! Only the active controller reports partition gauges, so that summing over voters is correct.
+//! Gauges of partitions are of the active controller only, so that a sum over all voters is right.
 
 use std::cell::{Cell, OnceCell};
 use std::fmt;
@@ -19,19 +19,19 @@ use crate::protocol::metadata::{ClusterMetadata, Record};
 
 type Stages = Family<[(&'static str, &'static str); 1], Histogram, fn() -> Histogram>;
 
-/// A histogram with buckets that double from 16 us.
+/// From 16 us to 4 s, each bucket twice the one before.
 fn latency() -> Histogram {
     Histogram::new(exponential_buckets(16e-6, 2.0, 18))
 }
 
-/// A stage of handling an AlterPartition request.
+/// The part of an AlterPartition's way through the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
     /// From the queue to the decision.
     Queue,
     /// From the decision to the commit: linger, sync, other voters.
     Commit,
-    /// From the queue to the commit.
+    /// Both.
     Total,
 }
 
@@ -48,6 +48,7 @@ impl Stage {
     }
 }
 
+/// See the module.
 #[derive(Debug)]
 pub(super) struct Metrics {
     event_queue_time: Histogram,
@@ -55,7 +56,7 @@ pub(super) struct Metrics {
     alter_partition: Stages,
     isr_shrinks: Cell<u64>,
     isr_expands: Cell<u64>,
-    /// The unclean recoveries in progress, while this voter is active.
+    /// Of the machine, while there is one.
     recoveries: Cell<usize>,
     /// Known once this voter has been active.
     settings: OnceCell<Settings>,
@@ -64,7 +65,7 @@ pub(super) struct Metrics {
 impl Default for Metrics {
     fn default() -> Metrics {
         let alter_partition: Stages = Family::new_with_constructor(latency);
-        // Create every stage now, because an empty family is not exported.
+        // A family without a sample would not be told at all.
         for stage in Stage::ALL {
             drop(alter_partition.get_or_create(&stage.label()));
         }
@@ -80,9 +81,9 @@ impl Default for Metrics {
     }
 }
 
-/// The values that are read at scrape time.
+/// What is not counted here but read when somebody asks.
 pub(super) struct Now<'a> {
-    /// The committed metadata.
+    /// Committed.
     pub(super) metadata: &'a ClusterMetadata,
     pub(super) is_active: bool,
     pub(super) queue_length: usize,
@@ -129,10 +130,10 @@ impl Metrics {
         }
     }
 
-    /// Renders all metrics in Prometheus's text format.
+    /// Everything, as Prometheus reads it.
     ///
     /// # Errors
-    /// Not expected, since it writes to a string.
+    /// Never, as far as is known: it writes to memory.
     pub(super) fn render(&self, now: &Now<'_>) -> Result<String, fmt::Error> {
         let mut registry = Registry::default();
         let partitions = match self.settings.get() {

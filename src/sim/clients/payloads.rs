@@ -12,14 +12,15 @@ const VALUE_POSITION: usize = record::HEADER_BYTES + 8;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Payloads {
-    /// The maximum size of a value.
+    /// Of one value.
     pub bytes_max: usize,
-    /// The share of values that contain a forged batch.
+    /// Values that hold batches, of a thousand.
     pub forged_per_mille: usize,
 }
 
 impl Clients {
-    /// Starts a batch. Returns its first record's number, which identifies it within the run.
+    /// Begins a batch of so many records; gives the number of the first, which names it in the whole
+    /// run.
     pub(super) fn start_batch(
         &mut self,
         now: MonotonicTime,
@@ -43,7 +44,7 @@ impl Clients {
     }
 }
 
-/// The number of a batch, if it was sent with `acks=all`.
+/// The name of a batch, if it was sent with `acks=all`.
 pub fn name_of(batch: &[u8]) -> Option<u64> {
     let first = record::records(batch).ok()?.next()?.ok()?;
     let value = u64::from_be_bytes(*first.value?.first_chunk()?);

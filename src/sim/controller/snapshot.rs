@@ -11,7 +11,7 @@ use crate::wire;
 
 #[derive(Debug, Default)]
 pub(super) struct Snapshot {
-    /// The offset from which the log is retained.
+    /// The log is kept from here on.
     end: Option<Offset>,
     batches: Vec<Bytes>,
     pub(super) stats: Stats,

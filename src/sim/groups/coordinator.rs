@@ -1,4 +1,4 @@
-//! The simulated group coordinator, its log, and the conversion of members' requests.
+//! The broker that coordinates, its log, and what members ask as it gets it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,6 +19,7 @@ use crate::wire;
 
 use super::host::partitions;
 
+/// The name of the one group.
 pub(super) const GROUP: &str = "group";
 
 /// Where the response to a request goes.
@@ -31,16 +32,17 @@ pub(super) struct RequestContext {
     pub(super) connection: Connection,
 }
 
+/// See the file.
 pub(super) struct Broker {
-    /// `None` while the group has no coordinator.
+    /// `None`: nobody coordinates.
     pub(super) machine: Option<Coordinator>,
-    /// The coordinator's incarnation, so that events for an earlier one are dropped.
+    /// Counts coordinators, so that nothing of an earlier one reaches the next.
     pub(super) life: u64,
-    /// The committed records.
+    /// What is committed.
     pub(super) log: Vec<Record>,
-    /// The appends in flight, in order.
+    /// What is appended and not decided, in order.
     pub(super) appending: BTreeMap<AppendId, Vec<Record>>,
-    /// The pending requests, by request number.
+    /// By number of the request.
     pub(super) contexts: BTreeMap<u64, RequestContext>,
     /// Offsets that are being committed, by number of the request.
     pub(super) committing: BTreeMap<u64, Vec<(GroupPartition, Offset)>>,
@@ -60,7 +62,7 @@ impl Broker {
         }
     }
 
-    /// Starts a new coordinator, which loads the committed log before it serves requests.
+    /// A new coordinator reads what is committed; it serves once it has.
     pub(super) fn lead(&mut self, now: MonotonicTime) {
         let settings = Settings {
             initial_rebalance_delay: Duration::ZERO,
@@ -88,8 +90,8 @@ impl Broker {
     }
 }
 
-/// Converts a member's request for the coordinator. `new_id` is the id that a new member would get.
-pub(super) fn to_coordinator(request: &Request, new_id: String, partition_count: i32) -> Asked {
+/// A member's request as the coordinator gets it. `new_id` is what it would be called.
+pub(super) fn asked(request: &Request, new_id: String, partition_count: i32) -> Asked {
     match request {
         Request::JoinGroup(join) => Asked::Join(Join {
             identity: MemberIdentity {
@@ -157,8 +159,8 @@ fn identity(of: &Membership) -> MemberIdentity {
     MemberIdentity { member: of.member.clone(), instance: of.instance_id.clone() }
 }
 
-/// Converts the coordinator's response for the member; `None` for APIs that members do not use.
-pub(super) fn to_member(told: Told) -> Option<Answer> {
+/// What the coordinator said, as the member gets it; `None` for what no member asks.
+pub(super) fn answered(told: Told) -> Option<Answer> {
     Some(match told {
         Told::Join(Ok(joined)) => Answer::JoinGroup(Ok(Joined {
             generation: joined.generation,

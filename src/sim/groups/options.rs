@@ -1,4 +1,4 @@
-//! The randomly drawn settings of a group simulation.
+//! What differs between runs.
 
 use std::time::Duration;
 
@@ -9,22 +9,22 @@ use crate::protocol::group::policy::{
 use crate::protocol::group::subscription::EmbeddedProtocol;
 use crate::sim::random::Random;
 
-/// The settings of one run.
+/// What one run is like.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Partitions of the one topic.
     pub partition_count: i32,
-    /// The initial number of members.
+    /// Members at first.
     pub member_count: usize,
-    /// The protocols that every member offers.
+    /// What all members offer.
     pub offers: Vec<Offer>,
     /// The group has no rounds: the coordinator assigns.
     pub is_reconciled: bool,
-    /// How members are kept from processing the same partition.
+    /// What keeps members apart.
     pub fencing: Fencing,
     /// Longest drain of a partition.
     pub drain_max: Duration,
-    /// The heartbeat phase of every member.
+    /// Of all members.
     pub heartbeat_phase: Duration,
 }
 
@@ -68,8 +68,8 @@ impl Options {
         if !random.chance(150) {
             return options;
         }
-        // Under server-side reconciliation, a member that drains for longer than the rebalance
-        // timeout is evicted after every rejoin, so the group would never settle.
+        // Without rounds a member that needs longer to let go than the coordinator waits is removed
+        // whenever it has joined again: such a group does not settle.
         Options { is_reconciled: true, drain_max: options.drain_max.min(seconds(2)), ..options }
     }
 }

@@ -1,4 +1,4 @@
-//! The true history of each partition, and the invariants on it.
+//! What really happened to the partitions, and what must never happen to them.
 
 use std::collections::BTreeMap;
 
@@ -6,20 +6,20 @@ use crate::protocol::group::{Generation, GroupPartition};
 use crate::sim::invariants::{Violation, broken, expect};
 use crate::types::Offset;
 
-/// A partition's history across all members.
+/// A partition as nobody in the group sees it.
 #[derive(Clone, Debug, Default)]
 struct History {
-    /// All records below this offset have been processed.
+    /// Everything before it was processed by somebody.
     processed: i64,
-    /// The member that last started the partition, and its generation.
+    /// Who began it last, and under which generation.
     begun: Option<(usize, Generation)>,
-    /// The highest offset whose commit was acknowledged.
+    /// The highest offset whose commit was answered.
     acknowledged: i64,
-    /// The highest offset that OffsetFetch has returned.
+    /// The highest offset that was told to anybody.
     told: i64,
 }
 
-/// The histories of all partitions.
+/// All partitions.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Truth {
     partitions: BTreeMap<GroupPartition, History>,
@@ -47,9 +47,9 @@ impl Truth {
         }
     }
 
-    /// Checks `one_owner`: no member processes a partition that another started in a later
-    /// generation. Checks `nothing_skipped`: no unprocessed record is skipped. Returns the number
-    /// of records processed twice.
+    /// `one_owner`: nobody processes a partition that another began under a later generation.
+    /// `nothing_skipped`: nobody begins after a record that was not processed. Gives how many of the
+    /// records were processed before.
     pub(super) fn process(
         &mut self,
         partition: &GroupPartition,
@@ -78,14 +78,14 @@ impl Truth {
         Ok(repeated.unsigned_abs())
     }
 
-    /// Records a successful OffsetCommit.
+    /// An OffsetCommit was answered NONE.
     pub(super) fn acknowledge(&mut self, partition: &GroupPartition, offset: i64) {
         let history = self.partitions.entry(partition.clone()).or_default();
         history.acknowledged = history.acknowledged.max(offset);
     }
 
-    /// Checks `offsets_kept`: a fetched offset is never below an earlier one or an acknowledged
-    /// commit.
+    /// `offsets_kept`: what is told never goes back, nor behind what was acknowledged when it was asked
+    /// for.
     pub(super) fn tell(
         &mut self,
         partition: &GroupPartition,

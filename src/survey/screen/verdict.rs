@@ -9,11 +9,10 @@ use crate::survey::questions::verdict::{rebuild_text, sentence};
 use crate::survey::questions::{drive, mode_label};
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Entry, ModeVerdict, Summary, UnbrokenRun, Verdict, number};
-use crate::types::cold::ColdSort;
 
 pub(super) fn findings(survey: &Survey, summary: &Summary, verdict: &Verdict) -> Vec<Block> {
     let mut modes = Vec::from_iter(&verdict.modes);
-    modes.cold_sort_by_key(|it| {
+    modes.sort_by_key(|it| {
         (!verdict.need.is_decided_by(&it.durability), it.outcome != verdict.outcome)
     });
     let deciding = modes.first().copied().filter(|it| verdict.need.is_decided_by(&it.durability));
@@ -100,8 +99,8 @@ fn crossed(run: &UnbrokenRun) -> String {
     format!(
         "{} GB; {:.0} rolls, {:.0} deletions a log{}",
         number(run.written_bytes / 1e9),
-        run.rolls_per_log.floor(),
-        run.deletions_per_log.floor(),
+        run.rolls_per_log,
+        run.deletions_per_log,
         if run.has_scaled_segments { &scaled } else { "" },
     )
 }

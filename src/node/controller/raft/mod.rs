@@ -1,11 +1,12 @@
 //! The metadata log, replicated among one or three voters by openraft.
 //!
-//! Reading order: `voter` (shared state), `entry` (Raft entries as record batches), `store` (log
-//! and vote), `machine`, `snapshot` and `replay` (committed state), `message` and `network` (RPCs),
-//! `quorum` (start, propose, watch), `timers` and `candidate` (elections).
+//! In reading order: `voter` (what one holds), `entry` (Raft entries as record batches), `store`
+//! (log and vote), `machine`, `snapshot` and `replay` (what is committed), `message`, `network`
+//! (between voters), `quorum` (start, propose, watch), `candidate` (elections that nobody wins).
 //!
-//! Each term has at most one leader, so a term is a leader epoch. Everything, including disk
-//! writes, runs on the controller's thread: a handoff would cost more than the concurrency gains.
+//! One leader per term (plain Raft), so that a term is a leader epoch. Everything runs on the
+//! controller's one thread, disk writes included: a hand-over to another thread would cost more
+//! than what could go on meanwhile.
 
 mod candidate;
 mod entry;
@@ -16,7 +17,6 @@ mod quorum;
 mod replay;
 mod snapshot;
 mod store;
-mod timers;
 mod versions;
 mod view_of;
 mod vote;
@@ -37,13 +37,13 @@ pub(super) use self::voter::{Applied, Voter};
 use std::io::Cursor;
 
 openraft::declare_raft_types!(
-    /// Entries are metadata batches and have no result: callers wait for an offset instead.
+    /// Metadata batches in, nothing out: who waits for an entry waits for its offset.
     pub(super) TypeConfig:
         D = MetadataBatch,
         R = (),
         NodeId = u64,
         Node = openraft::EmptyNode,
-        Responder = quorum::NoResponder,
+        Responder = quorum::Unheard,
 );
 
 type NodeId = u64;

@@ -1,5 +1,6 @@
-//! Runs the conformance vectors against a real controller, where requests can reach their initial
-//! state. Epochs are compared by their increase, since the real initial values differ.
+//! The conformance scenarios whose start a cluster can be brought to, through real requests to a
+//! running controller: brokers register, a topic is created, its ISR changes, then the events.
+//! Epochs are compared by how far they moved, because a real start has its own.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ use crate::types::{BrokerId, Compat, ErrorCode, TopicId};
 
 const SHARED: &str = include_str!("../../../../fixtures/vectors/kip966.json");
 const OWN: &str = include_str!("../../../../fixtures/vectors/kip966-own.json");
-/// If fewer vectors run, setting up their initial state has broken.
+/// Fewer would mean that the way to their starts broke.
 const RUN_MIN: usize = 40;
 /// Added to an epoch that a scenario wants to be wrong.
 const WRONG: i64 = 1_000_000;
@@ -42,7 +43,7 @@ fn scenarios_hold_through_real_requests() {
 struct Cluster {
     client: Client,
     topic: TopicId,
-    /// The epoch of each registered broker.
+    /// Of registered brokers.
     epochs: BTreeMap<i32, i64>,
     incarnations: u8,
     start: PartitionRegistration,
@@ -88,7 +89,7 @@ fn scenario(vector: &Value, compat: Compat) -> Option<Result<(), String>> {
     outcome
 }
 
-/// Whether the initial state has a leader, an ISR of live brokers and no earlier history.
+/// Starts with a leader in an ISR of live brokers, and without memories of earlier ones.
 fn is_reachable(given: &Value) -> bool {
     let plain = ["adding", "removing", "recovery", "metadataVersion", "lastKnownLivenessCheck"];
     let isr = ids(&given["isr"]);

@@ -1,0 +1,43 @@
+//! Faults of buckets: all brokers are told, since what one stores the others read.
+
+use crate::config::workload::FaultKind;
+use crate::measure::clock;
+use crate::system::child::ChildError;
+use crate::system::embedded::Cluster;
+use crate::types::{BrokerId, MonotonicTime};
+
+/// What brokers are ordered, and what that does in words.
+pub(super) fn meanwhile(kind: FaultKind) -> Option<(String, String)> {
+    match kind {
+        FaultKind::BucketDown => Some(("down".to_owned(), "is down".to_owned())),
+        FaultKind::BucketErrors => {
+            Some(("errors".to_owned(), "fails every other request".to_owned()))
+        }
+        FaultKind::BucketSlow(by) => {
+            Some((format!("slow {}", by.as_micros()), format!("answers {by:?} later")))
+        }
+        _ => None,
+    }
+}
+
+/// Has every broker that runs see the bucket of `zone` so; gives when the last did. A paused one
+/// follows when it resumes.
+///
+/// # Errors
+/// Some broker cannot.
+pub(super) fn order(
+    cluster: &mut Cluster,
+    zone: Option<&str>,
+    how: &str,
+) -> Result<MonotonicTime, String> {
+    let line = format!("bucket {how} {}", zone.unwrap_or_default());
+    let ids: Vec<BrokerId> = cluster.brokers().iter().map(|broker| broker.id).collect();
+    for id in ids {
+        let Some(member) = cluster.member_mut(id) else { continue };
+        member.order(line.trim_end()).map_err(|error| match error {
+            ChildError::Announcement { name, .. } => format!("{name} has no object store"),
+            other => other.to_string(),
+        })?;
+    }
+    Ok(clock::now())
+}
