@@ -13,10 +13,10 @@ SEED ?= 1
 # The browser that `make report-check` and `make results` start.
 CHROMIUM ?= chromium
 # What `make experiments` runs, each alone by `make experiment-NAME`; QUICK=1 runs each shortly.
-EXPERIMENTS ?= durability isr-gate heartbeat-partition failover last-replica-standing unclean-recovery \
-	premature-expansion fetch-pipeline zone-rtt rolling-restart remote-wal scale model idempotence
+EXPERIMENTS ?= durability isr-events isr-gate heartbeat-partition failover last-replica-standing unclean-recovery \
+	quick-return premature-expansion fetch-pipeline zone-rtt rolling-restart remote-wal scale model idempotence
 # Those on consumer groups, each alone by `make experiment-NAME` too; `rebalance` is the one to begin with.
-GROUP_EXPERIMENTS ?= rebalance group-bounce group-defaults group-scale group-drain group-leader \
+GROUP_EXPERIMENTS ?= rebalance group-bounce group-rolling group-defaults group-scale group-drain group-leader \
 	group-coordinator group-durability group-heartbeat group-size group-policies group-upgrade
 # Maps the names of merged workloads to their successors.
 successors = $(foreach name,$1,$(or \
@@ -32,7 +32,7 @@ SEEDS ?= 10000
 
 # What `make test-nvme` boots: series of Debian's kernels (cloud, unless -generic), or .deb files.
 KERNELS ?= 6.1 6.12-generic
-# Its parts, such as `machine` or `multipath reboot`; all if empty.
+# Its parts, such as `machine` or `multipath reboot`, or those of `make event-check`; all if empty.
 PARTS ?=
 
 # Holds Apache Kafka's jars, which `make kafka` fetches.
@@ -197,7 +197,7 @@ bench-request: build
 bench-instructions: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_request.py --instructions target/request.callgrind
 
-# compare the uring and glommio engines
+# compare the uring, glommio and epoll engines
 bench-engines: build
 	$(ACKMARK) run fixtures/workloads/engines.toml --data "$(DATA)" --out "$(OUT)"
 
@@ -253,7 +253,7 @@ clean:
 	$(CARGO) clean
 
 ## Long tests
-.PHONY: sim model miri zone-check torture test-peers test-drive test-nvme report-check histogram-check survey-agreement survey-limits survey-answers history-calibration gate-calibration
+.PHONY: sim model miri zone-check torture test-peers test-drive test-nvme test-cores report-check histogram-check survey-agreement survey-limits survey-answers history-calibration gate-calibration
 
 # simulate clusters under seeded faults and check the replication rules: SEEDS=10000 make sim
 sim: build
@@ -274,6 +274,11 @@ miri:
 # check emulated distance: precision, round trips per path and CPU cost (three minutes)
 zone-check: build
 	scripts/zone_check.py --ackmark $(ACKMARK) --data "$(DATA)" --kafka "$(KAFKA)"
+
+.PHONY: event-check
+# check the cost of each ISR event: PARTS="frequency commit kafka" (ten minutes)
+event-check: build
+	scripts/event_check.py --ackmark $(ACKMARK) --data "$(DATA)" --kafka "$(KAFKA)" $(PARTS)
 
 .PHONY: stall-check
 # inject five causes of stalls and count how often each is named (one minute); needs root
@@ -296,6 +301,10 @@ test-drive: build
 # check device detection on emulated NVMe under real kernels; needs Debian and qemu-system-x86
 test-nvme: build
 	python3 -B scripts/nvme/check.py $(ACKMARK) $(KERNELS) --parts $(PARTS)
+
+# check the placement of shards and helpers on 24 emulated CPUs; needs what test-nvme needs
+test-cores: build
+	python3 -B scripts/nvme/cores.py $(ACKMARK) $(firstword $(KERNELS)) --parts $(PARTS)
 
 # read the HTML report back in headless Chromium: numbers, speed, widths, colours
 report-check:

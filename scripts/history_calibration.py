@@ -2,7 +2,8 @@
 """Measure how often `ackmark gate --history` fails unchanged and slowed jobs, with real runs.
 
 The unchanged jobs start from an empty history. Each slowed commit then runs twice on a copy of that
-history, and is recorded as the action would record it.
+history, and is recorded as the action would record it. With --commit-delay the controller is slowed
+instead of the data path, and a failure counts only if it names the wait for the controller.
 Exit status: 0 if at most 1 in 30 unchanged jobs fails and at least 9 in 10 slowed commits fail
 both times, else 1.
 """
@@ -20,6 +21,15 @@ from collections import Counter, defaultdict
 from pathlib import Path
 
 
+def disguise(file: Path, unchanged: Path) -> None:
+    """Gives a slowed result the settings of an unchanged one, as a real regression would have."""
+    result, model = (json.loads(path.read_text()) for path in (file, unchanged))
+    result["workload"] = model["workload"]
+    for cell, twin in zip(result["cells"], model["cells"], strict=True):
+        cell.update({key: twin[key] for key in ("name", "factors", "observed") if key in twin})
+    file.write_text(json.dumps(result))
+
+
 def job(
     options: argparse.Namespace, history: Path, commit: str, slowed: bool
 ) -> tuple[str, dict[str, float]]:
@@ -27,15 +37,18 @@ def job(
     with tempfile.TemporaryDirectory(dir=history.parent) as out:
         run = [options.ackmark, "run", options.workload, "--no-floors", "--data", options.data]
         run += [f"--set={setting}" for setting in options.set]
-        run += [f"--inject-slowdown={options.slowdown}"] if slowed else []
+        if slowed and options.commit_delay:
+            run.append(f"--set=cluster.commit_delay={options.commit_delay}")
+        elif slowed:
+            run.append(f"--inject-slowdown={options.slowdown}")
         done = subprocess.run([*run, "--out", out], capture_output=True, text=True, check=False)
         if done.returncode != 0:
             sys.exit(done.stderr)
         file = next(Path(out).glob("*/*/result.json"))
-        result = json.loads(file.read_text())
-        # A history refuses a result with this mark, which a real regression would not have.
-        result["workload"]["load"].pop("injected_slowdown", None)
-        file.write_text(json.dumps(result))
+        if slowed:
+            disguise(file, history.parent / "unchanged.json")
+        else:
+            shutil.copy(file, history.parent / "unchanged.json")
         gate = [options.ackmark, "gate", str(file), "--history", str(history), "--record", "--json"]
         gate += ["--commit", commit, *(f"--allow={kind}" for kind in options.allow)]
         done = subprocess.run(gate, capture_output=True, text=True, check=False)
@@ -43,9 +56,15 @@ def job(
         sys.exit(done.stdout + done.stderr)
     judgement = json.loads(done.stdout)
     rows = [row for row in judgement["figures"] if "new" in row]
-    changes = " ".join(f"{row['new'] / row['base'] - 1:+.0%}" for row in rows)
-    print(f"{commit}: {judgement['decision']} {changes}", flush=True)
-    return judgement["decision"], {f"{row['cell']}: {row['figure']}": row["new"] for row in rows}
+    decision = judgement["decision"]
+    counts = Counter(row["decision"] for row in judgement["figures"])
+    print(f"{commit}: {decision} {dict(counts)}", flush=True)
+    failed = [row for row in rows if row["decision"] == "regression"]
+    for row in failed:
+        print(f"  {row['cell']}: {row['figure']} {row['new'] / row['base'] - 1:+.0%}", flush=True)
+    if slowed and options.commit_delay and not any("controller" in row["figure"] for row in failed):
+        decision = "controller not named"
+    return decision, {f"{row['cell']}: {row['figure']}": row["new"] for row in rows}
 
 
 def calibrate(options: argparse.Namespace, folder: Path) -> bool:
@@ -68,7 +87,8 @@ def calibrate(options: argparse.Namespace, folder: Path) -> bool:
         if len(values) > 1:
             print(f"noise between unchanged jobs, {name}: {statistics.stdev(values):.1%}")
     print(f"unchanged: {decisions['regression']} of {options.unchanged} failed {dict(decisions)}")
-    print(f"{options.slowdown} slower: {first} of {options.slowed} failed, {both} also when rerun")
+    slowdown = options.commit_delay or options.slowdown
+    print(f"{slowdown} slower: {first} of {options.slowed} failed, {both} also when rerun")
     return bool(30 * decisions["regression"] <= options.unchanged and 10 * both >= 9 * options.slowed)
 
 
@@ -89,6 +109,7 @@ def main() -> None:
     parser.add_argument("--unchanged", type=positive, default=30, metavar="JOBS")
     parser.add_argument("--slowed", type=positive, default=10, metavar="COMMITS")
     parser.add_argument("--slowdown", default="25%")
+    parser.add_argument("--commit-delay", metavar="TIME", help="slow the controller instead")
     options = parser.parse_args()
     options.out.mkdir(parents=True, exist_ok=True)
     folder = Path(tempfile.mkdtemp(prefix="history-calibration-", dir=options.out))

@@ -48,8 +48,10 @@
 //! are public but hidden here. `ARCHITECTURE.md` describes them.
 
 mod api;
+mod bench;
 mod deprecated;
 mod log_manager;
+mod statistics;
 mod survey;
 
 pub use self::api::{

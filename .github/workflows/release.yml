@@ -9,7 +9,12 @@ permissions:
 
 jobs:
   build:
-    runs-on: ubuntu-latest
+    strategy:
+      matrix:
+        include:
+          - {arch: x86_64, runner: ubuntu-latest}
+          - {arch: aarch64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
     # A program linked on Debian 12 runs on RHEL 9's glibc; `make dist` checks that.
     container: rust:1-bookworm
     steps:
@@ -19,10 +24,12 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: make check-features dist
       - name: Check that the tag names the package's version
-        run: test -f "target/dist/ackmark-${GITHUB_REF_NAME#v}-x86_64-linux.tar.gz"
+        run: test -f "target/dist/ackmark-${GITHUB_REF_NAME#v}-${{ matrix.arch }}-linux.tar.gz"
+      - name: Run the default workload
+        run: target/release/ackmark run --no-floors --out target/results
       - uses: actions/upload-artifact@v4
         with:
-          name: dist
+          name: dist-${{ matrix.arch }}
           path: target/dist
           if-no-files-found: error
 
@@ -34,13 +41,14 @@ jobs:
     steps:
       - uses: actions/download-artifact@v4
         with:
-          name: dist
+          pattern: dist-*
+          merge-multiple: true
           path: dist
       - name: Run the unpacked program
         run: |
-          tar -xzf dist/*.tar.gz --strip-components=1
+          tar -xzf dist/*-x86_64-linux.tar.gz --strip-components=1
           bin/ackmark --version
-      - name: Attach the archive to the tag's release
+      - name: Attach the archives to the tag's release
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}

@@ -4,7 +4,8 @@ set -euo pipefail
 # shellcheck source=scripts/action/common.sh
 source "$(dirname "$0")/common.sh"
 
-git remote get-url origin &> /dev/null || refuse "no checkout with a remote named origin: run actions/checkout first"
+reason=$(checkout_git remote get-url origin 2>&1 > /dev/null) ||
+    refuse "no checkout with a remote named origin ($reason): run actions/checkout first"
 WORK=$(mktemp -d "$RUNNER_TEMP/ackmark.XXXXXX")
 mkdir "$WORK/out"
 if [[ -z $PROGRAM ]]; then

@@ -26,7 +26,9 @@ case $status:${outcome,,} in
 1:*) verdict=regression ;;
 *) verdict=error ;;
 esac
-summarise "ackmark: ${verdict/-/ }" "$log"
+title=${verdict/-/ }
+[[ $outcome != "INCONCLUSIVE for "* ]] || title=${outcome,,}
+summarise "ackmark: $title" "$log"
 summarise "Measurements" "$WORK/out/report.txt"
 [[ $verdict != error ]] || exit "$status"
 [[ $verdict != not-compared ]] || echo "::warning::ackmark found no comparable run in $BRANCH"

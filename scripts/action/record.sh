@@ -31,8 +31,11 @@ run=("$RESULT" --history "$WORK/history" --commit "$commit" ${ALLOW:+--allow "$A
 # most 256.
 for ((attempt = 1; attempt <= 300; attempt++)); do
     fetch_history
-    [[ $tip != "${rejected_on-none}" ]] ||
-        refuse "cannot push to $BRANCH: grant the job 'contents: write', or set 'record: false'"
+    if [[ $tip == "${rejected_on-none}" ]]; then
+        mv "$WORK/push.log" "$WORK/git.log"
+        hint="if permission was denied, grant the job 'contents: write' or set 'record: false'"
+        fail_with_git "cannot push to $BRANCH, for the reason above; $hint"
+    fi
     if accepts; then ackmark gate "${run[@]}" --accept > /dev/null; fi
     ackmark trend "${run[@]}" --html "$out/trend.html" --export csv="$out/history.csv" \
         --export github-smaller="$out/latency.json" --export github-bigger="$out/rate.json" \
@@ -43,9 +46,8 @@ for ((attempt = 1; attempt <= 300; attempt++)); do
     cp "$out/history.csv" "$WORK/history/$name.csv"
     history_git add --all --force
     tree=$(history_git write-tree)
-    recorded=$(git -c user.name=ackmark -c user.email=ackmark@localhost \
-        commit-tree ${tip:+-p "$tip"} -m "Record $name at $commit" "$tree")
-    if git push --quiet origin "$recorded:refs/heads/$BRANCH"; then exit 0; fi
+    recorded=$(history_git commit-tree ${tip:+-p "$tip"} -m "Record $name at $commit" "$tree")
+    if history_git push --quiet origin "$recorded:refs/heads/$BRANCH" 2> "$WORK/push.log"; then exit 0; fi
     rejected_on=$tip
     # Spreads out the jobs that lost together.
     sleep "0.$((RANDOM % 10))"

@@ -101,8 +101,7 @@ def report(run: Path, failures: Iterator[str]) -> bool:
 
 
 def check_kernel(ackmark: Path, work: Path, wanted: str, parts: list[str]) -> bool:
-    package = wanted if wanted.endswith(".deb") else guest.kernel_package(wanted)
-    kernel = guest.unpack([package], work / Path(package).name.removesuffix(".deb"))
+    kernel = guest.unpack_kernel(wanted, work)
     release = next(kernel.glob("boot/vmlinuz-*")).name.removeprefix("vmlinuz-")
     out = work / release
     shutil.rmtree(out, ignore_errors=True)
@@ -112,7 +111,8 @@ def check_kernel(ackmark: Path, work: Path, wanted: str, parts: list[str]) -> bo
     guest.build_initrd(ackmark, tools, kernel, initrd, "btrfs-on-dm" in parts)
     passed = []
     if "machine" in parts:
-        guest.boot(kernel, initrd, machine.DRIVES, ["machine"], out / "smp", machine.CPUS)
+        hardware = guest.Hardware(str(machine.CPUS))
+        guest.boot(kernel, initrd, machine.DRIVES, ["machine"], out / "smp", hardware)
         passed.append(report(out / "smp/machine", machine_failures(out / "smp/machine")))
     before_reboot = ["4k", "plain"] if "reboot" in parts else []
     if layouts := [layout for layout in LAYOUTS if layout in parts + before_reboot]:
@@ -140,9 +140,7 @@ def main() -> int:
     parser.add_argument("--work", type=Path, default="target/nvme", help="for packages and results")
     parser.add_argument("--parts", nargs="*", choices=PARTS, help="default: all")
     arguments = parser.parse_args()
-    for tool in ["qemu-system-x86_64", "apt-get", "strip"]:
-        if not shutil.which(tool):
-            parser.error(f"{tool} not found: on Debian, apt-get install qemu-system-x86 binutils")
+    guest.require_tools(parser)
     ackmark, work = arguments.ackmark.resolve(), arguments.work.resolve()
     work.mkdir(parents=True, exist_ok=True)
     parts = arguments.parts or PARTS

@@ -1,11 +1,13 @@
 """Builds a guest from Debian packages and boots it in QEMU, without a network."""
 
+import argparse
 import lzma
 import os
 import re
 import shutil
 import subprocess
 import tempfile
+from dataclasses import dataclass
 from pathlib import Path
 
 HERE = Path(__file__).parent
@@ -35,6 +37,32 @@ SLOWDOWN = (
     f",throttling.bps-write={SLOW_BYTES_PER_S},throttling.bps-write-max={4 * SLOW_BYTES_PER_S}"
     ",throttling.bps-write-max-length=9"
 )
+
+
+@dataclass(frozen=True)
+class Hardware:
+    """`smp` is QEMU's option of that name. Each NUMA node is a socket with 1 GiB."""
+
+    smp: str
+    numa_nodes: int = 1
+    kernel_options: str = ""
+
+    def arguments(self) -> list[str]:
+        arguments = ["-smp", self.smp, "-m", f"{self.numa_nodes}G"]
+        for node in range(self.numa_nodes if self.numa_nodes > 1 else 0):
+            arguments += ["-object", f"memory-backend-ram,id=ram{node},size=1G"]
+            arguments += ["-numa", f"node,nodeid={node},memdev=ram{node}"]
+            arguments += ["-numa", f"cpu,node-id={node},socket-id={node}"]
+        return arguments
+
+
+SMALL = Hardware(os.environ.get("GUEST_CPUS", "1"))
+
+
+def require_tools(parser: argparse.ArgumentParser) -> None:
+    for tool in ["qemu-system-x86_64", "apt-get", "strip"]:
+        if not shutil.which(tool):
+            parser.error(f"{tool} not found: on Debian, apt-get install qemu-system-x86 binutils")
 
 
 def output(*command: str | Path, cwd: Path | None = None) -> str:
@@ -67,6 +95,12 @@ def kernel_package(series: str) -> str:
         raise SystemExit(f"apt has no Linux {series}: run apt-get update, or name a .deb file")
     names = [line.split()[0] for line in found]
     return max(names, key=lambda name: [int(part) for part in re.findall(r"\d+", name)])
+
+
+def unpack_kernel(wanted: str, work: Path) -> Path:
+    """`wanted` is a series or a .deb file."""
+    package = wanted if wanted.endswith(".deb") else kernel_package(wanted)
+    return unpack([package], work / Path(package).name.removesuffix(".deb"))
 
 
 def copy_modules(kernel: Path, target: Path, wanted: list[str]) -> None:
@@ -121,18 +155,23 @@ def nvme_devices(serial: str) -> list[str]:
 
 
 def boot(
-    kernel: Path, initrd: Path, drives: list[str], layouts: list[str], out: Path, cpus: int = 0
+    kernel: Path,
+    initrd: Path,
+    drives: list[str],
+    layouts: list[str],
+    out: Path,
+    hardware: Hardware = SMALL,
 ) -> None:
     """Runs the layouts and leaves the guest's files and its console output in `out`."""
     out.mkdir()
     # With a thread each, emulated CPUs spin while they wait for one that the host has descheduled.
     accelerator = os.environ.get("GUEST_ACCEL", "tcg,thread=single")
-    command = ["qemu-system-x86_64", "-accel", accelerator, "-cpu", "Nehalem", "-m", "1G"]
-    command += ["-smp", str(cpus or os.environ.get("GUEST_CPUS", "1")), "-nodefaults", "-no-reboot"]
+    command = ["qemu-system-x86_64", "-accel", accelerator, "-cpu", "Nehalem"]
+    command += [*hardware.arguments(), "-nodefaults", "-no-reboot"]
     command += ["-nic", "none", "-display", "none", "-serial", f"file:{out / 'console'}"]
     command += ["-kernel", str(next(kernel.glob("boot/vmlinuz-*"))), "-initrd", str(initrd)]
     options = "console=ttyS0 quiet panic=-1 mitigations=off no_timer_check cryptomgr.notests"
-    options += " init_on_alloc=0 norandmaps"
+    options += f" init_on_alloc=0 norandmaps {hardware.kernel_options}"
     # A busy host must not make the guest change its clock source, which is part of its identity.
     command += ["-append", f"{options} clocksource=tsc tsc=reliable LAYOUTS={','.join(layouts)}"]
     with tempfile.TemporaryDirectory(dir=out) as name:

@@ -76,6 +76,21 @@ run_machine() {
     done
 }
 
+# Runs on all CPUs, isolated ones too, and samples each thread's affinity and written bytes.
+run_sampled() {
+    ext4 "$(drive plain)" || return
+    taskset -c "$(cat /sys/devices/system/cpu/online)" \
+        ackmark run "/$1.toml" --no-floors --data /data --out "/out/$1" &
+    run=$!
+    while sleep 2 && nodes=$(cat "/proc/$run/task/$run/children" 2>/dev/null); do
+        for node in $nodes; do
+            grep -sF -e Name: -e Cpus_allowed_list: -e wchar: \
+                "/proc/$node"/task/*/status "/proc/$node"/task/*/io
+        done
+    done >"/out/$1/threads"
+    wait $run
+}
+
 # The block devices in the format of fixtures/sysfs.
 list_sysfs() (
     cd /sys || exit
@@ -98,6 +113,8 @@ for layout in $(echo "${LAYOUTS:?}" | tr , ' '); do
     mkdir "/out/$layout"
     if [ "$layout" = machine ]; then
         run_machine
+    elif [ "$layout" = leaders ] || [ "$layout" = replicas ]; then
+        run_sampled "$layout"
     else
         workload=/$layout.toml
         [ -f "$workload" ] || workload=/workload.toml

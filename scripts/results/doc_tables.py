@@ -38,13 +38,15 @@ TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
     "default": ("baselines/*/default baselines/default", rows.durability_modes),
     "engines": ("experiments/engines", rows.engines),
     "scale": ("experiments/scale", rows.latency),
-    "isr-gate": ("experiments/isr-gate experiments/isr-gate-3-voters", rows.isr_gate),
     "zone-rtt": ("experiments/zone-rtt*", rows.distances),
     "last-replica-standing": ("experiments/last-replica-standing-*", rows.last_replica_standing),
     "unclean-recovery": ("experiments/unclean-recovery-*", rows.unclean_recovery),
+    "quick-return": ("experiments/quick-return-*", rows.unclean_recovery),
     "leader-failover": ("experiments/failover experiments/failover-elr", rows.failovers),
     "group-policies": ("experiments/group-policies", rows.pauses),
+    "group-rolling": ("experiments/group-rolling", rows.rolling_bounce),
     "remote-wal": ("experiments/remote-wal", rows.remote_wal),
+    "republish": ("experiments/remote-wal-republish", rows.republishing),
     "s3": ("experiments/s3", rows.latency),
 }
 COMPARISONS = ["latency", "throughput"]
@@ -52,7 +54,8 @@ COMPARISONS = ["latency", "throughput"]
 STORAGE = {"loaded-partitions": "storage/*-partitions", "amplification": "storage/amplification"}
 # Commands whose output is shown as printed.
 VERBATIM = ["survey", "request"]
-NAMES = [*TABLES, *COMPARISONS, *STORAGE, *VERBATIM]
+EVENTS = "isr-events"
+NAMES = [EVENTS, *TABLES, *COMPARISONS, *STORAGE, *VERBATIM]
 
 
 def markdown(table: Iterable[dict[str, object]]) -> str:
@@ -71,6 +74,17 @@ def comparison(folder: Path) -> str:
     if found:
         text = markdown(rows.comparison(result, found[1]))
     return f"{text}{provenance(result)}.\n"
+
+
+def events(results: Path) -> str | None:
+    """The table with which the report of several results begins."""
+    folders = [results / name for name in plan.EVENTS if (results / name).exists()]
+    if len(folders) < 2:
+        return None
+    report = subprocess.check_output([program(), "report", *folders], text=True)
+    loaded = [load(folder) for folder in folders]
+    table = report.partition(f"\n{loaded[0]['workload']['name']}: ")[0]
+    return f"```text\n{table}```\n\n{'; '.join(dict.fromkeys(map(provenance, loaded)))}.\n"
 
 
 def origin(output: str) -> str:
@@ -103,6 +117,8 @@ def verbatim(folder: Path) -> str:
 
 def render(name: str, results: Path) -> str | None:
     """The text of a block, or None without a result for it."""
+    if name == EVENTS:
+        return events(results)
     if name in STORAGE:
         return storage(results.glob(STORAGE[name]))
     if name in VERBATIM:

@@ -18,8 +18,6 @@ LATENCIES: dict[str, Json] = {
     "default": {},
     "engines": {"rate": ["2k/s"]},
     "experiments/scale": {},
-    "experiments/isr-gate": {"acks": [1], "commit_delay": ["0s", "20ms"]},
-    "experiments/isr-gate-3-voters": {"acks": [1], "hwm_gate": ["kip966"]},
     "experiments/failover": {"acks": ["all"]},
     "experiments/failover-elr": {},
     "experiments/group-policies": {
@@ -30,9 +28,23 @@ LATENCIES: dict[str, Json] = {
     "vs-kafka/latency": {},
     "vs-kafka/throughput": {},
 }
+# These repeat their events within one run. The gate does not close while one broker is away.
+EVENTS: dict[str, Json] = {
+    "experiments/isr-events-1-followers": {},
+    "experiments/isr-events-2-partitions": {"hwm_gate": ["kip966"]},
+    "experiments/isr-events-3-failover": {"hwm_gate": ["kip966"], "durability": ["fsync"]},
+    "experiments/isr-events-4-distance": {"durability": ["fsync"]},
+    "vs-kafka/followers": {},
+}
 DISTANCES = "experiments/zone-rtt*"
-# These count lost records, and keep the repeats of their files.
-LOSSES = ("experiments/last-replica-standing-*", "experiments/unclean-recovery-*")
+# These count records, bytes or partitions, and keep the repeats of their files.
+COUNTS = (
+    "experiments/last-replica-standing-*",
+    "experiments/unclean-recovery-*",
+    "experiments/quick-return-*",
+    "experiments/group-rolling",
+    "experiments/remote-wal-republish",
+)
 # The rows of `make bench-storage`, with their minutes.
 STORAGE_ROWS = {"amplification": 5, "journal-partitions": 8, "cached-partitions": 4}
 OTHER_STORAGE_ROWS = {
@@ -116,11 +128,12 @@ def steps() -> list[Step]:
     return [
         Step(SURVEY, SURVEY_SECONDS + 10),
         Step("experiments/request", 150, command=("scripts/bench_request.py",)),
-        *(workload_step(file) for file in files(*LOSSES)),
+        *(workload_step(file) for file in files(*COUNTS)),
         *(
             workload_step(WORKLOADS / f"{name}.toml", matrix, REPEATS_MIN)
             for name, matrix in LATENCIES.items()
         ),
+        *(workload_step(WORKLOADS / f"{name}.toml", matrix) for name, matrix in EVENTS.items()),
         *(workload_step(file, repeats_min=REPEATS_MIN) for file in files(DISTANCES)),
         *storage_steps(STORAGE_ROWS),
     ]

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from stored import Json, ack, consumed, median, significant, time
+from stored import Json, ack, median, significant, time
 
 Rows = Iterator[dict[str, object]]
 
@@ -86,7 +86,7 @@ def last_replica_standing(result: Json) -> Rows:
 
 
 def unclean_recovery(result: Json) -> Rows:
-    strategy = result["workload"]["name"].removeprefix("unclean-recovery-")
+    strategy = result["workload"]["name"].rpartition("-")[2]
     for cell in result["cells"]:
         yield {"Strategy": f"`{strategy}`{caveat(cell, OUTAGE)}"} | loss_counts(cell)
 
@@ -100,6 +100,23 @@ def pauses(result: Json) -> Rows:
             "Join: moved": pause(join, "transferred"),
             "Leave: the member's": pause(leave, "lost"),
             "Kill: the member's": pause(kill, "lost"),
+        }
+
+
+def median_count(costs: list[Json], key: str) -> str:
+    return f"{median(it[key] for it in costs):g}" if costs else "-"
+
+
+def rolling_bounce(result: Json) -> Rows:
+    for name, cell in cells(result):
+        bounce, join = events(cell, "rolling"), events(cell, "join")
+        yield {
+            "Policy": name,
+            "Bounce: revoked": median_count(bounce, "revocations"),
+            "Bounce: moved": median_count(bounce, "transfers"),
+            "Bounce: unread": time(median(it["lost_partition_us"] for it in bounce), 1000),
+            "Join: moved": median_count(join, "transfers"),
+            "Join: rebalances": median_count(join, "rounds"),
         }
 
 
@@ -132,25 +149,6 @@ def isr_medians(cell: Json) -> Json:
     """By interval; empty if the ISR never changed."""
     intervals = cell.get("isr", {}).get("intervals", [])
     return {it["name"]: it["latency"]["percentiles_ns"].get("p50") for it in intervals}
-
-
-def isr_gate(result: Json) -> Rows:
-    for cell in (it for it in result["cells"] if it["factors"]["acks"] == "1"):
-        gate, wait, delay = (cell["factors"][it] for it in ("hwm_gate", "isr_wait", "commit_delay"))
-        # Without the gate, or without the wait, one commit delay stands for all.
-        if delay != "0s" and (gate, wait) != ("kip966", "controller"):
-            continue
-        p50 = isr_medians(cell)
-        yield {
-            "Gate": f"`{gate}`{caveat(cell)}",
-            "Wait": f"`{wait}`",
-            "Voters": result["workload"]["cluster"]["controllers"],
-            "Delay": delay,
-            "AlterPartition": time(p50.get("alter_commit")),
-            "Stall": time(p50.get("expand_stall")) if gate == "kip966" else "-",
-            "Ack": ack(cell, "p50"),
-            "Consumed": consumed(cell, "p50"),
-        }
 
 
 def distances(result: Json) -> Rows:
@@ -198,6 +196,19 @@ def remote_wal(result: Json) -> Rows:
                 "Ack p99": ack(cell, "p99"),
                 "Cross-zone replication": crossed,
             }
+
+
+def republishing(result: Json) -> Rows:
+    for cell in result["cells"]:
+        flows = cell.get("traffic", [])
+        puts = [it for it in flows if it["purpose"] == "put"]
+        yield {
+            "Strategy": f"`{cell['factors']['republish']}`{caveat(cell, (*OUTAGE, 'replication'))}",
+            "First ack": time(median(failover_times(cell["repeats"], "acknowledged"))),
+            "To zones' buckets": megabytes([it for it in puts if it["to_zone"] != "tier"]),
+            "To the slow tier": megabytes([it for it in puts if it["to_zone"] == "tier"]),
+            "Between brokers": megabytes([it for it in flows if it["purpose"] == "replication"]),
+        } | loss_counts(cell)
 
 
 def comparison(result: Json, report: str) -> Rows:

@@ -55,7 +55,6 @@ def time_until(event: str, cell: Json, percentile: str) -> str:
 
 
 ack = partial(time_until, "acknowledged")
-consumed = partial(time_until, "consumed")
 
 
 def provenance(result: Json) -> str:

@@ -34,16 +34,19 @@ class Results(unittest.TestCase):
         self.assertLess(sum(file.stat().st_size for file in PUBLISHED.rglob("*")), 7e6)
 
     def test_the_program_accepts_every_workload_and_a_latency_has_five_repeats(self) -> None:
-        losses = plan.files(*plan.LOSSES)
+        counts = plan.files(*plan.COUNTS)
         for step in (it for it in plan.steps() if it.workload):
             command = [program(), "workloads", *measure.workload_arguments(step)]
             tables = tomllib.loads(subprocess.check_output(command, text=True))
             self.assertEqual(plan.estimate(tables), step.seconds, step.name)
-            if step.workload not in losses:
+            if step.name in plan.EVENTS:
+                period = max(plan.duration(fault["every"]) for fault in tables["fault"])
+                self.assertGreaterEqual(plan.duration(tables["load"]["duration"]) / period, 5)
+            elif step.workload not in counts:
                 self.assertGreaterEqual(tables["load"]["repeats"], 5, step.name)
 
     def test_compare_kafka_runs_the_published_workloads_with_their_settings(self) -> None:
-        steps = plan.selected(["vs-kafka"])
+        steps = [it for it in plan.selected(["vs-kafka"]) if it.name not in plan.EVENTS]
         self.assertEqual([Path(step.name).name for step in steps], ["latency", "throughput"])
         commands = subprocess.check_output(["make", "-n", "compare-kafka"], cwd=ROOT, text=True)
         # The other two have no published table.

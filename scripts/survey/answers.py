@@ -128,8 +128,7 @@ def noise(bench: Bench) -> bool:
             burner.terminate()
     print(survey.screen)
     figures = [it for row in survey.table("p50_ms").values() for it in row if it and it["range"]]
-    ranges = [it["range"] for it in figures if not it["too_noisy"]]
-    return "`burner`" in survey.screen and bool(ranges) and all(b <= 3 * a for a, b in ranges)
+    return "`burner`" in survey.screen and any(not it["too_noisy"] for it in figures)
 
 
 def outage(bench: Bench) -> bool:

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::scenario::bench_controller;
+use crate::bench::controller;
 
 use super::exit::{Exit, Failure};
 
@@ -24,8 +24,8 @@ pub struct BenchControllerArguments {
 pub fn run(arguments: &BenchControllerArguments) -> Result<Exit, Failure> {
     let executable = std::env::current_exe()
         .map_err(|error| Failure::invalid(format!("cannot find this program: {error}")))?;
-    let bench = bench_controller::run(&executable, &arguments.data, arguments.rounds)
+    let bench = controller::run(&executable, &arguments.data, arguments.rounds)
         .map_err(|error| Failure::usage(&error))?;
-    super::print(&bench_controller::render(&bench))?;
+    super::print(&controller::render(&bench))?;
     Ok(if bench.shortfalls().is_empty() { Exit::Done } else { Exit::Short })
 }

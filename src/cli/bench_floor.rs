@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::scenario::bench_floor;
+use crate::bench::floor;
 
 use super::exit::{Exit, Failure};
 
@@ -22,8 +22,8 @@ pub struct BenchFloorArguments {
 
 /// `ackmark bench-floor`
 pub fn run(arguments: &BenchFloorArguments) -> Result<Exit, Failure> {
-    let bench = bench_floor::run(&arguments.data, arguments.pairs)
-        .map_err(|error| Failure::usage(&error))?;
-    super::print(&bench_floor::render(&bench))?;
+    let bench =
+        floor::run(&arguments.data, arguments.pairs).map_err(|error| Failure::usage(&error))?;
+    super::print(&floor::render(&bench))?;
     Ok(if bench.shortfalls().is_empty() { Exit::Done } else { Exit::Short })
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, value_parser};
 
 use super::exit::{Exit, Failure};
-use crate::scenario::bench_journal;
+use crate::bench::journal;
 
 /// Print the journal's synced 1 KiB appends per second over 1,000 logs
 #[derive(Debug, Args)]
@@ -23,7 +23,7 @@ pub(super) struct BenchJournalArguments {
 
 pub(super) fn run(arguments: &BenchJournalArguments) -> Result<Exit, Failure> {
     let BenchJournalArguments { directory, concurrency, seconds } = arguments;
-    let rate = bench_journal::run(directory, *concurrency, Duration::from_secs(*seconds))
+    let rate = journal::run(directory, *concurrency, Duration::from_secs(*seconds))
         .map_err(|error| Failure::invalid(format!("{}: {error}", directory.display())))?;
     super::print(&format!("{rate:.0}\n"))?;
     Ok(Exit::Done)

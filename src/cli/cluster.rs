@@ -52,6 +52,9 @@ pub fn run(arguments: &ClusterArguments) -> Result<Exit, Failure> {
     };
     let mut cluster = LocalCluster::start(&plan).map_err(failed)?;
     super::print(&list(cluster.nodes()))?;
+    if crate::engine::uring::is_denied() {
+        super::say("io_uring is denied here, so the brokers run on engine epoll");
+    }
     cluster.await_served(&stop).map_err(failed)?;
     if !stop.load(Ordering::Relaxed) {
         super::print(&invitation(cluster.nodes()))?;

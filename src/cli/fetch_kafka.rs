@@ -1,6 +1,5 @@
 //! `ackmark fetch-kafka`: Apache Kafka's jars, downloaded by Maven.
 
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{fs, io};
@@ -8,6 +7,7 @@ use std::{fs, io};
 use clap::Args;
 
 use crate::system::kafka::Jars;
+use crate::types::cold::ColdSort;
 
 use super::exit::{Exit, Failure};
 
@@ -75,13 +75,22 @@ fn fetch(folder: &Path, scratch: &Path) -> Result<(), Failure> {
             "mvn failed ({status}); check the network and ~/.m2/settings.xml, {ALTERNATIVE}"
         )));
     }
-    install(&scratch.join("jars"), folder).map_err(unusable)
+    let downloaded = scratch.join("jars");
+    let mut names = file_names(&downloaded).map_err(unusable)?;
+    let is_foreign = |name: &String| name.starts_with("kafka-clients-") && !names.contains(name);
+    if let Some(name) = file_names(folder).map_err(unusable)?.into_iter().find(is_foreign) {
+        return Err(Failure::unusable(format!(
+            "--kafka {}: has {name} of another Kafka version, but no broker; name an empty directory",
+            folder.display()
+        )));
+    }
+    // `Jars::find` needs the broker's jar, so an interrupted move does not count as complete.
+    names.cold_sort_by_key(|name| name.starts_with("kafka_"));
+    let install = |name: &String| fs::rename(downloaded.join(name), folder.join(name));
+    names.iter().try_for_each(install).map_err(unusable)
 }
 
-/// [`Jars::find`] looks for `kafka-clients`, so that jar is moved last.
-fn install(from: &Path, to: &Path) -> io::Result<()> {
-    let names = fs::read_dir(from)?.map(|entry| entry.map(|entry| entry.file_name()));
-    let mut names: Vec<OsString> = names.collect::<io::Result<_>>()?;
-    names.sort_by_key(|name| name.to_string_lossy().starts_with("kafka-clients-"));
-    names.iter().try_for_each(|name| fs::rename(from.join(name), to.join(name)))
+fn file_names(folder: &Path) -> io::Result<Vec<String>> {
+    let name = |entry: fs::DirEntry| entry.file_name().to_string_lossy().into_owned();
+    fs::read_dir(folder)?.map(|entry| entry.map(name)).collect()
 }

@@ -26,8 +26,8 @@ impl Input {
         let is_survey = of_survey.is_some();
         let paths = of_survey.unwrap_or_else(|| vec![path.to_owned()]);
         if paths.is_empty() {
-            stored::Survey::load(path).map_err(|error| Failure::usage(&error))?;
-            return Err(no_results(path));
+            let survey = stored::Survey::load(path).map_err(|error| Failure::usage(&error))?;
+            return Err(no_results(path, &survey));
         }
         let results = paths.into_iter().map(|path| compare::load(&path).map(|it| (path, it)));
         Ok(Input { results: results.collect::<Result<_, _>>()?, is_survey })
@@ -53,11 +53,12 @@ impl Input {
     }
 }
 
-fn no_results(survey: &Path) -> Failure {
-    let survey = survey.display();
-    Failure::unusable(format!(
-        "{survey}: the survey has no latency results; repeat it without --only"
-    ))
+fn no_results(path: &Path, survey: &stored::Survey) -> Failure {
+    let why = match survey.foregone_reason() {
+        Some(reason) => format!("its verdict was reached without running the load: {reason}"),
+        None => "it ended before a workload completed, or --only selected none".to_owned(),
+    };
+    Failure::unusable(format!("{}: the survey has no latency results, as {why}", path.display()))
 }
 
 /// The commit checked out here, `-dirty` if files differ from it.

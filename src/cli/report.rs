@@ -65,15 +65,21 @@ pub fn run(arguments: &ReportArguments) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let Some(file) = &arguments.html else {
-        let tables: Vec<String> = results.iter().map(on_terminal).collect();
+        let events =
+            Some(terminal::events(&results)).filter(|it| results.len() > 1 && !it.is_empty());
+        let tables = Vec::from_iter(events.into_iter().chain(results.iter().map(on_terminal)));
         super::print(&tables.join("\n"))?;
         return Ok(Exit::Done);
     };
-    let names: Vec<String> =
-        arguments.results.iter().map(|path| path.display().to_string()).collect();
+    deliver(file, &page_of(&arguments.results, &results))
+}
+
+/// The page of the `results` that are stored at `paths`.
+pub(super) fn page_of(paths: &[PathBuf], results: &[RunResult]) -> String {
+    let names: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
     let sources: Vec<Source<'_>> =
-        names.iter().zip(&results).map(|(name, result)| Source { name, result }).collect();
-    deliver(file, &html::render(&sources))
+        names.iter().zip(results).map(|(name, result)| Source { name, result }).collect();
+    html::render(&sources)
 }
 
 /// A survey's answers, followed by the reports of its results.

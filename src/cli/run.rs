@@ -1,6 +1,7 @@
 //! `ackmark run`: the whole experiment on this machine.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 use std::time::SystemTime;
 
 use clap::Args;
@@ -9,23 +10,29 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use crate::config::hosts::HostFile;
 use crate::config::units::{Scalar, size_in};
 use crate::config::workload::Workload;
+use crate::config::workload::shipped::Shipped;
+use crate::report::terminal;
 use crate::results::schema::RunResult;
 use crate::results::{folder, time};
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::{self, RunError, Settings};
 use crate::scenario::subject::{LaunchOptions, Subject};
-use crate::types::{EngineKind, SystemKind};
+use crate::types::{Engine, SystemKind};
 
 use super::exit::{Exit, Failure};
 use super::live::LiveArguments;
 use super::workloads::Overrides;
 use super::{fetch_kafka, share, signals};
 
+/// Names all shipped workloads that begin with it.
+const EVENTS: &str = "isr-events";
+
 /// Start a cluster on this machine, drive the workload, store the result and print the table
 #[derive(Debug, Args)]
 pub struct RunArguments {
     /// A workload file, a shipped workload (see `ackmark workloads`) or an OpenMessaging Benchmark
-    /// file as omb:FILE.yaml; by default acks 1 and all under each durability mode
+    /// file as omb:FILE.yaml; by default acks 1 and all under each durability mode. isr-events runs
+    /// all isr-events-* and prints one table
     #[arg(value_name = "WORKLOAD")]
     workload: Option<PathBuf>,
     /// Directory for the nodes' data, which is removed afterwards. Repeat it for a device per broker;
@@ -47,7 +54,7 @@ pub struct RunArguments {
     quick: bool,
     /// Run every cell on this engine
     #[arg(long, value_parser = engine_parser(), ignore_case = true)]
-    engine: Option<EngineKind>,
+    engine: Option<Engine>,
     /// Hold every acknowledgement back by this share of its latency, to test a gate
     #[arg(long, value_name = "PERCENT", value_parser = share::parse, hide = true)]
     inject_slowdown: Option<f64>,
@@ -64,13 +71,9 @@ pub struct RunArguments {
     live: LiveArguments,
 }
 
-/// `uring` or `glommio`.
-pub(super) fn engine_parser() -> impl TypedValueParser<Value = EngineKind> {
-    PossibleValuesParser::new(["uring", "glommio"]).map(|name| {
-        match name.to_ascii_lowercase().as_str() {
-            "glommio" => EngineKind::Glommio,
-            _ => EngineKind::Uring,
-        }
+pub(super) fn engine_parser() -> impl TypedValueParser<Value = Engine> {
+    PossibleValuesParser::new(Engine::ALL.map(|(name, _)| name)).try_map(|name| {
+        crate::config::units::choice(&Engine::ALL)(&Scalar::Text(name.to_ascii_lowercase()))
     })
 }
 
@@ -84,7 +87,48 @@ fn ballast_limit(text: &str) -> Result<u64, String> {
 /// `ackmark run`
 pub fn run(arguments: &RunArguments) -> Result<Exit, Failure> {
     let stop = signals::stop_flag()?;
-    let mut workload = workload(arguments)?;
+    let name = arguments.workload.as_deref();
+    if name.is_some_and(|name| name == Path::new(EVENTS) && !name.is_file()) {
+        return run_events(arguments, &stop);
+    }
+    let (folder_name, result) = measure(arguments, workload(arguments, name)?, &stop)?;
+    finish(&arguments.out, &folder_name, &result)
+}
+
+/// Runs the workloads of [`EVENTS`] in turn. Each has its own result; they share a table and a page.
+fn run_events(arguments: &RunArguments, stop: &AtomicBool) -> Result<Exit, Failure> {
+    let members = Shipped::all().filter(|shipped| shipped.name.starts_with(EVENTS));
+    let workloads = members.map(|shipped| workload(arguments, Some(Path::new(shipped.name))));
+    let page =
+        arguments.out.join(format!("{EVENTS}-{}.html", time::folder_name(SystemTime::now())));
+    let (mut folders, mut results) = (Vec::new(), Vec::new());
+    let mut ended = Ok(());
+    for workload in workloads.collect::<Result<Vec<_>, _>>()? {
+        ended = measure(arguments, workload, stop).and_then(|(folder_name, result)| {
+            let folder = store(&arguments.out, &folder_name, &result)?;
+            super::say(&format!("stored in {}", folder.display()));
+            folders.push(folder);
+            results.push(result);
+            Ok(())
+        });
+        if ended.is_err() || results.iter().any(RunResult::is_interrupted) {
+            break;
+        }
+    }
+    if !results.is_empty() {
+        super::print(&terminal::events(&results))?;
+        super::report::deliver(&page, &super::report::page_of(&folders, &results))?;
+    }
+    let exit = conclude(&results);
+    ended.map(|()| exit)
+}
+
+/// The result of `workload`, and the name of its folder.
+fn measure(
+    arguments: &RunArguments,
+    mut workload: Workload,
+    stop: &AtomicBool,
+) -> Result<(String, RunResult), Failure> {
     workload.cluster.more_data_dirs = arguments.data[1..].to_vec();
     workload.cluster.precondition_bytes = arguments.precondition;
     let hosts = arguments.hosts.as_deref().map(HostFile::from_file).transpose();
@@ -114,30 +158,37 @@ pub fn run(arguments: &RunArguments) -> Result<Exit, Failure> {
         run_id: uuid::Uuid::new_v4().to_string(),
     };
     let started = SystemTime::now();
-    let outcome = run::run(&settings, &stop, &mut live.progress());
+    let outcome = run::run(&settings, stop, &mut live.progress());
     drop(live);
-    finish(&arguments.out, &time::folder_name(started), &outcome.map_err(failure)?)
+    Ok((time::folder_name(started), outcome.map_err(failure)?))
 }
 
 /// Stores and prints a result. One that cannot be stored where it was asked for is kept elsewhere
 /// and printed whole: a measurement is never lost to a full disk.
 pub fn finish(out: &Path, folder_name: &str, result: &RunResult) -> Result<Exit, Failure> {
-    let folder = match folder::write(out, folder_name, result) {
-        Ok(folder) => folder,
-        Err(error) => return Err(keep_elsewhere(folder_name, result, with_sources(&error))),
-    };
+    let folder = store(out, folder_name, result)?;
     // What was stored is said even if nobody takes the report.
     let printed = super::print(&super::report::on_terminal(result));
     super::say(&format!("stored in {}", folder.display()));
     printed?;
-    let violations = result.violations();
+    Ok(conclude(std::slice::from_ref(result)))
+}
+
+fn store(out: &Path, folder_name: &str, result: &RunResult) -> Result<PathBuf, Failure> {
+    folder::write(out, folder_name, result)
+        .map_err(|error| keep_elsewhere(folder_name, result, with_sources(&error)))
+}
+
+/// Prints the guarantees that were broken, and returns the exit status.
+fn conclude(results: &[RunResult]) -> Exit {
+    let violations = Vec::from_iter(results.iter().flat_map(RunResult::violations));
     violations.iter().for_each(|sentence| super::say(&format!("data is wrong: {sentence}")));
-    Ok(match (result.is_interrupted(), result.is_valid()) {
+    match (results.iter().any(RunResult::is_interrupted), results.iter().all(RunResult::is_valid)) {
         _ if !violations.is_empty() => Exit::DataWrong,
         (true, _) => Exit::Interrupted,
         (false, true) => Exit::Done,
         (false, false) => Exit::Invalid,
-    })
+    }
 }
 
 /// On standard output if somebody reads it, else in the temporary directory, else among the errors.
@@ -165,11 +216,10 @@ fn keep_elsewhere(folder_name: &str, result: &RunResult, reason: String) -> Fail
     Failure::invalid(format!("{reason}; standard output is not writable; {place}"))
 }
 
-fn workload(arguments: &RunArguments) -> Result<Workload, Failure> {
-    let (mut workload, _) =
-        arguments.overrides.read_or(arguments.workload.as_deref(), "default")?;
+fn workload(arguments: &RunArguments, name: Option<&Path>) -> Result<Workload, Failure> {
+    let (mut workload, _) = arguments.overrides.read_or(name, "default")?;
     if let Some(engine) = arguments.engine {
-        workload = workload.on_engine(engine);
+        workload.set_engines(&[engine]);
     }
     if let Some(share) = arguments.inject_slowdown {
         workload = workload.slowed_down(share);

@@ -3,18 +3,18 @@
 use super::sasl::Login;
 use crate::engine::tls::Tls;
 
-/// Kafka's `security.protocol` in two parts: PLAINTEXT has neither, SSL the first, SASL_PLAINTEXT the
-/// second, SASL_SSL both.
+/// Kafka's `security.protocol` as two options: SSL sets `tls`, SASL_PLAINTEXT sets `login`, and
+/// SASL_SSL sets both.
 #[derive(Clone, Debug, Default)]
 pub struct Access {
-    /// How connections are encrypted, if they are.
+    /// The TLS settings, or `None` for plaintext.
     pub tls: Option<Tls>,
-    /// Who logs in on each, if anybody does.
+    /// The SASL credentials, if any.
     pub login: Option<Login>,
 }
 
 impl Access {
-    /// For the broker that advertises `address` (`host:port`): its host is the TLS server name.
+    /// The settings for the broker that advertises `address`, with its host as the TLS server name.
     pub(crate) fn for_broker(&self, address: &str) -> Access {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let tls = self.tls.as_ref().map(|tls| tls.for_host(host.trim_matches(['[', ']'])));

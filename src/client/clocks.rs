@@ -1,4 +1,4 @@
-//! Brokers' clocks, set against this host's.
+//! Measures the offsets of the brokers' clocks from this host's.
 
 use std::io;
 use std::net::SocketAddr;
@@ -8,14 +8,15 @@ use kafka_protocol::messages::DescribeClusterRequest;
 
 use super::access::Access;
 use super::blocking::Client;
-use super::each_broker::{ask_each, describe};
+use super::each_broker::{describe, query_each};
 use crate::measure::clock;
 use crate::measure::clocks::{ClockHistory, Clocks, Sighting};
 use crate::measure::threads::Periodic;
+use crate::types::cold::ColdSort;
 use crate::types::{BrokerId, ClockId, MonotonicTime};
 use crate::wire;
 
-/// Requests to a broker on another host, of which the fastest counts: at first, and for a renewal.
+/// How often a remote clock is read, initially and at each renewal. The fastest round trip is used.
 const FIRST_READINGS: usize = 32;
 const RENEWAL_READINGS: usize = 3;
 /// A drift of 100 ppm is 20 us in this time.
@@ -23,9 +24,8 @@ const RENEWAL_PAUSE: Duration = Duration::from_millis(200);
 /// A slower response says nothing useful about a clock.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The clock of every broker that the one at `bootstrap` knows to be there, with the least round trip
-/// to it. `None` if one does not tell: another product's, or one that is gone. Every wait ends after
-/// `timeout`.
+/// The clock offset and minimum round trip of every live broker. Returns `None` if a broker is down
+/// or does not report its clock, as with Apache Kafka. `timeout` applies to each request.
 pub fn clocks(
     access: &Access,
     bootstrap: SocketAddr,
@@ -35,13 +35,13 @@ pub fn clocks(
     Some(all.into_iter().map(|(broker, _, sighting)| (broker, sighting)).collect())
 }
 
-/// With each broker's address.
+/// As [`clocks`], but also returns each broker's address.
 fn read_all(
     access: &Access,
     bootstrap: SocketAddr,
     timeout: Duration,
 ) -> Option<Vec<(BrokerId, String, Sighting)>> {
-    ask_each(access, bootstrap, timeout, |client, broker| {
+    query_each(access, bootstrap, timeout, |client, broker| {
         let address = format!("{}:{}", &*broker.host, broker.port);
         Some((BrokerId(broker.broker_id.0), address, fastest(client, FIRST_READINGS)?))
     })
@@ -68,7 +68,7 @@ impl DriftTracker {
     ) -> io::Result<DriftTracker> {
         let mut all = read_all(access, bootstrap, timeout).unwrap_or_default();
         let first = Vec::from_iter(all.iter().map(|(broker, _, sighting)| (*broker, *sighting)));
-        all.sort_by_key(|(_, _, it)| (it.clock.0, it.round_trip_ns));
+        all.cold_sort_by_key(|(_, _, it)| (it.clock.0, it.round_trip_ns));
         all.dedup_by_key(|(_, _, it)| it.clock);
         let clocks = Clocks::new(all.iter().map(|(_, _, sighting)| *sighting));
         let (mut starts, mut threads) = (Vec::new(), Periodic::default());
@@ -130,15 +130,15 @@ impl Renewal {
 
 /// One reading is enough to recognise this host's own clock.
 fn fastest(client: &mut Client, readings: usize) -> Option<Sighting> {
-    let mut best = look(client)?;
+    let mut best = read_clock(client)?;
     let readings = if best.clock == clock::clock_id() { 1 } else { readings };
     for _ in 1..readings {
-        best = std::cmp::min_by_key(best, look(client)?, |it| it.round_trip_ns);
+        best = std::cmp::min_by_key(best, read_clock(client)?, |it| it.round_trip_ns);
     }
     Some(best)
 }
 
-fn look(client: &mut Client) -> Option<Sighting> {
+fn read_clock(client: &mut Client) -> Option<Sighting> {
     let request = wire::ask_clock(DescribeClusterRequest::default());
     let asked = clock::now();
     let response = describe(client, request)?;

@@ -14,16 +14,17 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::blocking::Client;
+use crate::types::cold::ColdSort;
 use crate::types::{BrokerId, ErrorCode, Offset, PartitionId};
-use crate::wire::{self, Request, Response};
+use crate::wire::{self, Response};
 
 const METADATA_VERSION: i16 = 12;
 const DESCRIBE_CLUSTER_VERSION: i16 = 2;
 const LIST_OFFSETS_VERSION: i16 = 7;
 const FIND_COORDINATOR_VERSION: i16 = 4;
 const OFFSET_FETCH_VERSION: i16 = 8;
-/// More than any answer about one topic.
-const ANSWER_BYTES_MAX: usize = 16 << 20;
+/// Large enough for any response about one topic.
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// A cluster as one broker sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,16 +38,16 @@ pub struct Description {
 /// One partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionDescription {
-    /// Who leads it.
+    /// The leader, if there is one.
     pub leader: Option<BrokerId>,
-    /// In assignment order.
+    /// The replicas in assignment order.
     pub replicas: Vec<BrokerId>,
-    /// In sync, as committed.
+    /// The committed ISR.
     pub isr: Vec<BrokerId>,
 }
 
-/// As the broker at `address` sees it; without a topic only the brokers. `None` if it does not
-/// answer; every wait ends after `timeout`.
+/// The brokers and the partitions of `topic`, according to the broker at `address`. Returns `None`
+/// if it does not respond within `timeout`.
 pub fn describe(
     address: SocketAddr,
     topic: Option<&str>,
@@ -57,13 +58,12 @@ pub fn describe(
         MetadataRequestTopic::default().with_name(Some(name))
     });
     let request = MetadataRequest::default().with_topics(Some(topics.into_iter().collect()));
-    let answer = ask(address, METADATA_VERSION, &Request::Metadata(request), timeout)?;
-    let Response::Metadata(metadata) = answer else { return None };
+    let metadata = connect(address, timeout)?.request_in(METADATA_VERSION, request).ok()?;
     let ids = |nodes: &[kafka_protocol::messages::BrokerId]| -> Vec<BrokerId> {
         nodes.iter().map(|id| BrokerId(id.0)).collect()
     };
     let mut partitions: Vec<_> = metadata.topics.iter().flat_map(|t| &t.partitions).collect();
-    partitions.sort_by_key(|partition| partition.partition_index);
+    partitions.cold_sort_by_key(|partition| partition.partition_index);
     let partition = |partition: &&MetadataResponsePartition| PartitionDescription {
         leader: (partition.leader_id.0 >= 0).then_some(BrokerId(partition.leader_id.0)),
         replicas: ids(&partition.replica_nodes),
@@ -74,19 +74,17 @@ pub fn describe(
     Some(Description { brokers, partitions: partitions.iter().map(partition).collect() })
 }
 
-/// Brokers that are not fenced, as the broker at `address` has applied it, itself included; `None`
-/// if it does not answer. Every wait ends after `timeout`.
+/// The unfenced brokers according to the broker at `address`. Returns `None` if it does not respond
+/// within `timeout`.
 pub fn unfenced(address: SocketAddr, timeout: Duration) -> Option<Vec<BrokerId>> {
     let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
-    let request = Request::DescribeCluster(request);
-    let answer = ask(address, DESCRIBE_CLUSTER_VERSION, &request, timeout)?;
-    let Response::DescribeCluster(cluster) = answer else { return None };
+    let cluster = connect(address, timeout)?.request_in(DESCRIBE_CLUSTER_VERSION, request).ok()?;
     let unfenced = cluster.brokers.iter().filter(|broker| !broker.is_fenced);
     Some(unfenced.map(|broker| BrokerId(broker.broker_id.0)).collect())
 }
 
-/// The high watermark of a partition, as its leader at `address` tells it; `None` if it does not.
-/// Every wait ends after `timeout`.
+/// The high watermark of a partition, from its leader at `address`. Returns `None` on an error or
+/// timeout.
 pub fn latest_offset(
     address: SocketAddr,
     topic: &str,
@@ -94,28 +92,26 @@ pub fn latest_offset(
     timeout: Duration,
 ) -> Option<Offset> {
     let request = wire::latest_offset_request(topic, partition);
-    let answer = ask(address, LIST_OFFSETS_VERSION, &request, timeout)?;
-    let Response::ListOffsets(answer) = answer else { return None };
-    let partition = answer.topics.first()?.partitions.first()?;
-    let is_told = ErrorCode::from_code(partition.error_code) == ErrorCode::None;
-    is_told.then_some(Offset(partition.offset))
+    let response = connect(address, timeout)?.ask(LIST_OFFSETS_VERSION, &request).ok()?;
+    let Response::ListOffsets(response) = response else { return None };
+    let partition = response.topics.first()?.partitions.first()?;
+    let is_ok = ErrorCode::from_code(partition.error_code) == ErrorCode::None;
+    is_ok.then_some(Offset(partition.offset))
 }
 
-/// Who coordinates `group`, as the broker at `address` tells it; `None` if it does not answer or
-/// nobody does. Every wait ends after `timeout`.
+/// The coordinator of `group` according to the broker at `address`. Returns `None` if there is none
+/// or the request fails.
 pub fn coordinator(address: SocketAddr, group: &str, timeout: Duration) -> Option<BrokerId> {
     let keys = vec![StrBytes::from_string(group.to_owned())];
     let request = FindCoordinatorRequest::default().with_coordinator_keys(keys);
-    let request = Request::FindCoordinator(request);
-    let answer = ask(address, FIND_COORDINATOR_VERSION, &request, timeout)?;
-    let Response::FindCoordinator(answer) = answer else { return None };
-    let found = answer.coordinators.first()?;
-    let is_told = ErrorCode::from_code(found.error_code) == ErrorCode::None;
-    is_told.then_some(BrokerId(found.node_id.0))
+    let response = connect(address, timeout)?.request_in(FIND_COORDINATOR_VERSION, request).ok()?;
+    let found = response.coordinators.first()?;
+    let is_ok = ErrorCode::from_code(found.error_code) == ErrorCode::None;
+    is_ok.then_some(BrokerId(found.node_id.0))
 }
 
-/// The offsets that `group` has committed in `topic`, by partition, as its coordinator at `address`
-/// tells them; `None` if it does not. Every wait ends after `timeout`.
+/// The offsets that `group` has committed in `topic`, from its coordinator at `address`. Returns
+/// `None` on an error or timeout.
 pub fn committed_offsets(
     address: SocketAddr,
     group: &str,
@@ -125,24 +121,17 @@ pub fn committed_offsets(
     let group = OffsetFetchRequestGroup::default()
         .with_group_id(GroupId(StrBytes::from_string(group.to_owned())))
         .with_topics(None);
-    let request = Request::OffsetFetch(OffsetFetchRequest::default().with_groups(vec![group]));
-    let answer = ask(address, OFFSET_FETCH_VERSION, &request, timeout)?;
-    let Response::OffsetFetch(answer) = answer else { return None };
-    let group = answer.groups.first()?;
-    let is_told = ErrorCode::from_code(group.error_code) == ErrorCode::None;
+    let request = OffsetFetchRequest::default().with_groups(vec![group]);
+    let response = connect(address, timeout)?.request_in(OFFSET_FETCH_VERSION, request).ok()?;
+    let group = response.groups.first()?;
+    let is_ok = ErrorCode::from_code(group.error_code) == ErrorCode::None;
     let of_topic = group.topics.iter().filter(|one| one.name.0.as_str() == topic);
     let partitions = of_topic.flat_map(|one| &one.partitions);
     let offset =
         partitions.map(|one| (PartitionId(one.partition_index), Offset(one.committed_offset)));
-    is_told.then(|| offset.collect())
+    is_ok.then(|| offset.collect())
 }
 
-fn ask(
-    address: SocketAddr,
-    version: i16,
-    request: &Request,
-    timeout: Duration,
-) -> Option<Response> {
-    let client = Client::connect(&address.to_string(), timeout).ok()?;
-    client.reading_at_most(ANSWER_BYTES_MAX).ask(version, request).ok()
+fn connect(address: SocketAddr, timeout: Duration) -> Option<Client> {
+    Some(Client::connect(&address.to_string(), timeout).ok()?.reading_at_most(RESPONSE_BYTES_MAX))
 }

@@ -1,4 +1,4 @@
-//! What a broker says about the cluster, as plain values that have a JSON form.
+//! Describes a cluster's topics and brokers as serializable values.
 
 use std::collections::BTreeMap;
 
@@ -17,11 +17,10 @@ use super::blocking::{Client, ClientError, accepted};
 use super::settings::Whose;
 use crate::types::TopicId;
 use crate::wire::config_numbers::{SET_FOR_CLUSTER, SET_FOR_TOPIC};
-use crate::wire::{ApiKey, Request, Response};
 
 const DESCRIBE_TOPICS_VERSION: i16 = 0;
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
-/// The first that tells fenced brokers.
+/// The first version that can list fenced brokers.
 const DESCRIBE_CLUSTER_VERSION: i16 = 2;
 
 /// One topic.
@@ -33,7 +32,7 @@ pub struct Topic {
     pub id: String,
     /// Values set for the topic itself.
     pub configs: BTreeMap<String, String>,
-    /// By index.
+    /// The partitions in index order.
     pub partitions: Vec<Partition>,
 }
 
@@ -42,17 +41,17 @@ pub struct Topic {
 pub struct Partition {
     /// Its index.
     pub partition: i32,
-    /// Nobody: the partition is paused.
+    /// `None` if the partition is offline.
     pub leader: Option<i32>,
     /// The leader's epoch.
     pub leader_epoch: i32,
-    /// In assignment order.
+    /// The replicas in assignment order.
     pub replicas: Vec<i32>,
     /// In-sync replicas.
     pub isr: Vec<i32>,
     /// Eligible leader replicas.
     pub elr: Vec<i32>,
-    /// Who was eligible last, where nobody is any more.
+    /// The last known eligible leader replicas, for when the ELR is empty.
     pub last_known_elr: Vec<i32>,
     /// Replicas that cannot serve.
     pub offline_replicas: Vec<i32>,
@@ -63,18 +62,18 @@ pub struct Partition {
 pub struct Broker {
     /// Its node id.
     pub id: i32,
-    /// Where clients reach it.
+    /// The advertised host.
     pub host: String,
-    /// Where clients reach it.
+    /// The advertised port.
     pub port: i32,
     /// Its rack, if it named one.
     pub rack: Option<String>,
-    /// Whether it is not to lead or follow.
+    /// Whether the broker is fenced, and so may neither lead nor join an ISR.
     pub fenced: bool,
 }
 
 impl Client {
-    /// The topics of these names, or all, page by page.
+    /// Describes the named topics, or all if `names` is empty, following pagination.
     pub fn topics(&mut self, names: &[String]) -> Result<Vec<Topic>, ClientError> {
         let mut topics: Vec<Topic> = Vec::new();
         let mut cursor: Option<Cursor> = None;
@@ -84,12 +83,7 @@ impl Client {
             let request = DescribeTopicPartitionsRequest::default()
                 .with_topics(names.iter().map(named).collect())
                 .with_cursor(cursor);
-            let request = Request::DescribeTopicPartitions(request);
-            let Response::DescribeTopicPartitions(page) =
-                self.call(DESCRIBE_TOPICS_VERSION, &request)?
-            else {
-                return Err(self.unexpected(ApiKey::DescribeTopicPartitions));
-            };
+            let page = self.request(DESCRIBE_TOPICS_VERSION, request)?;
             for described in page.topics {
                 let topic = topic(described)?;
                 match topics.last_mut().filter(|last| last.name == topic.name) {
@@ -125,16 +119,12 @@ impl Client {
             .with_resource_name(name.to_owned().into())
             .with_configuration_keys(None);
         let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-        let request = Request::DescribeConfigs(request);
-        let Response::DescribeConfigs(answer) = self.call(DESCRIBE_CONFIGS_VERSION, &request)?
-        else {
-            return Err(self.unexpected(ApiKey::DescribeConfigs));
-        };
+        let response = self.request(DESCRIBE_CONFIGS_VERSION, request)?;
         let mut values = BTreeMap::new();
-        for result in answer.results {
+        for result in response.results {
             let message = result.error_message.as_deref();
             accepted(&format!("describe the settings of {name:?}"), result.error_code, message)?;
-            // Not what holds because nobody set it.
+            // Leave out inherited defaults.
             let own = match whose {
                 Whose::Topic(_) => SET_FOR_TOPIC,
                 Whose::Cluster => SET_FOR_CLUSTER,
@@ -152,12 +142,8 @@ impl Client {
     /// All registered brokers.
     pub fn brokers(&mut self) -> Result<Vec<Broker>, ClientError> {
         let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
-        let request = Request::DescribeCluster(request);
-        let Response::DescribeCluster(answer) = self.call(DESCRIBE_CLUSTER_VERSION, &request)?
-        else {
-            return Err(self.unexpected(ApiKey::DescribeCluster));
-        };
-        accepted("describe the cluster", answer.error_code, answer.error_message.as_deref())?;
+        let response = self.request(DESCRIBE_CLUSTER_VERSION, request)?;
+        accepted("describe the cluster", response.error_code, response.error_message.as_deref())?;
         let broker =
             |broker: kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker| {
                 Broker {
@@ -168,7 +154,7 @@ impl Client {
                     fenced: broker.is_fenced,
                 }
             };
-        Ok(answer.brokers.into_iter().map(broker).collect())
+        Ok(response.brokers.into_iter().map(broker).collect())
     }
 }
 

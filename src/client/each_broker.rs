@@ -8,13 +8,12 @@ use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
 use super::access::Access;
 use super::blocking::Client;
-use crate::wire::{Request, Response};
 
 const DESCRIBE_CLUSTER_VERSION: i16 = 0;
 
-/// What `ask` gets from each broker that the one at `bootstrap` knows to be there, over a connection of
-/// its own. `None` if one does not tell. Every wait ends after `timeout`.
-pub(super) fn ask_each<T>(
+/// Calls `ask` with a new connection to each live broker. Returns `None` if any call fails.
+/// `timeout` applies to each request.
+pub(super) fn query_each<T>(
     access: &Access,
     bootstrap: SocketAddr,
     timeout: Duration,
@@ -30,14 +29,10 @@ pub(super) fn ask_each<T>(
     brokers.map(ask).collect()
 }
 
-/// The cluster as the broker at the other end sees it, and whatever else `request` asks of it.
+/// Sends a DescribeCluster request, whose tagged fields may ask for further data.
 pub(super) fn describe(
     client: &mut Client,
     request: DescribeClusterRequest,
 ) -> Option<DescribeClusterResponse> {
-    let answer = client.call(DESCRIBE_CLUSTER_VERSION, &Request::DescribeCluster(request));
-    match answer.ok()? {
-        Response::DescribeCluster(response) => Some(response),
-        _ => None,
-    }
+    client.request(DESCRIBE_CLUSTER_VERSION, request).ok()
 }

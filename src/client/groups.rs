@@ -1,4 +1,4 @@
-//! Consumer groups as the brokers that coordinate them tell of them, as plain values with a JSON form.
+//! Lists, describes and deletes consumer groups.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,24 +11,24 @@ use kafka_protocol::messages::{
 use serde::Serialize;
 
 use super::blocking::{Client, ClientError, accepted};
-/// The leaders of its partitions are the groups' coordinators.
+/// The offsets topic, whose partition leaders are the group coordinators.
 pub use crate::protocol::group::coordinator::OFFSETS_TOPIC;
 use crate::protocol::group::subscription::EmbeddedProtocol;
 use crate::types::ErrorCode;
-use crate::wire::{self, ApiKey, Request, Response};
+use crate::wire::{self, ApiKey};
 
-// All older than KIP-848, so that any Kafka from 2.6 on serves them.
+// These versions predate KIP-848, so Kafka 2.6 and later support them.
 const METADATA_VERSION: i16 = 4;
 const FIND_COORDINATOR_VERSION: i16 = 3;
 const LIST_VERSION: i16 = 4;
 const DESCRIBE_VERSION: i16 = 5;
 const DELETE_VERSION: i16 = 2;
 const OFFSET_FETCH_VERSION: i16 = 7;
-/// How often, and how many times, a coordinator is looked for that is on its way.
+/// The backoff and the number of attempts while the coordinator is not available.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const TRIES: usize = 100;
 
-/// A group among others.
+/// A group as ListGroups reports it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct ListedGroup {
     /// Its name.
@@ -41,13 +41,13 @@ pub struct ListedGroup {
     pub coordinator: i32,
 }
 
-/// A group by itself.
+/// A group with its members and offsets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Group {
-    /// What the list says.
+    /// The group's name, state and coordinator.
     #[serde(flatten)]
     pub listed: ListedGroup,
-    /// How partitions are assigned, in a stable group.
+    /// The assignment protocol, if the group is stable.
     pub protocol: String,
     /// Its members.
     pub members: Vec<Member>,
@@ -60,11 +60,11 @@ pub struct Group {
 pub struct Member {
     /// Its id.
     pub member: String,
-    /// A static member's name for itself.
+    /// The `group.instance.id` of a static member.
     pub instance: Option<String>,
-    /// What its client calls itself.
+    /// The client id.
     pub client: String,
-    /// Partitions by topic; `None` where they are written in a way that is not known here.
+    /// The assigned partitions by topic; `None` if the assignment's format is unknown.
     pub assigned: Option<BTreeMap<String, Vec<i32>>>,
 }
 
@@ -75,15 +75,13 @@ pub struct Brokers {
 }
 
 impl Brokers {
-    /// Those that `client` knows of.
+    /// Discovers the brokers through `client`.
     ///
     /// # Errors
     /// [`ClientError`].
     pub fn of(mut client: Client) -> Result<Brokers, ClientError> {
-        let request = Request::Metadata(MetadataRequest::default().with_topics(Some(vec![])));
-        let Response::Metadata(metadata) = client.call(METADATA_VERSION, &request)? else {
-            return Err(client.unexpected(ApiKey::Metadata));
-        };
+        let request = MetadataRequest::default().with_topics(Some(vec![]));
+        let metadata = client.request(METADATA_VERSION, request)?;
         let address = |host: &str, port: i32| match host.contains(':') {
             true => format!("[{host}]:{port}"),
             false => format!("{host}:{port}"),
@@ -97,15 +95,13 @@ impl Brokers {
     /// Every group of the cluster, by name.
     ///
     /// # Errors
-    /// [`ClientError`]: a broker that cannot be asked may coordinate groups.
+    /// [`ClientError`] if any broker fails, since the list could then be incomplete.
     pub fn groups(&mut self) -> Result<Vec<ListedGroup>, ClientError> {
         let mut groups = Vec::new();
         for (&coordinator, address) in &self.addresses {
             let mut client = self.first.elsewhere(address)?;
-            let request = Request::ListGroups(ListGroupsRequest::default());
-            let Response::ListGroups(listed) = client.call(LIST_VERSION, &request)? else {
-                return Err(client.unexpected(ApiKey::ListGroups));
-            };
+            let request = ListGroupsRequest::default();
+            let listed = client.request(LIST_VERSION, request)?;
             accepted(&format!("list groups of broker {coordinator}"), listed.error_code, None)?;
             groups.extend(listed.groups.into_iter().map(|group| ListedGroup {
                 group: group.group_id.to_string(),
@@ -121,16 +117,13 @@ impl Brokers {
     /// One group, with its members and offsets.
     ///
     /// # Errors
-    /// [`ClientError`]; that there is no such group, too.
+    /// [`ClientError`], also if the group does not exist.
     pub fn describe(&mut self, name: &str) -> Result<Group, ClientError> {
         let (coordinator, mut client) = self.coordinator(name)?;
         let group = group_id(name);
         let request = DescribeGroupsRequest::default().with_groups(vec![group.clone()]);
-        let answer = client.call(DESCRIBE_VERSION, &Request::DescribeGroups(request))?;
-        let Response::DescribeGroups(mut answer) = answer else {
-            return Err(client.unexpected(ApiKey::DescribeGroups));
-        };
-        let Some(described) = answer.groups.pop() else {
+        let mut response = client.request(DESCRIBE_VERSION, request)?;
+        let Some(described) = response.groups.pop() else {
             return Err(client.unexpected(ApiKey::DescribeGroups));
         };
         let error = match described.group_state.as_str() {
@@ -139,10 +132,7 @@ impl Brokers {
         };
         accepted(&format!("describe group {name}"), error, None)?;
         let request = OffsetFetchRequest::default().with_group_id(group).with_topics(None);
-        let answer = client.call(OFFSET_FETCH_VERSION, &Request::OffsetFetch(request))?;
-        let Response::OffsetFetch(fetched) = answer else {
-            return Err(client.unexpected(ApiKey::OffsetFetch));
-        };
+        let fetched = client.request(OFFSET_FETCH_VERSION, request)?;
         accepted(&format!("offsets of group {name}"), fetched.error_code, None)?;
         let offsets = fetched.topics.iter().map(|topic| {
             let partitions = topic.partitions.iter();
@@ -162,34 +152,27 @@ impl Brokers {
         })
     }
 
-    /// Forgets a group and its offsets.
+    /// Deletes a group and its offsets.
     ///
     /// # Errors
-    /// [`ClientError`]; that it has members, or does not exist, too.
+    /// [`ClientError`], also if the group has members or does not exist.
     pub fn delete(&mut self, name: &str) -> Result<(), ClientError> {
         let (_, mut client) = self.coordinator(name)?;
         let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id(name)]);
-        let answer = client.call(DELETE_VERSION, &Request::DeleteGroups(request))?;
-        let Response::DeleteGroups(answer) = answer else {
-            return Err(client.unexpected(ApiKey::DeleteGroups));
-        };
-        let mut results = answer.results.iter();
+        let response = client.request(DELETE_VERSION, request)?;
+        let mut results = response.results.iter();
         results.try_for_each(|it| accepted(&format!("delete group {name}"), it.error_code, None))
     }
 
-    /// The broker that coordinates a group. The first to ask may have to wait for the offsets topic.
+    /// Connects to a group's coordinator, retrying while the offsets topic is being created.
     fn coordinator(&mut self, group: &str) -> Result<(i32, Client), ClientError> {
         let request = FindCoordinatorRequest::default().with_key(group.to_owned().into());
-        let request = Request::FindCoordinator(request);
         let mut tries = 0;
         loop {
-            let answer = self.first.call(FIND_COORDINATOR_VERSION, &request)?;
-            let Response::FindCoordinator(found) = answer else {
-                return Err(self.first.unexpected(ApiKey::FindCoordinator));
-            };
+            let found = self.first.request(FIND_COORDINATOR_VERSION, request.clone())?;
             tries += 1;
-            let is_coming = found.error_code == ErrorCode::CoordinatorNotAvailable.code();
-            if is_coming && tries < TRIES {
+            let is_unavailable = found.error_code == ErrorCode::CoordinatorNotAvailable.code();
+            if is_unavailable && tries < TRIES {
                 std::thread::sleep(RETRY_PAUSE);
                 continue;
             }

@@ -1,8 +1,8 @@
-//! Watches who leads a topic's first partition, and which brokers come and go, as an observer of the
-//! metadata log: what a broker hears, when a broker hears it. For measuring elections from outside. Blocks.
+//! Measures elections by following the metadata log, as a broker does. Reports leader changes of a
+//! topic's first partition and the fencing of brokers. Calls block.
 //!
-//! A controller stamps each batch of records when it writes them down, so what is told holds both
-//! that instant and the one at which the batch, committed by then, had been read.
+//! Each decision has two times: when the controller wrote its batch, and when the committed batch
+//! was read here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -12,35 +12,33 @@ use std::time::Duration;
 
 use super::blocking::{Client, ClientError};
 use super::metadata_log::{FETCH_VERSION, MetadataLogReader, Read, ReadError, Unknown};
+use super::wall_clock::WallClock;
 use crate::measure::clock;
 use crate::measure::failover::{Decision, Ruling, Successor};
 use crate::protocol::metadata::{Endpoint, PartitionChange, Record};
-use crate::types::{
-    BrokerId, ErrorCode, MonotonicTime, Offset, PartitionId, TopicId, TopicPartition,
-};
-use crate::wire::{ApiKey, Request, Response};
+use crate::types::{BrokerId, ErrorCode, Offset, PartitionId, TopicId, TopicPartition};
 
-/// How long a fetch waits for records: an end of the watch is looked for this often.
+/// The fetch's maximum wait, which bounds how long a stop request goes unnoticed.
 const FETCH_WAIT: Duration = Duration::from_millis(100);
-/// How long a controller may take to answer; longer than it waits.
+/// Must exceed [`FETCH_WAIT`].
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Between two attempts to find the active controller.
-const ASK_AGAIN: Duration = Duration::from_millis(20);
+/// The pause between attempts to find the active controller.
+const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
-/// What is heard.
+/// An event from the metadata log.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Heard {
-    /// A decision, and where the broker it names as leader listens.
+    /// A decision, with the new leader's address if it elects one.
     Decision(Decision, Option<SocketAddr>),
-    /// Something in the log is not known, and does not matter here; in words.
+    /// A note that a record of an unknown type was skipped.
     Note(String),
 }
 
-/// Tells everything about the first partition of `topic`, and of the cluster's brokers, to `hear`, until
-/// `stop`. Begins with the oldest, from before the call.
+/// Reads the log from its start until `stop` is set. Calls `hear` for each decision about a broker
+/// or the first partition of `topic`.
 ///
 /// # Errors
-/// [`ReadError`]: the log cannot be read on, so that nothing later was heard.
+/// [`ReadError`] if a record cannot be decoded, which ends the watch.
 pub fn watch(
     controllers: &[SocketAddr],
     topic: &str,
@@ -56,10 +54,10 @@ pub fn watch(
         }
         match follow(*controller, &mut observed, &mut log, stop, hear) {
             Err(Ended::Log(error)) => return Err(error),
-            // One that is down, or not active, is asked again after the others.
+            // This controller is down or inactive; try the next one.
             Ok(()) | Err(Ended::Client(_)) => {}
         }
-        thread::sleep(ASK_AGAIN);
+        thread::sleep(RETRY_BACKOFF);
     }
     Ok(())
 }
@@ -73,7 +71,7 @@ enum Ended {
     Log(#[from] ReadError),
 }
 
-/// Reads one controller's log until it has no more to say.
+/// Follows one controller's log until it returns an error or `stop` is set.
 fn follow(
     controller: SocketAddr,
     observed: &mut Observed,
@@ -82,15 +80,13 @@ fn follow(
     hear: &mut dyn FnMut(Heard),
 ) -> Result<(), Ended> {
     let mut client = Client::connect(&controller.to_string(), RESPONSE_TIMEOUT)?;
+    let mut wall_clock = WallClock::of(controller);
     while !stop.load(Ordering::Relaxed) {
         let (asked, from) = (clock::now(), log.next_offset());
-        let request = Request::Fetch(log.request(None, FETCH_WAIT));
-        let answer = client.ask(FETCH_VERSION, &request)?;
+        let request = log.request(None, FETCH_WAIT);
+        let response = client.request_in(FETCH_VERSION, request)?;
         let seen = clock::now();
-        let Response::Fetch(answer) = answer else {
-            return Err(client.unexpected(ApiKey::Fetch).into());
-        };
-        let answered = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
+        let answered = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
         let Some(answered) = answered else { return Ok(()) };
         if answered.error != ErrorCode::None {
             match log.refused(answered.current_leader) {
@@ -98,11 +94,12 @@ fn follow(
                 false => return Ok(()),
             }
         }
+        wall_clock.update(&mut client, answered.records.is_empty())?;
         let high_watermark = answered.high_watermark.unwrap_or(Offset::ZERO);
         log.read(&answered.records, high_watermark, &mut |read| match read {
             Read::PassedOver(words) => hear(Heard::Note(words)),
             Read::Record { written_ms, record, .. } => {
-                let decided = on_monotonic_clock(written_ms).min(seen);
+                let decided = wall_clock.to_monotonic(written_ms).min(seen);
                 let Observed { partition, leaders } = &mut *observed;
                 for what in partition.apply(&record).into_iter().chain(leaders.apply(&record)) {
                     let address = partition.address_of(what);
@@ -110,22 +107,22 @@ fn follow(
                 }
             }
         })?;
-        // Kafka's controller answers at once with what is not committed yet.
+        // Kafka's controller returns uncommitted records immediately, so avoid a busy loop.
         if log.next_offset() == from && seen.since(asked) < FETCH_WAIT {
-            thread::sleep(ASK_AGAIN);
+            thread::sleep(RETRY_BACKOFF);
         }
     }
     Ok(())
 }
 
-/// What the log said so far.
+/// The state built from the records read so far.
 #[derive(Default)]
 struct Observed {
     partition: Partition,
     leaders: Leaders,
 }
 
-/// Who leads how many partitions of the cluster.
+/// The leader of every partition, and how many partitions each broker leads.
 #[derive(Default)]
 struct Leaders {
     by_partition: BTreeMap<TopicPartition, BrokerId>,
@@ -151,7 +148,7 @@ impl Leaders {
                 let gone: Vec<_> = self.by_partition.keys().filter(of_it).copied().collect();
                 gone.into_iter().filter_map(|partition| self.moved(partition, None)).last()
             }
-            // It registers again before it is unfenced.
+            // A newly registered broker starts out fenced.
             Record::RegisterBroker(broker) => self.fenced(broker.broker),
             _ => None,
         }
@@ -178,7 +175,7 @@ impl Leaders {
     }
 }
 
-/// What the log said of the partition so far.
+/// The state of the watched partition.
 #[derive(Default)]
 struct Partition {
     topic: String,
@@ -189,7 +186,7 @@ struct Partition {
 }
 
 impl Partition {
-    /// Where the leader of a ruling listens.
+    /// The address of the leader that `ruling` elects.
     fn address_of(&self, ruling: Ruling) -> Option<SocketAddr> {
         match ruling {
             Ruling::Leader { broker, .. } => self.brokers.get(&broker).copied(),
@@ -204,7 +201,7 @@ impl Partition {
                 address.and_then(|address| self.brokers.insert(broker.broker, address));
             }
             Record::Topic { name, id } if *name == self.topic => self.id = Some(*id),
-            Record::Partition(id, created) if self.is_it(*id) => {
+            Record::Partition(id, created) if self.is_watched(*id) => {
                 self.isr.clone_from(&created.isr);
                 self.elr.clone_from(&created.elr);
                 return created.leader.map(|broker| {
@@ -212,7 +209,7 @@ impl Partition {
                     Ruling::Leader { broker, from, known: None }
                 });
             }
-            Record::PartitionChange(change) if self.is_it(change.id) => {
+            Record::PartitionChange(change) if self.is_watched(change.id) => {
                 return self.changed(change);
             }
             Record::BrokerRegistrationChange(change) if change.fenced == Some(true) => {
@@ -223,7 +220,7 @@ impl Partition {
         None
     }
 
-    fn is_it(&self, id: TopicPartition) -> bool {
+    fn is_watched(&self, id: TopicPartition) -> bool {
         Some(id.topic) == self.id && id.partition == PartitionId(0)
     }
 
@@ -248,14 +245,6 @@ impl Partition {
         }
         ruling
     }
-}
-
-/// An instant of the wall clock on the monotonic one, as far apart as the two are now.
-fn on_monotonic_clock(wall_ms: i64) -> MonotonicTime {
-    let ago_ms = clock::wall_ms().saturating_sub(wall_ms);
-    let ago = Duration::from_millis(u64::try_from(ago_ms).unwrap_or(0));
-    let ago_ns = u64::try_from(ago.as_nanos()).unwrap_or(u64::MAX);
-    MonotonicTime(clock::now().0.saturating_sub(ago_ns))
 }
 
 fn address_of(endpoint: &Endpoint) -> Option<SocketAddr> {

@@ -1,6 +1,6 @@
-//! One connection to one node that is meant to stay up: opened, and reopened after a pause.
+//! A connection to one node that reconnects after a backoff.
 //!
-//! Leaves to others what is sent over it, and to a [`Dial`] how connections are made.
+//! A link tracks only the connection's state. A [`Dial`] opens and closes the connection.
 
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
@@ -14,8 +14,8 @@ use crate::types::MonotonicTime;
 /// broker needs, short against any outage worth reporting.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 
-/// What makes and ends connections: an engine, or a network that is made up. That one is up or gone
-/// is told later.
+/// Opens and closes connections, on an engine or a simulated network. Outcomes arrive later as
+/// events.
 pub trait Dial<C> {
     /// Starts to connect.
     fn dial(&mut self, address: SocketAddr) -> C;
@@ -51,7 +51,7 @@ enum State<C> {
     Up(C),
 }
 
-/// A connection to `address`.
+/// A reconnecting connection to one address.
 #[derive(Debug)]
 pub struct Link<C = ConnectionId> {
     address: SocketAddr,
@@ -84,7 +84,7 @@ impl<C: Copy + PartialEq> Link<C> {
         *self.tls = tls;
     }
 
-    /// Where to.
+    /// The address that the link connects to.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -105,7 +105,7 @@ impl<C: Copy + PartialEq> Link<C> {
         }
     }
 
-    /// It is told that the connection is up.
+    /// Marks the connection as established.
     pub fn on_connected(&mut self) {
         if let State::Connecting(connection) = self.state {
             self.state = State::Up(connection);
@@ -117,8 +117,7 @@ impl<C: Copy + PartialEq> Link<C> {
         self.address = address;
     }
 
-    /// It listens at `address` now. If that is elsewhere and the connection is down, the pause
-    /// after an attempt at the old place has no meaning any more.
+    /// Changes the address. If it differs and the link is down, the remaining backoff is skipped.
     pub fn moved_to(&mut self, address: SocketAddr) {
         if address != self.address
             && let State::Down { retry_at } = &mut self.state
@@ -128,12 +127,12 @@ impl<C: Copy + PartialEq> Link<C> {
         self.redirect(address);
     }
 
-    /// It is told that the connection is gone.
+    /// Marks the connection as closed and starts the backoff.
     pub fn on_closed(&mut self, now: MonotonicTime) {
         self.state = State::Down { retry_at: now.plus(RECONNECT_PAUSE) };
     }
 
-    /// Gives the connection up: it is closed, and reopened after the pause.
+    /// Closes the connection and starts the backoff.
     pub fn give_up(&mut self, dial: &mut (impl Dial<C> + ?Sized), now: MonotonicTime) {
         if let State::Connecting(connection) | State::Up(connection) = self.state {
             dial.hang_up(connection);

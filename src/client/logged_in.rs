@@ -83,12 +83,12 @@ impl Session {
 }
 
 impl<A> LoggedIn<A> {
-    /// `app`, whose connections all log in as `login` says.
+    /// Wraps `app` so that its connections authenticate with `login`.
     pub fn new(app: A, login: Login) -> LoggedIn<A> {
         LoggedIn { app, login, sessions: BTreeMap::new() }
     }
 
-    /// The app alone.
+    /// Returns the wrapped app.
     pub fn into_app(self) -> A {
         self.app
     }

@@ -27,6 +27,7 @@ pub(crate) mod storage;
 pub mod topics;
 pub mod traffic;
 pub mod versions;
+mod wall_clock;
 pub mod workbench;
 
 #[doc(hidden)]

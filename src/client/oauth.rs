@@ -19,7 +19,8 @@ use super::sasl::{Login, Mechanism};
 use crate::engine::tls::Tls;
 use crate::measure::{clock, threads};
 
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// HTTP statuses after which the request is repeated.
+const TRANSIENT: [&str; 6] = ["408", "429", "500", "502", "503", "504"];
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
 /// Assumed for a token that states no expiry.
 const LIFETIME_S: u64 = 600;
@@ -37,17 +38,30 @@ pub(crate) enum Source {
     /// A file that holds the token.
     File(PathBuf),
     /// OAuth's client credentials grant.
-    Endpoint(Endpoint),
+    Endpoint(Box<Endpoint>),
 }
 
+#[derive(Clone)]
 pub(crate) struct Endpoint {
     /// `host[:port]`.
     pub(crate) authority: String,
     pub(crate) path: String,
     pub(crate) tls: Option<Tls>,
-    pub(crate) client_id: String,
-    pub(crate) client_secret: String,
-    pub(crate) scope: Option<String>,
+    /// `id:secret`.
+    pub(crate) credentials: String,
+    /// The request's form fields besides the grant type.
+    pub(crate) parameters: Vec<(&'static str, String)>,
+    pub(crate) timing: Timing,
+}
+
+/// A timeout of zero means none.
+#[derive(Clone, Copy)]
+pub(crate) struct Timing {
+    pub(crate) connect_timeout: Duration,
+    pub(crate) read_timeout: Duration,
+    /// The wait before the first retry. It doubles until the waits add up to `backoff_total`.
+    pub(crate) backoff: Duration,
+    pub(crate) backoff_total: Duration,
 }
 
 /// Gets a first token, and keeps it current for as long as the process runs.
@@ -123,7 +137,7 @@ fn expiry_s(token: &str) -> Option<u64> {
 impl Endpoint {
     /// A token, and its `expires_in`.
     fn token(&self) -> Result<(String, Option<u64>), String> {
-        let response = self.post()?;
+        let response = self.post_with_retries()?;
         let (head, body) = response.split_once("\r\n\r\n").ok_or("the response is not HTTP")?;
         let status = head.lines().next().and_then(|line| line.split_once(' '));
         let status = status.map_or("", |(_, status)| status);
@@ -132,6 +146,7 @@ impl Endpoint {
         let body: Value = serde_json::from_str(&body).unwrap_or_default();
         match body["access_token"].as_str().filter(|_| status.starts_with("200")) {
             Some(token) => Ok((token.to_owned(), body["expires_in"].as_u64())),
+            None if is_transient(&response) => Err(format!("HTTP {status}, also when retried")),
             None => {
                 let error = body["error"].as_str().unwrap_or("no access_token");
                 Err(format!("HTTP {status}, {error}: check the client id, secret and scope"))
@@ -139,15 +154,29 @@ impl Endpoint {
         }
     }
 
+    fn post_with_retries(&self) -> Result<String, String> {
+        let Timing { mut backoff, backoff_total: mut left, .. } = self.timing;
+        loop {
+            let response = self.post()?;
+            backoff = backoff.min(left);
+            if backoff.is_zero() || !is_transient(&response) {
+                return Ok(response);
+            }
+            thread::sleep(backoff);
+            left -= backoff;
+            backoff *= 2;
+        }
+    }
+
     fn post(&self) -> Result<String, String> {
-        let Endpoint { authority, path, tls, client_id, client_secret, scope } = self;
-        let scope = scope.as_deref().map(|scope| format!("&scope={}", form_encoded(scope)));
-        let body = format!("grant_type=client_credentials{}", scope.unwrap_or_default());
+        let Endpoint { authority, path, tls, credentials, parameters, timing } = self;
+        let mut body = "grant_type=client_credentials".to_owned();
+        body.extend(parameters.iter().map(|(name, it)| format!("&{name}={}", form_encoded(it))));
         let request = format!(
             "POST {path} HTTP/1.1\r\nHost: {authority}\r\nAuthorization: Basic {}\r\n\
              Accept: application/json\r\nContent-Type: application/x-www-form-urlencoded\r\n\
              Content-Length: {}\r\nConnection: close\r\n\r\n{body}",
-            STANDARD.encode(format!("{client_id}:{client_secret}")),
+            STANDARD.encode(credentials),
             body.len()
         );
         let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
@@ -157,16 +186,25 @@ impl Endpoint {
         let host = host.trim_matches(['[', ']']);
         let mut socket = Err(std::io::Error::other("the host has no address"));
         for address in (host, port).to_socket_addrs().map_err(|error| error.to_string())? {
-            socket = socket.or_else(|_| TcpStream::connect_timeout(&address, TIMEOUT));
+            socket = socket.or_else(|_| match timing.connect_timeout.is_zero() {
+                true => TcpStream::connect(address),
+                false => TcpStream::connect_timeout(&address, timing.connect_timeout),
+            });
         }
         let exchanged = socket.and_then(|socket| {
-            socket.set_read_timeout(Some(TIMEOUT))?;
+            socket.set_read_timeout(Some(timing.read_timeout).filter(|it| !it.is_zero()))?;
             let Some(tls) = tls else { return exchange(socket, &request) };
             let connection = tls.for_host(host).greet(socket.peer_addr()?);
             exchange(StreamOwned::new(connection.map_err(std::io::Error::other)?, socket), &request)
         });
         exchanged.map_err(|error| error.to_string())
     }
+}
+
+/// Whether the endpoint was busy, or closed the connection without a response.
+fn is_transient(response: &str) -> bool {
+    let status = response.split_whitespace().nth(1);
+    response.is_empty() || status.is_some_and(|status| TRANSIENT.contains(&status))
 }
 
 fn exchange(mut stream: impl Read + Write, request: &str) -> std::io::Result<String> {
@@ -192,7 +230,7 @@ fn dechunked(mut rest: &str) -> Option<String> {
     }
 }
 
-fn form_encoded(text: &str) -> String {
+pub(crate) fn form_encoded(text: &str) -> String {
     let encoded = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._".contains(&byte) {
         true => char::from(byte).to_string(),
         false => format!("%{byte:02X}"),

@@ -1,4 +1,4 @@
-//! The voters of the metadata log, how far each is, and who leads them: the active controller.
+//! Describes the controller quorum: its leader, its voters and their progress.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use serde::Serialize;
 
 use super::blocking::{Client, ClientError, accepted};
-use crate::wire::{ApiKey, QUORUM_VOTER_CLIENT_ID, Request, Response};
+use crate::wire::{ApiKey, QUORUM_VOTER_CLIENT_ID};
 
 const VERSION: i16 = 2;
 const TOPIC: &str = "__cluster_metadata";
@@ -22,7 +22,7 @@ const TOPIC: &str = "__cluster_metadata";
 pub struct Quorum {
     /// The active controller.
     pub leader: i32,
-    /// Its epoch: the term.
+    /// The leader's epoch, which is the Raft term.
     pub leader_epoch: i32,
     /// Offset after the last committed record.
     pub high_watermark: i64,
@@ -30,9 +30,9 @@ pub struct Quorum {
     pub log_end_offset: i64,
     /// Records that the slowest voter lacks.
     pub max_follower_lag: i64,
-    /// All of them, its leader among them.
+    /// All voters, including the leader.
     pub voters: Vec<Member>,
-    /// Brokers.
+    /// The brokers that follow the log.
     pub observers: Vec<Member>,
 }
 
@@ -41,39 +41,36 @@ pub struct Quorum {
 pub struct Member {
     /// Its node id.
     pub id: i32,
-    /// `host:port`; unknown of observers.
+    /// `host:port`; `None` for observers.
     pub address: Option<String>,
-    /// Unknown of a voter that has not answered this leader yet.
+    /// `None` for a voter that has not responded to this leader yet.
     pub log_end_offset: Option<i64>,
-    /// Records it lacks.
+    /// How many records it is behind the leader.
     pub lag: Option<i64>,
-    /// Milliseconds since the epoch; the leader's own is now.
+    /// The Unix time of its last fetch. For the leader, this is the current time.
     pub last_fetch_timestamp_ms: Option<i64>,
-    /// The same clock: when it last had all there was.
+    /// The Unix time at which it was last caught up.
     pub last_caught_up_timestamp_ms: Option<i64>,
 }
 
 impl Client {
-    /// Any node tells: one that does not lead the voters asks the one that does.
+    /// Describes the quorum. Any node forwards the request to the active controller.
     ///
     /// # Errors
-    /// [`ClientError`]; `Refused` with LEADER_NOT_AVAILABLE while there is none.
+    /// [`ClientError`]; `Refused` with LEADER_NOT_AVAILABLE while the quorum has no leader.
     pub fn quorum(&mut self) -> Result<Quorum, ClientError> {
         let name = TopicName(StrBytes::from_static_str(TOPIC));
         let topic = TopicData::default()
             .with_topic_name(name)
             .with_partitions(vec![PartitionData::default().with_partition_index(0)]);
         let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-        let answer = self.call(VERSION, &Request::DescribeQuorum(request))?;
-        let Response::DescribeQuorum(answer) = answer else {
-            return Err(self.unexpected(ApiKey::DescribeQuorum));
-        };
+        let response = self.request(VERSION, request)?;
         let what = "describe the quorum";
-        accepted(what, answer.error_code, answer.error_message.as_deref())?;
-        let partition = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
+        accepted(what, response.error_code, response.error_message.as_deref())?;
+        let partition = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
         let partition = partition.ok_or_else(|| self.unexpected(ApiKey::DescribeQuorum))?;
         accepted(what, partition.error_code, partition.error_message.as_deref())?;
-        Ok(quorum(&partition, &answer.nodes))
+        Ok(quorum(&partition, &response.nodes))
     }
 }
 
@@ -98,7 +95,7 @@ fn quorum(partition: &Described, nodes: &[Node]) -> Quorum {
         leader_epoch: partition.leader_epoch,
         high_watermark: partition.high_watermark,
         log_end_offset,
-        // A voter that has not answered may lack everything.
+        // A voter that has not responded counts as lacking the whole log.
         max_follower_lag: voters.iter().map(|v| v.lag.unwrap_or(log_end_offset)).max().unwrap_or(0),
         voters,
         observers: partition.observers.iter().map(member).collect(),
@@ -109,8 +106,7 @@ fn known(value: i64) -> Option<i64> {
     (value >= 0).then_some(value)
 }
 
-/// The quorum if the controller at `address` leads it, which nobody else is asked about; every wait
-/// ends after `timeout`.
+/// Describes the quorum only if the controller at `address` leads it. The request is not forwarded.
 ///
 /// # Errors
 /// As [`Client::quorum`]: `Refused` says that it does not lead.

@@ -16,11 +16,11 @@ use crate::types::ErrorCode;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const ATTEMPTS: u32 = 4;
-/// Multiplied by the number of attempts so far.
+/// The retry backoff, which is multiplied by the number of attempts so far.
 const BACKOFF: Duration = Duration::from_millis(500);
 const TOPICS_PER_REQUEST: usize = 100;
 
-/// Clones share the list.
+/// The names of a run's topics. Clones share the list.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunTopics {
     prefix: String,
@@ -79,7 +79,7 @@ impl RunTopics {
             });
             if let Err(error) = outcome {
                 cleanup.left.extend(pending.iter().map(|name| (name.clone(), error.to_string())));
-                // A cluster that does not respond is waited for once.
+                // Do not retry after a timeout.
                 if started.elapsed() >= TIMEOUT {
                     break;
                 }
@@ -118,7 +118,7 @@ impl RunTopics {
                 | ErrorCode::RequestTimedOut
                 | ErrorCode::LeaderNotAvailable
                 | ErrorCode::NetworkException => continue,
-                // Its creation may have been refused as well.
+                // The topic may not exist, if its creation was refused too.
                 _ => {
                     let found = client.metadata(Some(vec![topic]))?.topics;
                     let unknown = ErrorCode::UnknownTopicOrPartition.code();

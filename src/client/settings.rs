@@ -1,4 +1,4 @@
-//! Settings of a topic or of the cluster, changed while it runs.
+//! Changes dynamic settings of a topic or the cluster.
 
 use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
@@ -8,21 +8,20 @@ use kafka_protocol::messages::{IncrementalAlterConfigsRequest, UpdateFeaturesReq
 
 use super::blocking::{Client, ClientError, accepted};
 use crate::wire::config_numbers::{BROKER, TOPIC};
-use crate::wire::{ApiKey, Request, Response};
 
 const VERSION: i16 = 1;
 const UPDATE_FEATURES_VERSION: i16 = 2;
-/// UpdateFeatures' types of upgrade: up, and down whatever is lost by it.
+/// The upgrade types of UpdateFeatures. An unsafe downgrade may lose metadata.
 const UPGRADE: i8 = 1;
 const UNSAFE_DOWNGRADE: i8 = 3;
 const DELETE: i8 = 1;
 
-/// Whose settings.
+/// The resource that settings belong to.
 #[derive(Clone, Copy, Debug)]
 pub enum Whose<'a> {
-    /// A topic's own.
+    /// One topic.
     Topic(&'a str),
-    /// Those that hold for every topic without its own.
+    /// The cluster-wide defaults for all topics.
     Cluster,
 }
 
@@ -37,10 +36,11 @@ impl<'a> Whose<'a> {
 }
 
 impl Client {
-    /// Sets values and removes others: all of it is done, or nothing.
+    /// Sets and deletes settings atomically.
     ///
     /// # Errors
-    /// [`ClientError::Refused`]; under the others the change may come about nevertheless.
+    /// [`ClientError::Refused`] if the change was rejected. After other errors it may still be
+    /// applied.
     pub fn alter_settings(
         &mut self,
         whose: Whose<'_>,
@@ -64,21 +64,17 @@ impl Client {
             .with_resource_name(name.to_owned().into())
             .with_configs(set.chain(delete).collect());
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-        let request = Request::IncrementalAlterConfigs(request);
-        let Response::IncrementalAlterConfigs(answer) = self.call(VERSION, &request)? else {
-            return Err(self.unexpected(ApiKey::IncrementalAlterConfigs));
-        };
+        let response = self.request(VERSION, request)?;
         let what = match whose {
             Whose::Topic(name) => format!("alter topic {name}"),
             Whose::Cluster => "alter the cluster's defaults".to_owned(),
         };
-        answer.responses.iter().try_for_each(|outcome| {
+        response.responses.iter().try_for_each(|outcome| {
             accepted(&what, outcome.error_code, outcome.error_message.as_deref())
         })
     }
 
-    /// Finalizes a feature at `level`: above the one it is at, or below (`is_downgrade`), whatever is
-    /// lost by that.
+    /// Finalizes a feature at `level`. With `is_downgrade` this is an unsafe downgrade.
     ///
     /// # Errors
     /// As [`Client::alter_settings`].
@@ -93,11 +89,8 @@ impl Client {
             .with_max_version_level(level)
             .with_upgrade_type(if is_downgrade { UNSAFE_DOWNGRADE } else { UPGRADE });
         let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
-        let request = Request::UpdateFeatures(request);
-        let Response::UpdateFeatures(answer) = self.call(UPDATE_FEATURES_VERSION, &request)? else {
-            return Err(self.unexpected(ApiKey::UpdateFeatures));
-        };
+        let response = self.request(UPDATE_FEATURES_VERSION, request)?;
         let what = format!("finalize {feature} at level {level}");
-        accepted(&what, answer.error_code, answer.error_message.as_deref())
+        accepted(&what, response.error_code, response.error_message.as_deref())
     }
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::access::Access;
-use super::each_broker::{ask_each, describe};
+use super::each_broker::{describe, query_each};
 use crate::measure::storage::StorageReport;
 use crate::types::{BrokerId, ClockId, MonotonicTime};
 use crate::wire;
@@ -13,14 +13,14 @@ use crate::wire;
 /// Each broker's report, and the clock of its times.
 pub(crate) type StorageReports = BTreeMap<BrokerId, (ClockId, StorageReport)>;
 
-/// With the events since the `earlier` reports, if there are any. Empty if a broker does not report.
+/// Reads each broker's report, with the events since `earlier`. Empty if a broker does not report.
 pub(crate) fn storage_reports(
     access: &Access,
     bootstrap: SocketAddr,
     timeout: Duration,
     earlier: Option<&StorageReports>,
 ) -> StorageReports {
-    let reports = ask_each(access, bootstrap, timeout, |client, broker| {
+    let reports = query_each(access, bootstrap, timeout, |client, broker| {
         let id = BrokerId(broker.broker_id.0);
         let since = earlier.map_or(u64::MAX, |all| all.get(&id).map_or(0, |(_, own)| own.at_ns));
         let response =

@@ -12,13 +12,13 @@ use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, TopicNa
 use super::access::Access;
 use super::blocking::{Client, ClientError, accepted};
 use crate::types::ErrorCode;
-use crate::wire::{ApiKey, Request, Response, millis};
+use crate::wire::{ApiKey, millis};
 
 const CREATE_TOPICS_VERSION: i16 = 7;
 const DELETE_TOPICS_VERSION: i16 = 6;
 /// How long the controller may take to delete topics.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(15);
-/// While the cluster has no controller.
+/// The pause between attempts while the cluster has no controller.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 impl Client {
@@ -33,22 +33,17 @@ impl Client {
         let request = DeleteTopicsRequest::default()
             .with_topics(names.iter().map(topic).collect())
             .with_timeout_ms(millis(DELETE_TIMEOUT));
-        match self.call(DELETE_TOPICS_VERSION, &Request::DeleteTopics(request))? {
-            Response::DeleteTopics(response) => Ok(response.responses),
-            _ => Err(self.unexpected(ApiKey::DeleteTopics)),
-        }
+        Ok(self.request(DELETE_TOPICS_VERSION, request)?.responses)
     }
 
     /// Creates `topics`.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] for the first that the cluster refused; others may be there. Under the
-    /// other errors the topics may come about nevertheless.
+    /// [`ClientError::Refused`] for the first rejected topic; others may have been created. After
+    /// any other error, all may have been created.
     pub fn create_topics(&mut self, topics: Vec<CreatableTopic>) -> Result<(), ClientError> {
-        let request = Request::CreateTopics(CreateTopicsRequest::default().with_topics(topics));
-        let Response::CreateTopics(answer) = self.call(CREATE_TOPICS_VERSION, &request)? else {
-            return Err(self.unexpected(ApiKey::CreateTopics));
-        };
+        let request = CreateTopicsRequest::default().with_topics(topics);
+        let answer = self.request(CREATE_TOPICS_VERSION, request)?;
         answer.topics.iter().try_for_each(|topic| {
             let what = format!("create topic {}", topic.name.0);
             accepted(&what, topic.error_code, topic.error_message.as_deref())
@@ -99,7 +94,7 @@ fn creatable(name: &str, shape: (i32, i16), settings: &[(String, String)]) -> Cr
         .with_configs(settings.iter().map(config).collect())
 }
 
-/// One code for each of `topics`.
+/// Sends a validate-only request and returns one error code per topic.
 fn validate(
     broker: (SocketAddr, &Access),
     topics: &[CreatableTopic],
@@ -138,10 +133,7 @@ fn validate_once(
         .with_timeout_ms(millis(timeout))
         .with_validate_only(true);
     let mut client = Client::connect_as(access, &address.to_string(), timeout)?;
-    let response = client.call(CREATE_TOPICS_VERSION, &Request::CreateTopics(request))?;
-    let Response::CreateTopics(response) = response else {
-        return Err(client.unexpected(ApiKey::CreateTopics));
-    };
+    let response = client.request(CREATE_TOPICS_VERSION, request)?;
     let code = |topic: &CreatableTopic| {
         let result = response.topics.iter().find(|result| result.name == topic.name);
         result.map(|result| ErrorCode::from_code(result.error_code))

@@ -1,4 +1,4 @@
-//! What the brokers of a cluster have exchanged with each other and with everybody else.
+//! Reads the traffic counters and the status of a cluster's brokers.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -7,31 +7,32 @@ use std::time::Duration;
 use kafka_protocol::messages::DescribeClusterRequest;
 
 use super::access::Access;
-use super::each_broker::{ask_each, describe};
+use super::each_broker::{describe, query_each};
+use crate::types::cold::ColdCollect;
 use crate::types::{BrokerEpoch, BrokerId, Exchange};
 use crate::wire;
 
-/// One broker's count.
+/// One broker's traffic counters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerTraffic {
-    /// Whose.
+    /// The broker's id.
     pub broker: BrokerId,
-    /// Its epoch: with another one it has begun to count anew.
+    /// The broker epoch. A change means that the counters were reset.
     pub epoch: Option<BrokerEpoch>,
     /// Its zone.
     pub zone: Option<String>,
-    /// With whom and what for, since it started.
+    /// The traffic since the broker started, by peer and purpose.
     pub exchanges: Vec<Exchange>,
 }
 
-/// Of every broker that the one at `bootstrap` knows to be there. `None` if one does not tell: another
-/// product's, or one that is gone. Every wait ends after `timeout`.
+/// Reads the counters of every live broker. Returns `None` if a broker is down or does not report
+/// them, as with Apache Kafka. `timeout` applies to each request.
 pub fn traffic(
     access: &Access,
     bootstrap: SocketAddr,
     timeout: Duration,
 ) -> Option<Vec<BrokerTraffic>> {
-    ask_each(access, bootstrap, timeout, |client, broker| {
+    query_each(access, bootstrap, timeout, |client, broker| {
         let request = wire::ask_traffic(DescribeClusterRequest::default());
         let told = wire::told_traffic(&describe(client, request)?)?;
         Some(BrokerTraffic {
@@ -52,9 +53,9 @@ pub(crate) fn statuses(
     bootstrap: SocketAddr,
     timeout: Duration,
 ) -> BTreeMap<BrokerId, BrokerStatus> {
-    let statuses = ask_each(access, bootstrap, timeout, |client, broker| {
+    let statuses = query_each(access, bootstrap, timeout, |client, broker| {
         let status = wire::status::read(&describe(client, wire::status::request())?)?;
         Some((BrokerId(broker.broker_id.0), status))
     });
-    statuses.into_iter().flatten().collect()
+    statuses.into_iter().flatten().cold_collect()
 }

@@ -1,14 +1,14 @@
-//! Which APIs a node serves, in which versions: its answer to ApiVersions.
+//! Negotiates API versions from a node's ApiVersions response.
 
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use crate::wire::{ApiKey, Request, VersionRange};
 
-/// The version that tells who asks.
+/// The first version that carries the client's name.
 pub const API_VERSIONS_VERSION: i16 = 3;
 
-/// The question.
+/// Builds an ApiVersions request.
 pub fn request(client_name: &'static str) -> Request {
     let version = StrBytes::from_static_str(env!("CARGO_PKG_VERSION"));
     Request::ApiVersions(
@@ -18,8 +18,7 @@ pub fn request(client_name: &'static str) -> Request {
     )
 }
 
-/// The newest version of `api` that lies in `usable` and that a node which answered `response`
-/// serves; `None` if there is none.
+/// The newest version of `api` within `usable` that `response` lists, if any.
 pub fn newest(response: &ApiVersionsResponse, api: ApiKey, usable: VersionRange) -> Option<i16> {
     let served = response.api_keys.iter().find(|served| served.api_key == api.code())?;
     let newest = usable.max.min(served.max_version);

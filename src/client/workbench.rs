@@ -1,5 +1,4 @@
-//! A client that plays the brokers of a cluster, for measuring a controller: one request at a time,
-//! nothing in between but the socket.
+//! A client that impersonates brokers to benchmark a controller, one request at a time.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,7 +16,6 @@ use uuid::Uuid;
 use super::blocking::{Client, ClientError};
 use crate::protocol::metadata::{FeatureRange, supported_features};
 use crate::types::ErrorCode;
-use crate::wire::{Request, Response};
 
 const REGISTRATION_VERSION: i16 = 4;
 const HEARTBEAT_VERSION: i16 = 1;
@@ -31,18 +29,18 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// Why the controller could not be measured.
 #[derive(Debug, thiserror::Error)]
 pub enum WorkbenchError {
-    /// The connection failed, or an answer makes no sense.
+    /// The connection failed or a response was malformed.
     #[error("controller: {0}")]
     Client(#[from] ClientError),
-    /// An answer is for another request.
-    #[error("the controller answered something else than {0}")]
+    /// A response does not match its request.
+    #[error("the controller sent an unexpected response to {0}")]
     Answer(&'static str),
     /// The controller refused.
     #[error("{what}: {error}")]
     Refused {
-        /// What was asked.
+        /// The request's API.
         what: &'static str,
-        /// Its answer.
+        /// The error code in the response.
         error: ErrorCode,
     },
 }
@@ -53,12 +51,12 @@ pub struct Workbench {
     client: Client,
     epochs: Vec<i64>,
     topic: Uuid,
-    /// Equal for all partitions: each change is one of every partition that was asked for.
+    /// Each partition's epoch, which grows by one with every change.
     partition_epochs: Vec<i32>,
 }
 
 impl Workbench {
-    /// Registers three brokers, unfences them, and has a topic of `partitions` created.
+    /// Registers and unfences three brokers, and creates a topic with `partitions` partitions.
     ///
     /// # Errors
     /// [`WorkbenchError`], among them NOT_CONTROLLER if another one is active.
@@ -79,25 +77,22 @@ impl Workbench {
         Ok(bench)
     }
 
-    /// One AlterPartition that changes the first `count` partitions: out of the ISR goes the last
-    /// replica, or back it comes, in turns.
+    /// Sends one AlterPartition for the first `count` partitions. Calls alternately remove the last
+    /// replica from the ISR and add it back.
     ///
     /// # Errors
     /// [`WorkbenchError`].
     pub fn alter(&mut self, count: usize) -> Result<(), WorkbenchError> {
         let request = self.alteration(count);
-        let answer = self.client.ask(ALTER_PARTITION_VERSION, &request)?;
-        let Response::AlterPartition(answer) = answer else {
-            return Err(WorkbenchError::Answer("AlterPartition"));
-        };
-        let partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
-        let codes = std::iter::once(answer.error_code).chain(partitions.map(|p| p.error_code));
+        let response = self.client.request_in(ALTER_PARTITION_VERSION, request)?;
+        let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        let codes = std::iter::once(response.error_code).chain(partitions.map(|p| p.error_code));
         codes.into_iter().try_for_each(|code| checked("AlterPartition", code))?;
         self.partition_epochs.iter_mut().take(count).for_each(|epoch| *epoch += 1);
         Ok(())
     }
 
-    fn alteration(&self, count: usize) -> Request {
+    fn alteration(&self, count: usize) -> AlterPartitionRequest {
         let partitions =
             self.partition_epochs.iter().take(count).enumerate().map(|(index, &epoch)| {
                 let members = if epoch % 2 == 0 { 2 } else { 3 };
@@ -114,12 +109,10 @@ impl Workbench {
             });
         let topic =
             TopicData::default().with_topic_id(self.topic).with_partitions(partitions.collect());
-        Request::AlterPartition(
-            AlterPartitionRequest::default()
-                .with_broker_id(BROKERS[0].into())
-                .with_broker_epoch(self.epochs[0])
-                .with_topics(vec![topic]),
-        )
+        AlterPartitionRequest::default()
+            .with_broker_id(BROKERS[0].into())
+            .with_broker_epoch(self.epochs[0])
+            .with_topics(vec![topic])
     }
 
     fn register(&mut self, broker: i32, cluster_id: &str) -> Result<i64, WorkbenchError> {
@@ -140,13 +133,8 @@ impl Workbench {
             .with_listeners(vec![listener])
             .with_features(supported_features().into_iter().map(feature).collect())
             .with_log_dirs(vec![Uuid::new_v4()]);
-        let request = Request::BrokerRegistration(request);
-        match self.client.ask(REGISTRATION_VERSION, &request)? {
-            Response::BrokerRegistration(answer) => {
-                checked("BrokerRegistration", answer.error_code).map(|()| answer.broker_epoch)
-            }
-            _ => Err(WorkbenchError::Answer("BrokerRegistration")),
-        }
+        let response = self.client.request_in(REGISTRATION_VERSION, request)?;
+        checked("BrokerRegistration", response.error_code).map(|()| response.broker_epoch)
     }
 
     fn unfence(&mut self, broker: i32, epoch: i64) -> Result<(), WorkbenchError> {
@@ -154,10 +142,7 @@ impl Workbench {
             .with_broker_id(broker.into())
             .with_broker_epoch(epoch)
             .with_current_metadata_offset(epoch);
-        match self.client.ask(HEARTBEAT_VERSION, &Request::BrokerHeartbeat(request))? {
-            Response::BrokerHeartbeat(answer) => checked("BrokerHeartbeat", answer.error_code),
-            _ => Err(WorkbenchError::Answer("BrokerHeartbeat")),
-        }
+        checked("BrokerHeartbeat", self.client.request_in(HEARTBEAT_VERSION, request)?.error_code)
     }
 
     fn create_topic(&mut self, partitions: usize) -> Result<(), WorkbenchError> {
@@ -172,16 +157,10 @@ impl Workbench {
             .with_replication_factor(-1)
             .with_assignments((0..partitions).map(assignment).collect());
         let request = CreateTopicsRequest::default().with_topics(vec![topic]);
-        match self.client.ask(CREATE_TOPICS_VERSION, &Request::CreateTopics(request))? {
-            Response::CreateTopics(answer) => {
-                let [topic] = answer.topics.as_slice() else {
-                    return Err(WorkbenchError::Answer("CreateTopics"));
-                };
-                self.topic = topic.topic_id;
-                checked("CreateTopics", topic.error_code)
-            }
-            _ => Err(WorkbenchError::Answer("CreateTopics")),
-        }
+        let response = self.client.request_in(CREATE_TOPICS_VERSION, request)?;
+        let topic = response.topics.first().ok_or(WorkbenchError::Answer("CreateTopics"))?;
+        self.topic = topic.topic_id;
+        checked("CreateTopics", topic.error_code)
     }
 }
 

@@ -12,6 +12,7 @@ use serde_json::Value;
 pub(crate) use crate::measure::machine::differences;
 use crate::results::added_settings;
 use crate::results::schema::{Cell, Factors, RunResult, Samples};
+use crate::types::cold::ColdCollect;
 
 use super::cluster::Cluster;
 
@@ -20,6 +21,9 @@ const LOAD_FREE: [&str; 2] = ["repeats", "seed"];
 
 /// The setting that marks a run as slowed down on purpose.
 pub const SLOWDOWN_KEY: &str = "injected_slowdown";
+
+/// A setting that is listed only if it is not `uring`, so that older series continue.
+const DRIVER_ENGINE: &str = "driver.engine";
 
 /// What can stand against a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -104,6 +108,7 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
     let implied = added_settings::implied();
     let completed = |result: &RunResult| -> BTreeMap<String, String> {
         let mut all = settings(result);
+        all.entry(DRIVER_ENGINE.to_owned()).or_insert_with(|| "uring".to_owned());
         for (key, value) in &implied {
             all.entry(key.clone()).or_insert_with(|| shown(value));
         }
@@ -127,6 +132,11 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
     let known = |cell: &Cell| base.cells.iter().any(|other| are_twins(other, cell));
     if !new.cells.iter().any(known) {
         add(Kind::Workload, "BASE and NEW have no cell in common".to_owned());
+        if let [Some(base), Some(new)] = [base, new].map(|it| it.workload.matrix.get("engine"))
+            && base != new
+        {
+            add(Kind::Workload, format!("matrix.engine is {base} in BASE and {new} in NEW"));
+        }
     }
     for (side, result) in [("BASE", base), ("NEW", new)] {
         if result.tool.build != "release" {
@@ -187,7 +197,8 @@ pub fn settings(result: &RunResult) -> BTreeMap<String, String> {
         // Deprecated copies of factors: cells are matched by the factors themselves.
         .filter(|(_, key, _)| !workload.matrix.contains_key(*key))
         .map(|(table, key, value)| (format!("{table}.{key}"), shown(value)))
-        .collect()
+        .chain(result.has_epoll_driver().then(|| (DRIVER_ENGINE.to_owned(), "epoll".to_owned())))
+        .cold_collect()
 }
 
 /// Keys whose values differ. A key that one side does not have says nothing: another release may

@@ -151,7 +151,7 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<String>) {
 }
 
 /// Why nothing may be concluded from `result`; `None` if it is sound: complete, every cell with
-/// samples, no record failed.
+/// samples, no record failed. Injected outages may cause refusals below min ISR.
 pub fn unsound(result: &RunResult) -> Option<String> {
     let reason = |text: &Option<String>| text.as_deref().unwrap_or("no reason given").to_owned();
     if result.status == Status::Partial {
@@ -161,7 +161,9 @@ pub fn unsound(result: &RunResult) -> Option<String> {
         if cell.status == Status::Partial {
             return Some(format!("{} is partial ({})", cell.name, reason(&cell.status_reason)));
         }
-        if let Some((name, count)) = cell.errors.first_key_value() {
+        let is_expected =
+            |name: &str| name.starts_with("NOT_ENOUGH_REPLICAS") && !cell.outages().is_empty();
+        if let Some((name, count)) = cell.errors.iter().find(|(name, _)| !is_expected(name)) {
             return Some(format!("{}: {}", cell.name, count.describe(name)));
         }
         let is_empty = cell.factors.acks != "0" && cell.latency.acknowledged.count == 0;

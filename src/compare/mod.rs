@@ -16,8 +16,8 @@ pub(crate) mod cluster;
 pub mod comparable;
 mod fairness;
 pub mod gate;
-pub mod interval;
 pub(crate) mod method;
+pub(crate) mod outages;
 pub mod replication;
 pub mod report;
 pub mod row;
@@ -25,6 +25,8 @@ pub mod systems;
 pub mod text;
 pub mod verdict;
 pub mod within;
+
+pub use crate::statistics::bootstrap as interval;
 
 #[cfg(test)]
 mod tests;

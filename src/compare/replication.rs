@@ -9,7 +9,7 @@ use crate::report::{cost, numbers};
 use crate::results::schema::{Cell, Factors, Latency, RunResult};
 use crate::results::sweeps::Sweep;
 use crate::results::traffic::Purpose;
-use crate::types::median::median;
+use crate::statistics::median::median;
 use crate::types::{Replication, StoreProfile};
 
 use super::within::{self, percent};

@@ -8,6 +8,7 @@ use crate::results::schema::{Cell, RunResult};
 use super::blocks::{BlockError, Blocks, Endpoint, complete_repeats, per_repeat, whole_run};
 use super::comparable::{Obstacle, are_twins};
 use super::interval::{CONFIDENCE, Estimate};
+use super::outages;
 use super::row::{CellBlocks, Pair, RateSource, Row, rows};
 use super::verdict::{self, Correction};
 
@@ -34,7 +35,7 @@ pub struct Options {
 pub enum Endpoints {
     /// All that have samples.
     All,
-    /// The acknowledgement, or the consumer's where nothing is acknowledged.
+    /// Those that clients feel, which are all but the commit.
     Main,
 }
 
@@ -193,6 +194,7 @@ fn repeats_of(cell: &Cell) -> Result<CellBlocks, BlockError> {
     let [acknowledged, committed, consumed, paused] = Endpoint::ALL.map(blocks);
     Ok(CellBlocks {
         latencies: [acknowledged?, committed?, consumed?, paused?],
+        outages: outages::per_repeat(cell),
         rates: complete_repeats(cell).map(|repeat| repeat.achieved_per_s).collect(),
     })
 }
@@ -205,6 +207,7 @@ fn runs_of<'a>(cells: impl Iterator<Item = &'a Cell> + Clone) -> Result<CellBloc
     let [acknowledged, committed, consumed, paused] = Endpoint::ALL.map(blocks);
     Ok(CellBlocks {
         latencies: [acknowledged?, committed?, consumed?, paused?],
+        outages: outages::per_run(&Vec::from_iter(cells.clone())),
         rates: cells.map(|cell| cell.rate.achieved_per_s).collect(),
     })
 }

@@ -2,11 +2,12 @@
 
 use serde::Serialize;
 
-use crate::measure::histogram::Percentile;
+use crate::measure::histogram::{PERCENTILES, Percentile};
 use crate::report::{claims, numbers};
 
 use super::blocks::{Blocks, Endpoint};
 use super::interval::{self, BLOCKS_MIN, Estimate};
+use super::outages::OutageFigure;
 use super::report::{Endpoints, Options};
 use super::verdict::Verdict;
 
@@ -45,7 +46,7 @@ impl Metric {
 /// One figure of a cell on both sides.
 #[derive(Clone, Debug, Serialize)]
 pub struct Row {
-    /// What it is about.
+    /// What it is about. A figure of outages has the p50 of the latency that it is part of.
     #[serde(skip)]
     pub metric: Metric,
     /// The same in words.
@@ -82,6 +83,7 @@ pub struct Row {
 pub(super) struct CellBlocks {
     pub(super) latencies: [Blocks; 4],
     pub(super) rates: Vec<f64>,
+    pub(super) outages: Vec<OutageFigure>,
 }
 
 /// What determines a cell's rate.
@@ -105,10 +107,6 @@ pub(super) fn rows(pair: &Pair, paired: bool, options: &Options) -> Vec<Row> {
     let mut rows = Vec::new();
     let is_main_only = options.endpoints == Endpoints::Main;
     for (at, endpoint) in Endpoint::ALL.into_iter().enumerate() {
-        // Pauses are no latency of the same records: they are looked at beside the main end point.
-        if is_main_only && !rows.is_empty() && endpoint != Endpoint::Paused {
-            continue;
-        }
         let (base, new) = (&pair.base.latencies[at], &pair.new.latencies[at]);
         // A gate names the figures that only the baseline has.
         let is_empty = base.event_count() == 0 || (new.event_count() == 0 && !is_main_only);
@@ -123,6 +121,7 @@ pub(super) fn rows(pair: &Pair, paired: bool, options: &Options) -> Vec<Row> {
     if pair.rate != RateSource::Workload {
         rows.push(rate_row(pair, paired, options));
     }
+    rows.extend(pair.base.outages.iter().map(|base| outage_row(pair, base, paired, options)));
     rows
 }
 
@@ -154,6 +153,21 @@ fn latency_row(pair: &Pair, latency: &LatencyFigure<'_>, paired: bool, options: 
         ));
         row.estimate = None;
     }
+    row
+}
+
+fn outage_row(pair: &Pair, base: &OutageFigure, paired: bool, options: &Options) -> Row {
+    let new = pair.new.outages.iter().find(|new| new.name == base.name);
+    let blocks = (base.blocks_ns.len(), new.map_or(0, |new| new.blocks_ns.len()));
+    let mut row = Row::new(Metric::Latency(base.endpoint, &PERCENTILES[0]), blocks);
+    row.name.clone_from(&base.name);
+    let Some(new) = new else {
+        row.reason = Some("too few outages of the new result had this cost".to_owned());
+        return row;
+    };
+    let figures: [interval::Figure<'_>; 2] =
+        [&|picks| base.median_ns(picks), &|picks| new.median_ns(picks)];
+    row.fill(figures, paired, options.seed ^ stream(&pair.name, &row.name));
     row
 }
 

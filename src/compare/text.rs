@@ -58,6 +58,7 @@ fn latency_row(cell: &CellReport, of: Endpoint) -> Option<Vec<String>> {
         let is_it = |row: &&Row| {
             matches!(row.metric, Metric::Latency(endpoint, percentile)
                 if endpoint == of && percentile.name == name)
+                && row.name == row.metric.name()
         };
         cell.rows.iter().find(is_it)
     };
@@ -149,7 +150,7 @@ pub fn judgement(judgement: &Judgement) -> String {
     for cell in &judgement.report.only_in_new {
         text.push_str(&format!("{:<12} {cell}: not in the baseline\n", "new"));
     }
-    text + outcome(judgement.decision)
+    text + &outcome(judgement.figures.iter().map(|judged| judged.decision))
 }
 
 /// The line of one figure, and its reason below it.
@@ -167,12 +168,17 @@ pub(crate) fn figure(judged: &Judged, change: Option<String>) -> String {
     format!("{label:<12} {cell}: {figure}{change}\n{reason}")
 }
 
-/// The last line of a gate.
-pub(crate) fn outcome(decision: Decision) -> &'static str {
-    match decision {
-        Decision::Pass => "gate: PASS\n",
-        Decision::Regression => "gate: REGRESSION\n",
-        Decision::Inconclusive => "gate: INCONCLUSIVE, no regression found\n",
-        Decision::NotJudged => "gate: NOTHING could be judged\n",
+/// The last line of a gate, from the decisions on its figures.
+pub(crate) fn outcome(figures: impl Iterator<Item = Decision> + Clone) -> String {
+    let count = figures.clone().count();
+    let passed = figures.clone().filter(|figure| *figure == Decision::Pass).count();
+    match Decision::overall(figures) {
+        Decision::Pass => "gate: PASS\n".to_owned(),
+        Decision::Regression => "gate: REGRESSION\n".to_owned(),
+        Decision::Inconclusive => format!(
+            "gate: INCONCLUSIVE for {} of {count} figures; {passed} passed, no regression found\n",
+            count - passed
+        ),
+        Decision::NotJudged => "gate: NOTHING could be judged\n".to_owned(),
     }
 }

@@ -7,6 +7,7 @@
 use serde::Serialize;
 
 use super::interval::{CONFIDENCE, Estimate};
+use crate::types::cold::ColdSort;
 
 /// What is known about a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -48,7 +49,7 @@ impl Correction {
     pub fn adjust(self, probabilities: &[f64]) -> Vec<f64> {
         let count = probabilities.len();
         let mut order: Vec<usize> = (0..count).collect();
-        order.sort_by(|a, b| probabilities[*a].total_cmp(&probabilities[*b]));
+        order.cold_sort_by(|a, b| probabilities[*a].total_cmp(&probabilities[*b]));
         let mut adjusted = vec![1.0; count];
         match self {
             Correction::Holm => {

@@ -67,14 +67,15 @@ impl Workload {
         (0..self.load.repeats).map(round).collect()
     }
 
-    pub(super) fn blocks(&self) -> Vec<Block> {
+    pub(crate) fn blocks(&self) -> Vec<Block> {
         let cells = self.cells();
         let of_one_cluster = |a: &Cell, b: &Cell| match a.system {
             SystemKind::Kafka => {
                 b.system == SystemKind::Kafka && a.cluster.zone_rtt == b.cluster.zone_rtt
             }
             SystemKind::Ackmark => {
-                let started_with = |c: &Cell| (c.system, c.engine, c.durability, c.cluster);
+                let started_with =
+                    |c: &Cell| (c.system, self.engine_of(c), c.durability, c.cluster);
                 started_with(a) == started_with(b)
             }
         };

@@ -21,7 +21,7 @@ const HOST_HEAD: [&str; 2] = ["ssh", "address"];
 /// Where the load is, unless the file says so.
 const DRIVER_RACK: &str = "driver";
 
-/// See the module.
+/// The parsed hosts file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostFile {
     /// What `ssh` reads instead of the user's own configuration; relative to the file's folder.

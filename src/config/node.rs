@@ -13,8 +13,8 @@ use crate::experiment::rebalance::group::OffsetsTopic;
 use crate::experiment::replication::cluster::Cluster;
 use crate::experiment::values::{Flag, bytes, count, time, time_above_zero};
 use crate::types::{
-    AlterPartitionPolicy, BrokerId, CommitRoute, DurabilityMode, EngineKind, FetchPipeline, Idle,
-    Replication, ServeFollowers, StorePlace, StoreProfile,
+    AlterPartitionPolicy, BrokerId, CommitRoute, DurabilityMode, Engine, EngineKind, FetchPipeline,
+    Idle, Replication, ServeFollowers, StorePlace, StoreProfile,
 };
 
 keys! {
@@ -175,6 +175,19 @@ keys! {
 }
 
 impl BrokerConfig {
+    /// `None` leaves the choice to what the host allows.
+    pub(crate) fn named_engine(&self) -> Option<Engine> {
+        let named = self.storage.named_engine;
+        (named.is_some() || self.engine != EngineKind::Uring)
+            .then(|| Engine::of(self.engine, named))
+    }
+
+    pub(crate) fn on_engine(mut self, engine: Option<Engine>) -> BrokerConfig {
+        self.engine = engine.map_or(EngineKind::Uring, Engine::kind);
+        self.storage.named_engine = engine.filter(|it| *it != Engine::Glommio);
+        self
+    }
+
     /// How the logs of the offsets topic are kept.
     pub fn offsets_log(&self) -> LogConfig {
         match self.offsets_topic.durability {

@@ -6,7 +6,7 @@ use crate::experiment::keys::Read;
 use crate::experiment::replication::cluster::Cluster;
 use crate::experiment::units::Scalar;
 use crate::experiment::values::Values;
-use crate::types::{DurabilityMode, LogLayout, Preparation};
+use crate::types::{DurabilityMode, Engine, LogLayout, Preparation};
 
 /// Layout, segment preparation and journal of a broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +20,12 @@ pub struct StorageConfig {
     pub journal_directory: Option<PathBuf>,
     /// Size of each shard's journal.
     pub journal_bytes: u64,
+    /// `uring` or `epoll`, if the broker was given one of them. It is here because `BrokerConfig`
+    /// cannot gain a field; use that type's methods.
+    pub(crate) named_engine: Option<Engine>,
+    /// The number of brokers for which the logs that one of them leads are spread evenly over its
+    /// shards. It is not taken from the metadata, because an open log cannot change its shard.
+    pub(crate) stripe_brokers: usize,
 }
 
 impl Default for StorageConfig {
@@ -29,14 +35,16 @@ impl Default for StorageConfig {
             preparation: None,
             journal_directory: None,
             journal_bytes: Cluster::journal_bytes().default,
+            named_engine: None,
+            stripe_brokers: Cluster::brokers().default,
         }
     }
 }
 
 impl StorageConfig {
     /// Its keys in a broker's `[log]` table.
-    pub(super) const KEYS: [&str; 4] =
-        ["layout", "segment_preparation", "journal_directory", "journal_bytes"];
+    pub(super) const KEYS: [&str; 5] =
+        ["layout", "segment_preparation", "journal_directory", "journal_bytes", "stripe_brokers"];
 
     /// What a workload sets. The journal directory is the parent of all brokers' directories.
     pub(crate) fn of(cluster: &Cluster, layout: LogLayout) -> StorageConfig {
@@ -45,6 +53,8 @@ impl StorageConfig {
             preparation: cluster.segment_preparation,
             journal_directory: cluster.journal_directory.clone(),
             journal_bytes: cluster.journal_bytes,
+            named_engine: None,
+            stripe_brokers: cluster.brokers,
         }
     }
 
@@ -56,6 +66,8 @@ impl StorageConfig {
             preparation: reader.one("segment_preparation", &Cluster::segment_preparation())?,
             journal_directory: directory.map(|directory| folder.join(directory)),
             journal_bytes: reader.one("journal_bytes", &Cluster::journal_bytes())?,
+            named_engine: None,
+            stripe_brokers: reader.one("stripe_brokers", &Cluster::brokers())?,
         })
     }
 
@@ -65,6 +77,7 @@ impl StorageConfig {
             ("layout", Cluster::log_layout().values.write(&self.layout)),
             ("segment_preparation", Cluster::segment_preparation().values.write(&self.preparation)),
             ("journal_bytes", Cluster::journal_bytes().values.write(&self.journal_bytes)),
+            ("stripe_brokers", Cluster::brokers().values.write(&self.stripe_brokers)),
         ]
     }
 

@@ -48,6 +48,12 @@ impl<T: Known, V: Clone> Raw<T, V> {
         self.fields.get(key).cloned()
     }
 
+    /// The table as if `key` had been left out.
+    pub(super) fn without(mut self, key: &str) -> Raw<T, V> {
+        self.fields.remove(key);
+        self
+    }
+
     /// What stands in the table `prefix` of it, `a.` for the table `a`.
     pub(super) fn within<U>(&self, prefix: &str) -> Raw<U, V> {
         let inner = |(key, value): (&String, &V)| {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::driver::error::DriverError;
 
-/// How long each of several addresses of a broker may take to be connected to.
+/// The connect timeout for each of a broker's addresses.
 const ADDRESS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The first address of `host` that accepts connections. Blocks, so it is called only before the load
@@ -26,7 +26,7 @@ pub(super) fn resolve(host: &str, port: i32) -> Result<SocketAddr, DriverError> 
     let listens = |address: &&SocketAddr| {
         addresses.len() == 1 || TcpStream::connect_timeout(address, ADDRESS_TIMEOUT).is_ok()
     };
-    // A broker that is away now may be back at the first one.
+    // If none accepts a connection, use the first: the broker may be restarting.
     addresses.iter().find(listens).or(addresses.first()).copied().ok_or_else(unusable)
 }
 

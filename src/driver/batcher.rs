@@ -1,7 +1,7 @@
-//! Makes the batches: takes due records from a partition's load and encodes them.
+//! Encodes a partition's due records into batches.
 //!
-//! Hot path: no allocation per record; one buffer per batch, which the builder takes back where the
-//! batch before it is gone, and its records' intended times.
+//! Hot path: nothing is allocated per record. Each batch needs its records' intended times and one
+//! buffer, which is reused once the previous batch has been dropped.
 
 use bytes::Bytes;
 
@@ -20,9 +20,10 @@ pub struct Batcher {
     payload: Payload,
     builder: BatchBuilder,
     times: Vec<MonotonicTime>,
-    /// When the load began: the zero of its schedules.
+    /// The start of the load, to which all schedules are relative.
     began: MonotonicTime,
-    /// The wall clock at `began`: record timestamps are for people, so one reading will do.
+    /// The wall clock at `began`. Record timestamps are not used for measuring, so one reading is
+    /// enough.
     began_wall_ms: i64,
 }
 
@@ -38,8 +39,8 @@ impl Batcher {
         }
     }
 
-    /// The batch of `partition` that has closed by `now`, if one has, and what is known of it; it
-    /// is not sent yet. `sequence` is an idempotent producer's.
+    /// Encodes the next batch of `partition` if it has closed by `now`. An idempotent producer
+    /// passes its `sequence`.
     pub fn next(
         &mut self,
         partition: PartitionId,

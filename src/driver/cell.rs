@@ -5,8 +5,7 @@
 //! finished. All connections are up before the load begins, so that every partition enters each
 //! phase together (spec/measurement.md M11, M12).
 
-mod setup;
-
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -21,6 +20,7 @@ use crate::driver::fetcher::Fetchers;
 use crate::driver::load::LoadMode;
 use crate::driver::merge::{self, Part};
 use crate::driver::metadata::{MetadataClient, View};
+use crate::driver::payload::Payload;
 use crate::driver::producer::{Producers, Round};
 use crate::driver::progress::{Phase, Progress};
 use crate::driver::recorder::{CellFacts, Recorder};
@@ -29,15 +29,15 @@ use crate::driver::spec::CellSpec;
 use crate::driver::tap::TapWriter;
 use crate::driver::timeline::Exchange;
 use crate::driver::trackers::Trackers;
-use crate::engine::{App, ConnectionId, Event, Io};
+use crate::engine::{App, CloseReason, ConnectionId, Event, Io};
 use crate::measure::clock;
 use crate::measure::evidence::LoadEvidence;
 use crate::types::{MonotonicTime, PartitionId};
 
-/// How often a thread looks whether another is ready to start, or has finished.
+/// How often a thread checks whether the others are ready or have finished.
 const POLL: Duration = Duration::from_millis(1);
 
-/// How often a stop is looked for, progress told, and a connection attempt looked after.
+/// How often to check the stop flag, report progress and retry connections.
 pub(super) const TICK: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +56,7 @@ impl Times {
     }
 }
 
-/// One cell on its way.
+/// The state of a running cell on one thread.
 pub(super) struct CellRun<'a> {
     spec: &'a CellSpec,
     role: &'a Role,
@@ -90,7 +90,7 @@ enum End {
 }
 
 impl<'a> CellRun<'a> {
-    /// A cell that has not started; `spec` has been checked.
+    /// `spec` must have passed [`CellSpec::check`].
     pub(super) fn new(
         bootstrap: SocketAddr,
         spec: &'a CellSpec,
@@ -140,8 +140,8 @@ impl<'a> CellRun<'a> {
         }
     }
 
-    /// What it measured, and what it observed of its own load.
-    pub(super) fn into_result(self) -> Result<Part, DriverError> {
+    /// Returns this thread's measurements and its evidence about the load.
+    pub(super) fn into_result(mut self) -> Result<Part, DriverError> {
         let (at, interrupted) = match self.end {
             Some(End::Measured { at, interrupted }) => (at, interrupted),
             Some(End::Failed(error)) => return Err(error),
@@ -156,12 +156,13 @@ impl<'a> CellRun<'a> {
             LoadMode::OpenLoop { rate, .. } => Some(rate.records_per_s()),
             LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => None,
         };
+        let waits = self.recorder.take_waits(at);
         let mut outcome = self.recorder.finish(at, asked_records_per_s, interrupted);
         merge::limit_to_delivered(self.spec, &mut outcome, &consumer);
         let mut producer = self.producers.evidence();
         producer.lacks_write_permission =
             self.metadata.as_ref().is_some_and(MetadataClient::lacks_write_permission);
-        let evidence = LoadEvidence { producer, consumer, ..LoadEvidence::default() };
+        let evidence = LoadEvidence { producer, consumer, waits, ..LoadEvidence::default() };
         Ok(Part { outcome, evidence })
     }
 
@@ -209,7 +210,8 @@ impl<'a> CellRun<'a> {
             match metadata.on_frame(frame, received) {
                 Ok(Some(view)) => self.on_view(io, view),
                 Ok(None) => {}
-                // Once the load runs it asks again instead: brokers come and go in a fault test.
+                // Errors are fatal only during setup. Under load, faults may take brokers down, so
+                // the request is retried.
                 Err(error) if self.times.is_none() => self.fail(error),
                 Err(_) => {}
             }
@@ -268,7 +270,7 @@ impl<'a> CellRun<'a> {
         }
     }
 
-    /// Work while the load runs or drains.
+    /// Advances the producers and consumers while the load runs or drains.
     fn run(&mut self, io: &mut dyn Io, now: MonotonicTime, times: Times) {
         if let Some(error) = self.producers.take_denied() {
             return self.fail(error);
@@ -360,6 +362,105 @@ impl<'a> CellRun<'a> {
                 None => self.fail(DriverError::Stopped),
             }
         }
+    }
+
+    /// Advances the setup. Waiting for another thread has no timeout, since that thread's error is
+    /// more useful.
+    fn set_up(&mut self, io: &mut dyn Io, now: MonotonicTime) {
+        if self.setup_until.is_some_and(|until| now >= until) {
+            let error = self.setup_failure();
+            return self.fail(error);
+        }
+        let shared = &*self.role.shared;
+        if self.metadata.is_none()
+            && (self.role.creates_topic() || shared.has_topic.load(Ordering::Acquire))
+        {
+            self.setup_until = Some(now.plus(self.spec.setup_timeout));
+            let connect = match (self.role.creates_topic(), self.role.produces) {
+                (true, _) => MetadataClient::create_topic,
+                (false, true) => MetadataClient::produce_to_topic,
+                (false, false) => MetadataClient::describe_topic,
+            };
+            let client = connect(io, self.bootstrap, self.spec).with_brokers(&shared.other_brokers);
+            self.metadata = Some(client.with_assignment(&shared.assignment));
+        }
+        if self.phase == Phase::Connecting {
+            shared.has_topic.store(true, Ordering::Release);
+            self.producers.reopen(io, now);
+            if let Some(fetchers) = &mut self.fetchers {
+                fetchers.reopen(io, now);
+            }
+            let fetchers_are_up = self.fetchers.as_ref().is_none_or(Fetchers::are_up);
+            if self.producers.are_up() && fetchers_are_up && self.setup_until.take().is_some() {
+                shared.connected(now);
+            }
+        }
+        self.poll_at = self.setup_until.is_none().then(|| now.plus(POLL));
+        if let Some(&at) = shared.began.get() {
+            self.begin(at);
+        }
+    }
+
+    /// A failed TLS handshake or login ends the cell at once. Other failures are retried with new
+    /// metadata, since the broker may be restarting, and reported if set-up times out.
+    fn on_closed_in_setup(
+        &mut self,
+        connection: ConnectionId,
+        reason: CloseReason,
+        now: MonotonicTime,
+    ) {
+        let Some(metadata) = &mut self.metadata else { return };
+        let leader = self.producers.peer_of(connection);
+        let peer = match leader.or_else(|| self.fetchers.as_ref()?.peer_of(connection)) {
+            Some((broker, address)) => format!("broker {broker} at {address}"),
+            None if metadata.owns(connection) => format!("the broker at {}", metadata.address()),
+            None => return,
+        };
+        metadata.refresh(now);
+        let error = |why: &str| DriverError::Address(format!("cannot connect to {peer}: {why}"));
+        match reason {
+            CloseReason::Tls(why) => self.fail(why.into()),
+            CloseReason::Error(why) if why.kind() == ErrorKind::PermissionDenied => {
+                self.fail(error(&why.to_string()));
+            }
+            CloseReason::Error(why) => self.connect_error = Some(error(&why.to_string())),
+            _ => self.connect_error = Some(error("the connection was closed")),
+        }
+    }
+
+    fn setup_failure(&mut self) -> DriverError {
+        let refusal = self.metadata.as_mut().and_then(MetadataClient::take_last_error);
+        if let Some(error) = refusal.or_else(|| self.connect_error.take()) {
+            return error;
+        }
+        let (topic, waited) = (self.spec.topic.clone(), self.spec.setup_timeout);
+        if self.phase == Phase::Connecting {
+            return DriverError::Unreachable { topic, waited };
+        }
+        let unready = self.unready.as_ref().and_then(|view| view.not_ready.first());
+        match (unready, &self.metadata) {
+            (Some(partition), _) => DriverError::NotReady { topic, partition: *partition, waited },
+            (None, Some(metadata)) => DriverError::Bootstrap {
+                address: self.bootstrap,
+                waiting_for: metadata.waiting_for(),
+                waited,
+            },
+            (None, None) => DriverError::Stopped,
+        }
+    }
+
+    fn begin(&mut self, at: MonotonicTime) {
+        let Times { measured_from, load_until, .. } =
+            *self.times.insert(Times::new(at, self.spec.warmup, self.spec));
+        let payload = Payload::new(self.spec.seed, self.spec.record_bytes, self.spec.compressible);
+        self.batcher = Some(Batcher::new(payload, self.spec.batch_bytes, at));
+        self.producers.begin(at);
+        self.recorder.begin(measured_from);
+        self.fetched.begin(measured_from..load_until);
+        // Report progress immediately, because the fault injector takes its start time from it.
+        self.tick_at = at;
+        self.poll_at = None;
+        self.phase = Phase::WarmUp;
     }
 }
 

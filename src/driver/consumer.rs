@@ -1,7 +1,7 @@
-//! What the measuring consumer makes of a fetch answer.
+//! Turns the measuring consumer's fetch responses into latency samples.
 //!
-//! Leaves the connections to `fetcher`, the match with what was sent to `tracker`, and the times'
-//! meaning to `recorder`.
+//! `fetcher` owns the connections, `tracker` matches batches to what was sent, and `recorder`
+//! records the times.
 //!
 //! Hot path: no allocation per record; only each batch's first record is looked at.
 
@@ -13,7 +13,7 @@ use crate::record::{self, BatchHeader};
 use crate::types::{MonotonicTime, PartitionId};
 use crate::wire::FetchPartitionResponse;
 
-/// Takes in one partition's part of an answer: first the high watermark's steps, then the batches.
+/// Handles one partition of a fetch response: first the high watermark trace, then the batches.
 pub fn take_in(
     recorder: &mut Recorder,
     tracker: &mut Tracker,
@@ -30,15 +30,15 @@ pub fn take_in(
     }
     for chunk in &partition.records {
         for batch in record::batches(chunk) {
-            // What is behind bytes that are no batch is asked for again.
+            // Stop at an incomplete or invalid batch; the next fetch requests it again.
             let Ok((header, range)) = batch else { return };
             let batch = &chunk[range];
-            take_in_batch(recorder, tracker, partition.partition, &header, batch, seed, received);
+            on_batch(recorder, tracker, partition.partition, &header, batch, seed, received);
         }
     }
 }
 
-fn take_in_batch(
+fn on_batch(
     recorder: &mut Recorder,
     tracker: &mut Tracker,
     partition: PartitionId,

@@ -11,10 +11,10 @@ use crate::engine::tls::TlsError;
 use crate::types::{ErrorCode, PartitionId};
 use crate::wire::{ApiKey, VersionRange, WireError};
 
-/// Why a cell, or the reading back of one, could not be run.
+/// Why a cell could not be run.
 #[derive(Debug, thiserror::Error)]
 pub enum DriverError {
-    /// The cell makes no sense.
+    /// The cell's specification is invalid.
     #[error(transparent)]
     Spec(#[from] SpecError),
     /// The event loop failed.
@@ -23,21 +23,21 @@ pub enum DriverError {
     /// A request timed out during set-up.
     #[error("bootstrap {address}: no response to {waiting_for} within {waited:?}")]
     Bootstrap {
-        /// The address given.
+        /// The bootstrap address.
         address: SocketAddr,
-        /// The request.
+        /// The API of the request that timed out.
         waiting_for: ApiKey,
-        /// How long.
+        /// How long the driver waited.
         waited: Duration,
     },
     /// The cluster is too old or too new.
     #[error("bootstrap {address}: serves no {api} of version {} to {}", usable.min, usable.max)]
     Version {
-        /// Who was asked.
+        /// The broker's address.
         address: SocketAddr,
         /// The API the driver needs.
         api: ApiKey,
-        /// In one of these versions.
+        /// The versions that the driver supports.
         usable: VersionRange,
     },
     /// A cell needs a topic of its own, so that offsets begin at zero.
@@ -46,21 +46,21 @@ pub enum DriverError {
     /// The topic was not created, or cannot be used.
     #[error("topic {topic} was refused: {code}{reason}")]
     TopicRefused {
-        /// Its name.
+        /// The topic's name.
         topic: String,
-        /// The cluster's code.
+        /// The error code in the response.
         code: ErrorCode,
         /// Appended to the code: the broker's message led by `: `, the request that failed, or nothing.
         reason: String,
     },
-    /// The topic has no leader, or not all replicas in sync, in time.
+    /// A partition had no leader or an incomplete ISR when setup timed out.
     #[error("topic {topic}: partition {partition} has no leader or no full ISR after {waited:?}")]
     NotReady {
-        /// Its name.
+        /// The topic's name.
         topic: String,
-        /// The first such partition.
+        /// The first partition that was not ready.
         partition: PartitionId,
-        /// How long.
+        /// How long the driver waited.
         waited: Duration,
     },
     /// A leader does not accept connections.
@@ -68,7 +68,7 @@ pub enum DriverError {
     Unreachable {
         /// The topic.
         topic: String,
-        /// How long.
+        /// How long the driver waited.
         waited: Duration,
     },
     /// The TLS handshake failed.
@@ -84,9 +84,9 @@ pub enum DriverError {
     /// A response cannot be decoded.
     #[error("response from {address}: {source}")]
     Answer {
-        /// Who.
+        /// The broker's address.
         address: SocketAddr,
-        /// What is wrong.
+        /// The decoding error.
         source: WireError,
     },
     /// A request cannot be encoded.
@@ -95,8 +95,8 @@ pub enum DriverError {
     /// A thread cannot be started.
     #[error(transparent)]
     Thread(std::io::Error),
-    /// Stopped from outside, before the load began.
-    #[error("stopped before it was over")]
+    /// The cell was stopped before the load began.
+    #[error("stopped before the load began")]
     Stopped,
 }
 

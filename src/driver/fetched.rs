@@ -12,13 +12,13 @@ use crate::record;
 use crate::types::MonotonicTime;
 use crate::wire::FetchPartitionResponse;
 
-/// Distinct causes kept; a broker controls their text.
+/// Limits the distinct causes kept, because their text comes from the broker.
 const PROBLEMS_MAX: usize = 4;
 
 pub(super) struct Fetched {
     /// Where the cell's records begin, by partition.
     start_offsets: Vec<i64>,
-    /// Relative to those; `None` until a response carries one.
+    /// Relative to `start_offsets`; `None` until a response reports one.
     high_watermarks: Vec<Option<u64>>,
     measured: Range<MonotonicTime>,
     /// Advance of the high watermarks within `measured`.
@@ -58,7 +58,7 @@ impl Fetched {
                 match batch {
                     Ok((header, range)) => self.on_batch(&header, &chunk[range]),
                     Err(error) => {
-                        // A response may end within any batch but its first.
+                        // A truncated last batch is normal, but the first batch must be complete.
                         if index == 0 {
                             self.problem(format!("unreadable batch: {error}"));
                         }

@@ -1,8 +1,8 @@
-//! The fetches: one long poll out to every broker that leads a partition, in a fetch session where the
-//! broker grants one, so that a request names only partitions that were read from since the last.
+//! Keeps one long-polling fetch in flight to every leader. With a fetch session, a request lists
+//! only the partitions whose position has changed.
 //!
-//! Owns the connections and the requests. Leaves positions and the meaning of answers to the
-//! caller. They are connections of their own: a parked fetch would hold up produce answers.
+//! The caller tracks positions and interprets the responses. Fetches use their own connections,
+//! because a parked fetch would block produce responses.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -26,14 +26,14 @@ use crate::wire::{FetchPartitionResponse, TopicRef};
 /// How long the leader may park a fetch: Kafka's own default for consumers.
 const MAX_WAIT: Duration = Duration::from_millis(500);
 
-/// Pause after a fetch that was answered with an error.
+/// The backoff after a fetch error.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct PendingRequest {
     correlation_id: i32,
-    /// A ListOffsets, not a fetch.
-    is_for_starts: bool,
+    /// Whether the request is a ListOffsets rather than a Fetch.
+    is_list_offsets: bool,
     at: MonotonicTime,
 }
 
@@ -42,16 +42,16 @@ struct Fetcher {
     broker: BrokerId,
     link: Link,
     partitions: Vec<usize>,
-    /// What the broker was asked for.
+    /// The client's side of the fetch session.
     session: Asking<Offset>,
-    /// To be named by the next request.
-    unnamed: Vec<usize>,
-    /// Out of range: their log start is asked for before the next fetch.
+    /// The partitions that the next request must list.
+    changed_partitions: Vec<usize>,
+    /// Partitions whose log start offset must be requested before the next fetch.
     out_of_range: Vec<PartitionId>,
     /// The next request begins a session, with all partitions.
-    begins_anew: bool,
-    asked: Option<Asked>,
-    ask_at: MonotonicTime,
+    needs_new_session: bool,
+    pending: Option<PendingRequest>,
+    send_at: MonotonicTime,
 }
 
 /// All fetcher connections of a cell.
@@ -59,34 +59,34 @@ struct Fetcher {
 pub struct Fetchers {
     topic: TopicRef,
     version: i16,
-    answer_timeout: Duration,
+    response_timeout: Duration,
     fetchers: Vec<Fetcher>,
     is_stale: bool,
     error_count: u64,
     last_failure: Option<Failure>,
     throttle: Throttle,
-    /// Partitions whose log lacks the offset that was asked for, each with its log start.
-    cut_short: Vec<(PartitionId, Offset)>,
+    /// Partitions whose fetch offset was out of range, each with its log start offset.
+    resets: Vec<(PartitionId, Offset)>,
 }
 
 impl Fetchers {
-    /// Fetchers for `topic`, without connections yet; an answer may take `request_timeout` longer
-    /// than the leader may park the fetch.
+    /// Creates the fetchers without connecting. A fetch times out `request_timeout` after its
+    /// maximum wait.
     pub fn new(topic: &str, request_timeout: Duration) -> Fetchers {
         Fetchers {
             topic: TopicRef { name: StrBytes::from_string(topic.to_owned()), id: TopicId::ZERO },
             version: FETCH.max,
-            answer_timeout: MAX_WAIT + request_timeout,
+            response_timeout: MAX_WAIT + request_timeout,
             fetchers: Vec::new(),
             is_stale: false,
             error_count: 0,
             last_failure: None,
             throttle: Throttle::default(),
-            cut_short: Vec::new(),
+            resets: Vec::new(),
         }
     }
 
-    /// Deals the partitions out to connections to their leaders, opening what is missing.
+    /// Assigns each partition to its leader's connection, opening connections as needed.
     pub fn apply(&mut self, io: &mut dyn Io, view: &View) {
         let topic_id = TopicId(view.topic_id.into_bytes());
         let is_other = (self.version, self.topic.id) != (view.versions.fetch, topic_id);
@@ -106,25 +106,25 @@ impl Fetchers {
                     link: view.connect(io, leader, address),
                     partitions: vec![partition],
                     session: Asking::default(),
-                    unnamed: Vec::new(),
+                    changed_partitions: Vec::new(),
                     out_of_range: Vec::new(),
-                    begins_anew: true,
-                    asked: None,
-                    ask_at: MonotonicTime::ZERO,
+                    needs_new_session: true,
+                    pending: None,
+                    send_at: MonotonicTime::ZERO,
                 }),
             }
         }
         for (fetcher, before) in self.fetchers.iter_mut().zip(before) {
-            fetcher.begins_anew |= is_other || fetcher.partitions != before;
+            fetcher.needs_new_session |= is_other || fetcher.partitions != before;
         }
     }
 
-    /// Opens lost connections again whose pause is over.
+    /// Reopens lost connections whose backoff has elapsed.
     pub fn reopen(&mut self, io: &mut dyn Io, now: MonotonicTime) {
         self.fetchers.iter_mut().for_each(|fetcher| fetcher.link.reopen_if_due(io, now));
     }
 
-    /// Ends every connection.
+    /// Closes every connection.
     pub fn hang_up(&mut self, io: &mut dyn Io) {
         let now = io.now();
         self.fetchers.drain(..).for_each(|mut fetcher| fetcher.link.give_up(io, now));
@@ -137,17 +137,17 @@ impl Fetchers {
             .all(|fetcher| fetcher.link.up().is_some() || fetcher.partitions.is_empty())
     }
 
-    /// Whether a failure says that leaders have moved; asked once, then forgotten.
+    /// Returns and clears the flag that a failure suggests stale metadata.
     pub fn take_is_stale(&mut self) -> bool {
         std::mem::take(&mut self.is_stale)
     }
 
-    /// Answers with an error so far.
+    /// The number of fetch errors so far.
     pub fn error_count(&self) -> u64 {
         self.error_count
     }
 
-    /// Adds what went wrong with the fetches.
+    /// Adds throttling and the last fetch failure to `evidence`.
     pub(super) fn add_to(&self, evidence: &mut ConsumerEvidence) {
         evidence.throttle = self.throttle;
         evidence
@@ -155,26 +155,26 @@ impl Fetchers {
             .extend(self.last_failure.map(|last| format!("fetches failed with {last}")));
     }
 
-    /// The engine says that a connection is up.
+    /// Marks `connection` as established, if it belongs to a fetcher.
     pub fn on_connected(&mut self, connection: ConnectionId) {
         if let Some(index) = self.position(connection) {
             self.fetchers[index].link.on_connected();
         }
     }
 
-    /// The engine says that a connection is gone.
+    /// Resets the fetcher that owned the closed `connection`, if any.
     pub fn on_closed(&mut self, connection: ConnectionId, now: MonotonicTime) {
         if let Some(index) = self.position(connection) {
             let fetcher = &mut self.fetchers[index];
             fetcher.link.on_closed(now);
             self.last_failure = Some(Failure::Disconnected);
-            (fetcher.asked, fetcher.begins_anew) = (None, true);
+            (fetcher.pending, fetcher.needs_new_session) = (None, true);
             self.is_stale = true;
         }
     }
 
-    /// Sends a fetch on every connection that has none out, from `next_offset` of each partition
-    /// on, and gives up those never answered.
+    /// Sends a fetch from `next_offset` on every idle connection, and closes connections whose
+    /// request has timed out.
     pub fn pump(
         &mut self,
         io: &mut dyn Io,
@@ -182,15 +182,16 @@ impl Fetchers {
         now: MonotonicTime,
     ) {
         for fetcher in &mut self.fetchers {
-            if fetcher.asked.is_some_and(|asked| asked.at.plus(self.answer_timeout) <= now) {
+            if fetcher.pending.is_some_and(|pending| pending.at.plus(self.response_timeout) <= now)
+            {
                 fetcher.link.give_up(io, now);
                 self.last_failure = Some(Failure::TimedOut);
-                (fetcher.asked, fetcher.begins_anew) = (None, true);
+                (fetcher.pending, fetcher.needs_new_session) = (None, true);
                 self.is_stale = true;
             }
             fetcher.link.reopen_if_due(io, now);
             let Some(connection) = fetcher.link.up() else { continue };
-            if fetcher.asked.is_some() || fetcher.ask_at > now || fetcher.partitions.is_empty() {
+            if fetcher.pending.is_some() || fetcher.send_at > now || fetcher.partitions.is_empty() {
                 continue;
             }
             if !fetcher.out_of_range.is_empty() {
@@ -200,38 +201,40 @@ impl Fetchers {
                     log_starts::request(correlation_id, &self.topic.name, &partitions)
                 {
                     io.send(connection, frame, &[]);
-                    fetcher.asked = Some(Asked { correlation_id, is_for_starts: true, at: now });
+                    fetcher.pending =
+                        Some(PendingRequest { correlation_id, is_list_offsets: true, at: now });
                     continue;
                 }
             }
-            if std::mem::take(&mut fetcher.begins_anew) {
+            if std::mem::take(&mut fetcher.needs_new_session) {
                 fetcher.session.begin_anew();
-                fetcher.unnamed.clone_from(&fetcher.partitions);
+                fetcher.changed_partitions.clone_from(&fetcher.partitions);
             }
             let topic = &self.topic;
-            let named = fetcher.unnamed.drain(..);
+            let named = fetcher.changed_partitions.drain(..);
             let named = named.map(|partition| (of(topic, partition), next_offset(partition)));
             let Some(ask) = fetcher.session.ask(named.collect()) else { continue };
             let correlation_id = fetcher.link.correlation_id();
             let frame = messages::fetch(correlation_id, self.version, topic, MAX_WAIT, &ask);
             io.send(connection, frame, &[]);
-            fetcher.asked = Some(Asked { correlation_id, is_for_starts: false, at: now });
+            fetcher.pending =
+                Some(PendingRequest { correlation_id, is_list_offsets: false, at: now });
         }
     }
 
     /// When [`Fetchers::pump`] has something to do.
     pub fn deadline(&self) -> Option<MonotonicTime> {
-        let deadline = |fetcher: &Fetcher| match (fetcher.asked, fetcher.link.up()) {
-            (Some(asked), _) => Some(asked.at.plus(self.answer_timeout)),
+        let deadline = |fetcher: &Fetcher| match (fetcher.pending, fetcher.link.up()) {
+            (Some(pending), _) => Some(pending.at.plus(self.response_timeout)),
             (None, Some(_)) if fetcher.partitions.is_empty() => None,
-            (None, Some(_)) => Some(fetcher.ask_at),
+            (None, Some(_)) => Some(fetcher.send_at),
             (None, None) => fetcher.link.reopen_at(),
         };
         self.fetchers.iter().filter_map(deadline).min()
     }
 
-    /// The answer in a frame read at `received`: the partitions without an error. Empty if the
-    /// connection is none of these or the frame is no answer.
+    /// Decodes a response and returns its partitions that have no error. Returns none for a
+    /// malformed frame or another client's connection.
     pub fn on_frame(
         &mut self,
         io: &mut dyn Io,
@@ -241,23 +244,23 @@ impl Fetchers {
     ) -> Vec<FetchPartitionResponse> {
         let Some(index) = self.position(connection) else { return Vec::new() };
         let fetcher = &mut self.fetchers[index];
-        let asked = fetcher.asked.take();
-        if asked.is_some_and(|asked| asked.is_for_starts) {
-            self.cut_short.extend(log_starts::response(frame));
+        let pending = fetcher.pending.take();
+        if pending.is_some_and(|pending| pending.is_list_offsets) {
+            self.resets.extend(log_starts::response(frame));
             return Vec::new();
         }
         let answer = messages::read_fetch(self.version, frame, &mut self.throttle).ok();
         let answer =
-            answer.filter(|(id, _)| asked.is_some_and(|asked| asked.correlation_id == *id));
+            answer.filter(|(id, _)| pending.is_some_and(|pending| pending.correlation_id == *id));
         let Some((_, response)) = answer else {
             self.error_count += 1;
             fetcher.link.give_up(io, received);
             self.last_failure = Some(Failure::Malformed);
-            fetcher.begins_anew = true;
+            fetcher.needs_new_session = true;
             return Vec::new();
         };
         if messages::says_session_is_over(response.error) {
-            fetcher.begins_anew = true;
+            fetcher.needs_new_session = true;
             return Vec::new();
         }
         fetcher.session.answered(response.session_id);
@@ -268,7 +271,7 @@ impl Fetchers {
         for partition in partitions.iter().filter(|partition| partition.has_news()) {
             let index = partition.partition.0.unsigned_abs() as usize;
             if fetcher.session.take(of(&self.topic, index), true).is_some() {
-                fetcher.unnamed.push(index);
+                fetcher.changed_partitions.push(index);
             }
         }
         let errors = partitions.iter().map(|partition| partition.error);
@@ -276,11 +279,11 @@ impl Fetchers {
             self.error_count += 1;
             self.last_failure = Some(Failure::Broker(error));
             self.is_stale |= messages::says_leader_moved(error);
-            self.fetchers[index].ask_at = received.plus(RETRY_PAUSE);
+            self.fetchers[index].send_at = received.plus(RETRY_PAUSE);
         }
         for one in partitions.iter().filter(|one| one.error == ErrorCode::OffsetOutOfRange) {
             match one.log_start_offset {
-                Some(start) => self.cut_short.push((one.partition, start)),
+                Some(start) => self.resets.push((one.partition, start)),
                 None => self.fetchers[index].out_of_range.push(one.partition),
             }
         }
@@ -288,9 +291,9 @@ impl Fetchers {
         partitions
     }
 
-    /// Partitions that no longer hold the offset asked for, with their log start offsets; each once.
+    /// Takes the partitions whose fetch offset was out of range, with their log start offsets.
     pub(super) fn take_out_of_range(&mut self) -> Vec<(PartitionId, Offset)> {
-        std::mem::take(&mut self.cut_short)
+        std::mem::take(&mut self.resets)
     }
 
     /// The broker at the other end of `connection`, if it is one of these.

@@ -1,5 +1,4 @@
-//! What the records of a stored batch are to the checker: which ones, whose, and whether they are
-//! as they were sent.
+//! Identifies the records of stored batches for the checker, and verifies their contents.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +9,7 @@ use crate::types::PartitionId;
 use super::payload::Payload;
 use super::spec::CellSpec;
 
-/// Knows the records of one partition of a cell.
+/// Recognises the records that a cell sent to one partition.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Inspector {
     payload: Payload,
@@ -21,7 +20,7 @@ pub struct Inspector {
 }
 
 impl Inspector {
-    /// For a partition of whose records those below `sent_end` were sent.
+    /// Creates an inspector for a partition that was sent the records numbered below `sent_end`.
     pub fn new(spec: &CellSpec, partition: PartitionId, sent_end: u64) -> Inspector {
         Inspector {
             payload: Payload::new(spec.seed, spec.record_bytes, spec.compressible),
@@ -32,7 +31,7 @@ impl Inspector {
         }
     }
 
-    /// Enters a batch that stands in a replica's log behind those entered before.
+    /// Adds the next batch of a replica's log to `replica`.
     pub fn enter(&self, replica: &mut Replica, header: &BatchHeader, batch: &[u8]) {
         let records = record::records(batch).ok();
         let Some(records) = records.filter(|_| record::check_crc(batch, header).is_ok()) else {
@@ -69,7 +68,7 @@ mod tests {
     const SEED: u64 = 5;
     const VALUE_BYTES: usize = 64;
 
-    /// Of partition 1 of two, of whose records three were sent.
+    /// An inspector for partition 1 of two, which was sent three records.
     fn inspector() -> Inspector {
         Inspector {
             payload: Payload::new(SEED, VALUE_BYTES, 0.0),

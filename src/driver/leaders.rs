@@ -1,23 +1,23 @@
-//! When the driver saw the topic's first partition change hands: the one whose leader faults hit.
+//! Records when the driver noticed leader changes of the first partition, which faults target.
 //!
-//! Owns which sightings are kept; what they mean together is [`crate::measure::failover`]'s.
+//! [`crate::measure::failover`] turns these marks into failover times.
 
 use crate::measure::failover::{Mark, Marks};
 use crate::types::{BrokerId, MonotonicTime, Offset};
 
-/// Keeps [`Marks`].
+/// Collects the [`Marks`] of one partition.
 #[derive(Clone, Debug, Default)]
 pub struct LeaderWatch {
     marks: Marks,
     known: Option<BrokerId>,
     answering: Option<u64>,
-    /// The connection that last moved the high watermark, and how far it is.
+    /// The connection that last advanced the high watermark.
     advancing: Option<u64>,
     high_watermark: Option<Offset>,
 }
 
 impl LeaderWatch {
-    /// A metadata answer named the leader.
+    /// Records the leader from a Metadata response.
     pub fn learned(&mut self, leader: Option<BrokerId>, at: MonotonicTime) {
         if let Some(leader) = leader.filter(|leader| self.known != Some(*leader)) {
             self.known = Some(leader);
@@ -25,7 +25,7 @@ impl LeaderWatch {
         }
     }
 
-    /// An acknowledgement came over `connection`.
+    /// Records an acknowledgement, if it is the first since the connection changed.
     pub fn answered(&mut self, connection: u64, leader: BrokerId, at: MonotonicTime) {
         if self.answering != Some(connection) {
             self.answering = Some(connection);
@@ -33,7 +33,7 @@ impl LeaderWatch {
         }
     }
 
-    /// A fetch answer over `connection`, sent to the leader known then, told the high watermark.
+    /// Records the high watermark of a fetch response from `leader`.
     pub fn told(&mut self, connection: u64, leader: BrokerId, told: Offset, at: MonotonicTime) {
         if told <= self.high_watermark.unwrap_or(Offset::ZERO) {
             return;
@@ -45,7 +45,7 @@ impl LeaderWatch {
         }
     }
 
-    /// What was seen.
+    /// Returns the collected marks.
     pub fn into_marks(self) -> Marks {
         self.marks
     }

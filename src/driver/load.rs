@@ -1,8 +1,8 @@
 //! Which records a partition has to send, and when a batch of them closes.
 //!
-//! Owns the load mode and the batching rule (`batch.bytes`, `linger`). Does not know connections,
-//! windows or whether a batch could be sent: a batch that closes while the window is full stays
-//! closed, takes in what falls due meanwhile up to its size, and its latency runs on.
+//! Implements the load mode and the batching rule (`batch.bytes`, `linger`), without knowing about
+//! connections. A batch that closes while the in-flight window is full keeps growing up to its size
+//! limit, and the wait counts as latency.
 //!
 //! A schedule is known in advance, so a batch's closing time is computed once, when the batch
 //! before it left: one timer per batch, whatever the rate. Records are not made before they are
@@ -19,14 +19,14 @@ use crate::driver::schedule::{Arrivals, Rate, Schedule, Share};
 pub enum LoadMode {
     /// Records are due on a fixed schedule; latency runs from the intended time.
     OpenLoop {
-        /// Over the whole cell.
+        /// The total rate over all partitions.
         rate: Rate,
         /// How the records are spread over time.
         arrivals: Arrivals,
     },
-    /// So many batches of one record each are in flight over the whole cell; the next one is due
-    /// when an answer arrives. A slow answer delays the load, so tails are understated
-    /// (coordinated omission): reports label it.
+    /// A fixed number of single-record batches is in flight, and each response triggers the next. A
+    /// slow response delays the load, so tails are understated (coordinated omission), and reports
+    /// say so.
     ClosedLoop {
         /// Batches in flight; at least 1. Takes the place of the in-flight limit.
         in_flight: usize,
@@ -46,12 +46,12 @@ impl LoadMode {
     }
 }
 
-/// When a batch closes: at whichever comes first.
+/// A batch closes when it reaches either of these limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Batching {
-    /// At this many records; at least 1.
+    /// The most records in a batch; at least 1.
     pub records_max: u64,
-    /// This long after its oldest record was due.
+    /// The longest time after the oldest record was due.
     pub linger: Duration,
 }
 
@@ -74,7 +74,7 @@ pub struct PartitionLoad {
     end_ns: u64,
     taken: u64,
     source: Source,
-    /// `None` for round-robin.
+    /// The partitioner's choices for this partition; `None` for round-robin.
     slots: Option<Arc<Slots>>,
 }
 
@@ -86,12 +86,12 @@ pub struct PartitionLoad {
 enum Source {
     /// `closes_ns` is the closing time of the batch that begins at `next`; `None` at the end.
     Scheduled { next: Schedule, closes_ns: Option<u64> },
-    /// Due whenever there is room for it.
+    /// Records are due whenever the in-flight window has room.
     Immediate,
 }
 
 impl PartitionLoad {
-    /// The load of `share`, ending `end_ns` after its begin.
+    /// Creates the load of `share`, which lasts for `end_ns`.
     pub fn new(
         mode: LoadMode,
         batching: Batching,
@@ -144,7 +144,7 @@ impl PartitionLoad {
         }
     }
 
-    /// When the next batch closes and wants to be sent; `None` once all batches were.
+    /// When the next batch closes; `None` once all batches have been taken.
     #[inline]
     pub fn closes_ns(&self, now_ns: u64) -> Option<u64> {
         match &self.source {
@@ -198,7 +198,7 @@ impl PartitionLoad {
         }
     }
 
-    /// Records that were due from `from_ns` on and never taken. Counts them off: call it last.
+    /// Counts the records due from `from_ns` on that were never taken. This consumes the schedule.
     pub fn drain_untaken(&mut self, from_ns: u64) -> u64 {
         let Source::Scheduled { next, closes_ns } = &mut self.source else { return 0 };
         let mut untaken = 0;
@@ -225,7 +225,8 @@ impl PartitionLoad {
             *closes_ns = Some(oldest_ns);
             return;
         }
-        // The record that would overflow the last batch closes it too: the end of a cell is no pause.
+        // A record scheduled after the end still closes the last batch, so that it does not linger
+        // longer than the others.
         let limit_ns =
             if self.closes_on_overflow { lingered_ns } else { lingered_ns.min(self.end_ns) };
         let full_ns = next.ahead_ns(closing_record, limit_ns);

@@ -1,5 +1,5 @@
-//! ListOffsets for where logs start: a consumer that is out of range resumes there. This product's
-//! brokers put the offset beside the error; Kafka's have to be asked.
+//! Requests log start offsets, where an out-of-range consumer resumes. ackmark's brokers return the
+//! offset with the fetch error, but Kafka's need a ListOffsets request.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -10,7 +10,7 @@ use super::CLIENT_ID;
 use crate::types::{Offset, PartitionId};
 use crate::wire::{self, ApiKey, Request, Response};
 
-/// As old as the oldest Fetch that the driver sends.
+/// Every broker that supports the driver's oldest Fetch version supports this one.
 const VERSION: i16 = 2;
 const EARLIEST: i64 = -2;
 

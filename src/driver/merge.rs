@@ -7,7 +7,7 @@ use crate::driver::spec::CellSpec;
 use crate::measure::evidence::{ConsumerEvidence, LoadEvidence};
 use crate::types::Acks;
 
-/// What one thread measured, or several.
+/// The measurements of one thread, or the sum of several.
 pub(super) struct Part {
     pub(super) outcome: CellOutcome,
     pub(super) evidence: LoadEvidence,

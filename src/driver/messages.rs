@@ -1,6 +1,6 @@
 //! The API versions that the driver speaks, and its fetch requests and responses.
 //!
-//! Leaves the bytes to `wire`.
+//! `wire` does the encoding.
 
 use std::time::Duration;
 
@@ -16,19 +16,19 @@ use crate::wire::{
 
 use super::CLIENT_ID;
 
-/// Versions that name topics; from 9 on they have tagged fields for [`crate::types::BrokerStamps`].
+/// These Produce versions identify topics by name. From 9 on they carry
+/// [`crate::types::BrokerStamps`].
 pub const PRODUCE: VersionRange = VersionRange { min: 3, max: 12 };
 
-/// From 12 on they have tagged fields for the high watermark's trace, from 13 on this product's brokers
-/// keep fetch sessions.
+/// Fetch carries the high watermark trace from version 12. ackmark's brokers keep sessions from 13.
 pub const FETCH: VersionRange = VersionRange { min: 4, max: 17 };
 
-/// The versions in which a cluster is spoken to.
+/// The API versions negotiated with a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Versions {
-    /// Of Produce.
+    /// The Produce version.
     pub produce: i16,
-    /// Of Fetch.
+    /// The Fetch version.
     pub fetch: i16,
 }
 
@@ -38,12 +38,12 @@ const FETCH_PARTITION_BYTES_MAX: i32 = 1 << 20;
 /// Bytes a fetch asks for over all partitions: well below any frame limit.
 const FETCH_BYTES_MAX: i32 = 32 << 20;
 
-/// An answer that is none.
+/// A response could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
 
-/// The frame of a consumer's fetch request, with the high watermark's trace. The answer may wait for
-/// `max_wait`, unless it is to open a session.
+/// Encodes a consumer's fetch request, asking for the high watermark trace. The broker may wait for
+/// `max_wait`, unless the request opens a session.
 pub fn fetch(
     correlation_id: i32,
     version: i16,
@@ -68,7 +68,7 @@ pub fn fetch(
     wire::encode_fetch_request(correlation_id, CLIENT_ID, version, &request)
 }
 
-/// Reads the answer to a [`fetch`] request of this `version`, with its correlation id.
+/// Decodes the response to a [`fetch`], and returns it with its correlation id.
 pub fn read_fetch(
     version: i16,
     frame: BytesMut,
@@ -82,7 +82,7 @@ pub fn read_fetch(
     }
 }
 
-/// Whether an error says that a fetch session has to begin anew.
+/// Whether `error` requires a new fetch session.
 pub fn says_session_is_over(error: ErrorCode) -> bool {
     matches!(error, ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch)
 }

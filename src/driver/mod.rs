@@ -50,7 +50,6 @@ pub use producer::PUMP_BATCHES_MAX;
 pub use progress::{Phase, Progress};
 pub use recorder::BatchFacts;
 
-/// What the driver calls itself in requests.
 const CLIENT_ID: &str = "ackmark-driver";
 
 #[cfg(test)]

@@ -9,24 +9,29 @@ use crate::driver::load::LoadMode;
 use crate::driver::spec::CellSpec;
 use crate::driver::standing_topic::StandingTopic;
 use crate::driver::tap::Tap;
+use crate::types::BrokerId;
 
 /// Complements a [`CellSpec`]. The default is one thread and keyless round-robin.
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
-    /// Producer threads asked for; at least 1.
+    /// The requested number of producer threads; at least 1.
     pub(crate) threads: usize,
-    /// Whether each of them has a consumer thread beside it.
+    /// Whether each producer thread has its own consumer thread.
     pub(crate) separate_consumers: bool,
     /// Whether each thread gets one of the caller's CPUs, if there are enough.
     pub(crate) pin: bool,
+    /// How many brokers take turns at leading the partitions; at least 1.
+    pub(crate) brokers: usize,
     pub(crate) partitioner: Partitioner,
     pub(crate) linger_scope: LingerScope,
     /// Tried in turn if the bootstrap broker cannot be reached.
     pub(crate) other_brokers: Vec<SocketAddr>,
-    /// At least 1.
+    /// The replica lists that a new topic's partitions take in turn. If empty, the cluster chooses.
+    pub(crate) assignment: Vec<Vec<BrokerId>>,
+    /// The number of distinct keys; at least 1.
     pub(crate) key_count: usize,
-    /// Raised while the cell runs, extends the warm-up to this length: what was measured is dropped
-    /// and the load continues. The new warm-up must end in the future.
+    /// Raising this while the cell runs extends the warm-up: measurements so far are dropped and
+    /// the load continues. The new warm-up must end in the future.
     pub(crate) warmup_ns: Arc<AtomicU64>,
     pub(crate) tap: Arc<Tap>,
     pub(crate) topic: Arc<StandingTopic>,
@@ -38,9 +43,11 @@ impl Default for Options {
             threads: 1,
             separate_consumers: false,
             pin: false,
+            brokers: 1,
             partitioner: Partitioner::RoundRobin,
             linger_scope: LingerScope::Broker,
             other_brokers: Vec::new(),
+            assignment: Vec::new(),
             key_count: 1,
             topic: Arc::default(),
             tap: Arc::default(),
@@ -50,7 +57,7 @@ impl Default for Options {
 }
 
 impl Options {
-    /// For `load`, where the cluster leaves `free_cpus` to the driver.
+    /// The options for `load`, given the number of CPUs that the cluster leaves free.
     pub(crate) fn new(load: &Load, free_cpus: usize, pin: bool) -> Options {
         Options {
             threads: load.threads,
@@ -60,9 +67,11 @@ impl Options {
                 ConsumerThread::Separate => true,
             },
             pin,
+            brokers: 1,
             partitioner: load.partitioner,
             linger_scope: load.linger_scope,
             other_brokers: Vec::new(),
+            assignment: Vec::new(),
             key_count: load.key_count,
             topic: Arc::default(),
             tap: Arc::default(),

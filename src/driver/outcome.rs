@@ -13,18 +13,18 @@ use crate::measure::histogram::LatencyHistogram;
 use crate::measure::stage::StageHistograms;
 use crate::types::{ErrorCode, MonotonicTime};
 
-/// One end point's latencies, of the same records.
+/// The latencies up to one end point, such as the acknowledgement, from two starting points.
 #[derive(Clone, Debug, Default)]
 pub struct EndPoint {
-    /// From the oldest record's intended send time: what reports call latency.
+    /// Measured from the intended send time. Reports call this the latency.
     pub response: LatencyHistogram,
-    /// From handing the batch's first attempt to the socket. Hides the driver's own delay: beside
-    /// `response` it shows how much that was.
+    /// Measured from the first actual send. The difference from `response` is the delay in the
+    /// driver.
     pub service: LatencyHistogram,
 }
 
 impl EndPoint {
-    /// Counts the records of a batch that got there at `at`.
+    /// Records a batch that reached the end point at `at`.
     pub(super) fn record(&mut self, dues: &Dues, sent: MonotonicTime, at: MonotonicTime) {
         self.response.record_batch(dues.iter(), at);
         self.service.record_batch(std::iter::once((sent, u64::from(dues.records()))), at);
@@ -34,13 +34,13 @@ impl EndPoint {
 /// Why an attempt to produce a batch failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// The broker answered with this code.
+    /// The broker returned this error code.
     Broker(ErrorCode),
-    /// The connection went away before the answer. The batch may be in the log.
+    /// The connection closed before the response. The batch may be in the log.
     Disconnected,
-    /// No answer within the request timeout. The batch may be in the log.
+    /// The request timed out. The batch may be in the log.
     TimedOut,
-    /// An answer that cannot be understood.
+    /// The response could not be decoded.
     Malformed,
 }
 
@@ -58,11 +58,11 @@ impl std::fmt::Display for Failure {
 /// Failed attempts of one kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FailureCount {
-    /// Why.
+    /// The kind of failure.
     pub failure: Failure,
-    /// Attempts that failed so.
+    /// The number of failed attempts.
     pub batches: u64,
-    /// Records in them.
+    /// The number of records in those attempts.
     pub records: u64,
 }
 
@@ -72,26 +72,26 @@ pub struct FailureCount {
 /// `records_sent = records_acknowledged + records_failed + records_unanswered`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Due by the schedule (open loop), or sent (else).
+    /// Records that were scheduled. Without a schedule, this equals `records_sent`.
     pub records_due: u64,
-    /// Sent at least once.
+    /// Records sent at least once.
     pub records_sent: u64,
-    /// Batches they were sent in.
+    /// Batches sent at least once.
     pub batches_sent: u64,
-    /// Bytes of those batches as encoded.
+    /// The encoded size of the sent batches.
     pub batch_bytes_sent: u64,
-    /// Acknowledged.
+    /// Records acknowledged.
     pub records_acknowledged: u64,
     /// Batches acknowledged.
     pub batches_acknowledged: u64,
     /// Bytes of the acknowledged records' values.
     pub value_bytes_acknowledged: u64,
-    /// Given up after an error.
+    /// Records that failed and were not retried.
     pub records_failed: u64,
-    /// Sent, and neither acknowledged nor failed when the drain ended: their latency is longer
-    /// than any sample tells.
+    /// Records still in flight when the drain ended. Their final latency is unknown.
     pub records_unanswered: u64,
-    /// Due and never sent when the drain ended: the load was more than the cluster took.
+    /// Records that were due but unsent when the drain ended, because the cluster could not keep
+    /// up.
     pub records_unsent: u64,
     /// Batches sent again after a failure.
     pub batches_resent: u64,
@@ -99,7 +99,7 @@ pub struct Counts {
     pub records_consumed: u64,
 }
 
-/// What one second of the measured part saw, by the time of the acknowledgement.
+/// The acknowledgements that arrived within one second of the measured part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Interval {
     /// Seconds since the measured part began; the drain continues the count.
@@ -108,58 +108,58 @@ pub struct Interval {
     pub batches: u64,
     /// Records acknowledged.
     pub records: u64,
-    /// Of the response time; `None` where the sample is too small.
+    /// The median latency; `None` with too few samples.
     pub p50_ns: Option<u64>,
-    /// Of the response time; `None` where the sample is too small.
+    /// The p99 latency; `None` with too few samples.
     pub p99_ns: Option<u64>,
-    /// Of the response time.
+    /// The highest latency.
     pub max_ns: Option<u64>,
 }
 
 /// What one cell measured.
 #[derive(Clone, Debug)]
 pub struct CellOutcome {
-    /// Records per second asked for; `None` where the load mode names no rate.
+    /// The requested rate; `None` if the load mode has none.
     pub asked_records_per_s: Option<f64>,
     /// Records acknowledged (`acks=0`: delivered) per second within the measured part's wall time.
     pub achieved_records_per_s: f64,
     /// Produce → ack: the acknowledgement was read by the driver. Empty under `acks=0`.
     pub acknowledged_latency: EndPoint,
-    /// Produce → committed: the leader's high watermark passed the batch, by the leader's own
-    /// reading; where it tells none on this host's clock, a consumer had the batch.
+    /// Produce → committed: the high watermark passed the batch, by the leader's timestamp. Without
+    /// a usable timestamp, the consumer's receipt stands in.
     pub committed_latency: EndPoint,
-    /// Whether the latter holds, for some batches at least.
+    /// Whether the consumer's receipt stood in for any batch's commit time.
     pub is_commit_a_consumers: bool,
-    /// Produce → consumed: the driver had read the fetch answer with the batch. Empty without a
+    /// Produce → consumed: the driver read the fetch response with the batch. Empty without a
     /// consumer.
     pub consumed_latency: EndPoint,
     /// Intended → sent, of first attempts, without the time that the batch lingered.
     pub schedule_lag: LatencyHistogram,
-    /// What the acknowledgement latency was made of.
+    /// The acknowledgement latency, broken down by stage.
     pub stages: StageHistograms,
     /// Failed attempts of measured batches by reason.
     pub failures: Vec<FailureCount>,
-    /// Intended → failure was known, of the attempts in `failures`.
+    /// The time from the intended send to the failure, for the attempts in `failures`.
     pub failed_latency: LatencyHistogram,
     /// What became of the measured records.
     pub counts: Counts,
     /// Failed attempts of warm-up batches.
     pub warmup_failures: u64,
-    /// Fetch answers with an error, whenever they came.
+    /// Fetch responses with an error, in any phase.
     pub fetch_errors: u64,
-    /// By the second, for the steady-state test.
+    /// The acknowledgements of each second.
     pub intervals: Vec<Interval>,
     /// When the measured part began.
     pub measured_from: MonotonicTime,
-    /// Begin of the measured part to the end of the drain.
+    /// The time from the start of the measured part to the end of the drain.
     pub wall: Duration,
-    /// Whether the run was stopped before its time.
+    /// Whether the cell was stopped early.
     pub interrupted: bool,
-    /// What was sent, told and seen, warm-up included, if asked for.
+    /// The records sent, acknowledged and consumed, including the warm-up. Kept only on request.
     pub history: Option<History>,
-    /// When each measured batch was due and got there, where `history` is kept.
+    /// When each measured batch was due, acknowledged and committed. Kept only with `history`.
     pub spans: Spans,
-    /// When the first partition was seen to change hands; empty without a history.
+    /// The first partition's leader changes. Kept only with `history`.
     pub leaders: Marks,
 }
 

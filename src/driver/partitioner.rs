@@ -17,11 +17,11 @@ use crate::driver::schedule::Share;
 use crate::driver::spec::CellSpec;
 use crate::record;
 
-/// As in the OpenMessaging Benchmark.
+/// The key length, as in the OpenMessaging Benchmark.
 const KEY_BYTES: usize = 10;
 const KEY_ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-/// Fewest random choices before they repeat.
+/// The minimum length of a cycle of random choices.
 const RANDOM_CYCLE_MIN: usize = 1 << 16;
 
 type Key = [u8; KEY_BYTES];
@@ -52,7 +52,7 @@ impl Slots {
     }
 }
 
-/// The records of all partitions of a cell.
+/// The assignment of a cell's records to its partitions.
 #[derive(Debug)]
 pub(super) struct Partitioning {
     pub(super) batching: Batching,
@@ -62,11 +62,11 @@ pub(super) struct Partitioning {
 }
 
 impl Partitioning {
-    /// `spec` has been checked.
+    /// `spec` must have passed [`CellSpec::check`].
     pub(super) fn new(spec: &CellSpec, options: &Options) -> Partitioning {
         let linger_scope = options.linger_scope;
         let mut random = ChaCha8Rng::seed_from_u64(spec.seed);
-        // Streams from 0 on are the partitions' arrivals.
+        // The low stream numbers are used for the partitions' arrival times.
         random.set_stream(u64::MAX);
         let keyed = |_| {
             let key: Key = std::array::from_fn(|_| KEY_ALPHABET[random.random_range(0..64_usize)]);

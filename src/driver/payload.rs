@@ -1,5 +1,5 @@
-//! What is in a record: made from the seed and the record's number, so that a reader can tell any
-//! record it meets, and whether a byte of it changed.
+//! Generates record values from the seed and the record's number, so that a reader can identify any
+//! record and detect corruption.
 //!
 //! A value is a header of [`HEADER_BYTES`] and a body:
 //!
@@ -43,24 +43,24 @@ static PATTERN: [u64; BLOCK_BYTES / 8] = {
     words
 };
 
-/// What a record's header says of it.
+/// The decoded header of a record's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PayloadHeader {
     /// The record's number within its cell.
     pub sequence: u64,
-    /// Which cell's record it is.
+    /// The seed, which identifies the cell.
     pub seed: u64,
-    /// When it should have been sent.
+    /// The intended send time.
     pub intended: MonotonicTime,
 }
 
-/// Why a value is not one of ours, or no longer.
+/// Why a value is corrupt or was not written by the driver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadError {
     /// Too short, another length than written, or a header that fails its checksum.
     #[error("header is damaged")]
     Header,
-    /// The header is sound, the body is not what (seed, sequence) give.
+    /// The header is valid, but the body does not match its seed and sequence.
     #[error("body is damaged")]
     Body,
 }
@@ -107,7 +107,8 @@ impl Payload {
 
     /// Checks every byte of a value read back.
     ///
-    /// Errors: [`PayloadError`]. A sound record of another cell is no error: compare the seed.
+    /// Errors: [`PayloadError`]. A valid record of another cell is not an error, so compare the
+    /// seed.
     pub fn check(&self, value: &[u8]) -> Result<PayloadHeader, PayloadError> {
         let header = parse_header(value)?;
         if header.seed != self.seed {

@@ -1,32 +1,32 @@
-//! What a cell tells of itself while it runs.
+//! The progress reports of a running cell.
 
 use std::time::Duration;
 
 use crate::measure::histogram::LatencyHistogram;
 
-/// Where a cell is.
+/// The phase of a cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// The topic is created and its leaders waited for.
+    /// Creating the topic and waiting for its leaders.
     Describing,
-    /// The leaders are connected to.
+    /// Connecting to the leaders.
     Connecting,
     /// Load without measurement.
     WarmUp,
     /// Load with measurement.
     Measuring,
-    /// No new load; answers are waited for.
+    /// Waiting for outstanding responses, without new load.
     Draining,
-    /// Over.
+    /// The cell has ended.
     Finished,
 }
 
-/// What a cell tells of itself while it runs, every tenth of a second.
+/// A running cell's state, reported ten times a second.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress<'a> {
-    /// Where it is.
+    /// The current phase.
     pub phase: Phase,
-    /// Since the load began.
+    /// The time since the load began.
     pub elapsed: Duration,
     /// Warm-up and measured part together.
     pub load_length: Duration,
@@ -34,11 +34,11 @@ pub struct Progress<'a> {
     pub records_sent: u64,
     /// Measured records acknowledged.
     pub records_acknowledged: u64,
-    /// Measured records given up.
+    /// Measured records that failed permanently.
     pub records_failed: u64,
-    /// Produce requests without an answer.
+    /// Batches that await a response.
     pub in_flight_batches: usize,
-    /// Intended send to acknowledgement, of the measured part so far. A look into it takes some ten
-    /// microseconds of the load's own thread.
+    /// The acknowledgement latency so far. Reading a percentile costs the load's thread about 10
+    /// us.
     pub acknowledged: &'a LatencyHistogram,
 }

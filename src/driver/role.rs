@@ -12,10 +12,11 @@ use crate::driver::spec::CellSpec;
 use crate::driver::standing_topic::StandingTopic;
 use crate::driver::tap::Tap;
 use crate::driver::trackers::Handover;
-use crate::types::MonotonicTime;
+use crate::types::striping::thread_of;
+use crate::types::{BrokerId, MonotonicTime};
 
-/// From the last connection's coming up to the start of the load: lets the cluster settle and all
-/// threads learn of the start.
+/// The pause between the last connection and the start of the load, so that the cluster settles and
+/// all threads learn the start time.
 const BEGIN_PAUSE: Duration = Duration::from_millis(5);
 
 /// What the threads of a cell share. The hot path writes none of it.
@@ -23,11 +24,12 @@ const BEGIN_PAUSE: Duration = Duration::from_millis(5);
 pub(super) struct Shared {
     pub(super) partitioning: Partitioning,
     pub(super) other_brokers: Vec<SocketAddr>,
+    pub(super) assignment: Vec<Vec<BrokerId>>,
     /// The first thread has created the topic, and it is ready.
     pub(super) has_topic: AtomicBool,
     /// A thread has failed, so the others stop.
     pub(super) has_failed: AtomicBool,
-    /// The zero of every thread's schedule.
+    /// The common start time of all threads' schedules.
     pub(super) began: OnceLock<MonotonicTime>,
     pub(super) tap: Arc<Tap>,
     pub(super) topic: Arc<StandingTopic>,
@@ -36,7 +38,7 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// That of `spec`, unless it was extended through [`Options::warmup_ns`].
+    /// The warm-up of `spec`, or its extension through [`Options::warmup_ns`].
     pub(super) fn warmup(&self, spec: &CellSpec) -> Duration {
         spec.warmup.max(Duration::from_nanos(self.warmup_ns.load(Ordering::Relaxed)))
     }
@@ -49,11 +51,12 @@ impl Shared {
     }
 }
 
-/// A thread serves the partitions whose index is `rank` modulo `ranks`.
+/// A thread serves an equal part of each broker's partitions.
 #[derive(Clone, Debug)]
 pub(super) struct Role {
     pub(super) rank: usize,
     pub(super) ranks: usize,
+    brokers: usize,
     pub(super) produces: bool,
     pub(super) consumes: bool,
     /// Set if producer and consumer of these partitions are different threads.
@@ -62,13 +65,14 @@ pub(super) struct Role {
 }
 
 impl Role {
-    /// One for each thread of a checked cell, producers first.
+    /// The role of each thread, producers first. `spec` must be valid.
     pub(super) fn all(spec: &CellSpec, options: &Options) -> Vec<Role> {
         let ranks = options.producer_threads(spec);
         let is_split = spec.consume && options.separate_consumers;
         let shared = Arc::new(Shared {
             partitioning: Partitioning::new(spec, options),
             other_brokers: options.other_brokers.clone(),
+            assignment: options.assignment.clone(),
             has_topic: AtomicBool::new(options.topic.exists()),
             topic: Arc::clone(&options.topic),
             has_failed: AtomicBool::new(false),
@@ -80,6 +84,7 @@ impl Role {
         let producer = |rank| Role {
             rank,
             ranks,
+            brokers: options.brokers,
             produces: true,
             consumes: spec.consume && !is_split,
             handover: is_split.then(Arc::default),
@@ -99,7 +104,7 @@ impl Role {
     }
 
     pub(super) fn owns(&self, partition: usize) -> bool {
-        partition % self.ranks == self.rank
+        thread_of(partition, self.ranks, self.brokers) == self.rank
     }
 
     /// This thread's part of `total`; the parts of all ranks add up to it.

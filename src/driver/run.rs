@@ -1,4 +1,4 @@
-//! Runs a cell on the `uring` engine.
+//! Runs a cell on the `uring` engine, or on `epoll` where io_uring is denied.
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
@@ -20,15 +20,15 @@ use crate::engine::{Limits, LoopOptions, delayed};
 use crate::measure::evidence::{LoadEvidence, ThreadEvidence};
 use crate::measure::{clock, pages};
 
-/// Twice what a fetch asks for: an answer may exceed that by one batch.
+/// Twice the fetch size limit, which a response may exceed by one batch.
 const FRAME_BYTES_MAX: usize = 64 << 20;
 
-/// Runs one cell against the cluster at `bootstrap`, on the calling thread, until it is over or
-/// `stop` is set; a stopped cell gives what it has, marked. `progress` is called every tenth of a
-/// second, on the same thread: what it takes is schedule lag.
+/// Runs one cell against the cluster at `bootstrap`, on the calling thread. If `stop` is set,
+/// returns a partial outcome marked as interrupted. `progress` is called ten times a second on the
+/// same thread, so time spent in it adds to the schedule lag.
 ///
-/// Errors: [`DriverError`] if the cell makes no sense, its topic cannot be created, or the cluster
-/// cannot be reached. Failed records are part of the outcome instead.
+/// Errors: [`DriverError`] if the cell is invalid, its topic cannot be created, or the cluster is
+/// unreachable. Failed records are reported in the outcome.
 pub fn run_cell(
     bootstrap: SocketAddr,
     spec: &CellSpec,
@@ -91,9 +91,9 @@ pub(super) fn run_role(
     let _ = clock::use_finest_timers();
     let loop_options = LoopOptions { cpu, ..LoopOptions::default() };
     let cell = match &spec.access.login {
-        None => delayed::run_uring(cell, limits(spec), loop_options)?,
+        None => delayed::run_client(cell, limits(spec), loop_options)?,
         Some(login) => {
-            delayed::run_uring(LoggedIn::new(cell, login.clone()), limits(spec), loop_options)?
+            delayed::run_client(LoggedIn::new(cell, login.clone()), limits(spec), loop_options)?
                 .into_app()
         }
     };
@@ -112,7 +112,7 @@ pub(super) fn run_role(
 pub(crate) struct CpuMeter {
     /// Elapsed time and CPU time.
     first: Option<(Duration, Duration)>,
-    /// Of one CPU; `None` before the second sample.
+    /// The share of one CPU used; `None` before the second sample.
     pub(crate) share: Option<f64>,
 }
 

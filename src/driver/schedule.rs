@@ -1,7 +1,7 @@
-//! When each record should be sent: the open loop's clock.
+//! Computes the intended send time of each record in an open loop.
 //!
-//! Owns intended times and nothing else: it does not know whether any record was ever sent, so a
-//! stalled cluster cannot slow it down (spec/measurement.md M1, M4, M5).
+//! The schedule does not depend on what was sent, so a stalled cluster cannot slow it down
+//! (spec/measurement.md M1, M4, M5).
 //!
 //! The cell's records are dealt to its partitions: partition `p` of `n` has records `p`, `p + n`,
 //! `p + 2n` … of a uniform schedule, and an independent Poisson process of rate `1/n` of a Poisson
@@ -30,7 +30,7 @@ pub struct Rate {
     micro_records_per_s: u64,
 }
 
-/// A rate that cannot be kept.
+/// A rate outside the supported range.
 #[derive(Debug, Clone, Copy, PartialEq, thiserror::Error)]
 #[error("rate = {0} records per second: must be a number from 0.000001 to 1e12")]
 pub struct RateError(pub f64);
@@ -66,9 +66,9 @@ impl Rate {
 /// How records are spread over time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arrivals {
-    /// At equal distances.
+    /// At equal intervals.
     Uniform,
-    /// As a Poisson process: independent, exponentially distributed distances.
+    /// As a Poisson process, with independent, exponentially distributed intervals.
     Poisson,
 }
 
@@ -82,16 +82,16 @@ impl Arrivals {
     }
 }
 
-/// One partition's place in a deal of all records.
+/// One partition's share of the cell's records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
-    /// Which partition; below `of`.
+    /// The partition's index, which is less than `of`.
     pub partition: u32,
     /// How many partitions share the records; at least 1.
     pub of: u32,
 }
 
-/// A walk along one partition's intended times. Clones walk on independently, over the same times.
+/// A cursor over one partition's intended send times. A clone yields the same times independently.
 #[derive(Clone, Debug)]
 pub struct Schedule {
     next_ns: u64,
@@ -148,7 +148,7 @@ impl Schedule {
         self.next_ns
     }
 
-    /// Moves on to the record after it.
+    /// Advances to the next record.
     #[inline]
     pub fn advance(&mut self) {
         if let Walk::Uniform { index, step, .. } = &mut self.walk {
@@ -157,7 +157,7 @@ impl Schedule {
         self.look_up();
     }
 
-    /// When the record so many after the next is due, if that is before `limit_ns`.
+    /// The due time of the record `records` places after the next, if it is before `limit_ns`.
     pub(super) fn ahead_ns(&self, records: u64, limit_ns: u64) -> Option<u64> {
         let mut ahead = self.clone();
         if let Walk::Uniform { index, step, .. } = &mut ahead.walk {

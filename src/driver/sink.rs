@@ -23,7 +23,7 @@ use crate::wire::{
 
 const FRAME_BYTES_MAX: usize = 16 << 20;
 
-/// Calls `drive` with the address of a sink that leads so many `partitions` of any topic.
+/// Calls `drive` with the address of a sink, which leads `partitions` partitions of any topic.
 pub(crate) fn with_sink<T>(partitions: u32, drive: impl FnOnce(SocketAddr) -> T) -> io::Result<T> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let sink = Sink { address: listener.local_addr()?, partitions };
@@ -38,7 +38,7 @@ pub(crate) fn with_sink<T>(partitions: u32, drive: impl FnOnce(SocketAddr) -> T)
         })?;
         let result = drive(sink.address);
         is_over.store(true, Ordering::Release);
-        // Wakes the accepting thread; refused if that has failed.
+        // Wake the accepting thread. The connection is refused if that thread has already failed.
         let _ = TcpStream::connect(sink.address);
         accepting.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         Ok(result)

@@ -1,4 +1,4 @@
-//! What one measured cell does: every value present, nothing defaulted.
+//! The complete parameters of one cell, without defaults.
 
 use std::time::Duration;
 
@@ -14,12 +14,12 @@ use crate::types::Acks;
 pub enum Retry {
     /// Count it as failed.
     Never,
-    /// Send it again if the answer says that nothing was appended; any other failure is final, and
-    /// whether the batch is in the log is unknown. Makes no duplicates.
+    /// Retry only if the response proves that nothing was appended, so that no duplicates arise.
+    /// After any other failure the batch may or may not be in the log.
     IfRefused,
-    /// Send it again until it is acknowledged or the drain ends. Its latency runs on from the
-    /// intended time. A batch whose first answer was lost can be in the log twice, unless the
-    /// producer is idempotent. Verification tells such duplicates from those a broker made.
+    /// Retry until the batch is acknowledged or the drain ends. Latency still counts from the
+    /// intended time. Without idempotence, a lost response can cause a duplicate; the checker
+    /// distinguishes these from duplicates that a broker made.
     UntilAcknowledged,
 }
 
@@ -28,9 +28,9 @@ pub enum Retry {
 pub struct CellSpec {
     /// A new topic, created by the cell.
     pub topic: String,
-    /// At least 1.
+    /// The topic's partition count; at least 1.
     pub partitions: u32,
-    /// At least 1.
+    /// The topic's replication factor; at least 1.
     pub replication_factor: i16,
     /// Topic configuration, by Kafka's names.
     pub topic_configs: Vec<(String, String)>,
@@ -44,38 +44,39 @@ pub struct CellSpec {
     pub batch_bytes: usize,
     /// A batch is sent this long after its oldest record was due, if it did not fill up before.
     pub linger: Duration,
-    /// Unanswered produce requests per connection; at least 1. Not used by the closed loop.
+    /// The most produce requests in flight per connection; at least 1. The closed loop ignores it.
     pub in_flight_max: usize,
     /// Producer connections to each broker that leads a partition; at least 1.
     pub connections: usize,
     /// Fraction of each record that is zeros, 0 to 1.
     pub compressible: f64,
-    /// Of the schedule and the payloads. Recorded, so that a run can be repeated.
+    /// Seeds the schedule and the payloads, so that a run can be repeated.
     pub seed: u64,
-    /// Load before the measured part. What was due in it is excluded, however late it ends.
+    /// The load before the measured part. Records due in it are excluded, however late they
+    /// complete.
     pub warmup: Duration,
     /// The measured part; follows the warm-up.
     pub duration: Duration,
-    /// How long after the measured part answers are waited for; then they count as unanswered.
+    /// How long to wait for outstanding responses after the measured part.
     pub drain_timeout: Duration,
-    /// Whether a consumer fetches along.
+    /// Whether a consumer reads the topic during the load.
     pub consume: bool,
-    /// Whether [`crate::driver::outcome::CellOutcome::history`] is kept: the checker's books.
+    /// Whether to keep [`crate::driver::outcome::CellOutcome::history`] for the checker.
     pub keep_history: bool,
     /// What to do with failed batches.
     pub retry: Retry,
-    /// Whether the producer is idempotent: what it sends again is in the log once.
+    /// Whether the producer is idempotent, so that retries cause no duplicates.
     pub idempotent: bool,
     /// A request unanswered for this long has failed, and its connection is closed.
     pub request_timeout: Duration,
     /// How long the topic's creation and its leaders' election may take.
     pub setup_timeout: Duration,
-    /// How the cluster is spoken to.
+    /// The TLS and SASL settings.
     pub access: Access,
     /// The clocks of brokers on other hosts, as far as they are known.
     pub clocks: Clocks,
-    /// Each acknowledgement is held back by this share of its latency, and the driver with it: a
-    /// slowdown for tests of a gate. 0 otherwise.
+    /// Blocks the driver for this share of each acknowledgement's latency, to test the regression
+    /// gate. Normally 0.
     pub injected_slowdown: f64,
 }
 
@@ -85,9 +86,9 @@ pub struct CellSpec {
 pub struct SpecError {
     /// The field of [`CellSpec`].
     pub field: &'static str,
-    /// As given.
+    /// The rejected value.
     pub value: String,
-    /// What would be accepted.
+    /// The allowed values.
     pub allowed: &'static str,
 }
 

@@ -1,4 +1,4 @@
-//! A further subscription: a consumer of the whole topic with its own connections and thread.
+//! An extra subscription: a consumer of the whole topic with its own connections and thread.
 //!
 //! It takes each record's intended send time from the payload. One with a backlog disconnects when
 //! the measured part begins and resumes when the drain does.
@@ -27,7 +27,7 @@ use crate::record::{self, BatchHeader};
 use crate::types::{MonotonicTime, Offset};
 use crate::wire::FetchPartitionResponse;
 
-/// How often an idle subscriber looks at [`Shared`].
+/// How often an idle subscriber polls [`Shared`].
 const TICK: Duration = Duration::from_millis(10);
 
 /// What all subscribers of a cell have in common.
@@ -47,11 +47,11 @@ pub(crate) struct Shared<'a> {
 /// What one subscriber received.
 #[derive(Default)]
 pub(crate) struct Received {
-    /// Intended send to receipt, of the measured records.
+    /// The time from intended send to receipt, for measured records.
     pub(crate) latency: LatencyHistogram,
     /// Bytes of the batches received during the drain.
     pub(crate) drained_bytes: u64,
-    /// Those of them that were committed before it began.
+    /// The part of `drained_bytes` that was committed before the drain began.
     pub(crate) backlog_bytes: u64,
     /// Records that retention deleted before they were read.
     pub(crate) expired_records: u64,
@@ -80,10 +80,10 @@ pub(crate) fn subscribe(shared: &Shared<'_>, has_backlog: bool) -> Result<Receiv
         error: None,
     };
     let subscriber = match &spec.access.login {
-        None => delayed::run_uring(subscriber, limits(spec), LoopOptions::default())?,
+        None => delayed::run_client(subscriber, limits(spec), LoopOptions::default())?,
         Some(login) => {
             let app = LoggedIn::new(subscriber, login.clone());
-            delayed::run_uring(app, limits(spec), LoopOptions::default())?.into_app()
+            delayed::run_client(app, limits(spec), LoopOptions::default())?.into_app()
         }
     };
     shared.tap.add(Collected { periods: subscriber.periods, backlog: None });
@@ -94,7 +94,7 @@ pub(crate) fn subscribe(shared: &Shared<'_>, has_backlog: bool) -> Result<Receiv
 enum State {
     WarmingUp,
     Paused,
-    /// With the seconds that each record delays the next fetch by.
+    /// Reading the backlog. Each record delays the next fetch by this many seconds.
     Draining(f64),
     Tailing,
 }
@@ -167,7 +167,8 @@ impl Subscriber<'_> {
         self.periods.resize_with(self.periods.len().max(period + 1), PeriodSamples::default);
         self.periods[period].consumed_records += self.received.latency.count() - before;
         for (partition, log_start) in self.fetchers.take_out_of_range() {
-            // Beyond a truncated log it waits for the log to grow back, and counts nothing twice.
+            // If the log was truncated below the position, wait for it to grow again, so that
+            // nothing counts twice.
             if let Some(position) = self.positions.get_mut(partition.0 as usize)
                 && log_start > position.next
             {
@@ -293,7 +294,7 @@ impl App for Subscriber<'_> {
 
     fn is_finished(&self) -> bool {
         let is_over = |&(records, until): &(u64, MonotonicTime)| {
-            // A drain without load is not what was asked for.
+            // A drain is measured only under load, so an unfinished one ends with the load.
             self.state != State::Tailing
                 || self.received.latency.count() >= records
                 || self.now >= until

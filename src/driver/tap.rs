@@ -1,5 +1,5 @@
-//! What a cell's recorders share with the subscribers that run beside them: the progress of the
-//! load one way, the times of a backlog's drain the other.
+//! State shared between a cell's recorders and its subscribers: the progress of the load, and the
+//! times of a backlog's drain.
 //!
 //! Hot path: atomics per batch, and only with a backlog. The lock is taken once, at the end.
 
@@ -18,7 +18,7 @@ pub(crate) struct Tap {
     has_backlog: bool,
     /// Measured records acknowledged (`acks=0`: sent); counted only with a backlog.
     produced_records: AtomicU64,
-    /// Zero before the load begins. A search for the steady state moves it on.
+    /// The start of the measured part; 0 before the load. Waiting for a steady state postpones it.
     measured_from_ns: AtomicU64,
     pub(crate) evicted_from: OnceLock<MonotonicTime>,
     pub(crate) drained_from: OnceLock<MonotonicTime>,
@@ -51,7 +51,7 @@ impl Tap {
         self.produced_records.load(Ordering::Relaxed)
     }
 
-    /// Complete once the cell has ended.
+    /// Takes the collected samples, which are complete once the cell has ended.
     pub(crate) fn take(&self) -> Collected {
         std::mem::take(&mut *self.collected.lock().unwrap_or_else(PoisonError::into_inner))
     }
@@ -79,7 +79,7 @@ pub(super) struct TapWriter {
     tap: Arc<Tap>,
     own: Collected,
     period_ends: MonotonicTime,
-    /// Cumulative, at the end of the last period.
+    /// The cumulative samples at the end of the previous period.
     earlier: PeriodSamples,
 }
 

@@ -20,6 +20,7 @@ use crate::driver::timeline::{Exchange, Slice};
 use crate::measure::histogram::LatencyHistogram;
 use crate::measure::{clock, threads};
 use crate::types::MonotonicTime;
+use crate::types::cold::ColdSort;
 
 /// Empty slices per thread: one for a tick, one for the end of a second.
 const SPARE_SLICES: usize = 2;
@@ -97,7 +98,7 @@ pub(super) fn run(
         Ok::<Vec<_>, DriverError>(results.collect())
     })?;
     // One thread's failure stops the others: report the cause. The sort is stable.
-    results.sort_by_key(|result| matches!(result, Err(DriverError::Stopped)));
+    results.cold_sort_by_key(|result| matches!(result, Err(DriverError::Stopped)));
     let parts = results.into_iter().collect::<Result<Vec<Part>, _>>()?;
     let mut whole = merge::all(spec, roles, parts).ok_or(DriverError::Stopped)?;
     monitor.close_seconds_before(u64::MAX);
@@ -192,7 +193,7 @@ impl<'a> Monitor<'a> {
                     .merge(&slice);
             }
             slice.clear();
-            // Refused only when no thread needs it any more.
+            // This fails only after all threads have exited.
             let _ = self.empty.send(slice);
         }
         while let Some(entry) = self.open.first_entry().filter(|entry| *entry.key() < end) {

@@ -33,7 +33,7 @@ impl Slice {
         self.acknowledged.clear();
     }
 
-    /// Of a slice with all samples of its second; `None` if there are none.
+    /// Summarises a slice that holds all samples of its second; `None` if it is empty.
     pub(super) fn interval(&self) -> Option<Interval> {
         let (p50, p99) = (PERCENTILES[0], PERCENTILES[3]);
         let values = self.acknowledged.values_at_quantiles(&[p50.quantile, p99.quantile]);
@@ -53,7 +53,7 @@ impl Slice {
 /// Where a thread trades filled slices for empty ones.
 #[derive(Clone)]
 pub(super) struct Exchange {
-    /// Each with the start of its measured part.
+    /// Filled slices, each with the start time of its measured part.
     pub(super) filled: Sender<(MonotonicTime, Slice)>,
     pub(super) empty: Receiver<Slice>,
 }
@@ -69,7 +69,7 @@ pub(super) struct Slicer {
 }
 
 impl Slicer {
-    /// With room for so many `seconds`.
+    /// Preallocates `seconds` intervals.
     pub(super) fn new(seconds: usize) -> Slicer {
         let intervals = Vec::with_capacity(seconds);
         Slicer { from: MonotonicTime(u64::MAX), current: Slice::new(0), intervals, exchange: None }

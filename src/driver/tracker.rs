@@ -1,7 +1,7 @@
-//! What one partition's consumer still waits for, and when each batch was committed.
+//! Tracks the batches that one partition's consumer has yet to receive, and their commit times.
 //!
-//! Owns the match between what was sent, what a fetch answer brought, and the leader's trace of
-//! its high watermark. Does not parse bytes and does not know connections.
+//! Matches sent batches with fetched ones and with the leader's high watermark trace. It does no
+//! parsing and no I/O.
 //!
 //! Hot path: no allocation once the queues have grown to the largest backlog.
 
@@ -22,7 +22,7 @@ pub struct Sent {
     first_sequence: u64,
     /// When its records should have been sent.
     pub dues: Dues,
-    /// When its first attempt was.
+    /// When its first attempt was sent.
     pub at: MonotonicTime,
 }
 
@@ -36,19 +36,18 @@ pub struct Tracker {
     sent: VecDeque<Sent>,
     steps: VecDeque<HighWatermarkStep>,
     clock: ClockId,
-    /// Whether a leader tells its high watermark's steps on this host's clock.
+    /// Whether a leader has reported a high watermark trace on a usable clock.
     is_traced: bool,
-    /// Retention overtook the consumer: what was sent before the next batch will not come.
+    /// Set when retention has overtaken the consumer, so that older batches will never arrive.
     is_overtaken: bool,
 }
 
 /// What is known about a batch when it was received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Received {
-    /// What was sent. `None` if it was not waited for: received before, of
-    /// another cell, or forgotten.
+    /// The matching sent batch; `None` for a duplicate, another cell's batch or an evicted entry.
     pub sent: Option<Sent>,
-    /// When the high watermark passed it; `None` if the leader did not tell.
+    /// When the high watermark passed the batch, if the leader reported it.
     pub committed: Option<MonotonicTime>,
 }
 
@@ -99,14 +98,14 @@ impl Tracker {
         self.sent.is_empty()
     }
 
-    /// Whether leaders tell when their high watermark moved. Where none does, a batch is known to be
-    /// committed once a consumer gets it.
+    /// Whether leaders report when their high watermark advances. Otherwise the consumer's receipt
+    /// is the only evidence of a commit.
     pub fn is_traced(&self) -> bool {
         self.is_traced
     }
 
-    /// Takes in what a fetch answer told of the high watermark, before its batches. Steps on a clock
-    /// that is neither this host's nor one of `others` are useless, steps known already are skipped.
+    /// Adds the high watermark trace of a fetch response; call it before the batches. Skips known
+    /// steps, and steps on a clock that is neither local nor in `others`.
     pub fn trace(&mut self, clock: ClockId, steps: &[HighWatermarkStep], others: &Clocks) {
         let own = self.clock;
         let here = |at| if clock == own { Some(at) } else { others.here(clock, at) };
@@ -120,8 +119,8 @@ impl Tracker {
         }
     }
 
-    /// The batch that begins with `first_sequence` and ends before `end` was received. Batches
-    /// below the fetched offset, which a fetch may bring along, are `None`.
+    /// Records the receipt of the batch that starts with `first_sequence` and ends at `end`.
+    /// Returns `None` for a batch below the fetch offset, which a response may include.
     pub fn received(&mut self, first_sequence: u64, end: Offset) -> Option<Received> {
         if end <= self.next_offset {
             return None;
@@ -140,15 +139,15 @@ impl Tracker {
         Some(Received { sent: self.take_sent(first_sequence), committed })
     }
 
-    /// The log was cut below what was fetched: it is read again from its start, and nothing is waited
-    /// for that was acknowledged before (Kafka's `auto.offset.reset = earliest`).
+    /// Restarts from offset 0 after a truncation, as with `auto.offset.reset = earliest`. Earlier
+    /// acknowledgements are no longer awaited.
     pub fn restart(&mut self) {
         self.next_offset = Offset::ZERO;
         self.acknowledged_end = Offset::ZERO;
         self.steps.clear();
     }
 
-    /// The position is out of range, below the log or beyond it: reading goes on at its start.
+    /// Continues at the log start offset after an out-of-range error.
     pub(super) fn resume_at(&mut self, log_start: Offset) {
         self.is_overtaken = log_start > self.next_offset;
         if !self.is_overtaken {
@@ -157,13 +156,13 @@ impl Tracker {
         self.skip_to(log_start);
     }
 
-    /// Moves past bytes that are no batch of this cell.
+    /// Skips data that does not belong to this cell.
     pub fn skip_to(&mut self, end: Offset) {
         self.next_offset = self.next_offset.max(end);
     }
 
-    /// Resent batches come out of order, so the match need not be the first; those before it may
-    /// still come, or have failed and never will. First attempts are in sequence order.
+    /// Removes the matching entry. Retries arrive out of order, so earlier entries stay. The queue
+    /// is sorted, because first attempts are sent in sequence order.
     fn take_sent(&mut self, first_sequence: u64) -> Option<Sent> {
         let index =
             self.sent.binary_search_by_key(&first_sequence, |sent| sent.first_sequence).ok()?;

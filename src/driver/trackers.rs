@@ -1,7 +1,7 @@
 //! Tells the consumer's [`Tracker`]s what the producer did, on the same thread or across two.
 //!
-//! A batch is announced before it is handed to the socket, and the consumer takes announcements in
-//! before it reads a response. So it knows every batch it receives, and nobody has to be woken.
+//! A batch is announced before it is sent, and the consumer applies announcements before it reads a
+//! response. It therefore knows every batch that it receives, without any wake-up.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,7 +20,7 @@ pub(super) enum Produced {
     Acknowledged { end: Offset },
 }
 
-/// From a producer thread to its consumer thread.
+/// A queue from a producer thread to its consumer thread.
 #[derive(Debug, Default)]
 pub(super) struct Handover {
     queue: SegQueue<(usize, Produced)>,
@@ -62,7 +62,7 @@ impl Trackers {
         }
     }
 
-    /// Takes in what the producer thread has announced.
+    /// Applies the producer thread's announcements.
     pub(super) fn catch_up(&mut self) {
         while let Some((partition, produced)) = self.inbox.as_ref().and_then(|it| it.queue.pop()) {
             self.announce(partition, produced);
@@ -76,7 +76,7 @@ impl Trackers {
         }
     }
 
-    /// Whether all that must arrive has arrived.
+    /// Whether the consumer has received every batch that it must wait for.
     pub(super) fn are_drained(&self, acks: Acks) -> bool {
         let is_over = |it: &Handover| it.is_closed.load(Ordering::Acquire) && it.queue.is_empty();
         let is_consumed = |tracker: &Tracker| match acks {

@@ -2,7 +2,10 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{LazyLock, OnceLock};
+
+use crate::types::cpu_list;
 
 /// Where the threads beside pinned shards run; unset if shards are not pinned.
 static HELPER_CPUS: OnceLock<libc::cpu_set_t> = OnceLock::new();
@@ -76,8 +79,9 @@ pub(crate) fn reserve(allowed: &[usize], node_id: i32, shards: usize) -> io::Res
 }
 
 /// CPUs of the shards and of all other threads. Shards avoid SMT siblings, and brokers with
-/// consecutive ids that were given the same CPUs choose different ones.
-fn split(
+/// consecutive ids that were given the same CPUs choose different ones. A sync submits its
+/// write-back on the calling thread, so helpers never get fewer CPUs than the shards have.
+pub(crate) fn split(
     allowed: &[usize],
     core_of: impl Fn(usize) -> usize,
     node_id: usize,
@@ -89,7 +93,7 @@ fn split(
     cpus.rotate_left(node_id * shards % cores.len().max(1));
     cpus.extend(siblings);
     let rest = cpus.split_off(shards.min(cpus.len()));
-    (cpus, if rest.is_empty() { allowed.to_vec() } else { rest })
+    (cpus, if rest.len() < shards { allowed.to_vec() } else { rest })
 }
 
 /// Where threads that work for a pinned shard run.
@@ -102,6 +106,25 @@ pub(super) fn leave_shard_cpu() {
     if let Some(set) = helper_cpus() {
         // The set was accepted at start; this fails only if its CPUs were taken away since.
         let _ = apply(set);
+        spread_if_isolated();
+    }
+}
+
+/// The kernel leaves a thread on the isolated CPU where it starts. So callers that may run on one
+/// are pinned to their allowed CPUs in turn.
+pub(crate) fn spread_if_isolated() {
+    static TURN: AtomicUsize = AtomicUsize::new(0);
+    static ISOLATED: LazyLock<Vec<usize>> = LazyLock::new(|| {
+        let list = std::fs::read_to_string("/sys/devices/system/cpu/isolated");
+        cpu_list::parse(&list.unwrap_or_default())
+    });
+    if ISOLATED.is_empty() {
+        return;
+    }
+    let allowed = allowed_cpus().unwrap_or_default();
+    if allowed.iter().any(|cpu| ISOLATED.contains(cpu)) {
+        // This fails only if the CPU was taken away just now.
+        let _ = pin_to(allowed[TURN.fetch_add(1, Ordering::Relaxed) % allowed.len()]);
     }
 }
 

@@ -32,7 +32,7 @@ pub fn passes_page_cache(file: &File, block_bytes: usize) -> io::Result<bool> {
     Ok(!mapping.is_cached()?)
 }
 
-fn page_bytes() -> io::Result<usize> {
+pub(crate) fn page_bytes() -> io::Result<usize> {
     // SAFETY: takes a plain integer and touches no memory.
     let bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
     usize::try_from(bytes).map_err(|_| io::Error::last_os_error())

@@ -6,13 +6,15 @@
 
 pub(crate) mod affinity;
 pub(crate) mod delayed;
-mod direct_write;
+pub(crate) mod direct_write;
+mod epoll;
 mod error;
 pub mod framing;
 #[cfg_attr(not(feature = "glommio"), path = "no_glommio.rs")]
 pub mod glommio;
 pub mod helper;
 mod helper_pool;
+mod reactor;
 mod socket;
 pub mod tls;
 pub mod uring;
@@ -34,7 +36,7 @@ pub use self::direct_write::passes_page_cache;
 pub use self::error::EngineError;
 use self::tls::{Tls, TlsError};
 pub use self::waker::Waker;
-use crate::types::{Idle, MonotonicTime, Sync};
+use crate::types::{Engine, Idle, MonotonicTime, Sync};
 
 /// How long an engine that spins looks for something to do before it sleeps: longer than a record waits
 /// anywhere on its way, a fast device's write included. Whoever else wants the CPU waits no longer.
@@ -43,6 +45,33 @@ const SPIN_MAX: Duration = Duration::from_micros(100);
 /// Frames wait for the end of their batch of events only while a connection has fewer bytes queued.
 /// Beyond that, copying outweighs the system call, and the peer can start earlier.
 const DEFERRED_BYTES_MAX: usize = 64 * 1024;
+
+/// The engine for whoever names none: `uring`, or `epoll` where io_uring is denied.
+pub(crate) fn available() -> Engine {
+    if uring::is_denied() { Engine::Epoll } else { Engine::Uring }
+}
+
+/// Hosts `app` on the calling thread until it is finished, and gives it back.
+pub(crate) fn run<A: App>(
+    engine: Engine,
+    app: A,
+    limits: Limits,
+    options: LoopOptions,
+) -> Result<A, EngineError> {
+    match engine {
+        Engine::Uring => uring::run(app, limits, options),
+        Engine::Glommio => glommio::run(app, limits, options),
+        Engine::Epoll => epoll::run(app, limits, options),
+    }
+}
+
+/// As [`run`] on the [`available`] engine. It does not compile glommio's executor for `A`.
+fn run_client<A: App>(app: A, limits: Limits, options: LoopOptions) -> Result<A, EngineError> {
+    match uring::is_denied() {
+        true => epoll::run(app, limits, options),
+        false => uring::run(app, limits, options),
+    }
+}
 
 /// A connection; never reused within one engine, so a late event cannot hit a newer connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -59,7 +88,7 @@ pub struct OperationId(pub u64);
 /// Who runs the blocking calls of a [`Write`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Route {
-    /// The engine's asynchronous I/O.
+    /// The engine's asynchronous I/O; on `epoll`, which has none, a helper thread.
     Async,
     /// One of the shard's helper threads, started at first use. Writes to one file keep their order.
     Helper,

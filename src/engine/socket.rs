@@ -60,7 +60,7 @@ fn family(address: SocketAddr) -> i32 {
     if address.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 }
 }
 
-fn check(result: i32) -> io::Result<i32> {
+pub(super) fn check(result: i32) -> io::Result<i32> {
     if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result) }
 }
 
@@ -123,6 +123,28 @@ fn listen(address: SocketAddr, is_shared: bool) -> io::Result<(OwnedFd, SocketAd
     let listener = std::net::TcpListener::from(socket);
     let bound = listener.local_addr()?;
     Ok((OwnedFd::from(listener), bound))
+}
+
+/// Starts to connect. The socket becomes writable once [`take_error`] has the result.
+pub(super) fn start_connect(socket: &OwnedFd, address: SocketAddr) -> io::Result<()> {
+    rustix::io::ioctl_fionbio(socket, true)?;
+    let raw = RawAddress::new(address);
+    // SAFETY: `raw` outlives the call and its length is its own.
+    match check(unsafe { libc::connect(socket.as_raw_fd(), raw.as_ptr(), raw.length()) }) {
+        Err(error) if error.raw_os_error() != Some(libc::EINPROGRESS) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Returns and clears the socket's pending error.
+pub(super) fn take_error(socket: &OwnedFd) -> io::Result<()> {
+    let (mut errno, mut length) = (0_i32, size_of::<i32>() as libc::socklen_t);
+    let (fd, value) = (socket.as_raw_fd(), (&raw mut errno).cast());
+    // SAFETY: `errno` and `length` outlive the call, and `length` is the size of `errno`.
+    check(unsafe {
+        libc::getsockopt(fd, libc::SOL_SOCKET, libc::SO_ERROR, value, &raw mut length)
+    })?;
+    if errno == 0 { Ok(()) } else { Err(io::Error::from_raw_os_error(errno)) }
 }
 
 /// Ends both directions; a receive in flight then completes.

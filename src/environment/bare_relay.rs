@@ -124,7 +124,7 @@ fn lead(
 /// Sends the load and waits for all acknowledgements.
 fn produce(mut leader: &TcpStream, load: Load) -> io::Result<LatencyHistogram> {
     clock::use_finest_timers()?;
-    let request = vec![0xa5; load.request_bytes];
+    let requests = vec![0xa5; WINDOW * load.request_bytes];
     let (mut latency, mut in_flight) = (LatencyHistogram::new(), VecDeque::new());
     let (began, mut sent) = (clock::now(), 0_u64);
     let end = began.plus(load.duration);
@@ -136,9 +136,11 @@ fn produce(mut leader: &TcpStream, load: Load) -> io::Result<LatencyHistogram> {
         };
         let due = due.filter(|due| *due < end);
         if let Some(due) = due.filter(|due| *due <= now) {
-            leader.write_all(&request)?;
-            in_flight.push_back(due);
-            sent += 1;
+            // Like the driver, it fills its window in one call, so that both sides batch alike.
+            let count = if load.rate.is_some() { 1 } else { WINDOW - in_flight.len() };
+            leader.write_all(&requests[..count * load.request_bytes])?;
+            in_flight.extend(std::iter::repeat_n(due, count));
+            sent += count as u64;
             if load.rate.is_none() || !sent.is_multiple_of(WINDOW as u64) {
                 continue;
             }

@@ -10,6 +10,7 @@ use std::{io, thread};
 use serde::{Deserialize, Serialize};
 
 use super::pattern::{Pattern, PatternFile};
+use crate::engine::affinity;
 use crate::measure::histogram::LatencyHistogram;
 use crate::measure::{clock, threads};
 use crate::types::{DurabilityMode, MonotonicTime, Preparation};
@@ -47,8 +48,12 @@ impl BareLoad {
         let files: Vec<PatternFile> = all.map(|it| self.create(it)).collect::<Result<_, _>>()?;
         let start = clock::now().plus(LEAD);
         let commits = thread::scope(|scope| {
-            let write =
-                |file| threads::start_in(scope, "bare writer", move || self.write(file, start));
+            let write = |file| {
+                threads::start_in(scope, "bare writer", move || {
+                    affinity::spread_if_isolated();
+                    self.write(file, start)
+                })
+            };
             let writers = files.into_iter().map(write).collect::<io::Result<Vec<_>>>()?;
             let joined = writers.into_iter().map(|it| it.join());
             joined

@@ -5,42 +5,52 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::cpu::topology::allowed_cores;
+use super::cpu::topology::Topology;
 use super::limits::Limit;
-use super::{Environment, Warning, filesystem, system_calls, text};
+use super::{
+    CpuFacts, Environment, KernelFacts, LimitFacts, Warning, filesystem, system_calls, text,
+};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct HostFacts {
     /// As [`kernel_id`].
     pub(crate) kernel: String,
-    /// Physical cores that this process may use.
-    pub(crate) cores: u32,
+    pub(crate) topology: Topology,
     /// Logical CPUs, or fewer under a quota.
     pub(crate) cpus: f64,
     /// Installed, or less under a limit.
     pub(crate) memory_bytes: u64,
     /// As in a result.
     pub(crate) environment: Value,
-    /// Without those that depend on the build or the number of processes.
+    /// Without those that depend on the build, the number of processes or their pinning.
     pub(crate) warnings: Vec<String>,
 }
 
 impl HostFacts {
     pub(crate) fn capture(directory: &Path) -> HostFacts {
         let environment = Environment::capture(directory);
-        let limit = match environment.limits.cgroup_memory {
-            Some(Limit::At(bytes)) => bytes,
-            _ => u64::MAX,
-        };
         let mut warnings = environment.warnings(0);
         warnings.retain(|it| !matches!(it, Warning::DebugBuild));
         HostFacts {
-            kernel: kernel_id().to_owned(),
-            cores: allowed_cores().map_or(1, |cores| cores.len() as u32),
-            cpus: environment.effective_cpus().unwrap_or(1.0),
-            memory_bytes: environment.kernel.memory_bytes.unwrap_or(u64::MAX).min(limit),
             environment: environment.to_json(),
             warnings: warnings.iter().map(ToString::to_string).collect(),
+            ..HostFacts::size()
+        }
+    }
+
+    /// Leaves out the environment and its warnings, which take a trial write.
+    pub(crate) fn size() -> HostFacts {
+        let limits = LimitFacts::capture();
+        let limit = match limits.cgroup_memory {
+            Some(Limit::At(bytes)) => bytes,
+            _ => u64::MAX,
+        };
+        HostFacts {
+            kernel: kernel_id().to_owned(),
+            topology: Topology::capture(),
+            cpus: super::effective_cpus(&CpuFacts::capture(), &limits).unwrap_or(1.0),
+            memory_bytes: KernelFacts::capture().memory_bytes.unwrap_or(u64::MAX).min(limit),
+            ..HostFacts::default()
         }
     }
 }

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::{DeviceCounters, DeviceFacts, HostSample, text};
 use crate::measure::threads;
+use crate::types::cold::ColdCollect;
 
 /// Long enough not to keep a CPU out of its idle states.
 const TIMER_PERIOD: Duration = Duration::from_millis(10);
@@ -116,7 +117,8 @@ impl Observation {
 impl Watch {
     fn start(directories: &[&Path], run: Option<RunProcesses>) -> io::Result<Watch> {
         let device = |it: &&Path| Some((DeviceFacts::capture(it)?.name, it.to_path_buf()));
-        let devices: BTreeMap<String, PathBuf> = directories.iter().filter_map(device).collect();
+        let devices: BTreeMap<String, PathBuf> =
+            directories.iter().filter_map(device).cold_collect();
         let directories = Vec::from_iter(devices.into_values());
         let (running, ended) = mpsc::channel::<()>();
         let before = Snapshot::take(&directories, run.as_ref());

@@ -103,12 +103,7 @@ impl Environment {
     /// CPUs this process may use: those it may run on, or fewer by the lowest quota of its control
     /// group and the groups above it.
     pub fn effective_cpus(&self) -> Option<f64> {
-        let allowed = self.cpu.allowed_count.map(|count| count as f64);
-        let quota = match self.limits.cgroup_cpus {
-            Some(CpuQuota::Cpus(cpus)) => Some(cpus),
-            Some(CpuQuota::Unlimited) | None => None,
-        };
-        allowed.into_iter().chain(quota).reduce(f64::min)
+        effective_cpus(&self.cpu, &self.limits)
     }
 
     /// What limits the figures of a run of `process_count` processes here.
@@ -127,6 +122,7 @@ impl Environment {
     /// All facts as one JSON object. A fact this host does not tell is the string `unknown`.
     pub fn to_json(&self) -> Value {
         let mut facts = self.facts_json();
+        facts["topology"] = cpu::topology::Topology::capture().to_json();
         facts["fingerprint"] = self.fingerprint().into();
         facts
     }
@@ -162,6 +158,15 @@ impl Environment {
             }
         }
     }
+}
+
+fn effective_cpus(cpu: &CpuFacts, limits: &LimitFacts) -> Option<f64> {
+    let allowed = cpu.allowed_count.map(|count| count as f64);
+    let quota = match limits.cgroup_cpus {
+        Some(CpuQuota::Cpus(cpus)) => Some(cpus),
+        Some(CpuQuota::Unlimited) | None => None,
+    };
+    allowed.into_iter().chain(quota).reduce(f64::min)
 }
 
 fn build_profile() -> &'static str {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::pattern::{Pattern, PatternFile};
 use super::system_calls;
+use crate::engine::affinity;
 use crate::measure::threads;
 use crate::types::{DurabilityMode, Preparation};
 
@@ -102,6 +103,7 @@ impl Sequential {
         bytes_max: u64,
         started: Instant,
     ) -> io::Result<(u64, Duration)> {
+        affinity::spread_if_isolated();
         let mut bytes = 0;
         while bytes == 0
             || (started.elapsed() < self.length && bytes + self.write_bytes <= bytes_max)

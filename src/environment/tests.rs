@@ -422,7 +422,14 @@ fn refusals_of_io_uring_name_what_to_change() {
     };
     let forbidden = message(libc::EPERM);
     assert!(forbidden.contains("kernel.io_uring_disabled = 2"), "{forbidden}");
-    assert!(forbidden.contains("seccomp"), "{forbidden}");
+    for (errno, cause) in [(libc::EPERM, "seccomp"), (libc::EACCES, "SELinux")] {
+        let source = io::Error::from_raw_os_error(errno);
+        let text = uring::classify(source, Some("0".to_owned()), None, None, 1).to_string();
+        assert!(
+            text.contains(cause) && text.contains("epoll") && !text.contains("sysctl"),
+            "{text}"
+        );
+    }
     assert!(message(libc::ENOSYS).contains("kernel 5.10.0"));
     assert!(
         message(libc::ENOMEM).contains("for 7 rings")

@@ -1,6 +1,7 @@
 //! Whether io_uring may be used, and which ways of setting up a ring this kernel takes.
 
 use std::io;
+use std::time::{Duration, Instant};
 
 use io_uring::IoUring;
 use serde_json::{Value, json};
@@ -13,6 +14,9 @@ const TRIAL_ENTRIES: u32 = 256;
 /// What the kernel charges for such a ring: 64 bytes a submission, 16 each of twice as many
 /// completions, an index, and page ends.
 const RING_KIBIBYTES: usize = 32;
+/// The kernel releases the locked memory of a closed ring in the background, within this time.
+const RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
+const RELEASE_POLL: Duration = Duration::from_millis(20);
 /// glommio's own lower bound.
 const GLOMMIO_KIBIBYTES: u64 = 512;
 
@@ -27,14 +31,13 @@ pub struct UringFacts {
     pub defer_taskrun: bool,
 }
 
-/// Why no ring could be set up. Blocking I/O instead must be asked for; it is never chosen silently.
+/// Why no ring could be set up.
 #[derive(Debug, thiserror::Error)]
 pub enum UringUnavailable {
-    /// EPERM: the sysctl or a seccomp filter forbids it.
+    /// EPERM or EACCES: the sysctl, a seccomp filter or a security module forbids it.
     #[error(
-        "io_uring is forbidden here (kernel.io_uring_disabled = {sysctl}): set that sysctl to 0, \
-         or, in a container, run with a seccomp profile that allows io_uring_setup; see \
-         docs/troubleshooting.md"
+        "io_uring is forbidden here {}, or use engine epoll; see docs/troubleshooting.md",
+        cause_and_remedy(sysctl, source)
     )]
     Forbidden {
         /// The sysctl's value, or `unknown`.
@@ -45,8 +48,8 @@ pub enum UringUnavailable {
     },
     /// The kernel has no io_uring, or one without a required feature, or a seccomp filter hides it.
     #[error(
-        "io_uring is missing or too old here (kernel {release}): use Linux 5.11 or later, or, in a \
-         container, a seccomp profile that allows it; see docs/troubleshooting.md"
+        "io_uring is missing or too old here (kernel {release}): use Linux 5.11 or later with a \
+         seccomp profile that allows it, or engine epoll; see docs/troubleshooting.md"
     )]
     Missing {
         /// The kernel's release, or `unknown`.
@@ -60,8 +63,8 @@ pub enum UringUnavailable {
         "io_uring_setup found no memory for {rings} rings: locked memory (RLIMIT_MEMLOCK) is \
          limited to {limit} bytes for all processes of this user, {} KiB are needed: raise it with \
          `ulimit -l {}` or LimitMEMLOCK; see docs/troubleshooting.md",
-        rings * RING_KIBIBYTES,
-        rings * RING_KIBIBYTES
+        rings * ring_kibibytes(),
+        rings * ring_kibibytes()
     )]
     LockedMemory {
         /// Rings that are needed at once.
@@ -90,7 +93,7 @@ pub enum UringUnavailable {
 
 /// Sets up `rings` rings at once, as the engines do, to see whether, and how, io_uring may be used.
 pub fn uring_available(rings: usize) -> Result<UringFacts, UringUnavailable> {
-    let all: io::Result<Vec<IoUring>> = (0..rings).map(|_| trial_ring()).collect();
+    let all: io::Result<Vec<IoUring>> = (0..rings).map(|_| trial_ring_once_released()).collect();
     all.map_err(|source| {
         let limit = LimitFacts::capture().locked_memory.map(|limit: Limit| limit.to_string());
         classify(source, sysctl(), text::read("/proc/sys/kernel/osrelease"), limit, rings)
@@ -103,6 +106,26 @@ pub fn uring_available(rings: usize) -> Result<UringFacts, UringUnavailable> {
             IoUring::builder().setup_single_issuer().setup_defer_taskrun().build(TRIAL_ENTRIES),
         ),
     })
+}
+
+/// A ring is two mappings, each of whole pages.
+fn ring_kibibytes() -> usize {
+    RING_KIBIBYTES.max(2 * (crate::engine::direct_write::page_bytes().unwrap_or(0) >> 10))
+}
+
+/// Does not count the rings of an earlier trial or cluster against the limit.
+fn trial_ring_once_released() -> io::Result<IoUring> {
+    let deadline = Instant::now() + RELEASE_TIMEOUT;
+    loop {
+        match trial_ring() {
+            Err(error)
+                if error.raw_os_error() == Some(libc::ENOMEM) && Instant::now() < deadline =>
+            {
+                std::thread::sleep(RELEASE_POLL);
+            }
+            outcome => return outcome,
+        }
+    }
 }
 
 /// Waiting with a timeout is the newest feature that is required. It is probed, not inferred from
@@ -128,6 +151,16 @@ pub fn require_locked_memory(limit: Option<Limit>) -> Result<(), UringUnavailabl
     }
 }
 
+fn cause_and_remedy(sysctl: &str, source: &io::Error) -> String {
+    if matches!(sysctl, "1" | "2") {
+        format!("(kernel.io_uring_disabled = {sysctl}): set that sysctl to 0")
+    } else if source.raw_os_error() == Some(libc::EACCES) {
+        "by a security module such as SELinux: allow it in the policy".to_owned()
+    } else {
+        "by a seccomp filter, as in most containers: allow it in the profile".to_owned()
+    }
+}
+
 fn sysctl() -> Option<String> {
     text::read("/proc/sys/kernel/io_uring_disabled")
 }
@@ -140,7 +173,9 @@ pub(super) fn classify(
     rings: usize,
 ) -> UringUnavailable {
     match source.raw_os_error() {
-        Some(libc::EPERM) => UringUnavailable::Forbidden { sysctl: text::shown(sysctl), source },
+        Some(libc::EPERM | libc::EACCES) => {
+            UringUnavailable::Forbidden { sysctl: text::shown(sysctl), source }
+        }
         // ENOSYS, or a missing feature.
         _ if source.kind() == io::ErrorKind::Unsupported => {
             UringUnavailable::Missing { release: text::shown(release), source }
@@ -159,8 +194,13 @@ pub(super) fn to_json(outcome: &Result<UringFacts, UringUnavailable>) -> Value {
         Ok(_) => Value::from(0),
         Err(error) => text::json(error.io_error().and_then(io::Error::raw_os_error)),
     };
+    let is_denied = matches!(
+        outcome,
+        Err(UringUnavailable::Forbidden { .. } | UringUnavailable::Missing { .. })
+    );
     json!({
         "available": facts.is_some(),
+        "denied": is_denied,
         "setup_errno": errno,
         "sysctl_io_uring_disabled": text::json(sysctl()),
         "coop_taskrun": text::json(facts.map(|facts| facts.coop_taskrun)),

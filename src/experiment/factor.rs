@@ -1,5 +1,7 @@
 //! What tells cells apart, as people see it: names, columns, words.
 
+use crate::types::cold::ColdSort;
+
 /// A factor as people see it: where it varies, in a cell's name and in reports.
 pub struct Factor<F> {
     /// The key it comes from.
@@ -80,6 +82,6 @@ pub const fn setting<F>(
 pub fn columns<'a, F: 'a>(factors: impl Iterator<Item = &'a Factor<F>>) -> Vec<&'a Factor<F>> {
     let with_column = factors.filter(|factor| factor.heading.is_some());
     let mut columns: Vec<&Factor<F>> = with_column.collect();
-    columns.sort_by_key(|factor| factor.level);
+    columns.cold_sort_by_key(|factor| factor.level);
     columns
 }

@@ -48,8 +48,8 @@ mod tests {
         let rows = FlushTable::rows();
         let tables = [TableRows { name: FlushTable::NAME, about: "", rows }];
         let made = "| key | default | allowed | meaning |\n|---|---|---|---|\n\
-                    | `messages` | 100 | 1 at least | A sync after so many messages. |\n\
-                    | `interval` | `1s` | longer than 0 | A sync after this long. |\n";
+                    | `messages` | 100 | 1 at least | Sync after this many messages. |\n\
+                    | `interval` | `1s` | longer than 0 | Sync after this interval. |\n";
         let expected = page.replace("| old |\n| row |\n", made);
         assert_eq!(filled(page, &tables), expected);
         assert_eq!(filled(&expected, &tables), expected);

@@ -9,6 +9,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::config::workload::Fault;
+use crate::types::cold::ColdSort;
 
 /// One thing to do to a cluster. Times are since the measured part began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +85,7 @@ pub fn delay_recovery(
 
 /// What is over makes room for what begins at the same time.
 fn in_order(steps: &mut [Step]) {
-    steps.sort_by_key(|step| (step.at, step.act == Act::Inject));
+    steps.cold_sort_by_key(|step| (step.at, step.act == Act::Inject));
 }
 
 /// `injection` cannot be made yet: it comes again at `at`, which is before the load ends.

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use statrs::function::erf::erfc;
 
+use super::noise;
 use super::segments::{Fit, Segment};
 
 /// Fewest runs at one level: fewer are outliers.
@@ -17,6 +18,9 @@ pub const RUNS_MIN: usize = 10;
 
 /// Largest [`Change::probability`] of a step that is reported.
 pub const SIGNIFICANCE: f64 = 0.01;
+
+/// The least rise of a drift that is reported, in standard errors.
+const DRIFT_DEVIATIONS: f64 = 3.8;
 
 /// A change of level.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -67,7 +71,10 @@ pub(crate) fn analyse(values: &[f64], same_within: f64) -> Analysis {
         return Analysis::default();
     }
     let logs = Vec::from_iter(values.iter().map(|value| value.max(f64::MIN_POSITIVE).ln()));
-    let fit = Fit::of(&logs);
+    let (values, fit) = match noise::in_one_mode(&logs) {
+        Some(logs) => (logs.iter().map(|log| log.exp()).collect(), Fit::of(&logs)),
+        None => (values.to_vec(), Fit::of(&logs)),
+    };
     let matters = |from: f64, to: f64| (to / from).ln().abs() >= same_within.ln_1p();
     let level = |segment: &Segment, run: f64| match segment.slope {
         Some(_) => segment.at(run).exp(),
@@ -88,7 +95,14 @@ pub(crate) fn analyse(values: &[f64], same_within: f64) -> Analysis {
     let stretch = |segment: &Segment| {
         let runs = segment.runs.clone();
         let ends = (level(segment, runs.start as f64), level(segment, (runs.end - 1) as f64));
-        Stretch { runs, ends, is_drift: segment.slope.is_some() && matters(ends.0, ends.1) }
+        // A line's rise has three times the variance of its end. A ramp is also held by its levels.
+        let error = (3.0 * fit.variance * segment.end_variance()).sqrt();
+        let is_clear = segment.is_joined || (ends.1 / ends.0).ln().abs() > DRIFT_DEVIATIONS * error;
+        Stretch {
+            runs,
+            ends,
+            is_drift: segment.slope.is_some() && is_clear && matters(ends.0, ends.1),
+        }
     };
     Analysis {
         steps: fit.segments.windows(2).filter_map(step).collect(),
@@ -98,5 +112,5 @@ pub(crate) fn analyse(values: &[f64], same_within: f64) -> Analysis {
 
 /// The middle value, or the mean of the two middle ones; NaN without values.
 pub fn median(values: &[f64]) -> f64 {
-    crate::types::median::median(values.iter().copied()).unwrap_or(f64::NAN)
+    crate::statistics::median::median(values.iter().copied()).unwrap_or(f64::NAN)
 }

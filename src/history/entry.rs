@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::compare::blocks::{BlockError, Blocks, Endpoint, complete_repeats, per_repeat};
 use crate::compare::cluster::Cluster;
 use crate::compare::comparable;
-use crate::compare::{interval, method};
+use crate::compare::{interval, method, outages};
 use crate::measure::histogram::supported_percentiles;
 use crate::results::added_settings;
 use crate::results::schema::{Cell, RunResult, Samples, Status};
@@ -64,7 +64,7 @@ pub struct EntryCell {
 /// One figure of a cell.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Figure {
-    /// `acknowledged p99`, `rate`.
+    /// `acknowledged p99`, `rate`, `reads held when one follower stops`.
     pub name: String,
     /// `ns` or `records/s`.
     pub unit: String,
@@ -142,6 +142,10 @@ fn entry_cell(result: &RunResult, cell: &Cell) -> Result<EntryCell, BlockError> 
         (!picks.is_empty()).then(|| sum / picks.len() as f64)
     };
     figures.extend(figure("rate".to_owned(), "records/s", true, rates.len(), &mean));
+    for outage in outages::per_repeat(cell) {
+        let of = |picks: &[usize]| outage.median_ns(picks);
+        figures.extend(figure(outage.name.clone(), "ns", false, outage.blocks_ns.len(), &of));
+    }
     Ok(EntryCell {
         name: cell.name.clone(),
         settings: settings(result, cell),

@@ -21,11 +21,11 @@ fn is_setting(key: &str) -> bool {
 }
 
 /// For each machine of `runs`, the first one with the same hardware and cluster.
-pub(super) fn hosts(runs: &[Run]) -> BTreeMap<&str, &str> {
+pub(super) fn hosts<'a>(runs: &[&'a Run]) -> BTreeMap<&'a str, &'a str> {
     let mut hosts: Vec<&Run> = Vec::new();
     let mut host_of = BTreeMap::new();
     // The latest first: earlier releases did not record the cluster.
-    for run in runs.iter().rev().filter(|run| !run.machine_facts.is_empty()) {
+    for run in runs.iter().copied().rev().filter(|run| !run.machine_facts.is_empty()) {
         let is_same = |host: &&Run| {
             is_same_cluster(host.cluster.as_ref(), run.cluster.as_ref())
                 && differences(&host.machine_facts, &run.machine_facts)
@@ -40,7 +40,7 @@ pub(super) fn hosts(runs: &[Run]) -> BTreeMap<&str, &str> {
     }
     let mut first_of = BTreeMap::new();
     for host in 0..hosts.len() {
-        let machines = runs.iter().map(|run| run.entry.machine.as_str());
+        let machines = runs.iter().copied().map(|run| run.entry.machine.as_str());
         let machines = Vec::from_iter(machines.filter(|it| host_of.get(it) == Some(&host)));
         if !alternates(&machines) {
             first_of.extend(machines.iter().map(|machine| (*machine, machines[0])));

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
+use crate::compare::outages;
+
 use super::entry::{Entry, EntryCell, Figure};
 
 /// A format.
@@ -119,6 +121,11 @@ fn prometheus(entry: &Entry) -> String {
             .push(format!("{name}{{{labels}}} {value}\n"));
     };
     for (cell, figure) in figures(entry) {
+        if let Some((cost, event)) = outages::split_name(&figure.name) {
+            let labels = labels(&[("cell", &cell.name), ("cost", cost), ("event", event)]);
+            add("ackmark_outage_seconds", "Median cost of an outage.", labels, figure.value / 1e9);
+            continue;
+        }
         let Some((endpoint, percentile)) = figure.name.split_once(" p") else {
             let labels = labels(&[("cell", &cell.name)]);
             add("ackmark_records_per_second", "Records achieved per second.", labels, figure.value);

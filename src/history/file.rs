@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::measure::machine;
+use crate::types::cold::ColdSort;
 
 use super::entry::{Entry, HISTORY_VERSION};
 use super::machines;
@@ -77,7 +78,7 @@ pub fn load(file: &Path) -> Result<History, HistoryError> {
 pub(crate) fn load_runs(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
     let (mut runs, complaints) = read(file)?;
     machines::unify(&mut runs);
-    runs.sort_by(|a, b| a.entry.started_at.cmp(&b.entry.started_at));
+    runs.cold_sort_by(|a, b| a.entry.started_at.cmp(&b.entry.started_at));
     Ok((runs, complaints))
 }
 

@@ -7,18 +7,19 @@ use crate::compare::comparable::Kind;
 use crate::compare::gate::{Decision, Judged, Limits};
 use crate::compare::interval::Estimate;
 use crate::compare::row::Metric;
-use crate::compare::{method, text as gate_text};
+use crate::compare::{method, outages, text as gate_text};
 use crate::measure::histogram::Percentile;
+use crate::report::document::{self, Block, Table, UNLIMITED};
 use crate::report::numbers;
 
 use super::entry::{EntryCell, Figure};
-use super::level::{Assessment, Level, Rules, Sample};
+use super::level::{Assessment, Level, Rules, Sample, WINDOW};
 use super::run::Run;
 use super::{environment, text};
 
 /// Probability that an unchanged run fails, shared among its figures.
 const SIGNIFICANCE: f64 = 0.01;
-/// Run-to-run noise assumed of a short history: of a median or a rate, and of a tail.
+/// Run-to-run noise assumed of a short history: of a median or a rate, and of a tail or an outage.
 const ASSUMED_NOISE: (f64, f64) = (0.05, 0.15);
 /// For lines that do not record their repeats.
 const ASSUMED_REPEATS: usize = 5;
@@ -74,6 +75,18 @@ struct Change {
     runs: usize,
     /// Standard deviation between runs, a share.
     noise: Option<f64>,
+    /// The smallest regression that would fail a single run, a share like the limit.
+    detectable: f64,
+}
+
+/// A figure to judge.
+struct Guarded {
+    name: String,
+    limit: f64,
+    assumed_noise: f64,
+    /// Consumers' latency mostly varies with the acknowledgements', so it adds few false alarms and
+    /// takes no share of [`SIGNIFICANCE`].
+    shares_noise: bool,
 }
 
 /// One cell's earlier runs, oldest first.
@@ -86,8 +99,14 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         one.name == other.name && (one.settings == other.settings || allows(Kind::Workload))
     };
     let is_measured = |cell: &EntryCell| run.entry.cells.iter().any(|it| are_twins(it, cell));
+    let hosts = environment::hosts(&Vec::from_iter(history.iter().chain([run])));
+    let host = |run: &Run| hosts.get(run.entry.machine.as_str()).copied();
+    let is_here = |earlier: &Run| {
+        earlier.entry.machine == run.entry.machine
+            || host(run).is_some() && host(earlier) == host(run)
+    };
     let comparable = Vec::from_iter(history.iter().filter(|earlier| {
-        (earlier.entry.machine == run.entry.machine || allows(Kind::Environment))
+        (is_here(earlier) || allows(Kind::Environment))
             && earlier.entry.cells.iter().any(is_measured)
     }));
     let (mut planned, mut notes) = (Vec::new(), Vec::new());
@@ -104,21 +123,30 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         if before != after {
             notes.push(format!("change of method in {}: {before} -> {after}", cell.name));
         }
-        planned.push((cell, metrics(latest, options.percentiles), earlier));
+        planned.push((cell, guarded(latest, options), earlier));
     }
-    let count: usize = planned.iter().map(|(_, metrics, _)| metrics.len()).sum();
+    let count =
+        planned.iter().flat_map(|(_, guarded, _)| guarded).filter(|it| !it.shares_noise).count();
     let significance = SIGNIFICANCE / count.max(1) as f64;
     let mut figures = Vec::new();
-    for (cell, metrics, earlier) in &planned {
-        let row = |metric: &Metric| row((run, cell), *metric, earlier, significance, options);
-        figures.extend(metrics.iter().map(row));
+    for (cell, guarded, earlier) in &planned {
+        let row = |figure: &Guarded| row((run, cell), figure, earlier, significance, options);
+        figures.extend(guarded.iter().map(row));
     }
     if let Some(latest) = comparable.last() {
         let missing = latest.entry.cells.iter().filter(|cell| !is_measured(cell));
         let judged = missing.map(|cell| Judged::missing(&cell.name, &options.limits));
         figures.extend(judged.map(|judged| Row { judged, change: None }));
-        let changes = environment::changes(&[*latest, run]).into_iter();
-        notes.extend(changes.map(|(_, what)| format!("change of environment: {what}")));
+        // A failure may go back to an earlier change.
+        let has_failed = figures.iter().any(|row| row.judged.decision == Decision::Regression);
+        let from = comparable.len().saturating_sub(if has_failed { WINDOW } else { 1 });
+        let recent = Vec::from_iter(comparable[from..].iter().copied().chain([run]));
+        notes.extend(environment::changes(&recent).into_iter().map(|(at, what)| {
+            format!(
+                "change of environment: {what}, on {}",
+                text::date(&recent[at].entry.started_at)
+            )
+        }));
     }
     let decision = match (run.accepted, comparable.is_empty()) {
         (true, _) => Outcome::Accepted,
@@ -131,27 +159,41 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
     Judgement { decision, limits, workload, runs: comparable.len(), figures, notes }
 }
 
-/// The acknowledgement's latency, or the consumer's without one; a group's pauses; the rate.
-fn metrics(cell: &EntryCell, percentiles: &[&'static Percentile]) -> Vec<Metric> {
-    let has = |it: &Endpoint| cell.figures.iter().any(|figure| figure.name.starts_with(it.name()));
-    let main = [Endpoint::Acknowledged, Endpoint::Consumed].into_iter().find(has);
-    let endpoints = main.into_iter().chain(Some(Endpoint::Paused).filter(has));
-    let latencies = endpoints
-        .flat_map(|endpoint| percentiles.iter().map(move |it| Metric::Latency(endpoint, it)));
-    latencies.chain([Metric::Rate]).collect()
+/// The latencies that clients feel, the rate and the costs of outages, as far as `cell` has them.
+fn guarded(cell: &EntryCell, options: &Options<'_>) -> Vec<Guarded> {
+    let has = |it: &Endpoint| find(cell, &format!("{} p50", it.name())).is_some();
+    let endpoints = [Endpoint::Acknowledged, Endpoint::Consumed, Endpoint::Paused];
+    let latencies = endpoints.into_iter().filter(has).flat_map(|endpoint| {
+        options.percentiles.iter().map(move |it| Metric::Latency(endpoint, it))
+    });
+    let of_load = latencies.chain([Metric::Rate]).map(|metric| Guarded {
+        name: metric.name(),
+        limit: options.limits.of(metric),
+        assumed_noise: if metric.is_tail() { ASSUMED_NOISE.1 } else { ASSUMED_NOISE.0 },
+        shares_noise: matches!(metric, Metric::Latency(Endpoint::Consumed, _))
+            && has(&Endpoint::Acknowledged),
+    });
+    let of_outages = cell.figures.iter().filter(|it| outages::split_name(&it.name).is_some());
+    let of_outages = of_outages.map(|figure| Guarded {
+        name: figure.name.clone(),
+        limit: options.limits.max_regression,
+        assumed_noise: ASSUMED_NOISE.1,
+        shares_noise: false,
+    });
+    of_load.chain(of_outages).collect()
 }
 
 fn row(
     (run, cell): (&Run, &EntryCell),
-    metric: Metric,
+    guarded: &Guarded,
     earlier: &Earlier<'_>,
     significance: f64,
     options: &Options<'_>,
 ) -> Row {
-    let (name, limit) = (metric.name(), options.limits.of(metric));
+    let (name, limit) = (guarded.name.clone(), guarded.limit);
     let mut level = Level::new(Rules {
         allowed: limit.max(options.same_within).ln_1p(),
-        assumed_noise: if metric.is_tail() { ASSUMED_NOISE.1 } else { ASSUMED_NOISE.0 },
+        assumed_noise: guarded.assumed_noise,
         significance,
     });
     for (run, cell) in earlier {
@@ -179,6 +221,7 @@ fn row(
         new: figure.value,
         runs: assessment.runs,
         noise: assessment.noise,
+        detectable: level.detectable(&sample(run, figure)).exp_m1(),
     });
     Row {
         judged: Judged { cell: cell.name.clone(), figure: name, limit, decision, reason },
@@ -210,7 +253,10 @@ fn sample<'a>(run: &'a Run, figure: &Figure) -> Sample<'a> {
 
 fn reason(assessment: &Assessment<'_>, is_beyond_limit: bool) -> Option<String> {
     Some(match assessment.decision {
-        Decision::Regression => format!("slow since {}", text::commit(assessment.slow_since?)),
+        Decision::Regression if assessment.has_crept => {
+            format!("worsened gradually since the level at {}", text::commit(assessment.since?))
+        }
+        Decision::Regression => format!("slow since {}", text::commit(assessment.since?)),
         Decision::Inconclusive if is_beyond_limit => {
             "beyond the limit, but noise or a short history may explain it; run again".to_owned()
         }
@@ -227,18 +273,43 @@ impl Judgement {
         let mut text =
             format!("comparable runs in the history of {}: {}\n", self.workload, self.runs);
         text.extend(self.notes.iter().map(|note| format!("  ! {note}\n")));
-        for Row { judged, change } in &self.figures {
-            text.push_str(&gate_text::figure(judged, change.as_ref().map(Change::text)));
-        }
+        let lines = |decision: Decision| {
+            let rows = self.figures.iter().filter(move |row| row.judged.decision == decision);
+            rows.map(|row| gate_text::figure(&row.judged, row.change.as_ref().map(Change::text)))
+        };
+        text.extend(lines(Decision::Pass));
+        text.extend(self.noisy_figures());
+        text.extend(lines(Decision::NotJudged).chain(lines(Decision::Regression)));
+        let judged = gate_text::outcome(self.figures.iter().map(|row| row.judged.decision));
         text.push_str(match self.decision {
             Outcome::NotCompared => "gate: NOT COMPARED, the history has no comparable run\n",
             Outcome::Accepted => "gate: ACCEPTED as the new level\n",
             Outcome::Judged(Decision::Regression) => {
                 "If the change is intended, accept it with --accept.\ngate: REGRESSION\n"
             }
-            Outcome::Judged(decision) => gate_text::outcome(decision),
+            Outcome::Judged(_) => &judged,
         });
         text
+    }
+
+    /// A table of the inconclusive figures, if there are any.
+    fn noisy_figures(&self) -> Option<String> {
+        let noisy = self.figures.iter().filter(|row| row.judged.decision == Decision::Inconclusive);
+        noisy.clone().next()?;
+        let mut table = Table::new(&["too noisy to guard at the limit", "this run"])
+            .numbers(&["limit", "detects"]);
+        for (judged, change) in noisy.filter_map(|row| Some((&row.judged, row.change.as_ref()?))) {
+            let [limit, detects] =
+                [judged.limit, change.detectable].map(|it| format!("{:.0} %", 100.0 * it));
+            table.push([
+                format!("{}: {}", judged.cell, judged.figure),
+                change.text(),
+                limit,
+                detects,
+            ]);
+        }
+        let legend = "detects: the smallest regression that fails at once. A smaller one may fail if it lasts.";
+        Some(document::text(&[table.into(), Block::Paragraph(legend.to_owned())], UNLIMITED))
     }
 }
 

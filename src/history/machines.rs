@@ -11,6 +11,7 @@ use crate::compare::cluster::Cluster;
 use crate::measure::machine::{
     DEVICE_NAME, FORMERLY_UNKNOWN, Facts, MEMORY, UNKNOWN, device_kind, differences,
 };
+use crate::types::cold::ColdCollect;
 
 use super::entry::Entry;
 use super::run::{Run, is_same_cluster};
@@ -68,7 +69,7 @@ fn machine_of_each(lines: &[Run]) -> Vec<Option<usize>> {
             let mut wanted: BTreeMap<u64, &str> = digests
                 .iter()
                 .filter_map(|it| Some((u64::from_str_radix(it, 16).ok()?, *it)))
-                .collect();
+                .cold_collect();
             for earlier in earlier_facts(entry, facts, name) {
                 let mut search = earlier.clone();
                 search.remove(MEMORY);
@@ -113,9 +114,10 @@ fn earlier_facts(entry: &Entry, facts: &Facts, name: &str) -> Vec<Facts> {
         }
         facts
     };
-    let [hypervisor, driver, model, firmware] = FORMERLY_UNKNOWN;
+    let [hypervisor, cpu, driver, model, firmware] = FORMERLY_UNKNOWN;
     let by_device: [&[&str]; 3] = [&[], &[driver], &[driver, model, firmware]];
-    let on_any_cpu = |keys: &[&str]| [without(keys), without(&[keys, &[hypervisor]].concat())];
+    let by_cpu: [&[&str]; 3] = [&[], &[hypervisor], &[hypervisor, cpu]];
+    let on_any_cpu = |keys: &[&str]| by_cpu.map(|more| without(&[keys, more].concat()));
     by_device.into_iter().flat_map(on_any_cpu).collect()
 }
 

@@ -14,6 +14,7 @@ pub mod file;
 pub(crate) mod gate;
 mod level;
 mod machines;
+mod noise;
 pub mod page;
 pub(crate) mod run;
 mod segments;

@@ -1,15 +1,18 @@
 //! Splits a series of logarithms into constant and linear segments.
 //!
-//! 1. Spikes are replaced by the running median.
+//! 1. Spikes are replaced by the running median, and each run is weighted by the noise around it.
 //! 2. Optimal partitioning (Jackson et al. 2005) gives one candidate for each of several penalties.
 //! 3. The candidate with the lowest information criterion wins. The likelihood treats residuals as
 //!    AR(1), so correlated noise explains slow wandering more cheaply than steps do.
 //! 4. Neighbouring segments become a continuous ramp where that scores better, so that the start of
 //!    a drift is not taken for a step.
+//! 5. Steps replace the slopes if they fit clearly better, so that a staircase is not called a drift.
 
 use std::ops::Range;
 
 use super::changes::{SEGMENT_MIN, median};
+use super::noise::{self, NOISE_MIN};
+use crate::types::cold::ColdSort;
 
 /// Fewest runs of a linear segment.
 const SLOPE_RUNS_MIN: usize = 12;
@@ -17,6 +20,10 @@ const SLOPE_RUNS_MIN: usize = 12;
 const BOUNDARY_COST: f64 = 3.4;
 const BEND_COST: f64 = 1.4;
 const SLOPE_COST: f64 = 1.8;
+/// Cost of a jump where the series is known to move, and the question is only how.
+const STAIR_COST: f64 = 1.0;
+/// The least median jump of a staircase, in standard deviations. Lower stairs also fit a drift.
+const STAIR_DEVIATIONS: f64 = 2.5;
 /// Fewest runs of a ramp. A shorter one is hard to tell from a step in noise.
 const RAMP_RUNS_MIN: usize = 20;
 /// Most segments that one ramp replaces.
@@ -28,20 +35,20 @@ const PENALTIES: [f64; 7] = [0.5, 1.0, 2.0, 4.0, 10.0, 30.0, 200.0];
 /// Distance of a spike from the running median, in standard deviations.
 const SPIKE_DEVIATIONS: f64 = 3.5;
 const CORRELATION_MAX: f64 = 0.95;
-/// The histograms' resolution.
-const NOISE_MIN: f64 = 0.001;
 /// Partitioning is quadratic in the candidate boundaries; longer series use a selection.
 const BOUNDARIES_MAX: usize = 600;
 /// 95 % quantile of the likelihood ratio of a change point's position (Siegmund 1988).
 const POSITION_QUANTILE: f64 = 7.35;
-/// A normal distribution's standard deviation over its median absolute deviation.
-pub(super) const NORMAL_PER_MEDIAN_DEVIATION: f64 = 1.4826;
 
 /// A least-squares line through consecutive runs.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Segment {
     pub(super) runs: Range<usize>,
+    /// The line passes through `mean` at the run `centre`.
     mean: f64,
+    centre: f64,
+    /// The sum of its runs' weights.
+    weight: f64,
     /// Per run; `None` for a constant level.
     pub(super) slope: Option<f64>,
     /// Whether it continues the previous segment without a jump.
@@ -50,13 +57,21 @@ pub(super) struct Segment {
 
 impl Segment {
     pub(super) fn at(&self, run: f64) -> f64 {
-        let centre = (self.runs.start + self.runs.end - 1) as f64 / 2.0;
-        self.mean + self.slope.unwrap_or(0.0) * (run - centre)
+        self.mean + self.slope.unwrap_or(0.0) * (run - self.centre)
+    }
+
+    fn cost(&self) -> f64 {
+        self.slope.map_or(0.0, |_| SLOPE_COST)
+            + if self.is_joined { BEND_COST } else { BOUNDARY_COST }
+    }
+
+    fn stair_cost(&self) -> f64 {
+        if self.is_joined { 0.0 } else { STAIR_COST }
     }
 
     /// Variance of the fit at either end, in units of the noise's.
     pub(super) fn end_variance(&self) -> f64 {
-        (if self.slope.is_some() { 4.0 } else { 1.0 }) / self.runs.len() as f64
+        (if self.slope.is_some() { 4.0 } else { 1.0 }) / self.weight
     }
 }
 
@@ -67,16 +82,18 @@ pub(super) struct Fit {
     /// Variance of the residuals, raised by their autocorrelation to that which governs a mean.
     pub(super) variance: f64,
     logs: Vec<f64>,
+    /// 1 for the quietest runs, to which `variance` applies.
+    weights: Vec<f64>,
 }
 
 impl Fit {
     /// `logs` has at least [`SEGMENT_MIN`] values.
     pub(super) fn of(logs: &[f64]) -> Fit {
-        let differences = Vec::from_iter(logs.windows(2).map(|pair| (pair[1] - pair[0]).abs()));
-        let noise = NORMAL_PER_MEDIAN_DEVIATION * median(&differences) / 2_f64.sqrt();
-        let noise = noise.max(NOISE_MIN);
-        let logs = without_spikes(logs, noise);
-        let (sums, boundaries) = (Sums::of(&logs), boundaries(&logs));
+        let deviations = noise::deviations(logs);
+        let noise = deviations.iter().copied().fold(f64::INFINITY, f64::min);
+        let weights = Vec::from_iter(deviations.iter().map(|it| (noise / it).powi(2)));
+        let logs = without_spikes(logs, &deviations);
+        let (sums, boundaries) = (Sums::of(&logs, &weights), boundaries(&logs, &deviations));
         let unit = (logs.len().max(CHARGED_RUNS_MIN) as f64).ln();
         let whole = [false, true].map(|is_linear| vec![sums.segment(0..logs.len(), is_linear)]);
         let split = PENALTIES.iter().flat_map(|factor| {
@@ -84,18 +101,14 @@ impl Fit {
                 .map(|slopes| partition(&sums, &boundaries, factor * unit * noise * noise, slopes))
         });
         let allowed = if logs.len() < SLOPE_RUNS_MIN { 1 } else { 2 };
-        let scored = |segments: Vec<Segment>| {
-            let cost = |segment: &Segment| {
-                segment.slope.map_or(0.0, |_| SLOPE_COST)
-                    + if segment.is_joined { BEND_COST } else { BOUNDARY_COST }
-            };
-            let (innovation, _) = residual_noise(&logs, &segments);
-            let penalty = unit * segments.iter().map(cost).sum::<f64>();
-            (logs.len() as f64 * innovation.ln() + penalty, segments)
+        let score = |segments: &[Segment], cost: fn(&Segment) -> f64| {
+            let (innovation, _) = residual_noise(&logs, &weights, segments);
+            logs.len() as f64 * innovation.ln() + unit * segments.iter().map(cost).sum::<f64>()
         };
+        let scored = |segments: Vec<Segment>| (score(&segments, Segment::cost), segments);
         let lower = |a: &(f64, _), b: &(f64, _)| a.0.total_cmp(&b.0);
-        let candidates = whole.into_iter().take(allowed).chain(split);
-        let mut best = candidates.map(scored).min_by(lower).unwrap_or_default();
+        let candidates = Vec::from_iter(whole.into_iter().take(allowed).chain(split).map(scored));
+        let mut best = candidates.iter().cloned().min_by(lower).unwrap_or_default();
         while let Some(better) = with_ramp(&best.1, &sums, &boundaries)
             .into_iter()
             .map(scored)
@@ -104,17 +117,26 @@ impl Fit {
         {
             best = better;
         }
-        let (_, segments) = best;
-        let (innovation, correlation) = residual_noise(&logs, &segments);
+        let (_, mut segments) = best;
+        let is_flat = |segments: &[Segment]| segments.iter().all(|it| it.slope.is_none());
+        let staircases = candidates.into_iter().filter(|(_, it)| it.len() > 2 && is_flat(it));
+        if let Some((_, stairs)) = staircases.min_by(lower)
+            && !is_flat(&segments)
+            && median_jump(&stairs) >= STAIR_DEVIATIONS * noise
+            && score(&stairs, Segment::stair_cost) < score(&segments, Segment::stair_cost)
+        {
+            segments = stairs;
+        }
+        let (innovation, correlation) = residual_noise(&logs, &weights, &segments);
         let variance = innovation / (1.0 - correlation).powi(2);
-        Fit { segments, variance, logs }
+        Fit { segments, variance, logs, weights }
     }
 
     /// The earliest and latest run at which `after` may begin, with 95 % confidence.
     pub(super) fn position(&self, before: &Segment, after: &Segment) -> (usize, usize) {
         let excess = |run: usize| {
             let square = |segment: &Segment| (self.logs[run] - segment.at(run as f64)).powi(2);
-            square(after) - square(before)
+            self.weights[run] * (square(after) - square(before))
         };
         let furthest = |runs: &mut dyn Iterator<Item = usize>, sign: f64| {
             let costs = runs.scan(0.0, |cost, run| {
@@ -131,28 +153,38 @@ impl Fit {
     }
 }
 
+/// Between constant segments, scaled to the noise of the quietest runs.
+fn median_jump(segments: &[Segment]) -> f64 {
+    let jump = |pair: &[Segment]| {
+        let weight =
+            (pair[0].weight + pair[1].weight) / (pair[1].runs.end - pair[0].runs.start) as f64;
+        (pair[1].mean - pair[0].mean).abs() * weight.sqrt()
+    };
+    median(&Vec::from_iter(segments.windows(2).map(jump)))
+}
+
 /// The window is as wide as possible without erasing a level of [`SEGMENT_MIN`] runs.
-fn without_spikes(logs: &[f64], noise: f64) -> Vec<f64> {
+fn without_spikes(logs: &[f64], deviations: &[f64]) -> Vec<f64> {
     let width = (2 * SEGMENT_MIN - 1).min(logs.len());
     let cleaned = |(run, log): (usize, &f64)| {
         let start = run.saturating_sub(width / 2).min(logs.len() - width);
         let middle = median(&logs[start..start + width]);
-        if (log - middle).abs() > SPIKE_DEVIATIONS * noise { middle } else { *log }
+        if (log - middle).abs() > SPIKE_DEVIATIONS * deviations[run] { middle } else { *log }
     };
     logs.iter().enumerate().map(cleaned).collect()
 }
 
 /// Candidate boundaries with both ends: all runs, or a grid and the runs of the sharpest contrast.
-fn boundaries(logs: &[f64]) -> Vec<usize> {
+fn boundaries(logs: &[f64], deviations: &[f64]) -> Vec<usize> {
     if logs.len() <= BOUNDARIES_MAX {
         return (0..=logs.len()).collect();
     }
     let contrast = |at: usize| {
         let sum = |runs: Range<usize>| logs[runs].iter().sum::<f64>();
-        (sum(at..at + SEGMENT_MIN) - sum(at - SEGMENT_MIN..at)).abs()
+        (sum(at..at + SEGMENT_MIN) - sum(at - SEGMENT_MIN..at)).abs() / deviations[at]
     };
     let mut chosen = Vec::from_iter(SEGMENT_MIN..=logs.len() - SEGMENT_MIN);
-    chosen.sort_by(|a, b| contrast(*b).total_cmp(&contrast(*a)));
+    chosen.cold_sort_by(|a, b| contrast(*b).total_cmp(&contrast(*a)));
     chosen.truncate(BOUNDARIES_MAX / 2);
     chosen.extend((0..logs.len()).step_by(2 * logs.len() / BOUNDARIES_MAX).chain([logs.len()]));
     chosen.sort_unstable();
@@ -160,31 +192,46 @@ fn boundaries(logs: &[f64]) -> Vec<usize> {
     chosen
 }
 
-/// Prefix sums of `y` and `run * y`, from which any segment is fitted in constant time.
-struct Sums(Vec<(f64, f64)>);
+/// Weighted prefix sums of 1, `run`, `run²`, `y` and `run * y`, from which any segment is fitted in
+/// constant time.
+struct Sums(Vec<[f64; 5]>);
+
+/// A weighted regression on the run's index.
+struct Line {
+    weight: f64,
+    centre: f64,
+    /// The sum of squares of the indices around `centre`.
+    spread: f64,
+    mean: f64,
+    slope: f64,
+}
 
 impl Sums {
-    fn of(logs: &[f64]) -> Sums {
-        let mut sums = vec![(0.0, 0.0)];
-        for (run, log) in logs.iter().enumerate() {
-            let (plain, weighted) = sums[run];
-            sums.push((plain + log, weighted + run as f64 * log));
+    fn of(logs: &[f64], weights: &[f64]) -> Sums {
+        let mut sums = vec![[0.0; 5]];
+        for (run, (y, weight)) in logs.iter().zip(weights).enumerate() {
+            let (x, before) = (run as f64, sums[run]);
+            let terms = [1.0, x, x * x, *y, x * y];
+            sums.push(std::array::from_fn(|at| before[at] + weight * terms[at]));
         }
         Sums(sums)
     }
 
-    /// Mean, slope, and the sum of squares that each of them explains.
-    fn line(&self, start: usize, end: usize) -> [f64; 4] {
-        let count = (end - start) as f64;
-        let sum = self.0[end].0 - self.0[start].0;
-        let moment = self.0[end].1 - self.0[start].1 - sum * (start + end - 1) as f64 / 2.0;
-        let slope = moment / (count * (count * count - 1.0) / 12.0);
-        [sum / count, slope, sum * sum / count, slope * moment]
+    fn between(&self, start: usize, end: usize) -> [f64; 5] {
+        let (a, b) = (&self.0[start], &self.0[end]);
+        [b[0] - a[0], b[1] - a[1], b[2] - a[2], b[3] - a[3], b[4] - a[4]]
+    }
+
+    fn line(&self, start: usize, end: usize) -> Line {
+        let [weight, x, xx, y, xy] = self.between(start, end);
+        let centre = x / weight;
+        let spread = xx - x * centre;
+        Line { weight, centre, spread, mean: y / weight, slope: (xy - y * centre) / spread }
     }
 
     fn segment(&self, runs: Range<usize>, is_linear: bool) -> Segment {
-        let [mean, slope, ..] = self.line(runs.start, runs.end);
-        Segment { runs, mean, slope: is_linear.then_some(slope), is_joined: false }
+        let Line { weight, centre, mean, slope, .. } = self.line(runs.start, runs.end);
+        Segment { runs, mean, centre, weight, slope: is_linear.then_some(slope), is_joined: false }
     }
 
     /// The best fit of `runs` by a level, a slope and another level, without jumps. Either level may
@@ -194,15 +241,16 @@ impl Sums {
         let is_inside = |at: &usize| (start + SEGMENT_MIN..=end - SEGMENT_MIN).contains(at);
         let inside = boundaries.iter().copied().filter(is_inside);
         let bends = Vec::from_iter([start].into_iter().chain(inside).chain([end]));
-        let (count, total) = ((end - start) as f64, self.0[end].0 - self.0[start].0);
+        let [count, _, _, total, _] = self.between(start, end);
         // A regression on x, which rises from 0 at `from` to 1 at `until`.
         let fit = |from: usize, until: usize| {
-            let (length, after) = ((until - from) as f64, (end - until) as f64);
-            let [mean, slope, ..] = self.line(from, until);
-            let spread = (length * length - 1.0) / 12.0;
-            let x = length / 2.0 + after;
-            let xx = length / 4.0 + spread / length + after - x * x / count;
-            let xy = mean * length / 2.0 + slope * spread + self.0[end].0 - self.0[until].0;
+            let length = (until - from) as f64;
+            let Line { weight, centre, spread, mean, slope } = self.line(from, until);
+            let [after, _, _, total_after, _] = self.between(until, end);
+            let middle = (centre + 0.5 - from as f64) / length;
+            let x = weight * middle + after;
+            let xx = weight * middle * middle + spread / (length * length) + after - x * x / count;
+            let xy = weight * middle * mean + slope * spread / length + total_after;
             let rise = (xy - x * total / count) / xx;
             (rise * rise * xx, from, until, (total - rise * x) / count, rise)
         };
@@ -218,7 +266,9 @@ impl Sums {
         ];
         let segment = |(runs, mean, slope): (Range<usize>, f64, Option<f64>)| {
             let is_joined = runs.start > start;
-            (!runs.is_empty()).then_some(Segment { runs, mean, slope, is_joined })
+            let centre = (runs.start + runs.end) as f64 / 2.0 - 0.5;
+            let [weight, ..] = self.between(runs.start, runs.end);
+            (!runs.is_empty()).then_some(Segment { runs, mean, centre, weight, slope, is_joined })
         };
         Some(parts.into_iter().filter_map(segment).collect())
     }
@@ -234,7 +284,9 @@ fn partition(sums: &Sums, boundaries: &[usize], unit: f64, slopes: bool) -> Vec<
             if start + SEGMENT_MIN > end {
                 break;
             }
-            let [.., by_mean, by_slope] = sums.line(start, end);
+            let line = sums.line(start, end);
+            let (by_mean, by_slope) =
+                (line.weight * line.mean * line.mean, line.spread * line.slope * line.slope);
             let gain = by_slope - SLOPE_COST * unit;
             let is_linear = slopes && gain > 0.0 && end - start >= SLOPE_RUNS_MIN;
             let explained = if is_linear { by_mean + gain } else { by_mean };
@@ -274,9 +326,12 @@ fn with_ramp(segments: &[Segment], sums: &Sums, boundaries: &[usize]) -> Vec<Vec
 }
 
 /// Innovation variance and lag-one autocorrelation of the residuals.
-fn residual_noise(logs: &[f64], segments: &[Segment]) -> (f64, f64) {
+fn residual_noise(logs: &[f64], weights: &[f64], segments: &[Segment]) -> (f64, f64) {
     let residuals = Vec::from_iter(segments.iter().flat_map(|segment| {
-        segment.runs.clone().map(move |run| logs[run] - segment.at(run as f64))
+        segment
+            .runs
+            .clone()
+            .map(move |run| weights[run].sqrt() * (logs[run] - segment.at(run as f64)))
     }));
     let count = logs.len() as f64;
     let squares = residuals.iter().map(|it| it * it).sum::<f64>().max(count * NOISE_MIN.powi(2));

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::compare::method;
+use crate::compare::{method, outages};
 
 use super::changes::RUNS_MIN;
 use super::entry::{Entry, Figure};
@@ -103,7 +103,7 @@ pub fn of(entries: &[Entry], same_within: f64, _seed: u64) -> Vec<Series> {
 
 /// The followed series without their steps, each with the run behind every point.
 pub(super) fn collect(runs: &[Run]) -> Vec<(Series, Vec<&Run>)> {
-    let hosts = environment::hosts(runs);
+    let hosts = environment::hosts(&Vec::from_iter(runs));
     let mut all: Vec<(Series, Vec<&Run>)> = Vec::new();
     // The latest of each series.
     let mut methods: Vec<&str> = Vec::new();
@@ -163,5 +163,6 @@ pub(super) fn collect(runs: &[Run]) -> Vec<(Series, Vec<&Run>)> {
 
 fn is_followed(figure: &Figure) -> bool {
     figure.bigger_is_better
+        || outages::split_name(&figure.name).is_some()
         || figure.name.rsplit(' ').next().is_some_and(|percentile| FOLLOWED.contains(&percentile))
 }

@@ -4,13 +4,16 @@ use std::collections::BTreeSet;
 
 use crate::report::document::{self, Block, UNLIMITED};
 use crate::report::numbers;
+use crate::types::cold::ColdSort;
 
 use super::changes::RUNS_MIN;
 use super::series::{MethodChange, Series, Step};
 use super::trend::{Drift, EnvironmentChange, StepRange, Trend};
 
-/// Characters of a commit that are shown.
+/// Digits of a commit id that are shown.
 const COMMIT_WIDTH: usize = 12;
+/// Digits of a full commit id, at least.
+const COMMIT_ID_DIGITS: usize = 40;
 
 /// The series with their changes, lines ended with `\n`.
 pub fn render(workload: &str, series: &[Series]) -> String {
@@ -35,7 +38,9 @@ pub(super) fn summary(workload: &str, trends: &[Trend]) -> Block {
     let (long, short): (Vec<&Trend>, Vec<&Trend>) =
         trends.iter().partition(|trend| trend.series.is_long_enough());
     let steady = long.iter().filter(|trend| trend.is_steady()).count();
-    blocks.push(Block::Paragraph(format!("{steady} series without a step or drift")));
+    if !long.is_empty() {
+        blocks.push(Block::Paragraph(format!("{steady} series without a step or drift")));
+    }
     if !short.is_empty() {
         let text = format!("{} series too short: detection needs {RUNS_MIN} runs", short.len());
         blocks.push(Block::Paragraph(text));
@@ -55,7 +60,7 @@ fn findings(trend: &Trend) -> Vec<Block> {
         Some((step.at, step.is_worse, format!("{size}, at a {}", environment(series, change))))
     });
     let mut all = Vec::from_iter(steps.chain(of_environment).chain(drifts));
-    all.sort_by_key(|(at, ..)| *at);
+    all.cold_sort_by_key(|(at, ..)| *at);
     let block = |(_, is_worse, words)| match is_worse {
         true => Block::Warnings(vec![words]),
         false => Block::List(vec![words]),
@@ -132,9 +137,10 @@ pub fn value(series: &Series, value: f64) -> String {
     numbers::rate_or_latency(value, series.bigger_is_better)
 }
 
-/// A commit, short.
+/// A full commit id is abbreviated. Any other label stays whole, since its end may tell it apart.
 pub fn commit(commit: &str) -> &str {
-    commit.char_indices().nth(COMMIT_WIDTH).map_or(commit, |(end, _)| &commit[..end])
+    let is_id = commit.len() >= COMMIT_ID_DIGITS && commit.bytes().all(|it| it.is_ascii_hexdigit());
+    if is_id { &commit[..COMMIT_WIDTH] } else { commit }
 }
 
 /// The day of an RFC 3339 time.

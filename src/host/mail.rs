@@ -10,7 +10,7 @@ use crate::wire::Response;
 impl<P: ShardEnv> Host<P> {
     /// Delivers local messages until none is left, then posts the others.
     #[inline]
-    pub(super) fn read_mail(&mut self, io: &mut dyn Io) {
+    pub(super) fn deliver_messages(&mut self, io: &mut dyn Io) {
         if !self.shard.local_mail.is_empty() || !self.shard.remote_mail.is_empty() {
             self.deliver_all(io);
         }
@@ -59,7 +59,7 @@ impl<P: ShardEnv> Host<P> {
                 self.groups.follow_roles(cx!(self, io), &self.replicas);
             }
             Message::Ask(part, PartitionRequest::Group(id, request)) => {
-                self.groups.ask(cx!(self, io), part, id, *request);
+                self.groups.on_request(cx!(self, io), part, id, *request);
             }
             Message::Ask(part, PartitionRequest::Groups(id)) => {
                 self.groups.list(cx!(self, io), part, id);
@@ -119,7 +119,7 @@ impl<P: ShardEnv> Host<P> {
                 self.requests.gather(cx!(self, io), &mut self.clients, part, response);
             }
             (Sender::Coordinator, response) => {
-                if let Some((id, start)) = self.groups.answered(cx!(self, io), part, response) {
+                if let Some((id, start)) = self.groups.on_response(cx!(self, io), part, response) {
                     self.replicas.raise_log_start(cx!(self, io), id, start);
                 }
             }

@@ -213,7 +213,7 @@ impl<P: ShardEnv> Host<P> {
             let address = self.shard.config.listen;
             self.listen(io, address);
         }
-        self.read_mail(io);
+        self.deliver_messages(io);
     }
 
     /// Handles a message from another shard or the signal handler.
@@ -222,7 +222,7 @@ impl<P: ShardEnv> Host<P> {
             self.shard.now = io.now();
         }
         self.deliver(io, message);
-        self.read_mail(io);
+        self.deliver_messages(io);
     }
 
     /// Handles one event of a connection, a disk operation or the clock.
@@ -259,7 +259,7 @@ impl<P: ShardEnv> Host<P> {
                 _ => self.replicas.read_done(cx!(self, io), operation, result),
             },
         }
-        self.read_mail(io);
+        self.deliver_messages(io);
     }
 
     /// After every batch of events: starts what the batch made possible.
@@ -282,10 +282,10 @@ impl<P: ShardEnv> Host<P> {
         }
         self.replicas.start_writes(cx!(self, io));
         self.on_store_event(io, StoreEvent::Idle);
-        self.read_mail(io);
+        self.deliver_messages(io);
         self.serve_after_writes(io);
         self.following.send_fetches(cx!(self, io), &mut self.replicas);
-        self.read_mail(io);
+        self.deliver_messages(io);
         self.clients.resume_paused(cx!(self, io), self.replicas.overview.undurable_bytes);
         self.replicas.refresh_overview();
         if self.stopping.is_draining() {
@@ -301,12 +301,12 @@ impl<P: ShardEnv> Host<P> {
         let has_reads = self.replicas.has_deferred(priority);
         if has_reads {
             self.replicas.serve_deferred(cx!(self, io), priority);
-            self.read_mail(io);
+            self.deliver_messages(io);
         }
         if self.fetches.sessions.has_changes() {
             let (clients, replicas) = (&mut self.clients, &mut self.replicas);
             self.fetches.sessions.respond_to_complete(cx!(self, io), clients, replicas);
-            self.read_mail(io);
+            self.deliver_messages(io);
         }
         has_reads
     }
@@ -390,7 +390,7 @@ impl<P: ShardEnv> Host<P> {
         } else if let Some(leader) = self.following.leader_of(connection) {
             self.following.on_response(cx!(self, io), &mut self.replicas, leader, frame, received);
         } else if let Some(link) = &mut self.link {
-            link.answered(cx!(self, io), connection, frame);
+            link.on_frame(cx!(self, io), connection, frame);
         }
     }
 

@@ -66,7 +66,7 @@ impl<P: ShardEnv> Host<P> {
                 self.clients.next_ready(cx!(self, io), slot)
             {
                 self.on_request(io, connection, slot, &frame, received);
-                self.read_mail(io);
+                self.deliver_messages(io);
             }
         }
     }

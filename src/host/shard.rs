@@ -16,6 +16,7 @@ use crate::protocol::broker::DamagedLogs;
 use crate::protocol::metadata::ClusterMetadata;
 use crate::protocol::partition::DeletedTopics;
 use crate::types::Spares;
+use crate::types::striping::thread_of;
 use crate::types::{
     BrokerEpoch, BrokerId, ClockId, ErrorCode, HighWatermarkStep, MonotonicTime, PartitionId,
     TopicPartition,
@@ -38,11 +39,13 @@ impl<P: ShardEnv> Context<'_, P> {
     }
 }
 
-/// Assigns a topic's partitions round robin, from a shard that depends on its name. Not on its id: a
+/// Spreads a topic's partitions over the shards, from a shard that depends on its name. Not on its id: a
 /// recreated topic has the same directories, so the shard that deletes them must be the one to make them.
-pub(crate) fn shard_of(topic: &str, partition: PartitionId, shards: usize) -> ShardId {
+pub(crate) fn shard_of(topic: &str, partition: PartitionId, config: &BrokerConfig) -> ShardId {
+    let (shards, brokers) = (config.shards, config.storage.stripe_brokers);
     let first = topic.bytes().fold(0, |hash, byte| (hash * 257 + usize::from(byte)) % shards);
-    ShardId(((first + partition.0.unsigned_abs() as usize) % shards) as u8)
+    let turn = thread_of(partition.0.unsigned_abs() as usize, shards, brokers);
+    ShardId(((first + turn) % shards) as u8)
 }
 
 /// One shard's shared state.
@@ -104,7 +107,7 @@ impl Shard {
             return ShardId::FIRST;
         }
         let topic = self.metadata.topic(id.topic);
-        topic.map_or(self.id, |topic| shard_of(&topic.name, id.partition, self.config.shards))
+        topic.map_or(self.id, |topic| shard_of(&topic.name, id.partition, &self.config))
     }
 
     /// Queues a message for this shard or another.
@@ -195,12 +198,18 @@ mod tests {
     #[test]
     fn partitions_of_one_topic_and_of_many_spread_over_all_shards() {
         for shards in 2..=8 {
+            let config = BrokerConfig { shards, ..BrokerConfig::plain() };
             let (mut of_one, mut of_many) = (vec![0; shards], vec![0; shards]);
             for number in 0..100 * shards as i32 {
-                of_one[usize::from(shard_of("t", PartitionId(number), shards).0)] += 1;
+                of_one[usize::from(shard_of("t", PartitionId(number), &config).0)] += 1;
                 let name = format!("topic-{number}");
-                of_many[usize::from(shard_of(&name, PartitionId(0), shards).0)] += 1;
+                of_many[usize::from(shard_of(&name, PartitionId(0), &config).0)] += 1;
             }
+            let mut leading = vec![0; shards];
+            for number in (0..3 * shards as i32).step_by(3) {
+                leading[usize::from(shard_of("t", PartitionId(number), &config).0)] += 1;
+            }
+            assert_eq!(leading, vec![1; shards]);
             assert_eq!(of_one, vec![100; shards]);
             assert!(of_many.iter().all(|count| (80..=120).contains(count)), "{of_many:?}");
         }

@@ -75,7 +75,10 @@ impl<P: ShardEnv> Context<'_, P> {
         }
         let config = &self.shard.config;
         let mut entries = vec![
-            ("engine", config.engine.name().to_owned()),
+            (
+                "engine",
+                config.named_engine().map_or(config.engine.name(), |it| it.name()).to_owned(),
+            ),
             ("durability", config.log.durability.name().to_owned()),
             ("commit_route", config.log.commit_route.name().to_owned()),
             ("commit_pipeline_depth", config.log.commit_pipeline_depth.to_string()),

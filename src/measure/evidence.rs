@@ -1,6 +1,7 @@
 //! What the driver saw of its own load during one repeat, beside latencies and record counts.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 /// Counts cover the measured part unless they say otherwise.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -8,12 +9,17 @@ pub(crate) struct LoadEvidence {
     pub(crate) producer: ProducerEvidence,
     pub(crate) consumer: ConsumerEvidence,
     pub(crate) threads: ThreadEvidence,
+    pub(crate) waits: WaitEvidence,
 }
 
 impl LoadEvidence {
     /// Adds what another thread saw.
     pub(crate) fn merge(&mut self, other: LoadEvidence) {
-        let LoadEvidence { producer, consumer, threads } = other;
+        let LoadEvidence { producer, consumer, threads, waits } = other;
+        self.waits.consumed.extend(waits.consumed);
+        self.waits.given_up.extend(waits.given_up);
+        self.waits.refused.extend(waits.refused);
+
         let own = &mut self.producer;
         own.sockets += producer.sockets;
         own.used_per_leader.extend(producer.used_per_leader);
@@ -41,6 +47,17 @@ impl LoadEvidence {
         own.cpus += threads.cpus;
         own.busy = own.busy.into_iter().chain(threads.busy).reduce(f64::max);
     }
+}
+
+/// What became of each batch in a cell with faults. Times are nanoseconds of the shared clock, and a
+/// range begins when the batch's oldest record was due.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct WaitEvidence {
+    pub(crate) consumed: Vec<Range<u64>>,
+    /// Until its last attempt failed or the drain ended.
+    pub(crate) given_up: Vec<Range<u64>>,
+    /// When its first attempt got an error response, and its number of records.
+    pub(crate) refused: Vec<(u64, u64)>,
 }
 
 /// The threads that carried the load.

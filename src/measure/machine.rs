@@ -13,8 +13,8 @@ pub(crate) const DEVICE_NAME: &str = "device.name";
 pub(crate) const UNKNOWN: &str = "unknown";
 
 /// Facts that earlier releases recorded as unknown: outside x86, on NVMe multipath, on md and dm.
-pub(crate) const FORMERLY_UNKNOWN: [&str; 4] =
-    ["cpu.hypervisor", "device.driver", "device.model", "device.firmware"];
+pub(crate) const FORMERLY_UNKNOWN: [&str; 5] =
+    ["cpu.hypervisor", "cpu.model", "device.driver", "device.model", "device.firmware"];
 
 /// Tables of the environment with the keys that describe the machine; all keys if none is listed.
 const TABLES: [(&str, &[&str]); 5] = [
@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn a_fact_that_a_release_could_not_read_is_no_difference() {
         let count = |key: &str| differences(&fact(key, UNKNOWN), &fact(key, "x")).count();
-        assert_eq!(FORMERLY_UNKNOWN.map(count), [0; 4]);
+        assert_eq!(FORMERLY_UNKNOWN.map(count), [0; 5]);
         assert_eq!(count("cpu.governor"), 1);
     }
 }

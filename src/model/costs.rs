@@ -1,14 +1,11 @@
 //! The prices of a run, and what follows for another load.
 
-use statrs::distribution::{ContinuousCDF, StudentsT};
-
 use super::least_squares::{Explained, Sums};
 use super::load::{Demand, KEYS, Load};
 use super::observed::Observed;
 use super::terms::{TERMS, Term};
+use crate::statistics::t_95;
 
-/// What an interval covers.
-const CONFIDENCE: f64 = 0.95;
 /// Cells beyond the number of prices: without them every price fits, and nothing tells how well.
 const SPARE_CELLS: usize = 2;
 /// What two terms have to do with each other in the cells that were seen must hold this well elsewhere.
@@ -214,8 +211,7 @@ impl Costs {
         let mean = others.iter().sum::<f64>() / count;
         let spread: f64 = others.iter().map(|other| (other - mean).powi(2)).sum();
         let variance = spread * (count - 1.0) / count + (noise * value).powi(2);
-        let student = StudentsT::new(0.0, 1.0, self.freedom).expect("there are spare cells");
-        let reach = student.inverse_cdf(0.5 + CONFIDENCE / 2.0) * variance.sqrt();
+        let reach = t_95(self.freedom).expect("there are spare cells") * variance.sqrt();
         Estimate { value, low: (value - reach).max(0.0), high: value + reach }
     }
 }

@@ -1,6 +1,6 @@
-//! The clean shutdown marker: a JSON file in each log directory that says which broker epoch ended
-//! there in an orderly way, and how it left every log. What the markers mean together, and whether
-//! what lies there now is the same, is [`crate::protocol::broker`]'s.
+//! The clean shutdown marker: a JSON file in each log directory that records the broker epoch and
+//! the state of every log. [`crate::protocol::broker`] interprets the markers and compares them
+//! with the files.
 //!
 //! Source: spec/kip966.md 2.12, CleanShutdownFile (version 0; version 1 adds `logs`).
 
@@ -18,6 +18,7 @@ use crate::protocol::broker::{
     Damage, FoundLog, LogDirectory, VouchedLog, clean_registration, damages, previous_broker_epoch,
 };
 use crate::storage::{self, StorageError};
+use crate::types::cold::ColdCollect;
 use crate::types::{
     BrokerEpoch, Format, LeaderEpoch, Offset, PartitionId, StoredFile, TopicId, TopicPartition,
 };
@@ -26,13 +27,13 @@ pub(super) const FILE_NAME: &str = ".kafka_cleanshutdown";
 const VERSION: u32 = 1;
 const FORMAT: Format = Format { name: "clean shutdown marker", newest: VERSION };
 
-/// Why a data directory cannot be looked at.
+/// Why a data directory could not be examined.
 #[derive(Debug, thiserror::Error)]
 pub enum LastStopError {
-    /// The directory or the marker.
+    /// The directory or the marker could not be accessed.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// A log.
+    /// A log could not be read.
     #[error(transparent)]
     Storage(#[from] StorageError),
 }
@@ -42,11 +43,11 @@ pub enum LastStopError {
 pub struct LastStop {
     /// Its broker epoch, if its stop was clean.
     pub previous_epoch: Option<BrokerEpoch>,
-    /// Replicas that are not as it left them.
+    /// Replicas whose files changed after the shutdown.
     pub damaged: Vec<TopicPartition>,
-    /// What is wrong with these.
+    /// The differences found in those replicas.
     pub damages: Vec<Damage>,
-    /// Why there is a marker but it says nothing: file and reason.
+    /// The file and the reason, if a marker exists but is invalid.
     pub unusable_marker: Option<String>,
 }
 
@@ -79,8 +80,8 @@ struct MarkedFile {
     tail_crc32c: u32,
 }
 
-/// Writes the marker and syncs it and its directory. Called last, after every log in `log_dir` was
-/// closed without an error. A log without files has none to vouch for.
+/// Writes the marker and syncs it and its directory. Call it only after every log in `log_dir` has
+/// closed without error. Logs without files are omitted.
 ///
 /// # Errors
 /// Any error of the file system; the directory then counts as not cleanly shut down.
@@ -99,10 +100,9 @@ pub(super) fn check_version(path: &Path) -> io::Result<()> {
     Ok(version.map_or(Ok(()), |version| FORMAT.check(version))?)
 }
 
-/// Reads the marker, looks at every log whether it is as the marker says, and deletes the marker:
-/// before any log is loaded, as a crash while loading must not look like a clean stop (KAFKA-10471).
-/// What is not vouched for is not trusted when it is opened either; that is done before the marker
-/// goes, so that a crash in between repeats it.
+/// Checks every log against the marker, then deletes the marker. This must precede loading the
+/// logs, so that a crash while loading does not look like a clean stop (KAFKA-10471). Logs that do
+/// not match are marked as untrusted before the deletion, so a crash in between repeats the check.
 ///
 /// # Errors
 /// [`LastStopError`]: the marker has a newer version or cannot be deleted, or a directory or log
@@ -145,7 +145,7 @@ fn examine(
     directories: &[String],
 ) -> Result<LastStop, LastStopError> {
     let files: BTreeMap<&str, &[StoredFile]> =
-        vouched.iter().map(|log| (log.directory.as_str(), log.files.as_slice())).collect();
+        vouched.iter().map(|log| (log.directory.as_str(), log.files.as_slice())).cold_collect();
     let files_of = |name: &str| files.get(name).copied().unwrap_or_default();
     let mut found = Vec::new();
     for name in directories {

@@ -1,6 +1,6 @@
-//! Who owns a data directory: one process at a time (a lock on `.lock`), and one node of one cluster
-//! for good (`meta.properties`, as Kafka writes it, with the node's role beside). The controller finds
-//! a broker's replicas by the directory's id.
+//! Ownership of a data directory. A lock on `.lock` admits one process at a time, and
+//! `meta.properties` (Kafka's format plus the role) binds it to one node of one cluster. The
+//! controller locates a broker's replicas by the directory's id.
 //!
 //! Release 1722c1f wrote no `meta.properties`. Its directories are migrated by adding that file with
 //! one atomic rename, so an interrupted migration is repeated at the next start.
@@ -18,6 +18,7 @@ use super::clean_shutdown;
 use super::controller::METADATA_LOG_DIRECTORY;
 use crate::measure::atomic_file;
 use crate::protocol::metadata::DirectoryId;
+use crate::types::cold::ColdCollect;
 use crate::types::{BrokerId, Format};
 
 const LOCK_FILE: &str = ".lock";
@@ -27,7 +28,7 @@ const DIRECTORY_ID: &str = "directory.id";
 pub(super) const LEGACY_ID_FILE: &str = "directory.id";
 const FORMAT: Format = Format { name: "data directory", newest: 1 };
 
-/// Whose a directory is to be.
+/// The node that claims a directory.
 #[derive(Clone, Copy, Debug)]
 pub struct Owner<'a> {
     /// `broker` or `controller`.
@@ -38,7 +39,7 @@ pub struct Owner<'a> {
     pub cluster_id: &'a str,
 }
 
-/// A directory that is this process's until it is dropped.
+/// A claimed directory, which stays locked until this is dropped.
 #[derive(Debug)]
 pub struct DataDirectory {
     _lock: File,
@@ -46,38 +47,38 @@ pub struct DataDirectory {
     pub id: DirectoryId,
 }
 
-/// Why a directory is not this node's.
+/// Why a directory could not be claimed.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirectoryError {
-    /// The system's reason.
+    /// A file system operation failed.
     #[error("{}: {source}", path.display())]
     Io {
         /// What could not be read or written.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
-    /// Another process has it.
+    /// Another process holds the lock.
     #[error("{}: locked: another process uses this data directory", path.display())]
     InUse {
-        /// The lock.
+        /// The lock file.
         path: PathBuf,
     },
-    /// Another node has it, or this one in another cluster.
+    /// The directory belongs to another node or cluster.
     #[error("{}: {key} is `{found}`, this node needs `{expected}`: the data directory belongs to \
              another node or cluster; set data_dir to a directory of its own", path.display())]
     Foreign {
-        /// The file that says so.
+        /// The file that identifies the owner.
         path: PathBuf,
-        /// Which line.
+        /// The key that differs.
         key: &'static str,
-        /// What it says.
+        /// The stored value.
         found: String,
-        /// What it should say.
+        /// This node's value.
         expected: String,
     },
-    /// It holds a log, and nothing says whose.
+    /// The directory holds a log but no `meta.properties`.
     #[error("{}: not there, but {} holds a log: restore the file from a backup or, to \
              register this directory as a replaced disk, put these lines into it: {lines}", path.display(), log.display())]
     Unowned {
@@ -90,8 +91,8 @@ pub enum DataDirectoryError {
     },
 }
 
-/// Makes `data_dir` if it is not there, locks it, and checks that it is `owner`'s; an empty one
-/// becomes it, and so does one that release 1722c1f wrote for the same role.
+/// Creates and locks `data_dir`, and checks that it belongs to `owner`. An empty directory is
+/// adopted, as is one that release 1722c1f wrote for the same role.
 ///
 /// # Errors
 /// [`DataDirectoryError`]; nothing in the directory was changed but the lock.
@@ -109,7 +110,7 @@ pub fn claim(data_dir: &Path, owner: Owner<'_>) -> Result<DataDirectory, DataDir
     let path = data_dir.join(META_FILE);
     let id = match fs::read_to_string(&path) {
         Ok(text) => check(&path, &text, owner)?,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => found(data_dir, path, owner)?,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => adopt(data_dir, path, owner)?,
         Err(source) => return Err(DataDirectoryError::Io { path, source }),
     };
     Ok(DataDirectory { _lock: lock, id })
@@ -136,7 +137,7 @@ fn check(path: &Path, text: &str, owner: Owner<'_>) -> Result<DirectoryId, DataD
         .filter(|line| !line.trim_start().starts_with('#'))
         .filter_map(|line| line.split_once('='))
         .map(|(key, value)| (key.trim(), value.trim()))
-        .collect();
+        .cold_collect();
     if let Some(version) = found.get("version") {
         at(path, FORMAT.check(version).map_err(io::Error::from))?;
     }
@@ -161,7 +162,7 @@ fn check(path: &Path, text: &str, owner: Owner<'_>) -> Result<DirectoryId, DataD
 }
 
 /// Writes `meta.properties` into a directory that has none.
-fn found(
+fn adopt(
     data_dir: &Path,
     path: PathBuf,
     owner: Owner<'_>,
@@ -213,7 +214,7 @@ fn require_role(path: &Path, role: &str, owner: Owner<'_>) -> Result<(), DataDir
     Err(DataDirectoryError::Foreign { path: path.to_owned(), key: "role", found, expected })
 }
 
-/// By its name, `topic-partition`.
+/// Whether `path` is a directory named `topic-partition`.
 fn is_log(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let is_partition = |index: &str| !index.is_empty() && index.bytes().all(|b| b.is_ascii_digit());

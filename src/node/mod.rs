@@ -12,12 +12,10 @@ use std::net::SocketAddr;
 use signal_hook::consts::SIGTERM;
 use signal_hook::low_level::raise;
 
-use self::logging::warn as tell;
 pub use crate::deprecated::node::*;
 use crate::measure::threads;
 
-/// Says on standard output where this node listens, and where it serves metrics if it does: one
-/// JSON line, read by whoever started it.
+/// Prints the listen and metrics addresses as one JSON line, for the parent process.
 fn announce(address: SocketAddr, metrics: Option<SocketAddr>) -> io::Result<()> {
     let mut line = serde_json::json!({ "listening": address.to_string() });
     if let Some(metrics) = metrics {
@@ -37,17 +35,16 @@ fn json_version(bytes: &[u8]) -> Option<u64> {
     serde_json::from_slice::<Versioned>(bytes).ok().map(|file| file.version)
 }
 
-/// Gives each line of standard input to `obey`, on a thread of its own; at its end, if
-/// `stops_with_it`, this process stops as at SIGTERM: whoever held the other end is gone, or wants
-/// that.
+/// Passes each line of standard input to `obey`, on a new thread. With `stops_with_it`, the end of
+/// input stops the process as SIGTERM does, since the parent has exited or closed it on purpose.
 ///
 /// # Errors
-/// The system gives no thread.
+/// The thread could not be started.
 pub fn watch_input(stops_with_it: bool, obey: impl Fn(String) + Send + 'static) -> io::Result<()> {
     let watch = move || {
         io::stdin().lock().lines().map_while(Result::ok).for_each(obey);
         if stops_with_it {
-            // It fails for numbers that are no signals only.
+            // This fails only for an invalid signal number.
             let _ = raise(SIGTERM);
         }
     };

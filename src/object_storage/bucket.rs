@@ -20,7 +20,7 @@ use crate::types::{BucketUrl, StorePlace};
 /// Bucket of brokers without a zone.
 const NO_ZONE: &str = "no-zone";
 
-/// See the module.
+/// A client for one bucket.
 #[derive(Clone, Debug)]
 pub struct Bucket {
     store: Arc<dyn ObjectStore>,

@@ -15,6 +15,7 @@ use super::faults::BucketFaults;
 use super::profile::Latency;
 use super::tier::TIER;
 use super::{Answer, Request, StoreError};
+use crate::measure::delay::{self, OTHER_BUCKETS};
 use crate::measure::threads;
 use crate::measure::traffic::Traffic;
 use crate::types::{Purpose, StorePlace, StoreProfile};
@@ -97,6 +98,21 @@ async fn serve(store: Arc<Store>, mut asked: UnboundedReceiver<(Request, Reply)>
     }
 }
 
+/// Adds the emulated round trip between zones to a request, outside the request's timeout.
+async fn at_distance<T>(
+    is_far: bool,
+    request: impl Future<Output = Result<T, StoreError>>,
+) -> Result<T, StoreError> {
+    if !is_far {
+        return request.await;
+    }
+    let failed = |error: io::Error| StoreError::Failed(format!("cannot emulate zone_rtt: {error}"));
+    delay::cross(OTHER_BUCKETS).await.map_err(failed)?;
+    let response = request.await;
+    delay::cross(OTHER_BUCKETS).await.map_err(failed)?;
+    response
+}
+
 struct Store {
     buckets: Buckets,
     latency: Option<Latency>,
@@ -111,12 +127,16 @@ impl Store {
     async fn answer(&self, request: Request) -> Answer {
         match request {
             Request::Put { number, zone, key, object } => {
-                Answer::Put(number, self.put(zone.as_deref(), &key, &object).await)
+                let put = self.put(zone.as_deref(), &key, &object);
+                Answer::Put(number, at_distance(zone != self.buckets.zone, put).await)
             }
             Request::Get { number, zone, key, range } => {
                 let mut result = Err(StoreError::Failed("not asked".to_owned()));
+                // Without named zones each broker is one, and it reads only what others wrote.
+                let is_far = zone.is_none() || zone != self.buckets.zone;
                 for _ in 0..GET_ATTEMPTS {
-                    result = self.get_once(zone.as_deref(), &key, range.clone()).await;
+                    let get = self.get_once(zone.as_deref(), &key, range.clone());
+                    result = at_distance(is_far, get).await;
                     if result.is_ok() {
                         break;
                     }

@@ -1,7 +1,4 @@
-//! Confidence intervals over the repeats of a cell.
-
-use statrs::distribution::{ContinuousCDF, StudentsT};
-use statrs::statistics::Statistics;
+//! Pairs the repeats of two cells, and formats their ratios.
 
 use super::numbers;
 use crate::results::schema::Cell;
@@ -41,22 +38,4 @@ pub(crate) fn paired(
         })
     };
     singles(cell).zip(singles(twin)).filter_map(|(own, base)| figure(&own, &base)).collect()
-}
-
-/// Student's 95 % interval of the geometric mean, or of the arithmetic mean if a value is not
-/// positive; `None` for fewer than two values.
-pub(super) fn interval(values: &[f64]) -> Option<(f64, f64)> {
-    if values.iter().any(|value| *value <= 0.0) {
-        return interval_of_mean(values);
-    }
-    let logs = Vec::from_iter(values.iter().map(|value| value.ln()));
-    interval_of_mean(&logs).map(|(low, high)| (low.exp(), high.exp()))
-}
-
-fn interval_of_mean(values: &[f64]) -> Option<(f64, f64)> {
-    let count = values.len() as f64;
-    let student = StudentsT::new(0.0, 1.0, count - 1.0).ok()?;
-    let reach = student.inverse_cdf(0.975) * values.iter().std_dev() / count.sqrt();
-    let mean = values.iter().mean();
-    Some((mean - reach, mean + reach))
 }

@@ -1,7 +1,7 @@
 //! What faults cost a cell, in words: how long no leader answered, and what was lost.
 
 use crate::results::schema::{Cell, Check};
-use crate::types::median::middle_pair;
+use crate::statistics::median::middle_pair;
 
 use super::numbers;
 

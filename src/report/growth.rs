@@ -5,6 +5,7 @@
 
 use crate::experiment::replication::factors::Factors;
 use crate::results::schema::{Cell, RunResult};
+use crate::types::cold::ColdSort;
 
 use super::document::{self, Block, Table, WIDTH};
 use super::scale::{cpu_us, memory_bytes};
@@ -94,7 +95,7 @@ fn along<'a>(result: &'a RunResult, axis: &'static Axis) -> Vec<Growth<'a>> {
         }
     }
     let growth = |(_, mut cells): (Factors, Vec<(f64, &'a Cell)>)| {
-        cells.sort_by(|(one, _), (other, _)| one.total_cmp(other));
+        cells.cold_sort_by(|(one, _), (other, _)| one.total_cmp(other));
         let exponent = |measure: &Measure| {
             let point = |(count, cell): &(f64, &Cell)| Some((*count, (measure.of)(result, cell)?));
             exponent(&cells.iter().map(point).collect::<Option<Vec<_>>>()?)

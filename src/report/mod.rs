@@ -16,6 +16,7 @@ pub mod isr;
 mod memory;
 pub mod numbers;
 pub mod origin;
+pub(crate) mod outages;
 pub mod rebalance;
 pub mod scale;
 pub mod stages;

@@ -7,6 +7,7 @@ use super::html::timeline;
 use super::numbers;
 use crate::results::schema::{Cell, RunResult};
 use crate::results::stalls::{Cause, Stall};
+use crate::types::cold::ColdSort;
 
 /// The flags of a cell's worst stalls. Faults have numbers.
 const FLAGS: [&str; 5] = ["A", "B", "C", "D", "E"];
@@ -25,7 +26,7 @@ struct Row<'a> {
 }
 
 fn worst<'a>(cells: &[(&'a str, &'a Cell)], count: usize) -> Vec<Row<'a>> {
-    let sort = |rows: &mut [Row<'a>]| rows.sort_by_key(|row| Reverse(row.stall.worst_ns));
+    let sort = |rows: &mut [Row<'a>]| rows.cold_sort_by_key(|row| Reverse(row.stall.worst_ns));
     let mut rows = Vec::new();
     for &(label, cell) in cells {
         let first = rows.len();

@@ -7,6 +7,7 @@ use serde::Deserialize;
 
 use super::bars::Bar;
 use super::claims;
+use crate::statistics::mean_interval;
 
 pub(crate) static TARGETS: LazyLock<Targets> =
     LazyLock::new(|| toml::from_str(include_str!("targets.toml")).expect("valid targets.toml"));
@@ -112,7 +113,7 @@ impl Target {
             Measured::Exact(value) => (self.allows(value), None),
             Measured::Interval(value, ends) => (self.allows(value), self.doubt(ends, &[])),
             Measured::Repeats(value, repeats) => {
-                (self.allows(value), self.doubt(claims::interval(repeats), repeats))
+                (self.allows(value), self.doubt(mean_interval(repeats), repeats))
             }
         };
         let claim = self.claim.replace("{limit}", &self.limit().to_string());

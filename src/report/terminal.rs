@@ -1,9 +1,25 @@
 //! The report on the terminal: a table with a row for each cell, then the details and warnings.
 
 use super::document::{self, Block, UNLIMITED, WIDTH};
-use super::origin;
 use super::topics::{self, overview, warnings};
+use super::{origin, outages};
 use crate::results::schema::RunResult;
+
+/// One table of the outages of all `results`, and what limits its figures; empty without outages.
+pub(crate) fn events(results: &[RunResult]) -> String {
+    let section = outages::section(&Vec::from_iter(results));
+    let mut doubts = Vec::new();
+    for result in results.iter().filter(|_| !section.is_empty()) {
+        let name = &result.workload.name;
+        doubts.extend(result.status_reason.iter().map(|it| format!("{name} is partial: {it}")));
+        for cell in result.cells.iter().filter(|cell| !cell.marks().is_empty()) {
+            let marks = cell.marks().join(", ");
+            doubts.push(format!("{name}, {}: not as labelled in {marks}", cell.name));
+        }
+    }
+    // Long lower bounds must not split the table.
+    document::text(&[section, Block::Warnings(doubts)], WIDTH + 10)
+}
 
 /// The whole report, lines ended with `\n`.
 pub fn render(result: &RunResult) -> String {
@@ -14,7 +30,7 @@ pub fn render(result: &RunResult) -> String {
     ]);
     // Each cell stays on one line, however many factors vary.
     let top = document::text(&[heading, overview::table(result, None)], UNLIMITED);
-    let mut rest = vec![overview::legend(result)];
+    let mut rest = vec![overview::legend(result), outages::section(&[result])];
     rest.extend(topics::details(result));
     rest.push(Block::section("warnings", vec![Block::Warnings(warnings::of(result))]));
     format!("{top}\n{}", document::text(&rest, WIDTH))

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::measure::clocks::Sighting;
 use crate::measure::stage::Stage;
 use crate::types::BrokerId;
+use crate::types::cold::ColdSort;
 
 /// The way to a broker on another host, and back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -61,7 +62,7 @@ pub(super) fn uncertainty_ns(links: &[Link], stage: Stage) -> Option<u64> {
     // Only the driver's count: all instants are told on its clock.
     let from_driver = links.iter().filter(|link| link.from_broker.is_none());
     let mut widest: Vec<u64> = from_driver.map(|link| link.uncertainty_ns).collect();
-    widest.sort_unstable_by(|a, b| b.cmp(a));
+    widest.cold_sort_by(|a, b| b.cmp(a));
     let sum = widest.iter().take(stage.clocks_set()).sum();
     (sum > 0).then_some(sum)
 }

@@ -16,6 +16,7 @@ use crate::experiment::replication::load::FlushTable;
 
 use super::{migration, schema};
 use crate::experiment;
+use crate::types::{Engine, SystemKind};
 
 /// The workload as it goes into the result: by the file's own keys, every default spelled out.
 pub fn workload(workload: &Workload) -> schema::Workload {
@@ -27,6 +28,7 @@ pub fn workload(workload: &Workload) -> schema::Workload {
     let group = workload.group.as_ref();
     let events = group.map_or(&[][..], |group| &group.events);
     let mut varied = described_matrix(matrix);
+    varied.insert("engine".to_owned(), workload.engines().map(Engine::name).collect());
     varied.extend(group.map(|group| group.varied.described()).unwrap_or_default());
     let mut described = schema::Workload {
         name: workload.name.clone(),
@@ -129,7 +131,10 @@ pub fn cell_name(workload: &Workload, cell: &Planned) -> String {
 /// A cell's name without its rate.
 pub(super) fn mode_name(workload: &Workload, cell: &Planned) -> String {
     let factors = factors(workload, cell);
-    let is_said = |key: &str| ALWAYS.contains(&key) || workload.varies(key);
+    // A host can impose `epoll`, so histories and exports must show it unasked.
+    let is_epoll = factors.engine == Engine::Epoll.name() && cell.system == SystemKind::Ackmark;
+    let is_said =
+        |key: &str| ALWAYS.contains(&key) || workload.varies(key) || (key == "engine" && is_epoll);
     let said = experiment::factors().filter(|factor| is_said(factor.key));
     said.filter_map(|factor| factor.name(&factors)).collect::<Vec<_>>().join(" ")
 }
@@ -139,7 +144,8 @@ const ALWAYS: [&str; 2] = ["acks", "durability"];
 
 /// All factors of a cell, by name.
 pub(super) fn factors(workload: &Workload, cell: &Planned) -> schema::Factors {
-    schema::Factors::of(cell, workload.cluster.commit_route)
+    let engine = workload.engine_of(cell).name().to_owned();
+    schema::Factors { engine, ..schema::Factors::of(cell, workload.cluster.commit_route) }
 }
 
 #[cfg(test)]

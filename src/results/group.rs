@@ -9,8 +9,9 @@ use crate::measure::group::observed::{GroupApi, Trouble};
 use crate::measure::group::reading::{Gap, Reading};
 use crate::measure::group::window::Class;
 use crate::measure::histogram::LatencyHistogram;
+use crate::statistics::median::lower_median;
 use crate::types::ErrorCode;
-use crate::types::median::lower_median;
+use crate::types::cold::ColdCollect;
 
 use super::measured::{latency, rounded};
 use super::schema::{self, GroupCell, GroupRepeat};
@@ -227,7 +228,10 @@ fn floor(
     };
     Some(schema::Floor {
         formula: parts.iter().map(term).collect::<Vec<_>>().join(" + "),
-        parts_ns: parts.iter().map(|(name, part_ns, _)| ((*name).to_owned(), *part_ns)).collect(),
+        parts_ns: parts
+            .iter()
+            .map(|(name, part_ns, _)| ((*name).to_owned(), *part_ns))
+            .cold_collect(),
         floor_ns,
         ratio: pause_ns.map(|pause_ns| rounded(pause_ns as f64 / floor_ns.max(1) as f64)),
     })

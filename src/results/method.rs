@@ -2,7 +2,7 @@
 //! through retention. It is stored as the observation `method`.
 
 use super::observed::{Observation, Verdict};
-use super::schema::Cell;
+use super::schema::{Cell, RunResult};
 
 const FACTOR: &str = "method";
 
@@ -10,6 +10,13 @@ const FACTOR: &str = "method";
 pub(crate) const STANDING_TOPIC: &str = "standing topic";
 /// Runs that are long enough for rolls, write-back and retention.
 pub(crate) const UNBROKEN_RUN: &str = "unbroken run";
+
+impl RunResult {
+    /// Whether the driver's machine denied io_uring.
+    pub(crate) fn has_epoll_driver(&self) -> bool {
+        self.environment.get("driver").unwrap_or(&self.environment)["io_uring"]["denied"] == true
+    }
+}
 
 impl Cell {
     /// `None` for a cell whose repeats each created a topic.

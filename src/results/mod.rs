@@ -23,6 +23,7 @@ pub(crate) mod method;
 pub mod migration;
 pub mod observed;
 pub mod omb;
+pub mod outages;
 pub mod packed;
 pub mod percentiles;
 pub mod periods;

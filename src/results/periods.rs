@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::measure::histogram::LatencyHistogram;
 use crate::measure::periods::{PERIOD, PeriodSamples};
+use crate::types::cold::ColdCollect;
 
 /// Name here, suffix in the OpenMessaging Benchmark, and quantile.
 pub(super) const QUANTILES: [(&str, &str, f64); 7] = [
@@ -86,7 +87,7 @@ fn summary(buckets: &[(u64, u64)], keeps_histogram: bool) -> PeriodLatency {
     PeriodLatency {
         count: histogram.count(),
         histogram_v2_deflate_base64: keeps_histogram.then(|| histogram.to_base64()),
-        ns: named.map(|(name, value)| (name.to_owned(), value)).collect(),
+        ns: named.map(|(name, value)| (name.to_owned(), value)).cold_collect(),
     }
 }
 

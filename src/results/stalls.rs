@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::measured::Measured;
 use super::schema::Cell;
 use super::steady::SteadyWindow;
+use crate::measure::around;
 use crate::measure::failover::Interval;
 use crate::measure::histogram::LatencyHistogram;
 use crate::measure::isr::IsrEventKind;
@@ -105,12 +106,16 @@ fn outages(measured: &Measured, acks: Acks) -> Vec<(Range<u64>, Cause, Option<i3
         let took_ns = failover.took_ns.get(Interval::Acknowledged.name())?;
         Some((from_ns..from_ns + took_ns, Cause::Failover, Some(failover.lost_broker)))
     });
-    let changes = measured.isr_events.iter().filter(|_| acks == Acks::All).filter_map(|event| {
-        let (IsrEventKind::Stall { since_ns, until_ns, .. }
-        | IsrEventKind::UnderMinIsr { since_ns, until_ns: Some(until_ns) }) = event.kind
-        else {
-            return None;
-        };
+    let spans = measured.isr_events.iter().filter_map(|event| match event.kind {
+        IsrEventKind::Stall { since_ns, until_ns, .. }
+        | IsrEventKind::UnderMinIsr { since_ns, until_ns: Some(until_ns) } => {
+            Some((since_ns, until_ns))
+        }
+        _ => None,
+    });
+    // A record may wait through several stalls in a row.
+    let spans = spans.chain(around::stalls(&measured.isr_events));
+    let changes = spans.filter(|_| acks == Acks::All).filter_map(|(since_ns, until_ns)| {
         let zero_ns = measured.measured_from_ns?;
         let span = since_ns.saturating_sub(zero_ns)..until_ns.saturating_sub(zero_ns);
         Some((span, Cause::IsrChange, None))

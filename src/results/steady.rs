@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::outages::Outage;
 use super::schema::Cell;
 use super::stalls::Stall;
 
@@ -46,6 +47,9 @@ pub struct SteadyWindow {
     /// The worst 300 of them, in order of time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stalls: Vec<Stall>,
+    /// What each absence of a follower cost, in order of time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub outages: Vec<Outage>,
 }
 
 /// A fifth of a measured part.

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::run::RunError;
 use super::subject::LaunchOptions;
+pub use crate::bench::{controller as bench_controller, floor as bench_floor};
 use crate::config::workload::Workload;
 
 /// Child processes.

@@ -1,60 +1,40 @@
 //! Runs a workload's cells on a cluster and builds the result. Clusters are in [`crate::system`].
 //!
-//! - [`subject`] selects the cluster and checks that the workload can run on it. [`run`] runs the
-//!   workload, `block` one cluster and its cells, and [`cell`] one cell. [`floors`] measures lower
-//!   bounds.
-//! - `faulted`, `injector` and `roles` inject faults, and `leader_watch` times failovers. `audit`
-//!   and [`replica_log`] check for lost records.
-//! - `group_run` and `member_hosts` run a consumer group; `idle` adds idle partitions; `objects`
-//!   cleans up the object store.
-//! - `traffic`, [`links`] and `cpu_use` measure cross-zone bytes, round trips and CPU. [`progress`]
-//!   and [`partitions`] feed the live view.
-//! - [`bench_floor`] and [`bench_controller`] benchmark the log writer and the controller alone.
+//! A cell is one combination of the workload's factors, and a block is the cells that can share a
+//! cluster. `run::run_block` shows the steps in order, and each step is a module:
+//!
+//! 1. `plan` checks that the workload can run, and turns its cells into driver specifications.
+//! 2. `deploy` prepares the hosts, and starts and stops each block's cluster.
+//! 3. `load` warms the cluster up and runs the driver for each cell.
+//! 4. `inject` applies the workload's faults during the load.
+//! 5. `observe` samples hosts, devices and brokers around the load.
+//! 6. `audit` reads the replicas back and checks for lost records.
+//! 7. `result` collects the measurements and builds the result.
+//!
+//! `session` takes the same steps one repeat at a time, for the survey. [`progress`] feeds the live
+//! view.
 
 mod audit;
-pub mod bench_controller;
-pub(crate) mod bench_driver;
-pub mod bench_floor;
-pub(crate) mod bench_journal;
-mod block;
-mod book;
-pub mod cell;
-mod cpu_use;
-mod deployment;
+mod deploy;
 mod deprecated;
-mod devices;
-mod evidence;
-mod faulted;
-pub mod floors;
-mod group_run;
-mod identity;
-mod idle;
-mod injector;
-pub(crate) mod interference;
-mod isr_events;
-mod leader_watch;
-mod level;
-pub mod links;
-pub mod member_hosts;
-mod objects;
-mod operator;
-pub mod partitions;
+mod inject;
+mod load;
+mod observe;
+mod plan;
 pub mod progress;
 pub mod reason;
-mod rebuilds;
-pub(crate) mod remote;
-pub mod replica_log;
-mod roles;
+mod result;
 pub mod run;
-mod saturation;
 pub(crate) mod session;
-mod space;
-mod steady;
-pub mod subject;
-mod subscribers;
-mod traffic;
 
+pub use audit::replica_log;
+pub(crate) use deploy::remote;
 #[doc(hidden)]
 pub use deprecated::crew;
+pub use deprecated::{bench_controller, bench_floor};
 #[allow(deprecated, reason = "keeps released paths")]
 pub use deprecated::{child, cluster, drive, local_cluster};
+pub use load::member_hosts;
+pub(crate) use observe::interference;
+pub use observe::{floors, links, partitions};
+pub use plan::{cell, subject};

@@ -1,7 +1,7 @@
-//! What a run tells of itself while it goes on. Who listens, and how it looks, is `live`'s.
+//! Progress updates from a run. The `live` module displays them.
 //!
-//! A message on a channel is all that telling costs: nobody here waits for a terminal or a scraper.
-//! A cell under load tells a few times a second, and only if somebody looks.
+//! An update costs one channel send, so a run never waits for a terminal or a scraper. Snapshots
+//! are sent a few times a second, and only if the run is watched.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -13,37 +13,37 @@ use crate::driver::spec::CellSpec;
 use crate::driver::{Phase, Progress as CellProgress};
 use crate::measure::histogram::{LatencyHistogram, PERCENTILES, Percentile};
 
-use super::partitions::{Partition, Watch};
+use super::observe::partitions::{Partition, Watch};
 
-/// Between two [`Snapshot`]s: often enough for the eye.
+/// The interval between two [`Snapshot`]s.
 pub const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(333);
-/// A listener that is so far behind, such as one whose terminal is held, misses snapshots.
-const BEHIND_MAX: usize = 64;
+/// Snapshots are dropped while this many updates are queued, for example behind a blocked terminal.
+const QUEUED_MAX: usize = 64;
 
 const P50: &Percentile = &PERCENTILES[0];
 const P99: &Percentile = &PERCENTILES[3];
 
-/// One thing that a run tells.
+/// A progress update.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Update {
-    /// What is done between cells.
+    /// A status message between cells.
     Note(String),
     /// A cell begins.
     CellBegins(CellId),
-    /// A cell goes on; only if somebody looks.
+    /// A snapshot of the running cell. Sent only if the run is watched.
     CellGoesOn(Snapshot),
     /// A cell is over; `p50` is absent where the sample is too small for it.
     CellIsOver {
-        /// Which.
+        /// The cell that ended.
         cell: CellId,
-        /// Of its acknowledgements.
+        /// The median acknowledgement latency.
         p50: Option<Duration>,
     },
-    /// The partitions of the present cell, as the cluster tells them; only if somebody looks.
+    /// The state of the running cell's partitions. Sent only if the run is watched.
     Partitions(Vec<Partition>),
-    /// How the cell's consumer group stands, in words; only if somebody looks.
+    /// A description of the consumer group's state. Sent only if the run is watched.
     Group(String),
-    /// A fault, made or found.
+    /// A fault that was injected or detected.
     Event(String),
     /// The run is over.
     Finished,
@@ -52,22 +52,22 @@ pub enum Update {
 /// One repeat of one cell.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CellId {
-    /// Counts the cells of the run, repeats too, from 1.
+    /// The position among all repeats of all cells, starting at 1.
     pub step: usize,
     /// The cell's name in its workload.
     pub name: String,
-    /// From 0.
+    /// The repeat, starting at 0.
     pub repeat: usize,
 }
 
 /// A cell under load, at one instant. Counts and percentiles are of its measured part so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Snapshot {
-    /// When.
+    /// When the snapshot was taken.
     pub at: Instant,
-    /// Where the cell is.
+    /// The cell's current phase.
     pub phase: Phase,
-    /// Since the load began.
+    /// The time since the load began.
     pub elapsed: Duration,
     /// Warm-up and measured part together.
     pub load_length: Duration,
@@ -75,17 +75,17 @@ pub struct Snapshot {
     pub records_sent: u64,
     /// Records acknowledged.
     pub records_acknowledged: u64,
-    /// Records given up.
+    /// Records that failed permanently.
     pub records_failed: u64,
-    /// Produce requests without an answer now.
+    /// Produce requests that await a response.
     pub in_flight_batches: usize,
-    /// Of the acknowledgement latency; absent where the sample is too small.
+    /// The median acknowledgement latency; `None` with too few samples.
     pub p50_ns: Option<u64>,
-    /// Of the acknowledgement latency; absent where the sample is too small.
+    /// The p99 acknowledgement latency; `None` with too few samples.
     pub p99_ns: Option<u64>,
 }
 
-/// The run's side of the channel.
+/// Sends a run's progress updates.
 #[derive(Debug)]
 pub struct Progress {
     updates: Sender<Update>,
@@ -96,54 +96,53 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Tells `updates`. Unless the run `is_watched`, cells under load and partitions are not told.
+    /// Sends to `updates`. Snapshots and partition states are sent only if `is_watched`.
     pub fn new(updates: Sender<Update>, is_watched: bool) -> Progress {
         let snapshot_due = AtomicCell::new(Instant::now());
         Progress { updates, is_watched, step: 0, snapshot_due, partitions: None }
     }
 
-    /// Says what is done between cells.
+    /// Sends a status message between cells.
     pub fn note(&self, text: &str) {
-        self.tell(Update::Note(text.to_owned()));
+        self.publish(Update::Note(text.to_owned()));
     }
 
-    /// Says that a fault was made or found.
+    /// Reports an injected or detected fault.
     pub fn event(&self, text: &str) {
-        self.tell(Update::Event(text.to_owned()));
+        self.publish(Update::Event(text.to_owned()));
     }
 
-    /// Says how the cell's consumer group stands, if somebody looks; `stands` is asked then only.
-    pub fn group(&self, stands: impl FnOnce() -> Option<String>) {
+    /// Reports the consumer group's state. The closure is called only if the run is watched.
+    pub fn group(&self, describe: impl FnOnce() -> Option<String>) {
         if self.is_watched
-            && let Some(text) = stands()
+            && let Some(text) = describe()
         {
-            self.tell(Update::Group(text));
+            self.publish(Update::Group(text));
         }
     }
 
-    /// A cell begins: repeat `repeat` of `name`.
+    /// Reports the start of a repeat of the cell `name`.
     pub fn cell_begins(&mut self, name: &str, repeat: usize) {
         self.step += 1;
-        self.tell(Update::CellBegins(self.cell(name, repeat)));
+        self.publish(Update::CellBegins(self.cell(name, repeat)));
     }
 
-    /// From now until the cell is over, tells the partitions of its topic as the cluster at
-    /// `bootstrap` knows them.
+    /// Polls and reports the partitions of the cell's topic until the cell ends.
     pub fn watch_partitions(&mut self, bootstrap: SocketAddr, cell: &CellSpec) {
         if self.is_watched {
             self.partitions = Watch::start(bootstrap, cell, self.updates.clone());
         }
     }
 
-    /// A cell goes on; called ten times a second, on the load's own thread.
+    /// Sends a snapshot if one is due. The load's thread calls this ten times a second.
     pub fn cell_goes_on(&self, now: CellProgress) {
         let at = Instant::now();
-        if !self.is_watched || at < self.snapshot_due.load() || self.updates.len() > BEHIND_MAX {
+        if !self.is_watched || at < self.snapshot_due.load() || self.updates.len() > QUEUED_MAX {
             return;
         }
         self.snapshot_due.store(at + SNAPSHOT_INTERVAL);
         let percentile_ns = |which| LatencyHistogram::percentile_ns(now.acknowledged, which);
-        self.tell(Update::CellGoesOn(Snapshot {
+        self.publish(Update::CellGoesOn(Snapshot {
             at,
             phase: now.phase,
             elapsed: now.elapsed,
@@ -157,18 +156,18 @@ impl Progress {
         }));
     }
 
-    /// A cell is over; `p50` is absent where the sample is too small for it.
+    /// Reports the end of a repeat. `p50` is `None` with too few samples.
     pub fn cell_is_over(&mut self, name: &str, repeat: usize, p50: Option<Duration>) {
         self.partitions = None;
-        self.tell(Update::CellIsOver { cell: self.cell(name, repeat), p50 });
+        self.publish(Update::CellIsOver { cell: self.cell(name, repeat), p50 });
     }
 
     fn cell(&self, name: &str, repeat: usize) -> CellId {
         CellId { step: self.step, name: name.to_owned(), repeat }
     }
 
-    fn tell(&self, update: Update) {
-        // A run goes on whether anybody listens or not.
+    fn publish(&self, update: Update) {
+        // The run continues even if the receiver is gone.
         let _ = self.updates.send(update);
     }
 }

@@ -1,4 +1,4 @@
-//! Why, in one line: for a result and for the terminal.
+//! Formats an error with its causes, for results and the terminal.
 
 /// An error and its causes in one line.
 pub fn with_sources(error: &dyn std::error::Error) -> String {

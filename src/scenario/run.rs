@@ -1,8 +1,8 @@
-//! A whole workload: floors, then block by block a system and its cells, then floors again. Whether
-//! the system is started here or was there before makes no other path.
+//! Runs a whole workload: the floors, each block in turn, then the floors again. Managed and
+//! external clusters take the same path.
 //!
-//! What was measured is kept whatever happens later: an interrupt or a failed node makes cells
-//! partial, never the run empty. Only what this run created is removed.
+//! An interrupt or a failed node leaves partial cells but never discards earlier measurements. Only
+//! files that this run created are removed.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use crate::client::blocking::ClientError;
 use crate::client::run_topics::RunTopics;
+use crate::config::cells::Block;
 use crate::config::workload::Workload;
 use crate::driver::error::DriverError;
 use crate::driver::schedule::RateError;
@@ -17,25 +18,26 @@ use crate::environment::{Environment, FloorError};
 use crate::measure::clock::BothClocks;
 use crate::results::schema;
 use crate::system::embedded::ClusterError;
+use crate::system::external::External;
 use crate::system::hosts::{HostError, Hosts};
 
-use super::block::Run;
-use super::book::{Book, Origin};
-use super::deployment::Deployment;
+use super::deploy::deployment::Deployment;
+use super::deploy::identity;
+use super::deploy::objects::RunObjects;
+use super::deploy::remote;
 #[allow(deprecated, reason = "keeps a released path")]
 pub use super::deprecated::preflight;
-use super::devices;
-use super::floors::RunFloors;
-use super::identity;
-use super::member_hosts::MemberHostError;
-use super::objects::RunObjects;
+use super::load::Run;
+use super::load::member_hosts::MemberHostError;
+use super::observe::devices;
+use super::observe::floors::RunFloors;
+use super::plan::subject::{self, LaunchOptions, RunFolder, Subject, UnfitError};
+use super::plan::{engines, space};
 use super::progress::Progress;
 use super::reason::with_sources;
-use super::remote;
-use super::space;
-use super::subject::{self, LaunchOptions, RunFolder, Subject, UnfitError};
+use super::result::{Measurements, Origin};
 
-/// What to run on what.
+/// The workload and the system to run it on.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The experiment.
@@ -52,16 +54,16 @@ pub enum RunError {
     /// The data directory cannot be used.
     #[error("data directory {}: cannot create a folder in it", directory.display())]
     DataDirectory {
-        /// Which.
+        /// The data directory.
         directory: PathBuf,
-        /// The system's reason.
+        /// The underlying I/O error.
         #[source]
         source: std::io::Error,
     },
-    /// The workload cannot run there.
+    /// The workload cannot run on this system.
     #[error(transparent)]
     Unfit(#[from] UnfitError),
-    /// The cluster does not say what it knows.
+    /// An admin request to the cluster failed.
     #[error(transparent)]
     Client(#[from] ClientError),
     /// The floors could not be measured.
@@ -76,30 +78,52 @@ pub enum RunError {
     /// The first cell failed.
     #[error(transparent)]
     Driver(#[from] DriverError),
-    /// Members of a consumer group cannot be started, or what they saw is lost.
+    /// Group members could not be started, or their observations could not be read.
     #[error(transparent)]
     Crew(#[from] MemberHostError),
-    /// A rate cannot be kept.
+    /// A cell's rate is invalid.
     #[error(transparent)]
     Rate(#[from] RateError),
-    /// Brokers do not get to know what was created beside the load.
+    /// The idle partitions did not reach every broker in time.
     #[error("idle partitions: not every broker knew all of topic {topic} after {waited:?}")]
     Idle {
-        /// The first such topic.
+        /// The first topic that a broker did not know.
         topic: String,
-        /// How long that was.
+        /// How long the run waited.
         waited: Duration,
     },
-    /// The system gives no thread.
+    /// A thread could not be started.
     #[error(transparent)]
     Thread(std::io::Error),
 }
 
 impl RunError {
     /// Whether a node ended only because the connection to its host did.
-    pub(super) fn is_connection_lost(&self) -> bool {
+    pub(crate) fn is_connection_lost(&self) -> bool {
         matches!(self, RunError::Cluster(ClusterError::Child(it)) if it.is_connection_lost())
     }
+}
+
+/// Takes one block, the `index`th of round `repeat`, through every step from deployment to result.
+pub(super) fn run_block(
+    run: &mut Run<'_>,
+    block: &Block,
+    index: usize,
+    repeat: usize,
+) -> Result<(), RunError> {
+    run.with_cluster(block, index, repeat, |cells| {
+        cells.prepare(block)?;
+        for cell in &block.cells {
+            let Some((cell, spec)) = cells.plan(cell)? else { continue };
+            let observed = cells.observe(&cell, spec.clone(), |cells, spec| {
+                cells.load_and_inject(spec, cell.group)
+            })?;
+            let Some((mut measured, history)) = observed else { continue };
+            cells.audit(&cell, &spec, history, &mut measured);
+            cells.record(&cell, &spec, measured)?;
+        }
+        Ok(())
+    })
 }
 
 /// Runs the workload until it is over or `stop` is set.
@@ -116,6 +140,13 @@ pub fn run(
     run_with_topics(settings, &RunTopics::default(), stop, progress)
 }
 
+/// A [`Subject`] whose cluster, if it is external, has responded.
+#[derive(Clone, Copy)]
+enum Target<'a> {
+    Embedded(&'a LaunchOptions),
+    External(&'a External),
+}
+
 /// As [`run`]; `topics` names and records the topics created on an external cluster.
 pub(crate) fn run_with_topics(
     settings: &Settings,
@@ -125,7 +156,23 @@ pub(crate) fn run_with_topics(
 ) -> Result<schema::RunResult, RunError> {
     let hosts = connect(settings, stop, progress)?;
     let hosts = hosts.as_ref();
-    let settings = &space::with_retention(settings, hosts, progress);
+    let mut fitted = space::with_retention(settings, hosts, progress);
+    let connected;
+    let target = match &settings.subject {
+        Subject::Embedded(launch) => Target::Embedded(launch),
+        Subject::External(bootstrap, access) => {
+            let workload = &fitted.workload;
+            subject::check_external(workload, &bootstrap.to_string())?;
+            connected =
+                subject::probe_external((*bootstrap, access), workload, &settings.run_id, topics)?;
+            Target::External(&connected)
+        }
+    };
+    let external = if let Target::External(external) = target { Some(external) } else { None };
+    if let Some(note) = engines::resolve(&mut fitted.workload, hosts, external) {
+        progress.note(&note);
+    }
+    let settings = &fitted;
     let workload = &settings.workload;
     let origin = Origin {
         workload,
@@ -134,29 +181,28 @@ pub(crate) fn run_with_topics(
         started: (SystemTime::now(), Instant::now()),
         clocks: BothClocks::read(),
     };
-    let mut book = Book::new(workload);
+    let mut measurements = Measurements::new(workload);
     let mut cluster = None;
-    let (environment, floors) = match &settings.subject {
-        Subject::Embedded(launch) => {
-            run_in_folder(settings, (launch, hosts), stop, progress, &mut book)?
+    let (environment, floors) = match target {
+        Target::Embedded(launch) => {
+            run_in_folder(settings, (launch, hosts), stop, progress, &mut measurements)?
         }
-        Subject::External(bootstrap, access) => {
-            subject::check_external(workload, &bootstrap.to_string())?;
-            let external = subject::ask((*bootstrap, access), workload, &settings.run_id, topics)?;
-            subject::check_factors(workload, &external)?;
-            cluster = Some(identity::of(*bootstrap, access)?);
-            subject::left_out(&external).iter().for_each(|words| progress.note(words));
-            book.power_loss_doubt =
+        Target::External(external) => {
+            subject::check_factors(workload, external)?;
+            cluster = Some(identity::of(external.bootstrap(), external.access())?);
+            subject::left_out(external).iter().for_each(|words| progress.note(words));
+            measurements.power_loss_doubt =
                 Some("the cluster's flushes cannot be counted from here".to_owned());
             let environment = Environment::capture(Path::new("."));
-            let deployment = Deployment::External(&external);
-            let book = &mut book;
-            run_rounds(&mut Run::new(settings, deployment, stop, progress, book))?;
-            book.warnings.extend(subject::warnings(&external));
+            let deployment = Deployment::External(external);
+            let measurements = &mut measurements;
+            run_rounds(&mut Run::new(settings, deployment, stop, progress, measurements))?;
+            measurements.warnings.extend(subject::warnings(external));
             (environment, RunFloors::default())
         }
     };
-    let mut result = book.result(&origin, &environment, &floors, stop.load(Ordering::Relaxed));
+    let mut result =
+        measurements.result(&origin, &environment, &floors, stop.load(Ordering::Relaxed));
     if let Some(cluster) = cluster {
         result.environment["cluster"] = cluster;
     }
@@ -167,7 +213,7 @@ pub(crate) fn run_with_topics(
     Ok(result)
 }
 
-/// The hosts of a run, if it has any, once their nodes are shown to reach each other.
+/// Prepares the run's remote hosts, if any, and checks that they can reach each other.
 fn connect(
     settings: &Settings,
     stop: &AtomicBool,
@@ -182,7 +228,7 @@ fn connect(
     Ok(Some(hosts))
 }
 
-/// On this host: nodes, and this one too.
+/// The number of processes on this host, including the driver.
 fn processes(settings: &Settings) -> usize {
     let cluster = &settings.workload.cluster;
     match &settings.subject {
@@ -198,7 +244,7 @@ fn run_in_folder(
     (launch, hosts): (&LaunchOptions, Option<&Hosts>),
     stop: &AtomicBool,
     progress: &mut Progress,
-    book: &mut Book,
+    measurements: &mut Measurements,
 ) -> Result<(Environment, RunFloors), RunError> {
     let workload = &settings.workload;
     let folder = RunFolder::create(&launch.data_dir, &settings.run_id)
@@ -206,16 +252,16 @@ fn run_in_folder(
     launch.check(workload)?;
     let _journals = space::journal_folder(settings)?;
     let objects = RunObjects::of(workload, folder.path()).map_err(UnfitError::from)?;
-    let outcome = in_folder(settings, (launch, hosts), &folder, stop, progress, book);
+    let outcome = in_folder(settings, (launch, hosts), &folder, stop, progress, measurements);
     let mut leftovers = objects.map(|mut objects| objects.clear()).unwrap_or_default();
     if let Err(error) = std::fs::remove_dir_all(folder.path())
         && folder.path().exists()
     {
         leftovers.push(format!("clean-up failed, {} remains: {error}", folder.path().display()));
     }
-    // Also without a result to carry them.
+    // Show the warnings now, since a failed run has no result to carry them.
     leftovers.iter().for_each(|warning| progress.note(warning));
-    book.warnings.extend(leftovers);
+    measurements.warnings.extend(leftovers);
     outcome
 }
 
@@ -225,7 +271,7 @@ fn in_folder(
     folder: &RunFolder,
     stop: &AtomicBool,
     progress: &mut Progress,
-    book: &mut Book,
+    measurements: &mut Measurements,
 ) -> Result<(Environment, RunFloors), RunError> {
     let workload = &settings.workload;
     let environment = Environment::capture(&launch.data_dir);
@@ -234,31 +280,34 @@ fn in_folder(
         space::require((launch, hosts), workload, bytes).map_err(UnfitError::from)?;
     }
     let deployment = Deployment::Managed { launch, folder: folder.path(), hosts };
-    devices::attach(&mut Run::new(settings, deployment, stop, progress, book))?;
+    devices::attach(&mut Run::new(settings, deployment, stop, progress, measurements))?;
     let wants_floors = launch.floors && hosts.is_none();
     let before = match wants_floors {
         true => floors_before(workload, folder.path(), stop, progress)?,
         false => RunFloors::default(),
     };
-    run_rounds(&mut Run::new(settings, deployment, stop, progress, book))?;
+    run_rounds(&mut Run::new(settings, deployment, stop, progress, measurements))?;
     if stop.load(Ordering::Relaxed) || !wants_floors {
         return Ok((environment, before));
     }
     progress.note("measuring the floor again");
-    let floors = match RunFloors::measure_observed(workload, &book.repeats, folder.path(), stop) {
-        Ok(after) => before.merged(after),
-        Err(FloorError::Stopped) => before,
-        // The cells are measured; this is no reason to lose them.
-        Err(error) => {
-            let reason = with_sources(&error);
-            book.warnings.push(format!("the floor is of before the cells only: {reason}"));
-            before
-        }
-    };
+    let floors =
+        match RunFloors::measure_observed(workload, &measurements.repeats, folder.path(), stop) {
+            Ok(after) => before.merged(after),
+            Err(FloorError::Stopped) => before,
+            // Keep the measured cells even though the second floor failed.
+            Err(error) => {
+                let reason = with_sources(&error);
+                measurements
+                    .warnings
+                    .push(format!("the floor was measured only before the cells: {reason}"));
+                before
+            }
+        };
     Ok((environment, floors))
 }
 
-/// Nothing if the run is stopped meanwhile.
+/// Measures the floors before the first cell. They are empty if the run is stopped meanwhile.
 fn floors_before(
     workload: &Workload,
     folder: &Path,
@@ -280,20 +329,24 @@ fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
             if run.is_stopped() {
                 return Ok(());
             }
-            let Err(error) = run.block(block, index, round.repeat) else { continue };
-            // With nothing measured yet the failure is the run's, unless it is transient; later it is
-            // the block's. Whoever stops the run may have stopped its nodes with the same signal.
-            if run.book.is_empty() && !run.is_stopped() && !error.is_connection_lost() {
+            let Err(error) = run_block(run, block, index, round.repeat) else { continue };
+            // Before the first measurement, a permanent error fails the run; later it fails only
+            // the block. The signal that stops a run may also have killed its nodes, which is not a
+            // failure.
+            if run.measurements.is_empty() && !run.is_stopped() && !error.is_connection_lost() {
                 return Err(error);
             }
             let reason = with_sources(&error);
             for cell in &block.cells {
-                if run.book.repeats[cell.index].iter().all(|done| done.repeat != round.repeat) {
-                    run.book.failures[cell.index] = Some(reason.clone());
+                if run.measurements.repeats[cell.index]
+                    .iter()
+                    .all(|done| done.repeat != round.repeat)
+                {
+                    run.measurements.failures[cell.index] = Some(reason.clone());
                 }
             }
             lost = lost.or(error.is_connection_lost().then_some(error));
         }
     }
-    lost.filter(|_| run.book.is_empty()).map_or(Ok(()), Err)
+    lost.filter(|_| run.measurements.is_empty()).map_or(Ok(()), Err)
 }

@@ -16,23 +16,23 @@ use crate::results::schema::RunResult;
 use crate::system::hosts::Hosts;
 use crate::types::DurabilityMode;
 
-use super::block::Run;
-use super::block::machine::MachineUse;
-use super::block::slices::Slices;
-pub(crate) use super::block::slices::{Cutoff, Method};
-use super::book::{Book, Origin};
-use super::deployment::Deployment;
-use super::floors::RunFloors;
+use super::deploy::deployment::Deployment;
+use super::deploy::remote::{self, SharedHosts};
+use super::load::Run;
+use super::load::slices::Slices;
+pub(crate) use super::load::slices::{Cutoff, Method};
+use super::observe::floors::RunFloors;
+use super::observe::machine::MachineUse;
+use super::plan::subject::{LaunchOptions, RunFolder, Subject, UnfitError};
+use super::plan::{engines, space};
 use super::progress::Progress;
 use super::reason::with_sources;
-use super::remote::{self, SharedHosts};
-use super::run::{RunError, Settings};
-use super::space;
-use super::subject::{LaunchOptions, RunFolder, Subject, UnfitError};
+use super::result::{Measurements, Origin};
+use super::run::{RunError, Settings, run_block};
 
 /// Dropping it removes its data on this machine.
 pub(crate) struct Session {
-    /// First, so that its clusters end before their folders are removed.
+    /// Declared first, so that the clusters stop before their folders are removed.
     slices: Slices,
     settings: Settings,
     launch: LaunchOptions,
@@ -40,7 +40,7 @@ pub(crate) struct Session {
     folder: RunFolder,
     journal_folder: Option<RunFolder>,
     environment: Environment,
-    book: Book,
+    measurements: Measurements,
     started: (SystemTime, Instant),
     clocks: BothClocks,
     repeats: usize,
@@ -71,15 +71,16 @@ impl Session {
         if let Some(hosts) = hosts {
             workload.cluster.set_zones(hosts.file.zones());
         }
+        engines::resolve(&mut workload, hosts.map(|it| &it.hosts), None);
         let run_id = uuid::Uuid::new_v4().to_string();
         let directory = &launch.data_dir;
         let folder = RunFolder::create(directory, &run_id)
             .map_err(|source| RunError::DataDirectory { directory: directory.clone(), source })?;
         Session::check(&workload, &launch, hosts)?;
-        let mut book = Book::new(&workload);
+        let mut measurements = Measurements::new(&workload);
         let name = if method.cutoff.is_some() { UNBROKEN_RUN } else { STANDING_TOPIC };
-        book.method = method.warms_topics.then_some(name);
-        book.samples_threads = method.samples_threads;
+        measurements.method = method.warms_topics.then_some(name);
+        measurements.samples_threads = method.samples_threads;
         let settings = Settings { workload, subject: Subject::Embedded(launch.clone()), run_id };
         Ok(Session {
             slices: Slices { method, ..Slices::default() },
@@ -89,7 +90,7 @@ impl Session {
             launch,
             hosts: hosts.map(|it| it.hosts.clone()),
             folder,
-            book,
+            measurements,
             started: (SystemTime::now(), Instant::now()),
             clocks: BothClocks::read(),
             repeats: 0,
@@ -101,7 +102,7 @@ impl Session {
     /// after a stop or an error.
     pub(crate) fn repeat(&mut self, stop: &AtomicBool) -> Result<(), RunError> {
         let repeat = self.repeats;
-        let machine = self.book.machine.clone();
+        let machine = self.measurements.machine.clone();
         let outcome = self.run_blocks(stop);
         let is_kept = self.has_wrong_data() || self.slices.method.keeps_partial;
         if stop.load(Ordering::Relaxed) && !is_kept {
@@ -110,7 +111,7 @@ impl Session {
         }
         self.repeats += 1;
         if let Err(error) = &outcome {
-            let cells = self.book.repeats.iter().zip(&mut self.book.failures);
+            let cells = self.measurements.repeats.iter().zip(&mut self.measurements.failures);
             for (_, failure) in cells.filter(|(done, _)| done.len() <= repeat) {
                 *failure = Some(with_sources(error));
             }
@@ -120,17 +121,17 @@ impl Session {
 
     fn has_wrong_data(&self) -> bool {
         let is_wrong = |it: &Measured| it.check.iter().any(|check| !check.violations.is_empty());
-        self.book.repeats.iter().flatten().any(is_wrong)
+        self.measurements.repeats.iter().flatten().any(is_wrong)
     }
 
-    /// Forgets the current repeat. `machine` is as before it.
+    /// Discards the current repeat, and restores `machine` as it was before the repeat.
     fn discard(&mut self, machine: Vec<MachineUse>) {
-        let (book, repeat) = (&mut self.book, self.repeats);
-        book.repeats.iter_mut().for_each(|cell| cell.retain(|it| it.repeat < repeat));
-        book.storage.iter_mut().for_each(|cell| cell.truncate(repeat));
-        book.evidence.iter_mut().for_each(|cell| cell.truncate(repeat));
-        book.readers.iter_mut().for_each(|cell| cell.truncate(repeat));
-        book.machine = machine;
+        let (measurements, repeat) = (&mut self.measurements, self.repeats);
+        measurements.repeats.iter_mut().for_each(|cell| cell.retain(|it| it.repeat < repeat));
+        measurements.storage.iter_mut().for_each(|cell| cell.truncate(repeat));
+        measurements.evidence.iter_mut().for_each(|cell| cell.truncate(repeat));
+        measurements.readers.iter_mut().for_each(|cell| cell.truncate(repeat));
+        measurements.machine = machine;
     }
 
     fn run_blocks(&mut self, stop: &AtomicBool) -> Result<(), RunError> {
@@ -141,14 +142,15 @@ impl Session {
 
     /// A repeat that loses the connection to a host is measured once more, on new clusters.
     fn run(&mut self, blocks: &[Block], stop: &AtomicBool) -> Result<(), RunError> {
-        let (machine, write_backs) = (self.book.machine.clone(), self.slices.write_backs.len());
+        let (machine, write_backs) =
+            (self.measurements.machine.clone(), self.slices.write_backs.len());
         match self.attempt(blocks, stop) {
             Err(error) if error.is_connection_lost() && !self.has_wrong_data() => {
-                self.book.warnings.push(format!("a slice was repeated: {error}"));
+                self.measurements.warnings.push(format!("a slice was repeated: {error}"));
                 self.discard(machine);
                 self.slices.write_backs.truncate(write_backs);
                 self.stop_clusters();
-                // The new clusters get the same names. What stays makes their start fail.
+                // The new clusters reuse these folder names, and fail to start if old data remains.
                 for cluster in fs::read_dir(self.folder.path()).into_iter().flatten().flatten() {
                     let _ = self.hosts.as_ref().map(|hosts| hosts.remove(&cluster.path()));
                     let _ = fs::remove_dir_all(cluster.path());
@@ -163,16 +165,16 @@ impl Session {
         let repeat = self.repeats;
         let outcome = self.with_run(stop, |run| {
             if repeat == 0 {
-                super::devices::attach(run)?;
+                super::observe::devices::attach(run)?;
             }
             for (index, block) in blocks.iter().enumerate() {
                 if !run.is_stopped() {
-                    run.block(block, index, repeat)?;
+                    run_block(run, block, index, repeat)?;
                 }
             }
             Ok(())
         });
-        self.book.repeats.iter_mut().filter_map(|cell| cell.last_mut()).for_each(pack);
+        self.measurements.repeats.iter_mut().filter_map(|cell| cell.last_mut()).for_each(pack);
         outcome
     }
 
@@ -183,7 +185,7 @@ impl Session {
             folder: self.folder.path(),
             hosts: self.hosts.as_ref(),
         };
-        let run = Run::new(&self.settings, deployment, stop, &mut progress, &mut self.book);
+        let run = Run::new(&self.settings, deployment, stop, &mut progress, &mut self.measurements);
         act(&mut Run { slices: Some(&mut self.slices), ..run })
     }
 
@@ -202,7 +204,7 @@ impl Session {
         let index = block.cells[0].index;
         self.run(&[block], stop)?;
         self.repeats += 1;
-        Ok(self.book.repeats[index].pop().filter(|it| it.cut_short.is_none()))
+        Ok(self.measurements.repeats[index].pop().filter(|it| it.cut_short.is_none()))
     }
 
     /// Stops the clusters that were kept. The next repeat starts new ones.
@@ -215,10 +217,14 @@ impl Session {
 
     /// Each cell with its repeats so far.
     pub(crate) fn cells(&self) -> impl Iterator<Item = (Cell, &[Measured])> {
-        self.settings.workload.cells().into_iter().zip(self.book.repeats.iter().map(Vec::as_slice))
+        self.settings
+            .workload
+            .cells()
+            .into_iter()
+            .zip(self.measurements.repeats.iter().map(Vec::as_slice))
     }
 
-    /// How long after its load each unbroken run into the page cache was on disk.
+    /// For each long page-cache run, the time from the end of its load until its data was on disk.
     pub(crate) fn write_backs(&self) -> &[Duration] {
         &self.slices.write_backs
     }
@@ -234,7 +240,7 @@ impl Session {
     /// `None` if nothing was measured.
     pub(crate) fn finish(mut self) -> Option<RunResult> {
         self.stop_clusters();
-        if self.book.is_empty() {
+        if self.measurements.is_empty() {
             return None;
         }
         self.settings.workload.load.repeats = self.repeats;
@@ -247,7 +253,8 @@ impl Session {
             started: self.started,
             clocks: self.clocks,
         };
-        let mut result = self.book.result(&origin, &self.environment, &RunFloors::default(), false);
+        let mut result =
+            self.measurements.result(&origin, &self.environment, &RunFloors::default(), false);
         if let Some(hosts) = &self.hosts {
             remote::describe(&mut result, hosts, &self.environment, &workload.cluster);
         }
@@ -255,7 +262,7 @@ impl Session {
     }
 }
 
-/// A session keeps hundreds of repeats, each with a score of histograms.
+/// Compacts the histograms, since a session keeps hundreds of repeats with about twenty each.
 fn pack(it: &mut Measured) {
     it.stages.pack();
     it.acknowledged.pack();

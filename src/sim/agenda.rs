@@ -1,9 +1,8 @@
-//! What is to happen, in virtual time: packets under way, mail between loops, timers, operations of the
-//! disk. Whoever does it is not known here.
+//! Schedules events in virtual time: packets, messages between shards, timers and disk operations.
 //!
-//! Connections are as TCP has them: frames of one direction arrive in order or not at all; what a cut
-//! link holds back arrives when it is mended, though whoever sent it may have given up the connection
-//! long before; a connection may break with everything on it.
+//! Connections behave like TCP. Frames in one direction arrive in order or not at all. Frames held
+//! by a cut link arrive once it is restored, even if the sender has closed the connection. A
+//! connection may break and lose all frames in flight.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,16 +22,16 @@ use crate::types::{BrokerId, MonotonicTime, Offset};
 /// Longest time a message takes between two loops of a broker.
 const MAIL_DELAY_MAX: Duration = Duration::from_millis(2);
 
-/// What happens.
+/// A scheduled event.
 #[derive(Debug)]
 pub(crate) enum Event {
     /// A packet arrives at this end of a connection.
     Arrive(ConnectionId, Packet),
-    /// A message of another shard of its broker arrives.
+    /// A message arrives from another shard of the same broker.
     Mail(Node, Message),
-    /// A loop may have something due.
+    /// An event loop's timer may be due.
     Wake(Node),
-    /// An operation of a loop is done.
+    /// An event loop's I/O operation completes.
     Done(Node, engine::Event),
     /// An operation of a loop on a real file is executed and completes.
     Transfer(Node, Transfer),
@@ -42,13 +41,13 @@ pub(crate) enum Event {
     FreeSpace(BrokerId),
     /// A broker's process starts, if none runs.
     StartBroker(BrokerId),
-    /// Whoever has this end of a connection has waited for long enough.
+    /// The owner of this end of a connection times out.
     GiveUp(ConnectionId),
-    /// The metadata log is committed up to here, if the controller's machine is still that one.
+    /// The metadata log is committed up to this offset, unless the controller has restarted since.
     Commit(u64, Offset),
-    /// A client does something.
+    /// A client takes its next action.
     Client(Call),
-    /// Something fails.
+    /// The next fault is injected.
     Fault,
     /// These cut links work again.
     Mend(Vec<(Address, Address)>),
@@ -59,14 +58,14 @@ pub(crate) enum Event {
 pub struct Node {
     /// Where it runs.
     pub address: Address,
-    /// A broker's process starts, up to its own.
+    /// The process's incarnation: how often the broker had started.
     pub life: u32,
-    /// Which of the process's loops.
+    /// The index of the event loop within the process.
     pub shard: u8,
 }
 
 impl Node {
-    /// The loop of a voter: whatever process runs there.
+    /// The event loop of a voter, in any incarnation.
     pub fn controller(voter: u8) -> Node {
         Node { address: Address::Controller(voter), life: 0, shard: 0 }
     }
@@ -75,44 +74,44 @@ impl Node {
 /// What goes over a connection.
 #[derive(Clone, Debug)]
 pub enum Packet {
-    /// Somebody wants to connect.
+    /// A connection request.
     Open,
-    /// Somebody listens there.
+    /// The connection was accepted.
     Accept,
     /// A frame.
     Frame(Bytes),
-    /// The end: nobody listens, or whoever was there is gone.
+    /// The connection was refused or closed.
     Close,
 }
 
 /// One end of a connection.
 #[derive(Debug)]
 struct End {
-    /// From here to the other end.
+    /// The local and the remote address.
     link: (Address, Address),
-    /// Who has it; nobody yet, or nobody any more.
+    /// The owner; `None` before the accept and after the close.
     node: Option<Node>,
-    /// Whoever has it wants it no more, and has not been told of its end yet.
+    /// Whether the owner has closed it and awaits the close event.
     is_given_up: bool,
     is_closed: bool,
-    /// Sent from here into a cut link.
+    /// Outgoing packets that a cut link holds back.
     held: Vec<Packet>,
-    /// When the newest packet from here arrives.
+    /// The arrival time of the latest outgoing packet.
     arrives: MonotonicTime,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Agenda {
     queue: Queue<Event>,
     options: NetworkOptions,
     cut: BTreeSet<(Address, Address)>,
     ends: BTreeMap<ConnectionId, End>,
-    /// Connections so far.
+    /// The number of connections opened so far.
     opened: u64,
     /// Wake-ups that are scheduled, so that each is scheduled once.
     wakes: BTreeMap<Node, MonotonicTime>,
-    /// When the newest message between two loops arrives: none overtakes another.
+    /// The arrival time of the latest message between each pair of shards, to keep messages in
+    /// order.
     mail: BTreeMap<(Node, u8), MonotonicTime>,
 }
 
@@ -122,7 +121,7 @@ fn peer(end: ConnectionId) -> ConnectionId {
 }
 
 impl Agenda {
-    /// Nothing is to happen yet.
+    /// Creates an empty agenda.
     pub fn new(options: NetworkOptions) -> Agenda {
         Agenda {
             queue: Queue::new(),
@@ -135,29 +134,29 @@ impl Agenda {
         }
     }
 
-    /// The time of the event at hand.
+    /// The time of the current event.
     pub fn now(&self) -> MonotonicTime {
         self.queue.now()
     }
 
-    /// The event loop of a node for a step now.
+    /// The engine interface for one step of a node.
     pub fn io(&mut self) -> SimIo<'_> {
         SimIo::new(self.queue.now(), &mut self.opened)
     }
 
-    /// Has an event happen after `delay`.
+    /// Schedules `event` after `delay`.
     pub fn add(&mut self, delay: Duration, event: Event) {
         self.queue.add(delay, event);
     }
 
-    /// Goes on to the next event, if there is one.
+    /// Advances the clock to the next event and returns it.
     pub fn advance(&mut self) -> Option<Event> {
         self.queue.advance()
     }
 
     // --- connections -----------------------------------------------------------------------------
 
-    /// `from` begins a connection to `to`; `end` is its end of it.
+    /// Opens a connection from `from` to `to`. `end` is the initiator's end.
     pub fn open(&mut self, random: &mut Random, end: ConnectionId, from: Node, to: Address) {
         let ends = [(end, (from.address, to), Some(from)), (peer(end), (to, from.address), None)];
         for (end, link, node) in ends {
@@ -168,17 +167,17 @@ impl Agenda {
         self.send(random, end, Packet::Open);
     }
 
-    /// Who has an end, and has not given it up.
+    /// The owner of `end`, unless it has closed the connection.
     pub fn node(&self, end: ConnectionId) -> Option<Node> {
         self.ends.get(&end).filter(|end| !end.is_given_up)?.node
     }
 
-    /// Where an end is.
+    /// The local address of `end`.
     pub fn address(&self, end: ConnectionId) -> Option<Address> {
         self.ends.get(&end).map(|end| end.link.0)
     }
 
-    /// Somebody accepts at this end.
+    /// Accepts the connection at `end` for `node`.
     pub fn accept(&mut self, random: &mut Random, end: ConnectionId, node: Node) {
         if let Some(accepting) = self.ends.get_mut(&end) {
             accepting.node = Some(node);
@@ -186,7 +185,7 @@ impl Agenda {
         }
     }
 
-    /// Whoever has `end` gives the connection up, and is told with the next [`Packet::Close`].
+    /// Closes `end` at its owner's request. The owner then receives a [`Packet::Close`].
     pub fn give_up(&mut self, random: &mut Random, end: ConnectionId) {
         if self.node(end).is_some()
             && let Some(given_up) = self.ends.get_mut(&end)
@@ -197,7 +196,7 @@ impl Agenda {
         }
     }
 
-    /// An end is gone; gives whom to tell.
+    /// Marks `end` as closed and returns the node to notify.
     pub fn close(&mut self, end: ConnectionId) -> Option<Node> {
         let closed = self.ends.get_mut(&end)?;
         closed.is_closed = true;
@@ -209,13 +208,13 @@ impl Agenda {
         node
     }
 
-    /// Nobody is there any more, or nobody was: the other end hears of it.
+    /// Closes or refuses `end`, and notifies the peer.
     pub fn hang_up(&mut self, random: &mut Random, end: ConnectionId) {
         self.close(end);
         self.send(random, end, Packet::Close);
     }
 
-    /// The process there is gone, and with it every connection it had.
+    /// Closes all connections of the process at `address`.
     pub fn end_process(&mut self, random: &mut Random, address: Address) {
         let is_its = |end: &End| end.node.is_some_and(|node| node.address == address);
         let ends = self.ends.iter().filter(|(_, end)| is_its(end)).map(|(&id, _)| id);
@@ -223,7 +222,7 @@ impl Agenda {
         ends.into_iter().for_each(|end| self.hang_up(random, end));
     }
 
-    /// A packet leaves `from` for the other end. A connection that breaks closes at both.
+    /// Sends a packet to the peer of `from`. This may randomly break the connection at both ends.
     pub fn send(&mut self, random: &mut Random, from: ConnectionId, packet: Packet) {
         let Some(end) = self.ends.get_mut(&from) else { return };
         if self.cut.contains(&end.link) || !end.held.is_empty() {
@@ -238,7 +237,7 @@ impl Agenda {
         }
     }
 
-    /// A packet gets through, behind those before it.
+    /// Delivers a packet after a random delay, preserving order.
     fn carry(&mut self, random: &mut Random, from: ConnectionId, packet: Packet) {
         let options = &self.options;
         let is_slow = random.chance(options.slow_per_mille);
@@ -261,7 +260,7 @@ impl Agenda {
         }
     }
 
-    /// Every connection of `address` breaks at both ends, with all that is on it.
+    /// Breaks every connection of `address` at both ends, dropping the frames in flight.
     pub fn reset(&mut self, address: Address) {
         for (&id, end) in &mut self.ends {
             if end.link.0 == address || end.link.1 == address {
@@ -271,12 +270,12 @@ impl Agenda {
         }
     }
 
-    /// Nothing gets from one to the other any more.
+    /// Cuts the directed `links`.
     pub fn cut(&mut self, links: &[(Address, Address)]) {
         self.cut.extend(links);
     }
 
-    /// Cut links work again, with all that they held back.
+    /// Restores `links` and delivers the packets that they held.
     pub fn mend(&mut self, random: &mut Random, links: Vec<(Address, Address)>) {
         for link in links {
             self.cut.remove(&link);
@@ -288,7 +287,7 @@ impl Agenda {
         }
     }
 
-    /// Nothing is slow, broken or cut from now on.
+    /// Ends all network faults.
     pub fn calm(&mut self, random: &mut Random) {
         let delay_max = self.options.delay_max.min(Duration::from_millis(2));
         self.options =
@@ -296,14 +295,14 @@ impl Agenda {
         self.mend(random, self.cut.iter().copied().collect());
     }
 
-    /// Requests to the object store that are not answered well now, of a thousand.
+    /// The current failure rate of object store requests.
     pub fn store_fails_per_mille(&self) -> usize {
         self.options.store_fails_per_mille
     }
 
     // --- loops -----------------------------------------------------------------------------------
 
-    /// Messages of one loop of a broker to others; none overtakes another.
+    /// Delivers messages from one shard to others, in order.
     pub fn post(&mut self, random: &mut Random, node: Node, mail: Vec<(ShardId, Message)>) {
         for (shard, message) in mail {
             let delay = random.between(Duration::from_micros(5), MAIL_DELAY_MAX);
@@ -313,7 +312,7 @@ impl Agenda {
         }
     }
 
-    /// A loop has something due then, or now if that is past.
+    /// Schedules a wake-up for `at`, or now if that has passed.
     pub fn wake(&mut self, node: Node, at: MonotonicTime) {
         let at = at.max(self.now());
         if self.wakes.get(&node).is_none_or(|&wake| at < wake) {
@@ -322,7 +321,7 @@ impl Agenda {
         }
     }
 
-    /// Whether the wake-up at hand is the one meant: another has come before it otherwise.
+    /// Consumes the current wake-up. Returns false if an earlier one has superseded it.
     pub fn take_wake(&mut self, node: Node) -> bool {
         let is_due = self.wakes.get(&node) == Some(&self.now());
         if is_due {

@@ -1,5 +1,5 @@
-//! A simulated broker: what survives its process (logs, the mark of a clean stop), and the process,
-//! which is the broker's own shell ([`crate::host`]) in surroundings made here.
+//! A simulated broker: its persistent state, and a process that runs the real [`crate::host`] in a
+//! simulated environment.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -29,32 +29,32 @@ use crate::protocol::remote_wal::event::METADATA_TOPIC;
 use crate::storage::StorageError;
 use crate::types::{BrokerEpoch, BrokerId, ClockId, MonotonicTime, Offset, TopicPartition};
 
-/// What a shard is given.
-pub(super) struct SimPlace {
+/// A shard's simulated environment.
+pub(super) struct SimEnv {
     config: Arc<BrokerConfig>,
     /// Logs of this shard's partitions that are not open.
     disks: BTreeMap<TopicPartition, Disk>,
-    /// For other shards.
+    /// Outgoing messages for other shards.
     pub mail: Vec<(ShardId, Message)>,
-    /// For the object store.
+    /// Outgoing requests for the object store.
     pub asked: Vec<object_storage::Request>,
-    /// Left at a clean stop.
+    /// The epoch in the clean shutdown marker, once written.
     mark: Option<BrokerEpoch>,
-    /// What a client was last left for.
+    /// The latest protocol error that closed a connection.
     pub misunderstood: Option<String>,
     events: (),
     traffic: Traffic,
     archive: Archive,
-    /// Virtual time.
+    /// The virtual wall clock.
     pub wall_ms: i64,
-    /// Without it, logs are models.
+    /// Real storage; `None` if logs are models.
     pub stored: Option<StoredPlace>,
 }
 
-impl SimPlace {
-    /// A shard's, with the logs on these disks.
-    pub fn new(config: Arc<BrokerConfig>, disks: BTreeMap<TopicPartition, Disk>) -> SimPlace {
-        SimPlace {
+impl SimEnv {
+    /// Creates the environment of a shard whose logs are `disks`.
+    pub fn new(config: Arc<BrokerConfig>, disks: BTreeMap<TopicPartition, Disk>) -> SimEnv {
+        SimEnv {
             config,
             disks,
             mail: Vec::new(),
@@ -70,7 +70,7 @@ impl SimPlace {
     }
 }
 
-impl ShardEnv for SimPlace {
+impl ShardEnv for SimEnv {
     type Log = SimLog;
     type Events = ();
 
@@ -88,7 +88,7 @@ impl ShardEnv for SimPlace {
             let log = stored.open_log(id, &mut self.disks, io)?.map(Box::new);
             return Ok(log.map_or(Opened::NotServed, |log| Opened::Log(SimLog::Stored(log))));
         }
-        // Real logs are found by name.
+        // Real logs are stored by topic name, so an older topic's log would be in the way.
         let is_in_the_way = |other: &&TopicPartition| {
             is_under_load(other.topic) && other.topic != id.topic && other.partition == id.partition
         };
@@ -200,7 +200,7 @@ impl ShardEnv for SimPlace {
     }
 
     fn mark_clean(&mut self, epoch: BrokerEpoch, _: &[VouchedLog]) -> Result<(), HostError> {
-        // Nothing vouches for a log that was not opened.
+        // The marker cannot cover logs that were never opened.
         let is_complete = self.stored.iter().all(|it| it.logs.open_replicas().are_complete());
         self.mark = is_complete.then_some(epoch);
         Ok(())
@@ -227,19 +227,19 @@ impl ShardEnv for SimPlace {
 pub(super) struct Broker {
     config: Arc<BrokerConfig>,
     controller_silence_max: Duration,
-    /// Logs that no process has.
+    /// The logs while no process is running.
     disks: BTreeMap<TopicPartition, Disk>,
     /// Epoch in the mark of a clean stop.
     mark: Option<BrokerEpoch>,
-    /// The process's; none if none runs.
-    shards: Vec<Host<SimPlace>>,
-    /// Process starts so far.
+    /// The running process's shards; empty while the broker is down.
+    shards: Vec<Host<SimEnv>>,
+    /// How often the process has started.
     starts: u32,
     archive: Archive,
     /// Disk replacements so far.
     replacements: u32,
     early_roles: bool,
-    /// With real storage.
+    /// The simulated machine, if the run uses real storage.
     pub machine: Option<Machine>,
     /// When its drive last stopped being full.
     pub space_freed_at: Option<MonotonicTime>,
@@ -271,12 +271,12 @@ impl Broker {
         }
     }
 
-    /// Which.
+    /// The broker's id.
     pub fn id(&self) -> BrokerId {
         self.config.node_id
     }
 
-    /// The first loop of the process at hand.
+    /// The first event loop of the current process.
     pub fn node(&self) -> Node {
         Node { address: Address::Broker(self.id()), life: self.starts, shard: 0 }
     }
@@ -291,18 +291,18 @@ impl Broker {
         self.config.log.durability.is_synced()
     }
 
-    /// A loop that runs, if its process is still the one at hand.
-    pub fn running(&mut self, node: Node) -> Option<&mut Host<SimPlace>> {
+    /// The shard of `node`, if it belongs to the current process and is still running.
+    pub fn running(&mut self, node: Node) -> Option<&mut Host<SimEnv>> {
         let host = self.shards.get_mut(usize::from(node.shard));
         host.filter(|host| node.life == self.starts && !host.is_finished())
     }
 
-    /// All loops of the running process.
-    pub fn shards(&self) -> impl Iterator<Item = &Host<SimPlace>> {
+    /// The shards of the running process.
+    pub fn shards(&self) -> impl Iterator<Item = &Host<SimEnv>> {
         self.shards.iter()
     }
 
-    /// Whether the mark of a clean stop is there while some loop has logs open.
+    /// Whether the clean shutdown marker exists while a shard still has open logs.
     pub fn is_marked_too_early(&self) -> bool {
         let is_marked = self.shards.iter().any(|host| host.place().mark.is_some());
         is_marked && self.shards.iter().any(|host| !host.is_finished())
@@ -321,7 +321,8 @@ impl Broker {
         open.or_else(unopened).or_else(|| self.disks.get(&id))
     }
 
-    /// Starts a process: it takes the mark away first. Each of its loops is then to be started.
+    /// Starts a process, consuming the clean shutdown marker. The caller must then start each
+    /// shard.
     pub fn start(&mut self) -> Result<(), StorageError> {
         let stored = self.machine.as_mut().map(|machine| machine.start(self.mark.is_some()));
         let mut stored = stored.transpose()?.into_iter().flatten();
@@ -331,15 +332,15 @@ impl Broker {
         for shard in 0..self.config.shards {
             let owned = |id: &TopicPartition| {
                 let name = if is_under_load(id.topic) { TOPIC_NAME } else { METADATA_TOPIC };
-                usize::from(host::shard_of(name, id.partition, self.config.shards).0) == shard
+                usize::from(host::shard_of(name, id.partition, &self.config).0) == shard
             };
             let (own, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
                 disks.into_iter().partition(|(id, _)| owned(id));
             disks = others;
-            let place = SimPlace {
+            let place = SimEnv {
                 archive: self.archive.clone(),
                 stored: stored.next(),
-                ..SimPlace::new(self.config.clone(), own)
+                ..SimEnv::new(self.config.clone(), own)
             };
             let id = ShardId(u8::try_from(shard).unwrap_or(u8::MAX));
             let link = (id == ShardId::FIRST).then(|| self.link(mark));
@@ -361,7 +362,7 @@ impl Broker {
 
     /// The id of its current disk.
     pub fn directory(&self) -> DirectoryId {
-        // The first directory ids are Kafka's own.
+        // Kafka reserves the lowest directory ids.
         let id = u128::from(self.id().0.unsigned_abs()) << 96;
         DirectoryId((id | u128::from(self.replacements)).to_be_bytes())
     }
@@ -382,7 +383,7 @@ impl Broker {
         open.chain(unopened).chain(self.machine.iter().flat_map(Machine::stored))
     }
 
-    /// How the process wants to end by itself, if it does.
+    /// The process's exit result, if it has finished or failed.
     pub fn end(&self) -> Option<Result<(), &HostError>> {
         let failure = self.shards.iter().find_map(Host::failure).map(Err);
         failure.or_else(|| self.shards.first()?.is_finished().then_some(Ok(())))
@@ -410,8 +411,8 @@ impl Broker {
         }
     }
 
-    /// Power fails: of what was not flushed in each log only the first batches are left. Gives how many
-    /// are lost.
+    /// Simulates a power failure: each log keeps only a prefix of its unflushed batches. Returns
+    /// the number lost.
     fn lose_unflushed(&mut self, random: &mut Random) -> usize {
         let lost = self.disks.values_mut().map(|disk| {
             let unflushed = disk.unflushed_count();

@@ -1,4 +1,4 @@
-//! The nodes of the world, and whether they are as a healthy cluster's.
+//! The simulated nodes, and the checks that the cluster has healed.
 
 use super::agenda::Node;
 use super::broker::Broker;
@@ -12,26 +12,27 @@ use crate::protocol::metadata::{ClusterMetadata, PartitionRegistration};
 use crate::protocol::partition::Partition;
 use crate::types::{BrokerId, Offset, TopicPartition};
 
-/// See the module.
+/// All controllers and brokers of a run.
 pub struct Cluster {
     /// All voters; one is active.
     pub controllers: Controllers,
-    /// With or without a process.
+    /// All brokers, running or not.
     pub brokers: Vec<Broker>,
 }
 
 impl Cluster {
-    /// The metadata as decided.
+    /// The active controller's metadata, including uncommitted changes.
     pub fn metadata(&self) -> &ClusterMetadata {
         self.controllers.metadata()
     }
 
-    /// A broker's place among all.
+    /// The index of broker `id` in `brokers`.
     pub fn index_of(&self, id: BrokerId) -> Option<usize> {
         self.brokers.iter().position(|broker| broker.id() == id)
     }
 
-    /// Who takes a new connection there: any loop of the process that runs.
+    /// The event loop that accepts a connection to `address`: a random shard, if the process is
+    /// running.
     pub fn listening(&self, random: &mut Random, address: Address) -> Option<Node> {
         match address {
             Address::Controller(voter) => Some(Node::controller(voter)),
@@ -49,7 +50,7 @@ impl Cluster {
         replicas.map(|(machine, _)| machine)
     }
 
-    /// Where the log of the partition's leader ends, if somebody leads.
+    /// The leader's log end offset, if the partition has a leader.
     pub fn leader_end(&self, id: TopicPartition) -> Option<Offset> {
         self.machines(id).find(|machine| machine.is_leader()).map(Partition::log_end_offset)
     }
@@ -96,7 +97,7 @@ impl Cluster {
             })
     }
 
-    /// Records that replicas lack of the longest log of their partition.
+    /// The total number of records by which replicas trail the longest log of their partition.
     pub fn lacking_count(&self) -> i64 {
         let lacking = self.metadata().partitions().map(|(id, partition)| {
             let replicas = self.brokers.iter().filter(|it| partition.replicas.contains(&it.id()));
@@ -108,7 +109,7 @@ impl Cluster {
         lacking.sum()
     }
 
-    /// Everything a person wants to know of a cluster that does not heal.
+    /// Describes all partitions and replicas, for the report on a cluster that does not heal.
     pub fn describe(&self) -> String {
         let replicas = (0..self.brokers.len()).flat_map(|index| self.describe_replicas(index));
         self.describe_partitions().into_iter().chain(replicas).collect::<Vec<_>>().join(" | ")
@@ -129,7 +130,7 @@ impl Cluster {
         lines.collect()
     }
 
-    /// A line for each partition as decided.
+    /// One line for each partition in the controller's metadata.
     pub fn describe_partitions(&self) -> Vec<String> {
         let metadata = self.metadata();
         let active: Vec<BrokerId> =

@@ -1,5 +1,5 @@
-//! One replica's log as the simulation stores it: whole batches, the last of which may not survive
-//! a power failure. Knows no role and no rule; what survives is drawn by whoever crashes it.
+//! The simulated storage of one replica: a list of batches, whose unflushed tail a power failure
+//! may drop. The caller chooses how much survives.
 
 use bytes::Bytes;
 
@@ -21,16 +21,17 @@ pub struct Batch {
 pub struct Disk {
     start: Offset,
     batches: Vec<Stored>,
-    /// Batches that survive a power failure, from the first.
+    /// The number of leading batches that survive a power failure.
     flushed_count: usize,
-    /// The log start offset as stored. Batches below it have expired: only properties see them.
+    /// The stored log start offset. Earlier batches have expired and are kept only for the
+    /// invariants.
     pub(super) log_start: Offset,
-    /// Its broker knows nothing of the producers of batches below.
+    /// The broker has no producer state for batches below this offset.
     pub(super) restarted_at: Offset,
 }
 
-/// A batch and a digest of the log up to and with it, so that two logs are compared at one offset
-/// instead of byte by byte from the start.
+/// A batch with the digest of the log up to its end, so that two logs can be compared at a single
+/// offset.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Stored {
     batch: Batch,
@@ -60,24 +61,24 @@ impl Disk {
         self.start
     }
 
-    /// What lies below survives a power failure.
+    /// The offset below which batches survive a power failure.
     pub fn flushed_end(&self) -> Offset {
         let last = self.flushed_count.checked_sub(1).map(|last| &self.batches[last]);
         last.map_or(self.start, |stored| stored.batch.span.end_offset)
     }
 
-    /// Where the last segment begins, if each but the last has so many batches.
+    /// The start of the last segment, given `segment_batches` batches per segment.
     pub fn active_segment_start(&self, segment_batches: usize) -> Offset {
         let before = self.batches.len() / segment_batches * segment_batches;
         before.checked_sub(1).map_or(self.start, |last| self.batches[last].batch.span.end_offset)
     }
 
-    /// Batches from the one that holds `from` on.
+    /// The number of batches from the one containing `from` to the end.
     pub fn batches_from(&self, from: Offset) -> usize {
         self.batches.len() - self.count_below(from)
     }
 
-    /// Batches that a power failure may take.
+    /// The number of batches that a power failure may drop.
     pub fn unflushed_count(&self) -> usize {
         self.batches.len() - self.flushed_count
     }
@@ -85,7 +86,7 @@ impl Disk {
     /// Appends a batch.
     ///
     /// # Panics
-    /// If it does not begin at the end: the machine above miscounted.
+    /// If the batch does not start at the log end, which is a bug in the state machine.
     pub fn append(&mut self, batch: Batch) {
         let (end, span) = (self.end(), batch.span);
         assert!(span.base_offset == end, "append at {}, log ends at {end}", span.base_offset);
@@ -93,7 +94,7 @@ impl Disk {
         self.batches.push(Stored { batch, digest });
     }
 
-    /// Ends the log at `to`, or before it if a batch spans `to`; gives where. Cuts are durable at once.
+    /// Truncates to the last batch boundary at or before `to`, durably. Returns the new end.
     pub fn truncate(&mut self, to: Offset) -> Offset {
         let kept = self.count_below(to);
         self.batches.truncate(kept);
@@ -116,14 +117,14 @@ impl Disk {
         self.flushed_count = self.count_below(end);
     }
 
-    /// Power fails: of the batches that are not flushed only the first `kept` are left.
+    /// Simulates a power failure that spares only the first `kept` unflushed batches.
     pub fn lose_unflushed(&mut self, kept: usize) {
         let kept = (self.flushed_count + kept).min(self.batches.len());
         self.batches.truncate(kept);
         self.flushed_count = kept;
     }
 
-    /// The batches from the one that holds `from` on that end at `until` at the latest.
+    /// The batches from the one containing `from`, up to those that end at `until`.
     pub fn batches(&self, from: Offset, until: Offset) -> impl DoubleEndedIterator<Item = &Batch> {
         let range = self.count_below(from)..self.count_below(until).max(self.count_below(from));
         self.batches[range].iter().map(|stored| &stored.batch)

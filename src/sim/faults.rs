@@ -1,4 +1,4 @@
-//! What fails when: draws the next fault by the weights of the run. Carrying it out is the world's.
+//! Draws a run's faults by weight. `world` injects them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,19 +17,18 @@ pub enum Fault {
     Kill,
     /// A process is asked to stop.
     CleanStop,
-    /// A broker and the controller do not hear each other.
+    /// The links between a broker and the controller are cut.
     CutFromController,
-    /// A broker and all other brokers do not hear each other.
+    /// The links between a broker and all other brokers are cut.
     CutFromBrokers,
     /// What one broker sends another does not arrive.
     CutOneWay,
-    /// The active controller starts anew, or another voter takes over; what was not committed is
-    /// gone.
+    /// The active controller restarts or fails over, losing uncommitted records.
     ControllerRestart,
     /// The operator asks for preferred leaders.
     PreferredElection,
-    /// The operator has leaderless partitions recovered by their logs, all of those that may hold
-    /// acknowledged records.
+    /// The operator elects the longest log in leaderless partitions, considering every replica that
+    /// may hold acknowledged records.
     LongestLogElection,
     /// The operator changes min ISR.
     MinIsrChange,
@@ -53,9 +52,9 @@ pub enum Fault {
     MetadataSnapshot,
 }
 
-/// Cuts of links.
+/// The faults that cut links.
 pub const CUTS: [Fault; 3] = [Fault::CutFromController, Fault::CutFromBrokers, Fault::CutOneWay];
-/// What an operator changes that the rules go by.
+/// The operator's changes that affect the replication rules.
 pub const CHANGES: [Fault; 3] = [Fault::MinIsrChange, Fault::LevelChange, Fault::Reassignment];
 
 /// Draws faults.
@@ -63,10 +62,10 @@ pub const CHANGES: [Fault; 3] = [Fault::MinIsrChange, Fault::LevelChange, Fault:
 pub struct Faults {
     options: FaultOptions,
     weighted: Vec<Fault>,
-    /// Brokers that ended uncleanly, with the epoch the controller knew: until they are in all ISRs
-    /// again.
+    /// Brokers that stopped uncleanly and have not rejoined all ISRs, each with its registered
+    /// epoch at the time.
     unclean: BTreeMap<BrokerId, Option<BrokerEpoch>>,
-    /// Faults that wait for the operation they are to hit.
+    /// Faults that will hit the next operation of their kind.
     armed: Vec<Fault>,
 }
 
@@ -78,7 +77,7 @@ impl Faults {
         Faults { options, weighted, unclean: BTreeMap::new(), armed: Vec::new() }
     }
 
-    /// Has `fault` hit the next operation of its kind.
+    /// Makes `fault` hit the next operation of its kind.
     pub fn arm(&mut self, fault: Fault) {
         self.armed.push(fault);
     }
@@ -109,7 +108,8 @@ impl Faults {
         self.unclean.insert(id, registered);
     }
 
-    /// How many brokers have not recovered from an unclean end decides whether one more may end so.
+    /// Whether broker `id` may stop uncleanly, given the limit on brokers that have not yet
+    /// recovered.
     pub fn allows_unclean(&mut self, metadata: &ClusterMetadata, id: BrokerId) -> bool {
         self.unclean.retain(|&id, known| {
             let registered = metadata.broker(id).map(|broker| broker.epoch);

@@ -1,6 +1,5 @@
-//! What has happened to one partition, as nobody inside the cluster can know it: what was committed
-//! and acknowledged, who led when, whose disk lost something. The invariants compare the present
-//! with it; then the present is added.
+//! The true history of a partition: commits, acknowledgements, leaders and data loss. After each
+//! step the invariants compare the current state with it, and the state is then added.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +8,10 @@ use super::invariants::Present;
 use crate::protocol::metadata::ClusterMetadata;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition};
 
-/// An `acks=all` batch from its append on.
+/// An appended `acks=all` batch.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Write {
-    /// Its name in the whole run.
+    /// Identifies the batch within the run.
     pub number: u64,
     /// Offset after its last record.
     pub end: Offset,
@@ -22,25 +21,25 @@ pub struct Write {
     pub is_acknowledged: bool,
     /// Brokers that had an unclean shutdown since the append and have not rejoined the ISR since.
     pub unclean: Vec<BrokerId>,
-    /// The lowest min ISR by which somebody decided since the append.
+    /// The lowest min ISR that any node has used since the append.
     pub min_isr: usize,
 }
 
 /// One leader in one leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Reign {
-    /// Who led.
+    /// The leader.
     pub leader: BrokerId,
-    /// Its high watermark when last looked at.
+    /// The last high watermark observed.
     pub high_watermark: Offset,
-    /// Lowest and highest latest offset told to clients.
+    /// The lowest and highest offset that ListOffsets(latest) has returned.
     pub latest_told: Option<(Offset, Offset)>,
 }
 
-/// What the controller decided last.
+/// The controller's latest state of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Decided {
-    /// Members of ISR and ELR together.
+    /// The combined size of the ISR and ELR.
     pub eligible: usize,
     /// Effective min ISR.
     pub min_isr: usize,
@@ -54,22 +53,23 @@ pub struct History {
     /// End and digest of the log at every batch that some leader's high watermark has passed.
     committed: Vec<(Offset, u64)>,
     writes: Vec<Write>,
-    /// All leaders.
+    /// The leader of each epoch.
     pub reigns: BTreeMap<LeaderEpoch, Reign>,
     /// Where the consumer is, and the digest of what it has read.
     pub consumed: Option<(Offset, u64)>,
-    /// Last unclean shutdown of each broker: the epoch the controller knew it by then.
+    /// Each broker's registered epoch at its last unclean shutdown.
     crashes: BTreeMap<BrokerId, Option<BrokerEpoch>>,
-    /// The ISR as last decided.
+    /// The controller's latest ISR.
     isr: Vec<BrokerId>,
-    /// What the controller decided last, unless it has forgotten it since.
+    /// The controller's latest state; `None` if a restart may have lost it.
     pub decided: Option<Decided>,
-    /// More was lost than the rules promise to survive: what is committed is void.
+    /// Set once the faults exceed what the protocol tolerates, so that committed records may be
+    /// lost.
     pub is_excused: bool,
 }
 
 impl History {
-    /// Exclusive end of what some leader called committed.
+    /// The highest high watermark of any leader.
     pub fn committed_end(&self) -> Offset {
         self.committed.last().map_or(Offset::ZERO, |&(end, _)| end)
     }
@@ -88,7 +88,7 @@ impl History {
         self.writes.iter().filter(|write| write.is_acknowledged)
     }
 
-    /// Whether `broker` crashed and the controller still takes it for the life that crashed.
+    /// Whether `broker` has crashed and not registered again since.
     pub fn crash_is_unheard(&self, broker: BrokerId, metadata: &ClusterMetadata) -> bool {
         let registered = metadata.broker(broker).map(|registered| registered.epoch);
         self.crashes.get(&broker).is_some_and(|&known| registered <= known)
@@ -100,7 +100,7 @@ impl History {
         self.writes.push(Write { number, end, digest, is_acknowledged: false, unclean, min_isr });
     }
 
-    /// A leader answered an `acks=all` batch.
+    /// Records a leader's response to an `acks=all` batch.
     pub fn answered(&mut self, number: u64, is_acknowledged: bool) {
         if is_acknowledged {
             let write = self.writes.iter_mut().rev().find(|write| write.number == number);
@@ -110,8 +110,8 @@ impl History {
         }
     }
 
-    /// A leader answered one of the times that a batch was sent with success. It is
-    /// acknowledged as it lies in that leader's log, whoever appended it.
+    /// Records the acknowledgement of an idempotent batch. It applies to the copy in the responding
+    /// leader's log, whichever leader appended it.
     pub fn repeated(&mut self, number: u64, disk: &Disk) {
         let is_it = |write: &&mut Write| {
             write.number == number && disk.digest_at(write.end) == Some(write.digest)
@@ -128,7 +128,7 @@ impl History {
         }
     }
 
-    /// A broker's process ended without the clean mark while the controller knew it as `registered`.
+    /// Records an unclean shutdown of a broker whose registered epoch was `registered`.
     pub fn crashed(&mut self, broker: BrokerId, registered: Option<BrokerEpoch>) {
         let known = self.crashes.entry(broker).or_default();
         *known = registered.max(*known);
@@ -140,7 +140,7 @@ impl History {
         }
     }
 
-    /// Somebody asked for an election that may lose records, or a rule that promises nothing is on.
+    /// Waives the durability guarantee, after a lossy election or under a setting that gives none.
     pub fn excuse(&mut self) {
         self.is_excused = true;
         self.writes.clear();
@@ -148,7 +148,7 @@ impl History {
         self.consumed = None;
     }
 
-    /// Adds the present.
+    /// Adds the current state to the history.
     pub fn observe(&mut self, now: &Present<'_>) {
         self.observe_decisions(now);
         let min_isr = now.lowest_min_isr();
@@ -162,7 +162,7 @@ impl History {
         }
     }
 
-    /// A leader whose log is `disk` has this high watermark.
+    /// Extends the committed log to a leader's high watermark.
     pub(super) fn commit(&mut self, high_watermark: Offset, disk: &super::disk::Disk) {
         let from = self.committed_end();
         if !self.is_excused && high_watermark > from {
@@ -173,8 +173,8 @@ impl History {
     fn observe_decisions(&mut self, now: &Present<'_>) {
         let Some(partition) = now.partition() else { return };
         for &broker in &partition.isr {
-            // A broker elected from the ELR before the controller heard of its crash holds nothing
-            // again.
+            // A broker elected from the ELR before its crash was known has not recovered its
+            // records.
             if !self.isr.contains(&broker) && !self.crash_is_unheard(broker, now.metadata) {
                 self.writes.iter_mut().for_each(|write| write.unclean.retain(|&id| id != broker));
             }

@@ -1,5 +1,5 @@
-//! The event loop of a simulated node, for the time of one step: what it is asked for is noted, and
-//! the world carries it out.
+//! The engine of a simulated node for one step. It records the requested I/O, which `world` then
+//! performs.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -26,7 +26,7 @@ pub enum Address {
 }
 
 impl Address {
-    /// The address as a node is told it.
+    /// The socket address that nodes use for it.
     pub fn socket(self) -> SocketAddr {
         let (network, host) = match self {
             Address::Controller(voter) => (1, voter),
@@ -36,7 +36,7 @@ impl Address {
         SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, network, host)), 9092)
     }
 
-    /// Whose address that is.
+    /// The inverse of [`Address::socket`].
     pub fn of(socket: SocketAddr) -> Address {
         let IpAddr::V4(ip) = socket.ip() else { return Address::Client };
         match ip.octets() {
@@ -47,7 +47,7 @@ impl Address {
     }
 }
 
-/// What the world has to do.
+/// An I/O request that the simulation must perform.
 #[derive(Debug)]
 pub(crate) enum Action {
     /// Begin a connection; this end of it has this id.
@@ -56,28 +56,28 @@ pub(crate) enum Action {
     Send(ConnectionId, Bytes),
     /// Close a connection.
     Close(ConnectionId),
-    /// A write or sync will be done.
+    /// Complete a write or sync later.
     Write(OperationId),
-    /// A read will be done.
+    /// Complete a read later.
     Read(OperationId),
-    /// An operation on a real file will be done.
+    /// Execute an operation on a real file later.
     Transfer(Transfer),
 }
 
-/// See the module.
+/// An [`Io`] that records requests instead of performing them.
 #[derive(Debug)]
 pub struct SimIo<'a> {
     now: MonotonicTime,
-    /// Connections so far, in the whole run.
+    /// The number of connections opened in the whole run.
     opened: &'a mut u64,
-    /// Noted, in order.
+    /// The requests of this step, in order.
     pub(crate) actions: Vec<Action>,
-    /// Of a loop with real logs.
+    /// The shard's files, if it has real logs.
     pub(crate) files: Option<LoopFiles>,
 }
 
 impl<'a> SimIo<'a> {
-    /// For a step at `now`.
+    /// Creates the engine for a step at `now`.
     pub fn new(now: MonotonicTime, opened: &'a mut u64) -> SimIo<'a> {
         SimIo { now, opened, actions: Vec::new(), files: None }
     }
@@ -96,11 +96,11 @@ impl Io for SimIo<'_> {
         Ok(address)
     }
 
-    /// The ends of connection *n* are 2*n* (whoever began it) and 2*n* + 1.
     fn encrypt(&mut self, _: Tls) {
         unreachable!("brokers speak plainly")
     }
 
+    /// The ends of connection *n* are 2*n* for the initiator and 2*n* + 1 for the acceptor.
     fn connect(&mut self, address: SocketAddr) -> ConnectionId {
         *self.opened += 1;
         let connection = ConnectionId(*self.opened * 2);

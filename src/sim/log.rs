@@ -1,5 +1,5 @@
-//! The model of a replica's log: a [`Disk`] behind the operations that
-//! `storage` has. Flushes and old records take their time, as operations of the event loop.
+//! A model of a replica's log: a [`Disk`] with the interface of `storage`. Flushes and reads of old
+//! records complete asynchronously.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,12 +16,12 @@ use crate::record;
 use crate::storage::{Contents, SegmentSummary, StorageError};
 use crate::types::{DurabilityMode, LeaderEpoch, Offset, Sync, TopicPartition};
 
-/// The file of every operation: the world needs to know only whose it is.
+/// A placeholder: the simulation only needs to know which shard an operation belongs to.
 const FILE: FileId = FileId(0);
 
 const SEGMENT_BATCHES: usize = 5;
 
-/// See the module.
+/// An in-memory implementation of [`Log`].
 #[derive(Debug)]
 pub struct ModelLog {
     disk: Disk,
@@ -32,7 +32,7 @@ pub struct ModelLog {
     /// End and digest of the log as it was when the flush under way began.
     flush: Option<(Offset, u64)>,
     cuts: u64,
-    /// Reaches the disk with the next flush.
+    /// The log start offset, which the next flush makes durable.
     start: Offset,
     /// When the log reached each end, in milliseconds: records carry no time here.
     written_ms: BTreeMap<Offset, i64>,
@@ -41,7 +41,8 @@ pub struct ModelLog {
 }
 
 impl ModelLog {
-    /// What a process finds on the disk. With synced logs, what it finds is synced before it counts.
+    /// Opens the log on `disk`. In a synced mode, existing batches are synced before they count as
+    /// durable.
     pub fn open(
         id: TopicPartition,
         mut disk: Disk,
@@ -75,12 +76,12 @@ impl ModelLog {
         }
     }
 
-    /// What lies on the disk.
+    /// The stored batches.
     pub fn disk(&self) -> &Disk {
         &self.disk
     }
 
-    /// The process is gone.
+    /// Returns the stored batches when the process ends.
     pub fn into_disk(self) -> Disk {
         self.disk
     }
@@ -98,7 +99,8 @@ impl ModelLog {
         end
     }
 
-    /// Everything up to `end` is durable; gives it if that is news.
+    /// Advances the durable offset to `end` if the log has this `durability`. Returns it if it
+    /// moved.
     fn reached(&mut self, end: Offset, durability: DurabilityMode) -> Option<Offset> {
         let has_moved = self.config.durability == durability && self.durable_offset < end;
         has_moved.then(|| {
@@ -109,7 +111,7 @@ impl ModelLog {
 }
 
 impl Log for ModelLog {
-    /// What is wanted, and the cuts before.
+    /// The requested range, and the number of truncations before the read.
     type DiskRead = (Wanted, u64);
 
     fn append(
@@ -197,7 +199,7 @@ impl Log for ModelLog {
     ) -> Result<Option<Offset>, StorageError> {
         let unknown = StorageError::UnknownOperation(operation.0);
         let (end, digest) = self.flush.take().ok_or(unknown)?;
-        // It says nothing if the log was cut since and holds other records now.
+        // Ignore the flush if the log has since been truncated and rewritten.
         if self.disk.digest_at(end) != Some(digest) {
             return Ok(None);
         }

@@ -1,5 +1,4 @@
-//! A broker alone with a client that may send anything: what the bytes of a connection come to, from
-//! their framing to the answers, without a cluster around it.
+//! Feeds arbitrary bytes to a single broker without a cluster, from framing to responses.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -7,7 +6,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
-use super::broker::SimPlace;
+use super::broker::SimEnv;
 use super::io::{Action, SimIo};
 use crate::config::node::{BrokerConfig, LogConfig};
 use crate::engine::framing::FrameReader;
@@ -22,43 +21,43 @@ use crate::types::{
 
 const OWN: BrokerId = BrokerId(1);
 const EPOCH: BrokerEpoch = BrokerEpoch(1);
-/// The ids of connections that a broker begins are even: see [`SimIo`].
+/// Connections that the broker opens have even ids, so the client's is odd.
 const CLIENT: ConnectionId = ConnectionId(1);
-/// The first is the one that frames in `fixtures` name; the second makes it a coordinator of groups.
+/// The frames in `fixtures` use the first topic. The second makes the broker a group coordinator.
 const TOPICS: [&str; 2] = ["topic", "__consumer_offsets"];
 /// When the batches in `fixtures` were written. An earlier clock would refuse them.
 const WALL_MS: i64 = 1_700_000_000_000;
 const PARTITIONS: i32 = 2;
-/// Whoever waits has been answered by then, if it asked for a usual time.
+/// Long enough for any request with a usual timeout to complete.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What became of a client.
+/// The outcome of a client's connection.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Meeting {
-    /// What it was answered, frame by frame.
+    /// The response frames.
     pub answers: Vec<Bytes>,
-    /// Why it was left, if it was.
+    /// Why the broker closed the connection, if it did.
     pub ended: Option<String>,
 }
 
-/// See the module.
+/// A single broker that leads every partition.
 #[non_exhaustive]
 pub struct LoneBroker {}
 
-/// The broker, while it has its client.
+/// The broker's state during one connection.
 struct Session {
-    host: Host<SimPlace>,
+    host: Host<SimEnv>,
     now: MonotonicTime,
     opened: u64,
     meeting: Meeting,
 }
 
 impl LoneBroker {
-    /// Has one client connect, send `bytes` and wait for a minute.
+    /// Connects a client, sends `bytes` and runs for a minute of virtual time.
     pub fn meet(bytes: &[u8]) -> Meeting {
         let log = LogConfig::plain();
         let config = Arc::new(BrokerConfig { node_id: OWN, log, ..BrokerConfig::plain() });
-        let mut place = SimPlace::new(config.clone(), Default::default());
+        let mut place = SimEnv::new(config.clone(), Default::default());
         place.wall_ms = WALL_MS;
         let mut broker = Session {
             host: Host::new(ShardId::FIRST, config, ClockId(0), place, None),
@@ -76,7 +75,7 @@ impl LoneBroker {
 }
 
 impl Session {
-    /// What a controller would have told it: it leads everything.
+    /// Applies metadata that makes the broker the leader of every partition.
     fn lead(&mut self) {
         let mut records = vec![Record::RegisterBroker(registration())];
         for (number, name) in (1..).zip(TOPICS) {
@@ -114,7 +113,7 @@ impl Session {
         }
     }
 
-    /// Hands over an event and all that follows from it.
+    /// Delivers an event and all events that it causes.
     fn take(&mut self, event: Event) {
         let mut events = VecDeque::from([event]);
         while let Some(event) = events.pop_front() {

@@ -54,7 +54,7 @@ impl MessageChecks {
                 && agenda.node(*end).is_some()
                 && let Some(to) = agenda.address(ConnectionId(end.0 | 1))
             {
-                self.asked(broker, (*end, to), frame)?;
+                self.check_request(broker, (*end, to), frame)?;
             }
         }
         // The marker claims that every log is closed.
@@ -62,7 +62,7 @@ impl MessageChecks {
         expect(!is_early, "clean_mark_comes_last", || format!("broker {}", broker.id()))
     }
 
-    fn asked(
+    fn check_request(
         &mut self,
         broker: &Broker,
         (end, to): (ConnectionId, Address),

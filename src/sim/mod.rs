@@ -1,14 +1,14 @@
-//! A cluster under a seed: the brokers' own shell ([`crate::host`]) and the controller's machine
-//! run together on virtual time, frame by frame, with late frames, broken connections, power
-//! failures, kills, cut links, and controllers that restart or take over. After every event the
-//! [`invariants`] look; in the end faults stop and the cluster must heal.
+//! Simulates a cluster deterministically. The real [`crate::host`] and controller state machine
+//! exchange frames in virtual time, under delays, broken connections, power failures, kills, cut
+//! links and controller failovers. The [`invariants`] are checked after every event, and the
+//! cluster must heal once faults stop.
 //!
-//! Rules and shell are the product's own; what is made here is what they are given: logs (`log` on
-//! `disk`, or the real ones of `stored`), an event loop (`io`), a network (`agenda`).
+//! Only the environment is simulated: logs (`log` on `disk`, or real ones in `stored`), the engine
+//! (`io`) and the network (`agenda`).
 //!
-//! In reading order: `options`, `world`, `agenda`, `cluster`, `broker`, `controller`, `io`,
-//! `log`, `disk`, `faults`, `operator`, `clients`, `witness`, `history`, `invariants`, `message_checks`.
-//! [`lone`] is a broker without a cluster, for bytes that nobody meant.
+//! Reading order: `options`, `world`, `agenda`, `cluster`, `broker`, `controller`, `io`, `log`,
+//! `disk`, `faults`, `operator`, `clients`, `witness`, `history`, `invariants`, `message_checks`.
+//! [`lone`] runs a single broker for fuzzing.
 //!
 //! Everything in a run follows from its seed and its [`Profile`]: the same two give the same trace,
 //! byte for byte.
@@ -61,20 +61,20 @@ use stored::StorageRun;
 use trace::Trace;
 use world::World;
 
-/// A run that found something.
+/// A run that violated an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     /// Its seed.
     pub seed: u64,
     /// Its profile.
     pub profile: Profile,
-    /// The one property that was looked at, if not all were.
+    /// The only invariant that was checked, if the run was restricted to one.
     pub only: Option<String>,
     /// Number of the event at which it ended, from 1.
     pub event: u64,
     /// Name of the broken property; `machine_asserts` for an assertion of a machine.
     pub invariant: &'static str,
-    /// How it is broken.
+    /// A description of the violation.
     pub what: String,
 }
 
@@ -86,24 +86,24 @@ impl fmt::Display for Failure {
 
 impl std::error::Error for Failure {}
 
-/// One run with everything that happened in it.
+/// A run with its full trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replay {
-    /// One line an event, with the state it led to.
+    /// One line per event, with the resulting state.
     pub trace: String,
-    /// What the run came to.
+    /// The run's statistics or its failure.
     pub result: Result<Stats, Failure>,
 }
 
 /// Runs one seed.
 ///
 /// # Errors
-/// What the run found.
+/// The first violation.
 pub fn run_seed(seed: u64, profile: Profile) -> Result<Stats, Failure> {
     run(seed, profile.into(), None, &mut Trace::default())
 }
 
-/// Runs one seed and keeps its trace; with `only`, looks at that property alone.
+/// Runs one seed and keeps its trace. `only` restricts the checks to one invariant.
 pub fn replay(seed: u64, profile: Profile, only: Option<&str>) -> Replay {
     replay_simulation(seed, profile.into(), only)
 }
@@ -114,11 +114,11 @@ pub(crate) fn replay_simulation(seed: u64, simulation: Simulation, only: Option<
     Replay { trace: trace.into_lines(), result }
 }
 
-/// Runs seeds on every core up to the first that finds something; `progress` hears of every good
-/// one, in no order.
+/// Runs seeds on all cores until one fails. `progress` is called for each passing seed, in any
+/// order.
 ///
 /// # Errors
-/// What the run of the lowest failing seed found.
+/// The failure of the lowest failing seed.
 pub fn run_seeds(
     seeds: Range<u64>,
     profile: Profile,
@@ -153,11 +153,11 @@ pub(crate) fn run_simulation(
         }
     };
     let outcomes: Vec<Result<Stats, Failure>> = thread::scope(|scope| {
-        // This thread works too, and alone where the system gives no other.
+        // This thread also works, so the run proceeds even if no thread can be started.
         let start = |_| thread::Builder::new().spawn_scoped(scope, work).ok();
         let threads: Vec<_> = (1..core_count()).filter_map(start).collect();
         let own = work();
-        // A thread catches what its runs panic with.
+        // Joining cannot fail, since each run catches its own panics.
         threads.into_iter().filter_map(|thread| thread.join().ok()).chain([own]).collect()
     });
     let (good, failures): (Vec<_>, Vec<_>) = outcomes.into_iter().partition(Result::is_ok);
@@ -171,8 +171,8 @@ fn core_count() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Runs seeds in order, looking at the property `invariant` only, up to the first that breaks it:
-/// what settings that promise nothing may cost.
+/// Finds the first seed that violates `invariant`, checking no other. This shows what unsafe
+/// settings can lose.
 pub fn find(mut seeds: Range<u64>, profile: Profile, invariant: &str) -> Option<Failure> {
     seeds.find_map(|seed| {
         let failure = run(seed, profile.into(), Some(invariant), &mut Trace::default()).err();

@@ -1,4 +1,4 @@
-//! What an operator asks the controller for.
+//! Builds the operator's requests to the controller.
 
 use super::clients::{TOPIC, TOPIC_NAME};
 use super::options::Options;
@@ -12,7 +12,7 @@ use crate::protocol::metadata::{
 };
 use crate::types::{BrokerId, PartitionId, Republish, TopicId, TopicPartition};
 
-/// The one topic, with a replica of every partition on each of `brokers`.
+/// Creates the topic under load, with a replica of every partition on each of `brokers`.
 pub fn create_topic(options: &Options, id: TopicId, brokers: &[BrokerId]) -> Request {
     let count = brokers.len();
     let replicas = |partition: usize| -> Vec<BrokerId> {
@@ -30,7 +30,7 @@ pub fn create_topic(options: &Options, id: TopicId, brokers: &[BrokerId]) -> Req
     Request::CreateTopics(CreateTopics { topics: vec![topic], validate_only: false })
 }
 
-/// The partitions of the one topic.
+/// The partitions of the topic under load.
 pub fn partitions(options: &Options) -> impl Iterator<Item = TopicPartition> + use<> {
     let count = i32::try_from(options.partition_count).unwrap_or(1);
     (0..count).map(|index| TopicPartition { topic: TOPIC, partition: PartitionId(index) })
@@ -53,7 +53,7 @@ fn topic_configs(options: &Options) -> Vec<(String, Option<String>)> {
     given.map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
-/// How leaders are elected that the rules leave to a person.
+/// Chooses the kind of election for partitions that need an operator.
 pub fn choose(random: &mut Random, options: &Options, metadata: &ClusterMetadata) -> ElectionKind {
     if metadata.feature(ELR_FEATURE) < 2 || !options.controller.unclean_recovery_manager {
         return ElectionKind::Unclean;
@@ -63,19 +63,19 @@ pub fn choose(random: &mut Random, options: &Options, metadata: &ClusterMetadata
         1 => ElectionKind::LongestLogBalanced,
         2 => ElectionKind::LongestLogProactive,
         _ => {
-            // Whoever is named must be a replica, which reassignments change.
+            // A designated leader must be a current replica, and reassignments change those.
             let first = metadata.partitions().filter_map(|(_, it)| it.replicas.first().copied());
             ElectionKind::Designated(first.collect())
         }
     }
 }
 
-/// Leaders for all partitions that may want one.
+/// Requests an election in every eligible partition.
 pub fn elect(kind: ElectionKind) -> Request {
     Request::ElectLeaders(ElectLeaders { kind, partitions: None })
 }
 
-/// Another min ISR of the topic.
+/// Changes the topic's min ISR.
 pub fn change_min_isr(min_isr: usize) -> Request {
     let changes = vec![(topic_config::MIN_ISR.to_owned(), Some(min_isr.to_string()))];
     let resource = ConfigResource::Topic(TOPIC_NAME.to_owned());
@@ -83,13 +83,13 @@ pub fn change_min_isr(min_isr: usize) -> Request {
     Request::AlterConfigs(AlterConfigs { resources, validate_only: false })
 }
 
-/// Another feature level.
+/// Changes the ELR feature level.
 pub fn change_level(metadata: &ClusterMetadata, level: i16) -> Request {
     let known = metadata.feature(ELR_FEATURE);
     Request::UpdateFeatures(UpdateFeatures::single(ELR_FEATURE, known, level))
 }
 
-/// These replicas for a partition; `None` cancels its reassignment.
+/// Reassigns a partition to `target`; `None` cancels its reassignment.
 pub fn reassign(partition: PartitionId, target: Option<Vec<BrokerId>>) -> Request {
     let partition = PartitionName { topic: TOPIC_NAME.to_owned(), partition };
     Request::Reassign(vec![Reassignment { partition, target }])

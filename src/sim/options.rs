@@ -1,5 +1,5 @@
-//! Which rules, rates and sizes a run has. Every option is drawn from the seed ("swarm"): runs in
-//! which a fault never happens find what a constant mixture of all faults hides.
+//! The settings of a run, all drawn from its seed (swarm testing). Runs that omit some faults find
+//! bugs that a constant mix of all faults would hide.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,10 +19,10 @@ use crate::types::{
 
 /// The cluster all brokers belong to.
 const CLUSTER: &str = "simulated";
-/// Voters of the metadata log.
+/// The number of controllers.
 pub const VOTERS: u8 = 2;
 
-/// Which part of all settings a run is drawn from.
+/// The family of settings from which a run is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Profile {
     /// Settings under which KIP-966 promises that records survive.
@@ -37,9 +37,9 @@ pub enum Profile {
     NoIsrWait,
     /// Settings change under `compat = kafka-4.2`, and the KIP's promises claimed nevertheless.
     ShippedSettings,
-    /// As `Kip966`, with followers that read what their leader stored.
+    /// As `Kip966`, with the remote WAL.
     RemoteWal,
-    /// A consumer group in a world of its own, which draws what it needs.
+    /// A separate simulation of a consumer group, with its own options.
     Groups,
     /// Deprecated: brokers take roles before their own registration is applied.
     EarlyRoles,
@@ -63,7 +63,7 @@ impl Profile {
         Profile::ALL.into_iter().chain([("early-roles", Profile::EarlyRoles)])
     }
 
-    /// As written on a command line.
+    /// The profile's name on the command line.
     pub fn name(self) -> &'static str {
         Profile::accepted().find(|(_, profile)| *profile == self).map_or("", |(name, _)| name)
     }
@@ -72,30 +72,30 @@ impl Profile {
 /// The cluster and its rules.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Brokers, each a replica of every partition.
+    /// The number of brokers. Each replicates every partition.
     pub broker_count: usize,
-    /// Partitions of the one topic.
+    /// The number of partitions.
     pub partition_count: usize,
-    /// `min.insync.replicas` at first.
+    /// The initial `min.insync.replicas`.
     pub min_isr: usize,
-    /// Rules of the topic; `None` is what follows from compat and level.
+    /// The high watermark gate; `None` derives it from the compatibility mode and feature level.
     pub hwm_gate: Option<HwmGate>,
-    /// Rules of the topic.
+    /// Whether leaders wait for the controller to commit an ISR change.
     pub isr_wait: IsrWait,
-    /// Rules of the topic.
+    /// The rule by which followers rejoin the ISR.
     pub isr_expand: IsrExpand,
-    /// What a new leader stores again, where followers read objects.
+    /// What a new leader republishes under the remote WAL.
     pub republish: Republish,
     /// `unclean.leader.election.enable`.
     pub unclean_election: bool,
     /// `unclean.recovery.strategy`, unless it follows from `unclean_election`.
     pub unclean_recovery: Option<UncleanRecovery>,
-    /// What the controllers are started with.
+    /// The controllers' settings.
     pub controller: ControllerSettings,
-    /// The same for all brokers, each of which adds who it is. Where the configuration counts bytes of a
-    /// log, its simulated log counts batches.
+    /// The configuration of every broker, apart from its identity. Model logs interpret byte limits
+    /// as batch counts.
     pub broker: BrokerConfig,
-    /// A controller that is silent for so long is given up.
+    /// The timeout after which a broker tries another controller.
     pub controller_silence_max: Duration,
     /// Time until an unanswered call counts as lost.
     pub call_timeout: Duration,
@@ -105,43 +105,43 @@ pub struct Options {
     pub faults: FaultOptions,
     /// Client rates.
     pub clients: ClientOptions,
-    /// What the settings promise.
+    /// The guarantees that must hold under these settings.
     pub promises: Promises,
     /// Faults and load end after this long.
     pub duration: Duration,
 }
 
-/// Network rates, in frames of a thousand.
+/// Network delays and failure rates.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NetworkOptions {
-    /// Usual delay.
+    /// The longest delay of a normal frame.
     pub delay_max: Duration,
     /// Delay of a slow frame, and of those behind it.
     pub slow_delay_max: Duration,
-    /// Slow frames.
+    /// The share of frames that are slow.
     pub slow_per_mille: usize,
-    /// Frames with which their connection breaks.
+    /// The share of frames that break their connection.
     pub break_per_mille: usize,
-    /// Requests to the object store that are not answered well, though a PUT may be carried out.
+    /// The share of object store requests that fail. A failed PUT may still take effect.
     pub store_fails_per_mille: usize,
 }
 
 /// Fault rates.
 #[derive(Clone, Debug)]
 pub struct FaultOptions {
-    /// How often each happens, against the others.
+    /// The relative frequency of each fault.
     pub weights: BTreeMap<Fault, usize>,
     /// Longest pause between two faults.
     pub pause_max: Duration,
-    /// Feature levels are changed to this at the lowest.
+    /// The lowest feature level that the operator sets.
     pub level_min: i16,
     /// Longest time until a process starts again, or a cut heals.
     pub outage_max: Duration,
-    /// No more brokers at once than this are without what they had before an unclean shutdown.
+    /// The most brokers that may be recovering from an unclean shutdown at once.
     pub unclean_limit: usize,
     /// Brokers take roles before their own registration is applied.
     pub early_roles: bool,
-    /// An operator who has to elect leaders names them.
+    /// Whether the operator uses designated elections.
     pub designates: bool,
 }
 
@@ -161,19 +161,19 @@ impl FaultOptions {
 pub struct ClientOptions {
     /// Longest pause between two produces.
     pub produce_pause_max: Duration,
-    /// Produces with `acks=all`, of a thousand; the others have `acks=1`.
+    /// The share of produce requests with `acks=all`; the others use `acks=1`.
     pub acks_all_per_mille: usize,
-    /// Produces and fetches that go to any broker, of a thousand.
+    /// The share of requests that go to a random broker.
     pub misdirected_per_mille: usize,
     /// Longest pause between two fetches of a consumer.
     pub consume_pause_max: Duration,
-    /// Idempotent producers, which retry whatever happens.
+    /// The number of idempotent producers.
     pub idempotent_producers: usize,
-    /// Longest pause between two batches of theirs.
+    /// The longest pause between two sends of an idempotent producer.
     pub retry_pause_max: Duration,
-    /// How much of what they write is kept.
+    /// The topic's retention limits.
     pub retention: Limits,
-    /// Without them a record is only its number.
+    /// The record payloads; with `None` a record holds only its number.
     pub payloads: Option<Payloads>,
 }
 
@@ -217,9 +217,9 @@ impl Options {
             promises: Promises { kip966: true, lossless: false, elr_outlives_min_isr: false },
             duration: random.between(MS(3_000), MS(8_000)),
         };
-        options.bend(random, profile);
+        options.apply_profile(random, profile);
         options.derive_promises();
-        // Last, so that what is drawn before stays as it was.
+        // These are drawn last, so that they do not change the earlier draws of a seed.
         options.clients.idempotent_producers = random.pick(&[0, 1, 3]);
         options.clients.retry_pause_max = random.between(MS(5), MS(40));
         if profile == Profile::RemoteWal {
@@ -241,27 +241,28 @@ impl Options {
     /// Sets the promises that follow from the other options.
     pub(super) fn derive_promises(&mut self) {
         self.promises.elr_outlives_min_isr = self.has_quirks_of(Compat::Kafka42);
-        // A leader elected uncleanly holds whatever anybody eligible held: it is the last leader
-        // (level 1), or has the best of their logs.
+        // Even an unclean election loses nothing here: it picks the last leader (level 1) or the
+        // best log of the eligible replicas.
         self.promises.lossless = self.broker.log.durability.is_synced()
             && (self.controller.elr_level == 1 || self.inspects_logs())
             && self.promises.kip966
             && !CHANGES.iter().any(|&change| self.faults.has(change));
     }
 
-    /// Disks, topics, damaged logs and connections are replaced, each in some of the runs.
+    /// Enables disk replacement, topic recreation, read errors and late requests, each in some
+    /// runs.
     fn add_replacements(&mut self, random: &mut Random) {
         self.faults.weigh(&[Fault::TopicRecreation], random.pick(&[0, 0, 0, 1]));
         self.faults.weigh(&[Fault::ReadError], random.pick(&[0, 0, 2]));
         self.faults.weigh(&[Fault::LateAlterPartition], random.pick(&[0, 0, 3]));
-        // As with unclean ends: level 0 does not promise to survive one.
+        // Feature level 0 does not tolerate a lost disk, just as it tolerates no unclean shutdown.
         if self.faults.level_min > 0 {
             self.faults.weigh(&[Fault::DiskReplacement], random.pick(&[0, 0, 1, 2]));
         }
     }
 
-    /// Departs from what KIP-966 asks for, as the profile says.
-    fn bend(&mut self, random: &mut Random, profile: Profile) {
+    /// Applies the profile's deviations from KIP-966.
+    fn apply_profile(&mut self, random: &mut Random, profile: Profile) {
         match profile {
             Profile::Kip966 if self.has_quirks_of(Compat::Kip) && random.chance(500) => {
                 self.change_settings(random);
@@ -305,8 +306,8 @@ impl Options {
         }
     }
 
-    /// Settings change under load. The promises stay, but those of level 0, which survives no unclean
-    /// end: where it is among the levels there is none.
+    /// Enables setting changes under load. Runs that may reach feature level 0 get no unclean
+    /// shutdowns, since that level tolerates none.
     fn change_settings(&mut self, random: &mut Random) {
         CHANGES.iter().for_each(|&change| self.faults.weigh(&[change], random.pick(&[0, 1, 2])));
         self.faults.pause_max = self.faults.pause_max.min(MS(400));
@@ -326,14 +327,14 @@ impl Options {
         self.controller.elr_level == 2 && self.controller.unclean_recovery_manager
     }
 
-    /// At feature level 0 somebody stays in the ISR, at level 1 the last leader comes back, at level
-    /// 2 the logs decide: by themselves, whatever happened.
+    /// Whether partitions always regain a leader without an operator. Level 0 keeps a replica in
+    /// the ISR, level 1 re-elects the last leader, and level 2 compares the logs.
     pub fn promises_recovery(&self) -> bool {
         let mapped = UncleanRecovery::of_unclean_election(self.unclean_election);
         let logs_decide = self.controller.unclean_recovery_manager
             && self.unclean_recovery.unwrap_or(mapped) != UncleanRecovery::Manual;
         match self.controller.elr_level {
-            // What one level remembers of who led or was lost means nothing to another.
+            // One level's recovery state is meaningless at another.
             _ if self.faults.has(Fault::LevelChange) => false,
             _ if logs_decide => true,
             // The last leader may have come back empty.

@@ -1,12 +1,11 @@
-//! Virtual time: events in the order of their times, those of one instant in the order in which
-//! they were scheduled.
+//! An event queue in virtual time. Events at the same time keep their insertion order.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::types::MonotonicTime;
 
-/// Now, and what is to come.
+/// The virtual clock and the pending events.
 #[derive(Debug)]
 pub struct Queue<E> {
     now: MonotonicTime,
@@ -15,28 +14,28 @@ pub struct Queue<E> {
 }
 
 impl<E> Queue<E> {
-    /// Time begins, and nothing is to happen.
+    /// Creates an empty queue at time zero.
     pub fn new() -> Queue<E> {
         Queue { now: MonotonicTime::ZERO, events: BTreeMap::new(), scheduled_count: 0 }
     }
 
-    /// The time of the event at hand.
+    /// The time of the current event.
     pub fn now(&self) -> MonotonicTime {
         self.now
     }
 
-    /// Has an event happen after `delay`.
+    /// Schedules `event` after `delay`.
     pub fn add(&mut self, delay: Duration, event: E) {
         self.add_at(self.now.plus(delay), event);
     }
 
-    /// Has an event happen then, or now if that is past.
+    /// Schedules `event` for `at`, or now if that has passed.
     pub fn add_at(&mut self, at: MonotonicTime, event: E) {
         self.scheduled_count += 1;
         self.events.insert((at.max(self.now), self.scheduled_count), event);
     }
 
-    /// Goes on to the next event, if there is one.
+    /// Advances the clock to the next event and returns it.
     pub fn advance(&mut self) -> Option<E> {
         let ((at, _), event) = self.events.pop_first()?;
         self.now = at;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// One stream.
+/// A seeded random stream.
 #[derive(Clone, Debug)]
 pub struct Random(ChaCha8Rng);
 
@@ -15,11 +15,11 @@ pub struct Random(ChaCha8Rng);
 pub struct Streams {
     /// Which options and rates the run has.
     pub options: Random,
-    /// Delays, losses, copies.
+    /// Network delays and failures.
     pub network: Random,
     /// Flush times, and what survives a power failure.
     pub disk: Random,
-    /// What fails when.
+    /// The kinds and times of faults.
     pub faults: Random,
     /// What clients do.
     pub clients: Random,
@@ -69,7 +69,7 @@ impl Random {
         Duration::from_micros(self.0.random_range(low..=high.max(low)))
     }
 
-    /// The time of a disk's operation.
+    /// Draws the duration of a disk operation.
     pub fn operation(&mut self, longest: Duration) -> Duration {
         self.between(Duration::from_micros(100), longest)
     }

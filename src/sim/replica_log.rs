@@ -23,7 +23,7 @@ pub(super) enum SimRead {
 }
 
 impl SimLog {
-    /// The batches that it was given.
+    /// The batches that were appended.
     pub(super) fn disk(&self) -> &Disk {
         match self {
             SimLog::Model(log) => log.disk(),
@@ -39,7 +39,7 @@ impl SimLog {
         }
     }
 
-    /// The process is gone.
+    /// Returns the stored batches when the process ends.
     pub(super) fn into_disk(self) -> Disk {
         match self {
             SimLog::Model(log) => log.into_disk(),
@@ -55,7 +55,7 @@ fn wrap<R>(reading: Reading<R>, variant: fn(R) -> SimRead) -> Reading<SimRead> {
     }
 }
 
-/// Methods that either log answers itself, grouped by their receiver.
+/// Forwards methods to either kind of log, grouped by receiver type.
 macro_rules! forward {
     ($receiver:ty; $(fn $name:ident($($argument:ident: $type:ty),*) $(-> $result:ty)?;)*) => {$(
         fn $name(self: $receiver, $($argument: $type),*) $(-> $result)? {

@@ -1,7 +1,8 @@
-//! Retention in a run.
+//! Simulated retention and its invariants.
 //!
-//! Properties compare logs by a digest from offset 0. So a [`Disk`] keeps expired batches, out of its
-//! broker's reach, and whoever skips to a log start gets what lay before it from the [`Archive`].
+//! Invariants compare logs by a digest from offset 0. A [`Disk`] therefore keeps expired batches,
+//! hidden from its broker, and a replica that skips to a log start gets the earlier ones from the
+//! [`Archive`].
 //!
 //! | property | what must hold |
 //! |---|---|
@@ -26,7 +27,7 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// A third of the runs have any.
+    /// Draws limits for a third of the runs, and none for the rest.
     pub fn draw(random: &mut Random) -> Limits {
         if !random.chance(333) {
             return Limits::default();
@@ -36,7 +37,7 @@ impl Limits {
         Limits { bytes, ms }
     }
 
-    /// Whether a log that has been idle for long keeps no more than it should; without limits, all.
+    /// Whether a long-idle log is within the limits. Without limits, it must have kept everything.
     pub(super) fn are_met(self, log: &SimLog) -> bool {
         let mut segments = log.segments();
         segments.retain(|it| it.end_offset > it.base_offset.max(log.log_start_offset()));
@@ -49,7 +50,7 @@ impl Limits {
     }
 }
 
-/// Of each partition, a log with all that has expired anywhere. Clones share it.
+/// For each partition, a log of everything that has expired on any replica. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct Archive(Rc<RefCell<BTreeMap<TopicPartition, Disk>>>);
 
@@ -58,7 +59,7 @@ impl Archive {
         self.0.borrow_mut()
     }
 
-    /// What `disk` holds before `start` has expired.
+    /// Archives the batches of `disk` that expired before `start`.
     pub fn keep(&self, id: TopicPartition, disk: &Disk, start: Offset) {
         if self.digest_at(id, start) != disk.digest_at(start) {
             self.disks().insert(id, disk.clone());

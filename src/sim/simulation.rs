@@ -9,7 +9,7 @@ use super::{Failure, scenarios};
 pub(crate) struct Simulation {
     pub(super) profile: Profile,
     pub(super) has_storage: bool,
-    /// Only tests set one.
+    /// A deliberate bug, which only tests set.
     pub(super) defect: Option<Defect>,
 }
 

@@ -35,7 +35,7 @@ fn a_scenario_that_enough_seeds_never_reach_is_named() {
     assert!(stats.unreached(Profile::Kip966, 299).is_empty());
 }
 
-/// The first failure with `defect`. Without it that seed must hold.
+/// The first failure with `defect`. The same seed must pass without it.
 fn first_failure(defect: stored::Defect) -> Failure {
     let defective = Simulation { defect: Some(defect), ..Simulation::STORAGE };
     let failure = run_simulation(0..300, defective, |_| {}).expect_err("no seed found the defect");

@@ -1,5 +1,5 @@
-//! What happened, one line an event. Kept only when somebody will read it: a failing run is run
-//! again for its trace.
+//! The trace of a run, one line per event. It is off by default, and a failing seed is rerun to
+//! record it.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use crate::object_storage::Request;
 use crate::types::MonotonicTime;
 use crate::wire::ApiKey;
 
-/// Lines, or only a digest of the order of events.
+/// Counts events, and optionally records their descriptions.
 #[derive(Debug, Default)]
 pub struct Trace {
     lines: Option<String>,
@@ -32,19 +32,19 @@ impl Trace {
         self.lines.unwrap_or_default()
     }
 
-    /// An event begins.
+    /// Records the start of an event.
     pub fn event(&mut self, now: MonotonicTime, what: impl FnOnce() -> String) {
         self.events += 1;
         let number = self.events;
         self.write(|| format!("{number:>6} {:>10.3} ms  {}", now.0 as f64 / 1e6, what()));
     }
 
-    /// Something about the event at hand.
+    /// Adds a line of detail to the current event.
     pub fn detail(&mut self, what: impl FnOnce() -> String) {
         self.write(|| format!("{:>23}{}", "", what()));
     }
 
-    /// Several such lines.
+    /// Adds several lines of detail.
     pub fn details(&mut self, what: impl FnOnce() -> Vec<String>) {
         if self.lines.is_some() {
             what().into_iter().for_each(|line| self.detail(|| line));
@@ -76,7 +76,7 @@ impl fmt::Display for Node {
     }
 }
 
-/// What a broker asks the object store for.
+/// Describes an object store request.
 pub fn request(request: &Request) -> String {
     match request {
         Request::Put { key, .. } => format!("PUT {key}"),
@@ -86,7 +86,7 @@ pub fn request(request: &Request) -> String {
     }
 }
 
-/// A packet to the end of a connection that `is_server`'s: requests by name, answers by size.
+/// Describes a packet: a request (if `is_server`) by its API, and a response by its size.
 pub fn packet(packet: &Packet, is_server: bool) -> String {
     match packet {
         Packet::Open => "connects".to_owned(),

@@ -1,5 +1,4 @@
-//! Sees everything: keeps the past of every partition, and after every event looks whether the
-//! present fits it.
+//! Keeps the history of every partition, and checks the invariants after every event.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,24 +22,25 @@ use crate::host::Log;
 use crate::record::{self, BatchHeader};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition};
 
-/// See the module.
+/// An observer with access to the state of all nodes.
 pub struct Witness<'t> {
     promises: Promises,
-    /// The one property that is looked at.
+    /// If set, only this invariant is checked.
     only: Option<&'t str>,
     histories: Histories,
-    /// The present of each partition as it was compared last, and whether that was done twice.
-    seen: BTreeMap<TopicPartition, (Sight, bool)>,
-    /// What brokers have said.
+    /// Each partition's last checked state, and whether it has been checked twice.
+    seen: BTreeMap<TopicPartition, (Fingerprint, bool)>,
+    /// Checks the messages that brokers send.
     pub message_checks: MessageChecks,
-    /// How far each log was looked at for new batches of a leader's.
+    /// The offset up to which each log has been scanned for new batches.
     seen_ends: BTreeMap<(BrokerId, TopicPartition), Offset>,
     /// Leader epochs that began with an unclean election.
     unclean_epochs: BTreeSet<(TopicPartition, LeaderEpoch)>,
-    /// Partitions where a leader took a batch out of sequence, as Kafka's would: it had restarted its
-    /// log behind the producer's last one.
+    /// Partitions whose leader accepted a batch out of sequence, as Kafka's would, because its log
+    /// had restarted after the producer's last batch.
     pub forgot_producers: BTreeSet<TopicPartition>,
-    /// Expired batches that a log was restarted behind: its broker cannot recognise their retries.
+    /// Expired batches that a log restart skipped, so that the broker cannot recognise their
+    /// retries.
     pub forgotten_batches: BTreeSet<u64>,
     /// Where logs were restarted.
     restarts: BTreeSet<(BrokerId, TopicPartition, Offset)>,
@@ -49,26 +49,26 @@ pub struct Witness<'t> {
     skipped_epochs: u64,
 }
 
-/// All that can make one present of a partition another.
+/// A fingerprint of a partition's state, used to skip checks when nothing has changed.
 #[derive(PartialEq, Eq)]
-struct Sight {
+struct Fingerprint {
     /// Start, end and digest of each log, and its machine.
     replicas: Vec<(Offset, Offset, Option<u64>, Option<MachineView>)>,
     metadata_end: Offset,
     cause: Cause,
 }
 
-impl Sight {
-    fn of(replicas: &[ReplicaView<'_>], metadata_end: Offset, cause: Cause) -> Sight {
+impl Fingerprint {
+    fn of(replicas: &[ReplicaView<'_>], metadata_end: Offset, cause: Cause) -> Fingerprint {
         let replica = |ReplicaView { disk, machine, .. }: &ReplicaView<'_>| {
             (disk.start(), disk.end(), disk.digest_at(disk.end()), machine.clone())
         };
-        Sight { replicas: replicas.iter().map(replica).collect(), metadata_end, cause }
+        Fingerprint { replicas: replicas.iter().map(replica).collect(), metadata_end, cause }
     }
 }
 
 impl<'t> Witness<'t> {
-    /// Nothing has happened yet; with `only`, no other property is looked at.
+    /// Starts with empty histories. `only` restricts the checks to one invariant.
     pub fn new(
         partitions: impl Iterator<Item = TopicPartition>,
         promises: Promises,
@@ -90,7 +90,7 @@ impl<'t> Witness<'t> {
         }
     }
 
-    /// The topic was replaced by one of these partitions. Returns the counts of the old one.
+    /// Starts over for a recreated topic. Returns the old topic's statistics.
     pub fn start_over(&mut self, partitions: impl Iterator<Item = TopicPartition>) -> Stats {
         let old = std::mem::replace(self, Witness::new(partitions, self.promises, self.only));
         let stats = old.stats();
@@ -103,7 +103,7 @@ impl<'t> Witness<'t> {
         self.promises.lossless = false;
     }
 
-    /// The partitions there are.
+    /// The partitions being observed.
     pub fn partitions(&self) -> Vec<TopicPartition> {
         self.histories.keys().copied().collect()
     }
@@ -127,7 +127,7 @@ impl<'t> Witness<'t> {
         self.promises.kip966 && self.histories.get(&id).is_some_and(|history| !history.is_excused)
     }
 
-    /// Compares the present of every partition with its past, then adds it to the past.
+    /// Checks each partition's state against its history, then adds it to the history.
     pub fn look<'c>(
         &mut self,
         cause: Cause,
@@ -144,13 +144,14 @@ impl<'t> Witness<'t> {
                 ReplicaView { broker: broker.id(), disk: disk.unwrap_or(&nothing), machine }
             };
             let replicas: Vec<ReplicaView<'_>> = cluster.brokers.iter().map(replica).collect();
-            let sight = Sight::of(&replicas, metadata.end_offset(), cause);
-            let before = self.seen.get_mut(&id).filter(|(before, _)| *before == sight);
+            let fingerprint = Fingerprint::of(&replicas, metadata.end_offset(), cause);
+            let before = self.seen.get_mut(&id).filter(|(before, _)| *before == fingerprint);
             match before {
                 Some((_, true)) => continue,
-                // The past has the present in it since: compared once more, it has all there is.
+                // The last check added this state to the history, so check it once more before
+                // skipping it.
                 Some((_, is_compared)) => *is_compared = true,
-                None => _ = self.seen.insert(id, (sight, false)),
+                None => _ = self.seen.insert(id, (fingerprint, false)),
             }
             let config = metadata.topic(id.topic).map_or("", |topic| &topic.name);
             let config = metadata.topic_config(config);
@@ -173,19 +174,19 @@ impl<'t> Witness<'t> {
         Ok(())
     }
 
-    /// The past of a partition, to be changed: the present is compared with it anew.
-    fn past(&mut self, id: TopicPartition) -> Option<&mut History> {
+    /// A partition's history for modification. This forces the next check.
+    fn history_mut(&mut self, id: TopicPartition) -> Option<&mut History> {
         self.seen.remove(&id);
         self.histories.get_mut(&id)
     }
 
-    /// The pasts of all partitions, to be changed.
-    fn pasts(&mut self) -> impl Iterator<Item = &mut History> {
+    /// All histories for modification. This forces the next checks.
+    fn histories_mut(&mut self) -> impl Iterator<Item = &mut History> {
         self.seen.clear();
         self.histories.values_mut()
     }
 
-    /// A loop of `broker` has taken a step and is about to do `actions`.
+    /// Checks a step of `broker` before its `actions` are performed.
     pub fn saw_step(
         &mut self,
         broker: &Broker,
@@ -195,7 +196,7 @@ impl<'t> Witness<'t> {
         if self.only.is_none() {
             self.message_checks.listen(broker, agenda, actions)?;
         }
-        self.look_at_logs(broker)
+        self.check_logs(broker)
     }
 
     /// See [`History::commit`]. Returns whether anything is newly committed.
@@ -207,9 +208,9 @@ impl<'t> Witness<'t> {
         })
     }
 
-    /// Ends of logs are as their machines have them; and new batches that a leader on this broker
-    /// appended.
-    fn look_at_logs(&mut self, broker: &Broker) -> Result<(), Violation> {
+    /// Checks that each log's offsets match its state machine, and records the batches that leaders
+    /// on this broker appended.
+    fn check_logs(&mut self, broker: &Broker) -> Result<(), Violation> {
         for (&id, history) in &mut self.histories {
             let led = self.led.remove(&(broker.id(), id));
             let Some((machine, log)) = broker.replica(id) else {
@@ -265,7 +266,7 @@ impl<'t> Witness<'t> {
         Ok(())
     }
 
-    /// What leaves a broker for a client's `end` is answered, whether it arrives or not.
+    /// Records a response to a client when it is sent, whether or not it arrives.
     pub fn saw_answer(
         &mut self,
         end: ConnectionId,
@@ -274,7 +275,7 @@ impl<'t> Witness<'t> {
         clients: &mut Clients,
     ) {
         if let Some((id, note)) = clients.answered(end, frame.clone())
-            && let Some(history) = self.past(id)
+            && let Some(history) = self.history_mut(id)
         {
             match note {
                 Note::Answered(number, is_good) => history.answered(number, is_good),
@@ -289,27 +290,27 @@ impl<'t> Witness<'t> {
         }
     }
 
-    /// A consumer has read.
+    /// Records a consumer's progress.
     pub fn saw_consumed(&mut self, read: &Consumed) {
-        let history = self.past(read.partition);
+        let history = self.history_mut(read.partition);
         if let Some(history) = history.filter(|history| !history.is_excused) {
             history.consumed = Some((read.end, read.digest));
         }
     }
 
-    /// A broker ended uncleanly while the controller knew it as `registered`.
+    /// Records an unclean shutdown of a broker whose registered epoch was `registered`.
     pub fn saw_unclean_end(&mut self, id: BrokerId, registered: Option<BrokerEpoch>) {
-        self.pasts().for_each(|history| history.crashed(id, registered));
+        self.histories_mut().for_each(|history| history.crashed(id, registered));
     }
 
-    /// What was decided and not committed is undone: there is nothing to compare with.
+    /// Forgets the controller's last state, since a restart discards uncommitted changes.
     pub fn forget_decisions(&mut self) {
-        self.pasts().for_each(|history| history.decided = None);
+        self.histories_mut().for_each(|history| history.decided = None);
     }
 
-    /// Somebody asks for an election that may lose records of the partition.
+    /// Waives the partition's durability guarantee before an election that may lose records.
     pub fn excuse(&mut self, id: TopicPartition) {
-        self.past(id).into_iter().for_each(History::excuse);
+        self.history_mut(id).into_iter().for_each(History::excuse);
     }
 }
 

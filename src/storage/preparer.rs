@@ -208,8 +208,11 @@ impl Preparer {
 fn start_threads(name: &str, count: usize) -> Result<Sender<Arc<dyn Job>>, StorageError> {
     let (sender, jobs): (_, Receiver<Arc<dyn Job>>) = unbounded();
     for jobs in std::iter::repeat_n(jobs, count) {
-        threads::start(name, move || jobs.into_iter().for_each(Job::run))
-            .map_err(StorageError::io("start the preparer thread", Path::new(name)))?;
+        threads::start(name, move || {
+            crate::engine::affinity::spread_if_isolated();
+            jobs.into_iter().for_each(Job::run);
+        })
+        .map_err(StorageError::io("start the preparer thread", Path::new(name)))?;
     }
     Ok(sender)
 }

@@ -25,12 +25,17 @@ const WARM_UP_S_MAX: f64 = 2.0;
 /// Of the steady state's time, for starting, warming up and deleting.
 const STEADY_OVERHEAD_S: f64 = 5.0;
 const STEADY_S_MIN: f64 = 5.0;
+/// A steady run writes this multiple of the drives' caches: they must be full before its last window
+/// begins, which may be after half of it, and its rate is only estimated.
+const STEADY_CACHE_FILLS: f64 = 2.5;
 
 #[derive(Clone, Debug)]
 pub(super) struct Budget {
     pub(super) total: Cost,
     /// Those asked for, and the unbroken runs that give their tails.
     pub(super) steps: Vec<Step>,
+    /// The part of the total that was added for the steady state alone.
+    steady_extra_bytes: f64,
 }
 
 pub(super) fn warm_up_s(run_s: f64) -> f64 {
@@ -63,7 +68,22 @@ impl Budget {
         let mut steps = asked.to_vec();
         steps.extend(has_half.then_some(Step::HalfTails));
         steps.extend((asked.contains(&Step::Light) && has_time).then_some(Step::LightTails));
-        Budget { total, steps }
+        Budget { total, steps, steady_extra_bytes: 0.0 }
+    }
+
+    /// Raises the cap on writes so that the steady state outlasts caches of `cache_bytes`, unless
+    /// its time would not suffice for that at `bytes_per_s`.
+    pub(super) fn allow_steady_state(&mut self, cache_bytes: f64, bytes_per_s: f64) {
+        let needed = STEADY_CACHE_FILLS * cache_bytes;
+        if self.has(Step::Steady) && self.steady_s() * bytes_per_s >= needed {
+            self.steady_extra_bytes = (needed - self.bytes(Step::Steady)).max(0.0);
+            self.total.bytes += self.steady_extra_bytes;
+        }
+    }
+
+    fn steady_s(&self) -> f64 {
+        let share = if self.is_only(Step::Steady) { 0.95 } else { 0.28 };
+        share * self.total.seconds - STEADY_OVERHEAD_S
     }
 
     pub(super) fn has(&self, step: Step) -> bool {
@@ -85,7 +105,8 @@ impl Budget {
             Step::Throughput => 0.3 * beside_steady,
             _ => 0.05,
         };
-        share * self.total.bytes
+        let extra = if step == Step::Steady { self.steady_extra_bytes } else { 0.0 };
+        share * (self.total.bytes - self.steady_extra_bytes) + extra
     }
 
     /// The length of each of the `runs` of `step`, which write `bytes_per_s`. `None` if the step has
@@ -105,8 +126,7 @@ impl Budget {
                 each(0.75 / (budget_s / THROUGHPUT_ROUND_S).ceil().min(10.0) - FIXED_S / budget_s)
             }
             Step::Throughput => budget_s / 36.0 * beside_steady,
-            Step::Steady if self.is_only(step) => 0.95 * budget_s - STEADY_OVERHEAD_S,
-            Step::Steady => 0.28 * budget_s - STEADY_OVERHEAD_S,
+            Step::Steady => self.steady_s(),
             _ => return None,
         };
         let run_s = timed.min(measured_s(self.bytes(step) / runs as f64 / bytes_per_s));

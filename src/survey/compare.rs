@@ -73,6 +73,11 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
                 .to_owned(),
         );
     }
+    if let [Some(base), Some(new)] = [base, new].map(engines)
+        && base != new
+    {
+        cautions.push(format!("the engines differ: base has {base}; new has {new}"));
+    }
     if base.record.method != new.record.method {
         cautions.push(
             "change of method: only one survey has unbroken runs and standing topics".to_owned(),
@@ -88,6 +93,12 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
     let conditions = conditions([(base, &one), (new, &other)]);
     let [base, new] = [&one, &other].map(|it| format!("{}; {}", it.host, it.setup));
     Comparison { base, new, conditions, tables, cautions }
+}
+
+fn engines(survey: &Survey) -> Option<String> {
+    let result = survey.results.first()?;
+    let driver = if result.has_epoll_driver() { "epoll" } else { "uring" };
+    Some(format!("brokers on {} and the driver on {driver}", result.cells.first()?.factors.engine))
 }
 
 fn conditions(sides: [(&Survey, &Summary); 2]) -> Vec<Condition> {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::types::median::{lower_median, median};
+use crate::statistics::median::{lower_median, median};
 
 /// A drive has slowed down if so many samples in a row are slow.
 pub(super) const SLOW_SAMPLES: usize = 4;

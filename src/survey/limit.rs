@@ -1,6 +1,8 @@
 //! Names what limited a cell that ran flat out, from what was observed during it.
 
+use crate::measure::stage::Stage;
 use crate::results::schema::{Cell, Repeat};
+use crate::types::cold::ColdSort;
 
 /// A thread or the CPUs count as saturated from this share on.
 const SATURATED: f64 = 0.8;
@@ -8,6 +10,8 @@ const SATURATED: f64 = 0.8;
 const DISK_BOUND: f64 = 0.65;
 /// Followers wait for the disk if syncs take this share of their fetch cycle.
 const SYNC_BOUND: f64 = 0.6;
+/// The network is the limit if transfers take this share of a fetch cycle or of a produce request.
+const NETWORK_BOUND: f64 = 0.6;
 /// Write-back has fallen behind if it takes this share of the time after the load has ended.
 const WRITE_BACK_BOUND: f64 = 0.25;
 
@@ -16,6 +20,7 @@ pub(super) enum Limit {
     Disk,
     Syncs,
     WriteBack,
+    Network,
     BrokerCpu,
     Driver,
     Unclear,
@@ -27,6 +32,7 @@ impl Limit {
             Limit::Disk => "disk",
             Limit::Syncs => "disk syncs",
             Limit::WriteBack => "disk write-back",
+            Limit::Network => "network",
             Limit::BrokerCpu => "broker CPU",
             Limit::Driver => "driver",
             Limit::Unclear => "unclear",
@@ -54,6 +60,8 @@ pub(super) struct Evidence {
     pub(super) driver_cpus: Option<f64>,
     /// Share of a follower's fetch cycle spent writing and syncing, over all rounds.
     pub(super) syncing: Option<f64>,
+    /// Over hosts: the share of that cycle, or of a produce request if larger, spent in transit.
+    pub(super) in_transit: Option<f64>,
 }
 
 impl Evidence {
@@ -85,6 +93,7 @@ impl Evidence {
             broker_cpus: share("broker"),
             driver_cpus: share("driver"),
             syncing: stage("follower_sync").map(|sync| sync / (sync + others)),
+            in_transit: in_transit(stage).filter(|_| !cell.links.is_empty()),
         }
     }
 
@@ -106,14 +115,26 @@ impl Evidence {
             (true, true) => larger_user,
             (true, false) => Limit::BrokerCpu,
             (false, true) => Limit::Driver,
-            _ if self.is_memory => Limit::Unclear,
-            _ if reaches(self.of_disk, DISK_BOUND) => Limit::Disk,
-            // A starved thread also makes syncs look slow.
+            _ if !self.is_memory && reaches(self.of_disk, DISK_BOUND) => Limit::Disk,
+            // A starved thread also makes transfers and syncs look slow.
             _ if self.broker_thread.is_none() => Limit::Unclear,
+            _ if reaches(self.in_transit, NETWORK_BOUND) => Limit::Network,
+            _ if self.is_memory => Limit::Unclear,
             _ if self.is_synced && reaches(self.syncing, SYNC_BOUND) => Limit::Syncs,
             _ => Limit::Unclear,
         }
     }
+}
+
+/// Computes [`Evidence::in_transit`] from the stages' means.
+fn in_transit(mean_ns: impl Fn(&str) -> Option<f64>) -> Option<f64> {
+    let sum = |stages: &[Stage]| stages.iter().filter_map(|it| mean_ns(it.name())).sum::<f64>();
+    let fetching = sum(&[Stage::FetchTransfer, Stage::AcknowledgeTransfer]);
+    let cycle =
+        fetching + sum(&[Stage::FollowerAppend, Stage::FollowerSync, Stage::EventLoopStall]);
+    let request = sum(&Stage::ALL) - sum(&[Stage::Linger, Stage::ScheduleLag]);
+    let shares = [fetching / cycle, sum(&[Stage::Send, Stage::Return]) / request];
+    shares.into_iter().filter(|share| share.is_finite()).reduce(f64::max)
 }
 
 /// Every limit that was seen with its number of rounds, the most frequent first.
@@ -123,6 +144,7 @@ pub(super) fn tally(rounds: &[Evidence]) -> Vec<(Limit, usize)> {
         Limit::Disk,
         Limit::Syncs,
         Limit::WriteBack,
+        Limit::Network,
         Limit::BrokerCpu,
         Limit::Driver,
         Limit::Unclear,
@@ -130,6 +152,37 @@ pub(super) fn tally(rounds: &[Evidence]) -> Vec<(Limit, usize)> {
     .map(count)
     .to_vec();
     counts.retain(|(_, count)| *count > 0);
-    counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+    counts.cold_sort_by_key(|(_, count)| std::cmp::Reverse(*count));
     counts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_link_to_the_followers_or_from_the_driver_is_the_network() {
+        for (send, transfer, sync, broker_thread, limit) in [
+            (1.0, 200.0, 5.0, 0.1, Limit::Network),
+            (200.0, 1.0, 5.0, 0.1, Limit::Network),
+            (1.0, 1.0, 5.0, 0.1, Limit::Syncs),
+            (1.0, 200.0, 5.0, 0.9, Limit::BrokerCpu),
+        ] {
+            let evidence = Evidence {
+                is_synced: true,
+                broker_thread: Some(broker_thread),
+                syncing: Some(sync / (sync + transfer)),
+                in_transit: in_transit(|stage| match stage {
+                    "schedule_lag" => Some(9_000.0),
+                    "send" => Some(send),
+                    "follower_fetch_transfer" => Some(transfer),
+                    "follower_sync" => Some(sync),
+                    _ => None,
+                }),
+                ..Evidence::default()
+            };
+            assert_eq!(evidence.limit(), limit, "{evidence:?}");
+        }
+        assert_eq!(in_transit(|_| None), None);
+    }
 }

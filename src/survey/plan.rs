@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::budget::Budget;
+use super::schedule::Step;
+
 pub(super) const REPLICAS: u32 = 3;
 /// Rates in a plan count records of this size.
 pub(super) const RECORD_BYTES: f64 = 1024.0;
@@ -40,6 +43,10 @@ const PEAK_SHARE: f64 = 0.7;
 pub(super) struct Host {
     /// Physical cores that this process may use.
     pub(super) cores: u32,
+    /// Those of them that are not the efficiency cores of a hybrid CPU.
+    pub(super) fast_cores: u32,
+    /// Whether some are isolated, where only pinning spreads the threads.
+    pub(super) has_isolated: bool,
     /// Logical CPUs, or fewer under a quota.
     pub(super) cpus: f64,
     pub(super) memory_bytes: u64,
@@ -58,6 +65,8 @@ pub(super) struct Host {
 pub(crate) struct Sizes {
     pub(crate) shards: Option<u8>,
     pub(crate) driver_threads: Option<u8>,
+    /// Those of a need.
+    pub(crate) partitions: Option<u32>,
 }
 
 /// Everything that the workloads are generated from. Surveys with equal plans can be compared.
@@ -117,33 +126,39 @@ impl Host {
 }
 
 impl Plan {
-    pub(super) fn new(host: &Host, budget: Duration, sizes: Sizes) -> Plan {
+    /// Plans a survey of so many durability `modes`.
+    pub(super) fn new(host: &Host, budget: &Budget, sizes: Sizes, modes: usize) -> Plan {
         let cores = host.cores.min(host.cpus as u32).max(1);
         // A driver thread takes two cores with its consumer, and two are for the controller and the
-        // kernel. The shards get the rest.
+        // kernel. The shards get the rest, except efficiency cores.
         let threads = sizes.driver_threads.map_or((cores / 7).clamp(1, 32), u32::from);
-        let spare = cores.saturating_sub(2 + 2 * threads) / REPLICAS;
+        let spare = cores.saturating_sub(2 + 2 * threads).min(host.fast_cores) / REPLICAS;
         let own_shards = u64::from(spare).min(host.memory_bytes >> 31).clamp(1, 32) as u8;
         let shards = sizes.shards.unwrap_or(own_shards);
         let has_room_for = host.free_bytes as f64 / (3.0 * f64::from(REPLICAS));
         let bearable = (WRITE_BACK_FACTOR * host.disk_bytes_per_s)
             .min(has_room_for.max(host.disk_bytes_per_s));
         let fitting_s = host.free_bytes as f64 / (4.0 * f64::from(REPLICAS) * bearable);
-        let minutes = budget.as_secs_f64() / 60.0;
+        let minutes = budget.total.seconds / 60.0;
         let cell_s = (minutes / 10.0).clamp(1.0, 5.0).min(fitting_s).max(0.3);
         let waits_ms =
             SLICE_WAITS * 1e3 * host.round_trip.as_secs_f64().max(1.0 / host.syncs_per_s);
         let slice_scale = (minutes / 10.0).max(waits_ms / f64::from(SLICE_MS_MIN));
         let slow_disk = host.disk_bytes_per_s < SLOW_DISK_BYTES_PER_S;
+        let partitions = sizes.partitions.unwrap_or(REPLICAS * u32::from(shards));
+        let peak = host.peak(shards);
+        let peak_s =
+            budget.run_s(Step::Throughput, modes, f64::from(REPLICAS) * peak).unwrap_or(1.0);
+        let has_own_cores = cores >= 8 && cores == host.cores && u32::from(shards) <= spare;
         Plan {
             shards,
             driver_threads: sizes.driver_threads.unwrap_or((threads as u8).min(shards)),
-            pin: cores >= 8 && cores == host.cores && u32::from(shards) <= spare,
+            pin: has_own_cores || host.has_isolated,
             slow_disk,
             cell_ms: (cell_s * 10.0).round() as u16 * 100,
             slice_ms: SLICE_MS_MIN
                 * slice_scale.clamp(if slow_disk { 3.0 } else { 1.0 }, 10.0) as u16,
-            segment_mib: SEGMENT_MIB_MAX,
+            segment_mib: segment_mib(peak * peak_s / f64::from(partitions)).max(2),
             page_cache_per_s: (host.absorbed(shards) > bearable)
                 .then(|| two_digits(bearable / RECORD_BYTES)),
             light_per_s_max: host.light_per_s(),

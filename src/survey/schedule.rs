@@ -101,7 +101,7 @@ impl Step {
             Step::Partitions => &[Part::Partitions],
             Step::Heavy => &[Part::Heavy],
             Step::Half => &[Part::Half],
-            Step::Isr => &[Part::Gate],
+            Step::Isr => &[Part::Gate, Part::OneFollower],
             Step::IsrControls => &[Part::NoGate, Part::NoWait],
             Step::Distance => &[Part::DistantGate, Part::Distant],
             Step::Light => &[Part::Light],
@@ -282,8 +282,21 @@ impl Schedule {
         self.accounts.iter().map(|it| it.step)
     }
 
+    /// The steps that have not had the repeat that they are owed.
+    pub(super) fn missed(&self) -> impl Iterator<Item = Step> {
+        self.accounts.iter().filter(|it| it.units < it.units_min).map(|it| it.step)
+    }
+
     pub(super) fn is_short_of_bytes(&self) -> bool {
         self.level().is_finite()
+    }
+
+    /// What all repeats of `step` will cost, if it is part of the rounds.
+    pub(super) fn expected(&self, step: Step) -> Option<Cost> {
+        let it = self.accounts.iter().find(|it| it.step == step)?;
+        let bytes =
+            it.wanted_bytes(self.allowed.seconds).min(self.level()).max(it.wanted_bytes(0.0));
+        Some(Cost { seconds: it.unit().seconds * bytes / it.unit().bytes, bytes })
     }
 
     /// What all rounds will write.

@@ -9,6 +9,7 @@ use super::need::Need;
 use super::pool::Pool;
 use super::slices::{Slice, undisturbed};
 use crate::results::observed::keeps_up;
+use crate::types::cold::ColdCollect;
 
 /// A stall at the end of a slice makes it fall short. This much of the load is enough where the
 /// mode's throughput is known to be a rung above it.
@@ -88,7 +89,7 @@ impl<'a> Ladder<'a> {
             };
             (number, rung)
         };
-        let rungs: BTreeMap<i32, Rung> = by_rung.into_iter().map(rung).collect();
+        let rungs: BTreeMap<i32, Rung> = by_rung.into_iter().map(rung).cold_collect();
         let top = need.rung(peak_per_s.max(1.0)).floor() as i32;
         // The need has the longest run, so its side decides.
         let (floor, ceiling) = match rungs.get(&0).is_some_and(|it| it.passes) && top >= 0 {

@@ -24,6 +24,20 @@ pub(super) struct Cause {
     is_foreign: bool,
 }
 
+pub(super) const STOLEN: Cause = Cause {
+    key: "steal_percent",
+    limit: 10.0,
+    culprit: None,
+    words: "over 10 % of CPU time was stolen by the hypervisor",
+    is_foreign: false,
+};
+pub(super) const THROTTLED: Cause = Cause {
+    key: "cgroup_throttled_us",
+    limit: 1_000.0,
+    culprit: None,
+    words: "the control group's CPU quota throttled the processes",
+    is_foreign: false,
+};
 pub(super) const CAUSES: [Cause; 5] = [
     Cause {
         key: "other_cpu_percent",
@@ -39,20 +53,8 @@ pub(super) const CAUSES: [Cause; 5] = [
         words: "other processes wrote over 10 MB/s to the disk",
         is_foreign: true,
     },
-    Cause {
-        key: "steal_percent",
-        limit: 10.0,
-        culprit: None,
-        words: "over 10 % of CPU time was stolen by the hypervisor",
-        is_foreign: false,
-    },
-    Cause {
-        key: "cgroup_throttled_us",
-        limit: 1_000.0,
-        culprit: None,
-        words: "the control group's CPU quota throttled the processes",
-        is_foreign: false,
-    },
+    STOLEN,
+    THROTTLED,
     Cause {
         key: "timer_late_us",
         limit: 20_000.0,

@@ -17,7 +17,7 @@ use super::summary::{Summary, Verdict};
 use super::workloads::Part;
 use crate::results::folder::{self, LoadError, WriteError};
 use crate::results::schema::{Cell, RunResult};
-use crate::types::median::median;
+use crate::statistics::median::median;
 
 /// The folder of all surveys below `OUT`.
 pub(crate) const NAME: &str = "survey";
@@ -183,6 +183,11 @@ impl Record {
 }
 
 impl Survey {
+    /// Why the verdict was known without running the load, if it was.
+    pub(crate) fn foregone_reason(&self) -> Option<&str> {
+        self.record.foregone.as_ref().map(|finding| finding.reason.as_str())
+    }
+
     pub(crate) fn load(path: &Path) -> Result<Survey, ReadError> {
         let record = Record::load(path)?;
         let file = record_file(path);

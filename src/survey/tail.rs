@@ -81,8 +81,25 @@ impl<'a> Tail<'a> {
     /// The quantile in ms, with the range in which to expect another run's. That run may meet a
     /// stall of `stall_ms` that this one did not.
     pub(super) fn predicted(&self, quantile: f64, stall_ms: f64) -> Option<Estimate> {
+        let late_ms = (1.0 - quantile) * self.length_s * 1e3;
+        let takes_several_stalls = late_ms > 2.0 * stall_ms.max(self.worst_ms());
+        let observed = takes_several_stalls.then(|| self.by_seconds(quantile)).flatten();
         // Half the length has twice the variance: that of this run and of the other.
-        self.estimate(quantile, 0.5, stall_ms)
+        observed.or_else(|| self.estimate(quantile, 0.5, stall_ms))
+    }
+
+    /// Takes the range from how much the late share differs between the seconds. Lateness that
+    /// comes in most of them varies far less than a Poisson count of those seconds would.
+    fn by_seconds(&self, quantile: f64) -> Option<Estimate> {
+        let median =
+            self.records.quantile_ms(quantile).filter(|_| self.records.supports(quantile))?;
+        let whole = self.seconds.iter().filter(|it| it.second < self.length_s as u64);
+        let shares = Vec::from_iter(whole.map(|it| late_share(it, median * 1e6)));
+        let is_common = 2 * shares.iter().filter(|it| **it > 0.0).count() > shares.len();
+        let (fewest, most) = Estimate::of_mean(1.0 - quantile, &shares).range?;
+        let at = |share: f64| self.records.quantile_ms((1.0 - share).max(0.5));
+        let range = Some((at(most)?, at(fewest)?));
+        is_common.then_some(Estimate { median, range, rounds: self.seconds.len() })
     }
 
     fn estimate(&self, quantile: f64, scale: f64, stall_ms: f64) -> Option<Estimate> {

@@ -47,6 +47,8 @@ pub(super) enum Part {
     Gate,
     NoGate,
     NoWait,
+    /// As `Gate`, with one follower paused instead of both.
+    OneFollower,
     /// As `Light` and `Gate`, across zones.
     Distant,
     DistantGate,
@@ -85,6 +87,7 @@ impl Part {
             Part::Gate => "survey-gate",
             Part::NoGate => "survey-no-gate",
             Part::NoWait => "survey-no-wait",
+            Part::OneFollower => "survey-one-follower",
             Part::Distant => "survey-distant",
             Part::DistantGate => "survey-distant-gate",
             Part::Partitions => "survey-partitions",
@@ -149,13 +152,17 @@ impl Part {
             (Part::Gate, _) => file.outages(record, "hwm_gate = [\"kip966\"]", 2),
             (Part::NoGate, _) => file.outages(record, "hwm_gate = [\"legacy\"]", 1),
             (Part::NoWait, _) => file.outages(record, "isr_wait = [\"none\"]", 1),
+            (Part::OneFollower, _) => {
+                file.light(plan, &MODES[..1], "\"all\"");
+                file.pause_followers(record, 1, 2);
+            }
             (Part::Distant, _) => {
                 file.light(plan, modes, "\"all\"");
                 file.across_zones();
             }
             (Part::DistantGate, _) => {
                 file.light(plan, &MODES[..1], "1");
-                file.pause_followers(record, 2);
+                file.pause_followers(record, 2, 2);
                 file.across_zones();
             }
             (Part::Partitions, _) => file.many_partitions(plan),
@@ -322,13 +329,13 @@ impl<'a> File<'a> {
 
     fn outages(&mut self, record: &Record, rule: &str, count: u16) {
         self.light(&record.plan, &MODES[..2], "[1, \"all\"]");
-        self.pause_followers(record, count);
+        self.pause_followers(record, 2, count);
         self.matrix += &format!("{rule}\n");
     }
 
-    /// Both followers of one partition are paused, which closes the gate. A cut link would route
-    /// all traffic through the relay.
-    fn pause_followers(&mut self, record: &Record, count: u16) {
+    /// Pauses `followers` of one partition `count` times; two close the gate. A cut link would
+    /// route all traffic through the relay.
+    fn pause_followers(&mut self, record: &Record, followers: usize, count: u16) {
         let Outage { lag_ms, away_ms, period_ms } = record.outage();
         self.partitions = vec![1];
         self.lasts(40, count * period_ms);
@@ -340,7 +347,7 @@ impl<'a> File<'a> {
             "\n[[fault]]\nkind = \"pause\"\ntarget = \"follower\"\nat = \"{LEAD_MS}ms\"\n\
              every = \"{period_ms}ms\"\nfor = \"{away_ms}ms\"\n"
         )
-        .repeat(2);
+        .repeat(followers);
     }
 
     fn many_partitions(&mut self, plan: &Plan) {

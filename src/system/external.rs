@@ -11,6 +11,7 @@ use crate::client::access::Access;
 use crate::client::blocking::{Client, ClientError};
 use crate::client::run_topics::RunTopics;
 use crate::client::topics::{validate_topic, would_be_created};
+use crate::types::cold::ColdSort;
 use crate::types::{DurabilityMode, ErrorCode};
 
 use super::kafka;
@@ -179,7 +180,7 @@ fn rejected(
 ) -> Result<Vec<Setting>, ClientError> {
     let optional: Vec<&Setting> = wanted.iter().filter(|setting| is_kafka_s(setting)).collect();
     let mut subsets: Vec<u32> = (0..1 << optional.len()).collect();
-    subsets.sort_by_key(|subset| subset.count_ones());
+    subsets.cold_sort_by_key(|subset| subset.count_ones());
     for subset in subsets {
         let chosen = optional.iter().enumerate().filter(|(bit, _)| subset & (1 << bit) != 0);
         let without: Vec<Setting> = chosen.map(|(_, setting)| (*setting).clone()).collect();

@@ -79,11 +79,13 @@ impl Jars {
     /// [`ClusterError::NoKafka`] if Kafka is not among them.
     pub fn find(folder: &Path) -> Result<Jars, ClusterError> {
         let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-        let version = |name: OsString| {
-            let name = name.into_string().ok()?;
-            Some(name.strip_prefix("kafka-clients-")?.strip_suffix(".jar")?.to_owned())
-        };
-        let version = entries.map(|entry| entry.file_name()).find_map(version);
+        let names: Vec<OsString> = entries.map(|entry| entry.file_name()).collect();
+        let jars = || names.iter().filter_map(|name| name.to_str()?.strip_suffix(".jar"));
+        // The broker's jar has Scala's version in its name: `kafka_2.13-4.1.2.jar`.
+        let brokers = jars().filter_map(|jar| Some(jar.strip_prefix("kafka_")?.split_once('-')?.1));
+        let version = brokers.map(str::to_owned).find(|version| {
+            jars().any(|jar| jar.strip_prefix("kafka-clients-") == Some(version.as_str()))
+        });
         let missing = || ClusterError::NoKafka { folder: folder.to_owned() };
         Ok(Jars { folder: folder.to_owned(), version: version.ok_or_else(missing)? })
     }
@@ -308,7 +310,8 @@ mod tests {
         let error = Jars::find(folder.path()).expect_err("it is empty").to_string();
         assert!(error.contains(&folder.path().display().to_string()), "{error}");
         assert!(error.contains("`make kafka`"), "{error}");
-        for name in ["slf4j-api-2.0.17.jar", "kafka-clients-4.1.2.jar"] {
+        for name in ["slf4j-api-2.0.17.jar", "kafka-clients-4.1.2.jar", "kafka_2.13-4.1.2.jar"] {
+            assert!(Jars::find(folder.path()).is_err(), "before {name}");
             fs::write(folder.path().join(name), "").expect("a writable folder");
         }
         assert_eq!(Jars::find(folder.path()).expect("it is there").version(), "4.1.2");

@@ -66,7 +66,6 @@ pub(super) fn broker_config(plan: &Plan<'_>, id: BrokerId, doors: &Doors) -> Bro
         rack: settings.zones.of(id).map(str::to_owned),
         metrics_listen: usize::try_from(id.0).ok().and_then(|id| plan.metrics_of(id, doors.listen)),
         events_file: Some(PathBuf::from(events_file(id))),
-        engine: plan.engine,
         shards: plan.variant.shards,
         idle: plan.variant.idle,
         pin: settings.pin,
@@ -111,6 +110,7 @@ pub(super) fn broker_config(plan: &Plan<'_>, id: BrokerId, doors: &Doors) -> Bro
         },
         ..BrokerConfig::plain()
     }
+    .on_engine(Some(settings.engine_at(0, plan.engine)))
 }
 
 /// `RUN/CLUSTER/broker-ID` below the workload's journal directory, as below the data directory.

@@ -6,7 +6,8 @@ use std::time::Duration;
 /// Which event loop hosts a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum EngineKind {
-    /// One io_uring per shard for disk, sockets, wake-ups and timers.
+    /// One io_uring per shard for disk, sockets, wake-ups and timers. It also stands for the
+    /// `epoll` engine, which a file selects and a result names.
     Uring,
     /// A glommio executor per shard.
     Glommio,

@@ -6,16 +6,18 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod bucket_url;
+pub(crate) mod cold;
 #[doc(hidden)]
 pub mod commit;
+pub(crate) mod cpu_list;
 pub(crate) mod crc;
 mod durability;
+mod engine;
 mod error_code;
 mod format;
 mod id_map;
 mod ids;
 mod log_layout;
-pub(crate) mod median;
 mod producer;
 mod recovery;
 mod replication;
@@ -23,12 +25,14 @@ mod spares;
 mod stamps;
 mod store;
 mod stored_file;
+pub(crate) mod striping;
 mod system;
 mod time;
 mod traffic;
 
 pub use bucket_url::{BucketUrl, StorePlace};
 pub use durability::{CommitRoute, DurabilityMode, EngineKind, FilePreparation, Flush, Idle, Sync};
+pub(crate) use engine::Engine;
 pub use error_code::ErrorCode;
 pub(crate) use format::{Format, UnsupportedVersion};
 pub(crate) use id_map::IdMap;

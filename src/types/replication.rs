@@ -51,7 +51,7 @@ pub enum IsrExpand {
 /// (spec/kip966.md 1.8, departure 7): the high watermark cannot pass them until the ISR has grown again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ProduceUnderMinIsr {
-    /// They fail at once with NOT_ENOUGH_REPLICAS_AFTER_APPEND (KIP-966).
+    /// They fail at once with NOT_ENOUGH_REPLICAS_AFTER_APPEND: ackmark's correction of KIP-966.
     Fail,
     /// They go on waiting until the producer's timeout, as Kafka ships.
     Wait,

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-/// See the module.
+/// One file of a stored log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct StoredFile {
     /// In its log's directory.

@@ -50,8 +50,8 @@ pub use apis::{
 };
 pub(crate) use apis::{
     FetchParams, FetchResponseTopics, FetchTopics, FetchedTopics, FlatFetch, FlatProduce,
-    ProduceParams, ProduceResults, decode_fetch_response, decode_produce_response, storage_report,
-    storage_request, with_storage_report,
+    ProduceParams, ProduceResults, TypedRequest, decode_fetch_response, decode_produce_response,
+    storage_report, storage_request, with_storage_report,
 };
 pub(crate) use bounds::RESPONSE_BYTES_MAX;
 pub(crate) use by_topic::ByTopic;

@@ -183,11 +183,31 @@ fn a_lost_race_is_retried_and_a_refused_push_fails_the_job() {
     let (repository, result) = (Repository::new(), scaled(1.0, 0.002));
     repository.replay("push", &result, &[("history-branch", "main")]).ends(2, "");
     repository.replay("push", &result, &[("history-branch", "rival")]).ends(0, "not-compared");
-    let race = "rm \"$0\"; git --git-dir=../origin branch ackmark-history rival";
-    script(&repository.path("checkout/.git/hooks/pre-push"), race);
+    let race = "rm \"$0\"; env -u GIT_QUARANTINE_PATH git branch ackmark-history rival";
+    script(&repository.path("origin/hooks/pre-receive"), race);
     repository.replay("push", &result, &[]).ends(0, "not-compared");
     assert_eq!(repository.commits(), "2");
-    script(&repository.path("origin/hooks/pre-receive"), "exit 1");
+    script(&repository.path("origin/hooks/pre-receive"), "echo the branch is frozen; exit 1");
     let job = repository.replay("push", &result, &[]).ends(2, "no-regression");
     assert!(job.log.contains("contents: write"), "{job:?}");
+    assert!(job.summary.contains("the branch is frozen"), "{job:?}");
+}
+
+#[test]
+fn the_checkout_only_tells_how_to_reach_origin() {
+    let (repository, result) = (Repository::new(), scaled(1.0, 0.002));
+    repository.sh(r#"git config remote.origin.url 'an"alias\:'
+        git config -f .git/included url.../origin.insteadOf 'an"alias\:'
+        git config include.path included
+        for key in remote.origin.mirror push.gpgSign core.autocrlf core.safecrlf filter.f.required
+        do git config $key true; done
+        echo '* filter=f' > .git/info/attributes"#);
+    for hook in ["pre-push", "reference-transaction"] {
+        script(&repository.path("checkout/.git/hooks").join(hook), "exit 1");
+    }
+    let files = || repository.sh("find . -type f -exec cksum {} + | sort");
+    let before = files();
+    repository.replay("push", &result, &[]).ends(0, "not-compared");
+    repository.replay("push", &result, &[]).ends(0, "no-regression");
+    assert_eq!((repository.commits().as_str(), files()), ("2", before));
 }

@@ -79,7 +79,7 @@ fn garbage_closes_its_own_connection_only() {
     assert_serves(&mut bystander);
     assert!(cluster.is_running(1));
     let said = cluster.said_by_broker(1);
-    let why = "closed a connection for what it sent: api key 999 is not served here";
+    let why = "closed a connection after an invalid request: api key 999 is not served here";
     assert!(said.contains(why), "{said}");
     let grown_bytes = cluster.resident_bytes(1).saturating_sub(before_bytes);
     assert!(grown_bytes < 64 << 20, "grew by {grown_bytes} bytes");

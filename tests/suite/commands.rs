@@ -40,8 +40,8 @@ fn a_bad_workload_is_refused_before_anything_starts() {
     );
     let message = refused(&[text("run"), text("no-such.toml")], 2);
     assert!(message.starts_with("ackmark: cannot read no-such.toml: No such file"), "{message}");
-    let message = refused(&[text("run"), text("--engine"), text("epoll")], 2);
-    assert!(message.contains("[possible values: uring, glommio]"), "{message}");
+    let message = refused(&[text("run"), text("--engine"), text("kqueue")], 2);
+    assert!(message.contains("[possible values: uring, glommio, epoll]"), "{message}");
 }
 
 /// `run` with a data directory, results in a folder of its own.
@@ -95,7 +95,7 @@ fn a_direct_mode_on_memory_is_refused_by_name() {
         return;
     };
     let (message, _out) = run_in(folder.path(), "fixtures/workloads/floor.toml");
-    assert!(message.contains("durability direct-dsync is asked for"), "{message}");
+    assert!(message.contains("durability direct-dsync was requested"), "{message}");
     assert!(message.contains(&folder.path().display().to_string()), "{message}");
     assert!(message.contains("tmpfs"), "{message}");
 }

@@ -20,7 +20,8 @@ fn a_failed_download_leaves_no_kafka_and_a_complete_one_is_not_repeated() {
     let folder = tempfile::tempdir().unwrap();
     let (folder, fetch) = (folder.path(), ["fetch-kafka"]);
     let files = || fs::read_dir(folder.join("target/kafka")).unwrap().count();
-    let download = "grep -q kafka_2.13 pom.xml\nmkdir jars\ntouch jars/{a,kafka-clients-4.1.2}.jar";
+    let download =
+        "grep -q kafka_2.13 pom.xml\nmkdir jars\ntouch jars/kafka{_2.13,-clients}-4.1.2.jar";
     script(&folder.join("mvn"), &format!("{download}\nexit 1"));
     let (status, text) = ackmark(folder, &fetch);
     assert!(status == Some(3) && text.contains("mvn failed") && files() == 0, "{text}");
@@ -34,6 +35,13 @@ fn a_failed_download_leaves_no_kafka_and_a_complete_one_is_not_repeated() {
         assert!(status == Some(0) && text.contains("Kafka 4.1.2 is in target/kafka"), "{text}");
         assert_eq!(files(), 2);
     }
+    fs::remove_file(folder.join("target/kafka/kafka_2.13-4.1.2.jar")).unwrap();
+    let (status, text) = ackmark(folder, &fetch);
+    assert!(status == Some(3) && text.contains("mvn failed"), "{text}");
+    fs::write(folder.join("target/kafka/kafka-clients-3.9.0.jar"), "").unwrap();
+    script(&folder.join("mvn"), download);
+    let (status, text) = ackmark(folder, &fetch);
+    assert!(status == Some(2) && text.contains("has kafka-clients-3.9.0.jar"), "{text}");
     let (status, text) = ackmark(folder, &["fetch-kafka", "--kafka", "mvn"]);
     assert!(status == Some(2) && text.contains("mvn: must be a writable directory"), "{text}");
 }

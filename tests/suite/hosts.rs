@@ -472,9 +472,9 @@ fn what_needs_one_machine_is_refused_by_name() {
         format!("[[fault]]\nkind = \"{kind}\"\ntarget = \"{target}\"\nat = \"1s\"\n")
     };
     for (rest, named) in [
-        (fault("cut", "leader -> follower"), "fault.kind of a link: cannot be had with --hosts"),
-        (fault("page-cache-loss", "leader"), "fault.kind = \"page-cache-loss\": cannot be had"),
-        ("[group]\n".to_owned(), "group: cannot be had with --hosts"),
+        (fault("cut", "leader -> follower"), "fault.kind of a link: not supported with --hosts"),
+        (fault("page-cache-loss", "leader"), "fault.kind = \"page-cache-loss\": not supported"),
+        ("[group]\n".to_owned(), "group: not supported with --hosts"),
     ] {
         fs::write(folder.path().join("t.toml"), workload("2s", &rest)).unwrap();
         let output = Command::new(env!("CARGO_BIN_EXE_ackmark"))

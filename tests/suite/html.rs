@@ -206,7 +206,7 @@ fn told(cell: &Cell, stall_p50_ns: u64) -> Isr {
 }
 
 #[test]
-fn isr_changes_and_stalls_are_shown_with_their_ratio_to_the_least() {
+fn isr_changes_and_stalls_are_shown_for_a_cell_without_outages() {
     let mut result = paced();
     let all = result.cells.iter().position(|cell| cell.factors.acks == "all");
     let all = all.expect("a cell whose followers are traced");
@@ -219,19 +219,22 @@ fn isr_changes_and_stalls_are_shown_with_their_ratio_to_the_least() {
     cell.isr = Some(told(cell, 1_200_000));
     follow_all_figures(&result);
     let page = page_of(&result);
-    for words in ["7 expansions, 8 shrinks, 6 flaps", "xC: what alter_commit means", "4.25"] {
+    for words in ["7 expansions, 8 shrinks, 6 flaps", "what alter_commit means", "4.25"] {
         assert!(page.contains(words), "{words}");
     }
     let text = terminal::render(&result);
     let title = "ISR changes and stalls of the high watermark\n";
     let table = text.split_once(title).expect("a section").1;
-    let row = table.lines().find(|line| line.contains("7/8")).expect("the cell's row");
+    let row = table.lines().find(|line| line.starts_with("all")).expect("the cell's row");
+    assert!(
+        Vec::from_iter(row.split_whitespace()).join(" ").ends_with("7 8 500 us - - -"),
+        "{row}"
+    );
     // 1200 us over 500 us and three parts of a fetch of 100 us each.
-    let expected = ["7/8", "6", "500 us", "-", "1.20 ms"];
-    assert!(expected.iter().all(|figure| row.contains(figure)), "{row}");
-    assert!(row.contains("1.50") && row.contains("4.2"), "{row}");
+    let ratio = |result: &RunResult| ackmark::report::isr::stall_ratio(result, &result.cells[all]);
+    assert_eq!(ratio(&result), Some(1.5));
     result.cells[all].factors.hwm_gate = "legacy".to_owned();
-    assert!(!terminal::render(&result).contains("1.50"), "it does not wait for the controller");
+    assert_eq!(ratio(&result), None, "it does not wait for the controller");
     result.cells[all].isr = None;
     assert!(!terminal::render(&result).contains(title));
 }

@@ -16,7 +16,7 @@ fn run(cluster: &str, rest: &str) -> RunResult {
     ));
     let result = ended.result();
     let table = &ended.output;
-    assert!(table.contains("ISR changes and stalls of the high watermark"), "{table}");
+    assert!(table.contains("what acks=1 reads waited for"), "{table}");
     result
 }
 

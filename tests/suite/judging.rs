@@ -331,3 +331,32 @@ fn another_program_that_is_none_is_named() {
     let (_, error) = status(&["gate", "--against", "/bin/false", "--out", &out], 3);
     assert!(error.contains("/bin/false run ended with status 1"), "{error}");
 }
+
+#[test]
+fn a_slower_controller_fails_both_gates_by_name_and_is_followed_and_exported() {
+    let files = Files::new();
+    let store = |name: &str, commit_ms: u64| {
+        let outage = json!({"event": "two followers stop", "at_us": 0, "fault_ns": 1,
+            "recovered": true, "refused_records": 1, "causes": {"detection_ns": 0, "away_ns": 0,
+            "catch_up_ns": 0, "queue_ns": 0, "commit_ns": 1_000_000 * commit_ms, "backlog_ns": 0}});
+        let window =
+            |at: usize| json!({"repeat": at, "warmup_s": 0, "rounds": [], "outages": [outage]});
+        let mut result = json!(RunResult { run_id: name.to_owned(), ..scaled(1.0, 0.002) });
+        result["cells"][0]["errors"] = json!({"NOT_ENOUGH_REPLICAS": {"batches": 5, "records": 5}});
+        result["cells"][0]["steady_state"] = json!({"state": "burst", "crossed": [], "reasons": [],
+            "windows": Vec::from_iter((0..5).map(window))});
+        files.store(name, &serde_json::from_value(result).expect("a result"))
+    };
+    let (base, slow, history) = (store("base", 1), store("slow", 21), files.path("history"));
+    let figure = "controller wait when two followers stop";
+    let export = format!("--export=prometheus={}", files.path("export"));
+    assert!(
+        status(&["trend", &base, "--history", &history, "--json", &export], 0).0.contains(figure)
+    );
+    let exported = fs::read_to_string(files.path("export")).expect("written");
+    assert!(exported.contains(r#"cost="controller wait",event="two followers stop"} 0.001"#));
+    for baseline in [["--baseline", &base], ["--history", &history]] {
+        let (text, _) = status(&["gate", baseline[0], baseline[1], &slow], 1);
+        assert!(text.contains(&format!("REGRESSION   acks=1 page-cache: {figure}")), "{text}");
+    }
+}

@@ -9,11 +9,11 @@ use serde_json::json;
 
 use crate::client::{ackmark, command, command_json, wait_for};
 
-struct Running {
+pub struct Running {
     child: Child,
     out: BufReader<ChildStdout>,
     errors: BufReader<ChildStderr>,
-    bootstrap: SocketAddr,
+    pub bootstrap: SocketAddr,
     /// Name and process id of each node.
     nodes: Vec<(String, String)>,
 }
@@ -30,7 +30,7 @@ fn signal(pid: &str, signal: &str) {
 }
 
 impl Running {
-    fn start(folder: &Path) -> Running {
+    pub fn start(folder: &Path) -> Running {
         let mut child = Command::new(env!("CARGO_BIN_EXE_ackmark"))
             .arg("cluster")
             .arg(folder)
@@ -61,7 +61,7 @@ impl Running {
         &self.nodes.iter().find(|(known, _)| known == name).unwrap().1
     }
 
-    fn stop(mut self) -> String {
+    pub fn stop(mut self) -> String {
         signal(&self.child.id().to_string(), "-TERM");
         let status = self.child.wait().unwrap();
         assert!(status.success(), "{status}");

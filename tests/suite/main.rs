@@ -50,9 +50,12 @@ mod runs;
 #[path = "../support/s3.rs"]
 mod s3_service;
 mod schemas;
+#[path = "../support/seccomp.rs"]
+mod seccomp;
 mod surroundings;
 mod survey;
 mod synthetic;
 mod tls;
+mod without_uring;
 mod workloads;
 mod zones;

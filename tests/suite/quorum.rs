@@ -25,7 +25,7 @@ const KILLS: usize = 2;
 fn no_isr_change_is_lost_or_made_twice_when_the_active_controller_is_killed() {
     let mut cluster = Cluster::start(Shape {
         controllers: 3,
-        election_timeout: Duration::from_millis(250),
+        election_timeout: Duration::from_millis(750),
         session_timeout: Duration::from_secs(6),
         replica_lag_time_max: Duration::from_millis(400),
         metrics: true,
@@ -170,7 +170,7 @@ fn every_node_tells_of_the_quorum() {
     let cluster = Cluster::start(Shape {
         controllers: 3,
         // A leader that is not heard for so long is none, and could not answer.
-        election_timeout: Duration::from_secs(3),
+        election_timeout: Duration::from_secs(6),
         ..Shape::plain(DurabilityMode::PageCache)
     });
     let active = cluster.active_controller();

@@ -62,6 +62,35 @@ fn a_cooperative_group_touches_only_what_has_to_move() {
 }
 
 #[test]
+fn deferring_policies_return_a_bounced_members_partitions_and_move_few_for_a_new_one() {
+    // Neither a session nor the deferral runs out, however busy the machine is.
+    let events = "host = \"process\"\nsession_timeout = \"30s\"\nmax_delay = \"60s\"\n\
+                  [[group_event]]\nkind = \"bounce\"\nat = \"2s\"\nfor = \"1s\"\n\
+                  [[group_event]]\nkind = \"join\"\nat = \"7s\"\n";
+    let run = |policy: &str, rounds_min: u64| {
+        let result = rebalance(&format!("policy = [\"{policy}\"]"), events);
+        let [bounce, join] = &group(&result.cells[0]).events[..] else { panic!("two events") };
+        assert_eq!((bounce.transfers, bounce.members), (0, 3), "{bounce:?}");
+        assert_eq!((join.transfers, join.members), (2, 4), "{join:?}");
+        assert!(join.rounds >= rounds_min, "{join:?}");
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| run("coop-deferred", 2));
+        run("coop-incremental", 3);
+    });
+}
+
+#[test]
+fn policies_that_have_no_initial_delay_are_named() {
+    let notes = |policies: &str| {
+        let text = format!("name = 't'\ngroup.initial_delay = '1s'\nmatrix.policy = [{policies}]");
+        ackmark::config::workload::Workload::from_text("t.toml".as_ref(), &text).unwrap().notes
+    };
+    assert!(notes("'eager', 'connect'")[0].contains("initial_delay has no effect under eager:"));
+    assert_eq!(notes("'coop-deferred', 'coop-incremental', 'connect'"), [""; 0]);
+}
+
+#[test]
 fn members_that_are_killed_or_stand_still_leave_no_record_out_and_have_none_twice() {
     let events = "host = \"process\"\n\
                   [[group_event]]\nkind = \"pause\"\nat = \"1s\"\nfor = \"3s\"\n\

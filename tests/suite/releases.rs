@@ -13,10 +13,11 @@ use ackmark::storage::StoredBatches;
 use ackmark::system::child::free_addresses;
 use ackmark::system::kept::{LocalCluster, Plan};
 use ackmark::types::{Acks, Offset, PartitionId};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::client::{ackmark, fetch, produce, try_command_json, wait_for};
+use crate::client::{ackmark, fetch, produce, produce_to, try_command_json, wait_for};
 use crate::runs::Run;
 
 const RELEASES: [&str; 4] = ["1722c1f", "e2c5aed", "ce0d03a", "be93aa37"];
@@ -199,6 +200,42 @@ fn journals_and_log_starts_of_every_release_are_taken_over() {
             }
             assert_eq!(cluster.0.stop(), Vec::<String>::new());
         }
+    }
+}
+
+/// With `stripe_brokers = 1` partitions take turns on the shards, as in every release so far. With
+/// the default, six of these nine belong to another shard, and so to another journal.
+#[test]
+fn journaled_logs_are_whole_after_they_change_their_shard() {
+    let folder = unpack("be93aa37", "storage-stopped");
+    let file = folder.path().join("broker-1.toml");
+    let mut config: toml::Table = fs::read_to_string(&file).unwrap().parse().unwrap();
+    assert_eq!(config["log"]["layout"].as_str(), Some("journal"));
+    config.insert("shards".into(), 3.into());
+    config.insert("memory_bytes_max".into(), "4MiB".into());
+    for (start, (brokers, is_killed)) in (0..).zip([(1, true), (3, false), (1, false)]) {
+        config["log"].as_table_mut().unwrap().insert("stripe_brokers".into(), brokers.into());
+        fs::write(&file, config.to_string()).unwrap();
+        let cluster = Upgraded::start(&folder);
+        if start == 0 {
+            let create = "topics --create --topic wide --replica-assignment 1,1,1,1,1,1,1,1,1";
+            wait_for("the topic", || cluster.ask(create).or_else(|| cluster.partition("wide")));
+        }
+        for partition in (0..9).map(PartitionId) {
+            let (leader, value) =
+                (cluster.broker(1), |offset: i64| format!("<{partition}:{offset}>"));
+            let append = || produce_to(leader, ("wide", partition), Acks::All, &value(start)).ok();
+            assert_eq!(wait_for("an append", append), Offset(start), "{partition}");
+            for offset in 0..=start {
+                let read = wait_for("a read", || fetch(leader, "wide", partition, Offset(offset)));
+                assert!(String::from_utf8_lossy(&read.records.concat()).contains(&value(offset)));
+            }
+        }
+        for node in cluster.0.nodes().iter().filter(|_| is_killed) {
+            kill_process(Pid::from_raw(node.pid() as i32).unwrap(), Signal::KILL).unwrap();
+        }
+        let complaints = cluster.0.stop();
+        assert!(is_killed || complaints.is_empty(), "{complaints:?}");
     }
 }
 

@@ -170,3 +170,31 @@ fn a_survey_of_release_ce0d03a_is_reported_and_compared() {
     let first = &compared["tables"][0]["figures"][0];
     assert_eq!((&first["ratio"], &first["differs"]), (&json!(1.0), &json!(false)), "{compared}");
 }
+
+#[test]
+fn a_dry_run_prints_the_plan_and_writes_nothing() {
+    let root = tempfile::tempdir().unwrap();
+    let epoch = std::time::SystemTime::UNIX_EPOCH;
+    fs::File::open(root.path()).unwrap().set_modified(epoch).unwrap();
+    let dry_run = |directory: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ackmark"));
+        command.args([
+            "survey",
+            directory,
+            "--dry-run",
+            "--set",
+            "pin=true",
+            "--max-write",
+            "90GB",
+        ]);
+        command.current_dir(root.path()).output().unwrap()
+    };
+    let output = dry_run(".");
+    assert!(output.status.success(), "{output:?}");
+    let plan = String::from_utf8(output.stdout).unwrap();
+    for words in ["shards per broker", "broker-3", "throughput: ", "takes 3m", "--max-write: 90"] {
+        assert!(plan.contains(words), "{words}: {plan}");
+    }
+    assert_eq!(dry_run("absent").status.code(), Some(2));
+    assert_eq!(root.path().metadata().unwrap().modified().unwrap(), epoch);
+}

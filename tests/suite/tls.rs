@@ -137,7 +137,7 @@ fn who_cannot_be_trusted_is_told_apart() {
     fs::write(&no_certificate, WORKLOAD).unwrap();
     assert!(brokers(&right, &["--tls-ca", &here]).status.success());
     for (bootstrap, options, why) in [
-        (&right, &[][..], "speaks TLS: --tls does too"),
+        (&right, &[][..], "requires TLS: pass --tls"),
         (&right, &["--tls-ca", &elsewhere], "not signed by a trusted authority"),
         (&wrong, &["--tls-ca", &elsewhere], "is not for 127.0.0.1, but for elsewhere"),
         (&plain, &["--tls-ca", &here], "does not speak TLS"),

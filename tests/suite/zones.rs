@@ -11,6 +11,7 @@ use kafka_protocol::messages::MetadataRequest;
 
 use crate::client;
 use crate::cluster::{Cluster, Shape, small_cell, zone};
+use crate::faults::run_workload;
 use crate::runs::Run;
 
 const METADATA_VERSION: i16 = 12;
@@ -98,7 +99,7 @@ fn distance_delays_each_path_and_is_recorded() {
 fn an_isr_change_crosses_to_the_controller_and_between_its_voters() {
     let run = Run::of(
         "name = 't'\n[cluster]\ncontrollers = 3\nsegment_bytes = '2MiB'\nzone_rtt = '10ms'\n\
-         controller_rtt = '20ms'\nidle_partitions = 1\n\
+         controller_rtt = '20ms'\ncontroller_election_timeout = '3s'\n\
          replica_lag_time_max = '300ms'\nreplica_fetch_wait_max = '50ms'\n\
          [load]\nwarmup = '100ms'\nduration = '3s'\nrepeats = 1\n\
          [matrix]\nacks = [1]\nrate = ['200/s']\n\
@@ -109,6 +110,24 @@ fn an_isr_change_crosses_to_the_controller_and_between_its_voters() {
     let alter = isr.intervals.iter().find(|it| it.name == "alter_commit").expect("a proposal");
     let least = serde_json::to_value(&alter.latency).expect("JSON")["min_ns"].as_u64();
     assert!(least >= Some(6 * HALF_TRIP_MIN_NS), "{alter:?}");
+}
+
+#[test]
+fn every_cell_has_the_same_leader_and_a_get_crosses_to_its_bucket() {
+    let result = run_workload(
+        "name = 't'\n[cluster]\nsegment_bytes = '2MiB'\nzones = 'a,b,c'\nzone_rtt = '50ms'\n\
+         replication = 'remote-wal'\nupload_eager = true\n\
+         [load]\nwarmup = '100ms'\nduration = '1s'\nrepeats = 1\n\
+         [matrix]\nrecord_bytes = [100, 200]\nrate = ['4/s']",
+    )
+    .result();
+    for cell in &result.cells {
+        let puts = cell.traffic.iter().filter(|it| it.purpose == Purpose::Put.name());
+        assert_eq!(Vec::from_iter(puts.map(|it| it.from_zone.as_deref())), [Some("b")]);
+        // The produce, the fetch and the GET. A follower that fell back to its leader waited longer.
+        let latency = serde_json::to_value(&cell.latency.acknowledged).expect("JSON");
+        assert!(latency["max_ns"].as_u64() >= Some(30 * HALF_TRIP_MIN_NS), "{latency}");
+    }
 }
 
 fn crossed(result: &RunResult, cell: usize, purpose: Purpose) -> u64 {

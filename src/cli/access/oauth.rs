@@ -1,90 +1,77 @@
 //! The OAUTHBEARER settings of Kafka's Java client, librdkafka and Strimzi.
+//!
+//! A setting that would change the token or the request for it is honoured or refused by name.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use rustls::RootCertStore;
 use serde_json::Value;
 
-use super::properties::{Properties, Setting};
-use crate::client::oauth::{self, Endpoint, Source};
+use super::properties::{JAAS, Properties, Setting};
+use super::tls::TlsArguments;
+use crate::client::oauth::{self, Endpoint, Source, Timing};
 use crate::client::sasl::Login;
 use crate::engine::tls::Tls;
 
-const PREFIX: &str = "sasl.oauthbearer.";
-const UNSECURED_LIFETIME_S: u64 = 3_600;
+const URL: &str = "sasl.oauthbearer.token.endpoint.url";
+const ALTERNATIVE: &str =
+    "have another tool write the token to a file, and set the URL to file:PATH";
+const UNSECURED_LIFETIME_S: u32 = 3_600;
 
-type Options = BTreeMap<String, String>;
+/// Prefixes of the keys that may affect the login.
+const LOGIN_KEYS: [&str; 4] = ["sasl.oauthbearer.", "sasl.login.", "https.", JAAS];
 
-/// `jaas` has the options of `sasl.jaas.config`. Fetches the first token.
-pub(super) fn resolve(
-    file: &mut Properties,
-    mut jaas: Options,
-    tls: Option<&Tls>,
-) -> Result<Login, String> {
-    let name = file.name().to_owned();
-    let mut take = |key: &str| file.take(&format!("{PREFIX}{key}"));
-    take("method");
-    let listed = take("extensions").map(|setting| setting.value).unwrap_or_default();
-    let words = take("config").map(|setting| setting.value).unwrap_or_default();
-    jaas.extend(pairs(words.split_whitespace()));
-    let mut extensions: Vec<(String, String)> = pairs(listed.split(',')).collect();
-    for prefix in ["extension_", "unsecuredLoginExtension_"] {
-        extensions.extend(with_prefix(&jaas, prefix).map(|(k, v)| (k.to_owned(), v.to_owned())));
+/// Parts of the keys that only brokers read, or that concern a client's own handling of a token.
+/// They are reported as unused.
+const WITHOUT_EFFECT: &str = "login.refresh. .jwks. .expected. .clock.skew. .claim.name \
+    .jwt.validator. username.claim username.prefix .token.is.jwt .token.expiry. .metrics \
+    .config.id .accept.header oauth.http.retr ssl.protocol ssl.enabled.protocols .secure.random. \
+    ClaimName serviceName";
+
+/// Values of methods, grant types and Java classes that select what this client does anyway.
+const BUILT_IN: &str = "default oidc none client_credentials OAuthBearerLoginCallbackHandler \
+    OAuthBearerUnsecuredLoginCallbackHandler JaasClientOauthLoginCallbackHandler \
+    OAuthBearerRefreshingLogin DefaultJwtRetriever ClientCredentialsJwtRetriever";
+
+/// Fetches the first token.
+pub(super) fn resolve(file: &mut Properties, tls: Option<&Tls>) -> Result<Login, String> {
+    if let Some(Setting { origin, value }) = file.take("sasl.oauthbearer.config") {
+        file.add_options(&origin, pairs(value.split_whitespace()));
     }
-    let of_strimzi = jaas.remove("oauth.token.endpoint.uri");
-    let of_strimzi =
-        of_strimzi.map(|value| Setting { origin: format!("{name}: sasl.jaas.config"), value });
-    let Some(url) = take("token.endpoint.url").or(of_strimzi) else {
-        file.take("enable.sasl.oauthbearer.unsecure.jwt");
-        let source = unsecured(&jaas).ok_or(format!(
-            "{name}: OAUTHBEARER needs {PREFIX}token.endpoint.url. Login handlers in Java cannot be \
-             run: have another tool write the token to a file, and set the URL to file:PATH"
-        ))?;
-        return oauth::log_in(source, &extensions);
+    let listed = file.take("sasl.oauthbearer.extensions").map(|it| it.value).unwrap_or_default();
+    let mut extensions = pairs(listed.split(','));
+    for prefix in ["extension_", "unsecuredLoginExtension_", "oauth.sasl.extension."] {
+        extensions.extend(file.take_options(prefix).into_iter().map(|(key, it)| (key, it.value)));
+    }
+    take_built_in(file);
+    let Some(url) = file.take_any(&[URL], &["oauth.token.endpoint.uri"]) else {
+        let source = unsecured(file)?;
+        refuse_remaining(file)?;
+        let missing = || format!("{}: OAUTHBEARER needs {URL}; or {ALTERNATIVE}", file.name());
+        return oauth::log_in(source.ok_or_else(missing)?, &extensions);
     };
     let failed = |error: String| format!("{} = {}: {error}", url.origin, url.value);
     if let Some(path) = url.value.strip_prefix("file:") {
         let source = Source::File(path.strip_prefix("//").unwrap_or(path).into());
         return oauth::log_in(source, &extensions).map_err(failed);
     }
-    let mut setting = |keys: &[&str], options: &[&str]| {
-        let value = keys.iter().find_map(|key| take(key)).map(|setting| setting.value);
-        value.or_else(|| options.iter().find_map(|option| jaas.remove(*option)))
-    };
-    let id =
-        setting(&["client.credentials.client.id", "client.id"], &["clientId", "oauth.client.id"]);
-    let secret = setting(
-        &["client.credentials.client.secret", "client.secret"],
-        &["clientSecret", "oauth.client.secret"],
-    );
-    let scope = setting(&["scope"], &["scope", "oauth.scope"]);
-    let (client_id, client_secret) = id.zip(secret).ok_or_else(|| {
-        failed(format!(
-            "only the client credentials grant is supported: set {PREFIX}client.id and \
-             {PREFIX}client.secret, or write a token to a file and set the URL to file:PATH"
-        ))
-    })?;
-    let (candidates, rest) = match url.value.split_once("://") {
-        Some(("http", rest)) => (vec![None], rest),
-        // The brokers' trust store often holds the endpoint's private CA too.
-        Some(("https", rest)) => {
-            let configured = tls.filter(|tls| tls.verifies_names()).cloned();
-            (configured.into_iter().chain(system_tls()).map(Some).collect(), rest)
+    let (candidates, address) = match url.value.split_once("://") {
+        Some(("http", address)) => {
+            // Without TLS they have no effect.
+            take_tls_settings(file);
+            (vec![None], address)
+        }
+        Some(("https", address)) => {
+            (endpoint_tls(file, tls)?.into_iter().map(Some).collect(), address)
         }
         _ => return Err(failed("must begin with https://, http:// or file:".to_owned())),
     };
-    let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
+    let endpoint = endpoint(file, address)?;
     let mut errors = Vec::new();
     for tls in candidates {
-        let endpoint = Endpoint {
-            authority: authority.to_owned(),
-            path: format!("/{path}"),
-            tls,
-            client_id: client_id.clone(),
-            client_secret: client_secret.clone(),
-            scope: scope.clone(),
-        };
-        match oauth::log_in(Source::Endpoint(endpoint), &extensions) {
+        let source = Source::Endpoint(Box::new(Endpoint { tls, ..endpoint.clone() }));
+        match oauth::log_in(source, &extensions) {
             Ok(login) => return Ok(login),
             Err(error) if error.starts_with("HTTP") => return Err(failed(error)),
             Err(error) => errors.push(error),
@@ -94,44 +81,154 @@ pub(super) fn resolve(
     Err(failed(errors.join("; ")))
 }
 
-fn system_tls() -> Option<Tls> {
+fn affects_login(key: &str) -> bool {
+    LOGIN_KEYS.iter().any(|prefix| key.starts_with(prefix))
+        && !WITHOUT_EFFECT.split(' ').any(|part| key.contains(part))
+}
+
+fn take_built_in(file: &mut Properties) {
+    let is_built_in = |(key, setting): &(&str, &Setting)| {
+        let name = setting.value.rsplit('.').next().unwrap_or_default();
+        affects_login(key)
+            && [".method", ".type", ".class"].iter().any(|suffix| key.ends_with(suffix))
+            && BUILT_IN.split(' ').any(|known| known.eq_ignore_ascii_case(name))
+    };
+    for key in Vec::from_iter(file.remaining().filter(is_built_in).map(|(key, _)| key.to_owned())) {
+        file.take(&key);
+    }
+}
+
+/// The value is not shown, since it may be a secret.
+fn refuse_remaining(file: &Properties) -> Result<(), String> {
+    match file.remaining().find(|(key, setting)| affects_login(key) && !setting.value.is_empty()) {
+        Some((_, Setting { origin, .. })) => Err(format!(
+            "{origin}: is not supported here. OAUTHBEARER takes {URL} with a client id and secret; \
+             otherwise {ALTERNATIVE}"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// `address` is the URL without its scheme.
+fn endpoint(file: &mut Properties, address: &str) -> Result<Endpoint, String> {
+    let id = file.take_any(
+        &["sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"],
+        &["clientId", "oauth.client.id"],
+    );
+    let secret = file.take_any(
+        &["sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"],
+        &["clientSecret", "oauth.client.secret"],
+    );
+    let parameters = [
+        ("scope", file.take_any(&["sasl.oauthbearer.scope"], &["scope", "oauth.scope"])),
+        ("audience", file.take_any(&[], &["oauth.audience"])),
+    ];
+    let parameters = parameters.into_iter().filter_map(|(name, it)| Some((name, it?.value)));
+    let is_encoded =
+        file.take("sasl.oauthbearer.header.urlencode").map_or(Ok(false), |it| it.flag())?;
+    let timing = timing(file)?;
+    // The endpoint overrides them, as in Kafka's Java client.
+    file.take_options("unsecuredLogin");
+    refuse_remaining(file)?;
+    let (id, secret) = id.zip(secret).ok_or_else(|| {
+        format!(
+            "{}: only the client credentials grant is supported: set sasl.oauthbearer.client.id and \
+             sasl.oauthbearer.client.secret, or {ALTERNATIVE}",
+            file.name()
+        )
+    })?;
+    let encoded = |it: Setting| if is_encoded { oauth::form_encoded(&it.value) } else { it.value };
+    let (authority, path) = address.split_once('/').unwrap_or((address, ""));
+    Ok(Endpoint {
+        authority: authority.to_owned(),
+        path: format!("/{path}"),
+        tls: None,
+        credentials: [id, secret].map(encoded).join(":"),
+        parameters: parameters.filter(|(_, value)| !value.is_empty()).collect(),
+        timing,
+    })
+}
+
+fn timing(file: &mut Properties) -> Result<Timing, String> {
+    let mut duration = |name: &str, default_ms: u64| -> Result<Duration, String> {
+        let of_java = file.take(&format!("sasl.login.{name}.ms")).map(|it| (it, 1));
+        let of_strimzi = file.take(&format!("{JAAS}oauth.{name}.seconds")).map(|it| (it, 1_000));
+        Ok(Duration::from_millis(match of_java.or(of_strimzi) {
+            Some((setting, unit_ms)) => u64::from(setting.number()?) * unit_ms,
+            None => default_ms,
+        }))
+    };
+    Ok(Timing {
+        connect_timeout: duration("connect.timeout", 10_000)?,
+        read_timeout: duration("read.timeout", 10_000)?,
+        backoff: duration("retry.backoff", 100)?,
+        backoff_total: duration("retry.backoff.max", 10_000)?,
+    })
+}
+
+/// The endpoint's own TLS settings, under the keys that they have for brokers.
+fn take_tls_settings(file: &mut Properties) -> Properties {
+    let mut settings = file.take_options("ssl.");
+    settings.extend(file.take_options("oauth.ssl."));
+    for key in ["ca.location", "ca.pem"] {
+        // `probe` asks librdkafka for the system's authorities.
+        let setting = file.take(&format!("https.{key}")).filter(|it| it.value != "probe");
+        settings.extend(setting.map(|setting| (key.to_owned(), setting)));
+    }
+    let mut own = Properties::default();
+    for (key, setting) in settings {
+        own.insert(format!("ssl.{key}"), setting);
+    }
+    own
+}
+
+/// The configurations to try in turn.
+fn endpoint_tls(file: &mut Properties, of_brokers: Option<&Tls>) -> Result<Vec<Tls>, String> {
+    let mut own = take_tls_settings(file);
+    let is_configured = own.remaining().any(|(key, _)| affects_login(&format!("{JAAS}{key}")));
+    let configured = TlsArguments::default().resolve(&mut own, is_configured)?;
+    for (key, setting) in own.remaining() {
+        file.insert(format!("{JAAS}{key}"), setting.clone());
+    }
+    if let Some(tls) = configured {
+        return Ok(vec![tls]);
+    }
     let mut authorities = RootCertStore::empty();
     authorities.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    Tls::trusting(authorities).ok()
+    // The brokers' trust store often holds the endpoint's private CA too.
+    let of_brokers = of_brokers.filter(|tls| tls.verifies_names()).cloned();
+    Ok(of_brokers.into_iter().chain(Tls::trusting(authorities).ok()).collect())
 }
 
-fn pairs<'a>(items: impl Iterator<Item = &'a str>) -> impl Iterator<Item = (String, String)> {
-    items.filter_map(|item| item.trim().split_once('=')).map(|(k, v)| (k.to_owned(), v.to_owned()))
-}
-
-fn with_prefix<'a>(
-    options: &'a Options,
-    prefix: &'a str,
-) -> impl Iterator<Item = (&'a str, &'a str)> {
-    options.iter().filter_map(move |(key, value)| Some((key.strip_prefix(prefix)?, value.as_str())))
+fn pairs<'a>(items: impl Iterator<Item = &'a str>) -> Vec<(String, String)> {
+    let pairs = items.filter_map(|item| item.trim().split_once('='));
+    pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
 /// `None` if the options name no claim.
-fn unsecured(options: &Options) -> Option<Source> {
-    let option = |key: &str| options.get(key).map(String::as_str);
+fn unsecured(file: &mut Properties) -> Result<Option<Source>, String> {
+    file.take("enable.sasl.oauthbearer.unsecure.jwt");
     let mut claims: BTreeMap<String, Value> = BTreeMap::new();
-    for (claim, text) in with_prefix(options, "unsecuredLoginStringClaim_") {
-        claims.insert(claim.to_owned(), text.into());
+    for (claim, setting) in file.take_options("unsecuredLoginStringClaim_") {
+        claims.insert(claim, setting.value.into());
     }
-    for (claim, text) in with_prefix(options, "unsecuredLoginNumberClaim_") {
-        claims.insert(claim.to_owned(), text.parse::<f64>().ok().into());
+    for (claim, Setting { origin, value }) in file.take_options("unsecuredLoginNumberClaim_") {
+        let number: f64 =
+            value.parse().map_err(|_| format!("{origin} = {value}: must be a number"))?;
+        claims.insert(claim, number.into());
     }
-    for (claim, text) in with_prefix(options, "unsecuredLoginListClaim_") {
+    for (claim, Setting { value, .. }) in file.take_options("unsecuredLoginListClaim_") {
         // Its first character is the separator.
-        let items = text.chars().next().into_iter().flat_map(|it| text.split(it).skip(1));
-        claims.insert(claim.to_owned(), items.collect());
+        let items = value.chars().next().into_iter().flat_map(|it| value.split(it).skip(1));
+        claims.insert(claim, items.collect());
     }
+    let mut option = |name: &str| file.take_any(&[], &[name]).map(|setting| setting.value);
     if let Some(principal) = option("principal") {
-        claims.insert(option("principalClaimName").unwrap_or("sub").to_owned(), principal.into());
+        claims.insert(option("principalClaimName").unwrap_or("sub".to_owned()), principal.into());
         let scope = option("scope").map(|scope| Value::from_iter(scope.split(',')));
-        claims.extend(scope.map(|it| (option("scopeClaimName").unwrap_or("scope").to_owned(), it)));
+        claims.extend(scope.map(|it| (option("scopeClaimName").unwrap_or("scope".to_owned()), it)));
     }
-    let lifetime = option("unsecuredLoginLifetimeSeconds").or(option("lifeSeconds"));
-    let lifetime_s = lifetime.and_then(|text| text.parse().ok()).unwrap_or(UNSECURED_LIFETIME_S);
-    (!claims.is_empty()).then_some(Source::Unsecured { claims, lifetime_s })
+    let lifetime = file.take_any(&[], &["unsecuredLoginLifetimeSeconds", "lifeSeconds"]);
+    let lifetime_s = lifetime.map_or(Ok(UNSECURED_LIFETIME_S), |it| it.number())?.into();
+    Ok((!claims.is_empty()).then_some(Source::Unsecured { claims, lifetime_s }))
 }

@@ -8,9 +8,13 @@ use crate::config::files;
 use crate::config::units::{self, Scalar};
 
 /// Prefixes of the keys that can have an effect.
-const CONNECTION_KEYS: [&str; 4] = ["bootstrap.", "security.", "ssl.", "sasl."];
+const CONNECTION_KEYS: [&str; 5] = ["bootstrap.", "https.", "security.", "ssl.", "sasl."];
+
+/// Precedes the name of each option of `sasl.jaas.config` among the keys.
+pub(super) const JAAS: &str = "sasl.jaas.config ";
 
 /// One value. Not `Debug`: it may be a password.
+#[derive(Clone)]
 pub(super) struct Setting {
     /// File, line and key, for messages.
     pub(super) origin: String,
@@ -21,6 +25,15 @@ impl Setting {
     pub(super) fn choice<T: Copy>(&self, table: &[(&str, T)]) -> Result<T, String> {
         units::choice(table)(&Scalar::Text(self.value.clone()))
             .map_err(|allowed| format!("{} = {}: {allowed}", self.origin, self.value))
+    }
+
+    pub(super) fn flag(&self) -> Result<bool, String> {
+        self.choice(&[("true", true), ("false", false)])
+    }
+
+    pub(super) fn number(&self) -> Result<u32, String> {
+        let Setting { origin, value } = self;
+        value.parse().map_err(|_| format!("{origin} = {value}: must be a whole number"))
     }
 }
 
@@ -58,6 +71,41 @@ impl Properties {
 
     pub(super) fn take(&mut self, key: &str) -> Option<Setting> {
         self.settings.remove(key)
+    }
+
+    /// Takes the first of `keys` that is set, or else of the JAAS `options`. It overrides the others.
+    pub(super) fn take_any(&mut self, keys: &[&str], options: &[&str]) -> Option<Setting> {
+        let keys = keys.iter().map(|key| (*key).to_owned());
+        let keys = keys.chain(options.iter().map(|option| format!("{JAAS}{option}")));
+        keys.fold(None, |first, key| first.or(self.take(&key)))
+    }
+
+    /// Takes the JAAS options that begin with `prefix`, each with the rest of its name.
+    pub(super) fn take_options(&mut self, prefix: &str) -> Vec<(String, Setting)> {
+        let prefix = format!("{JAAS}{prefix}");
+        let rests = self.settings.keys().filter_map(|key| key.strip_prefix(&prefix));
+        let rests = Vec::from_iter(rests.map(str::to_owned));
+        let take = |rest: String| self.take(&format!("{prefix}{rest}")).map(|it| (rest, it));
+        rests.into_iter().filter_map(take).collect()
+    }
+
+    pub(super) fn insert(&mut self, key: String, setting: Setting) {
+        self.settings.insert(key, setting);
+    }
+
+    /// Adds JAAS options that were found in the setting at `origin`.
+    pub(super) fn add_options(&mut self, origin: &str, options: Vec<(String, String)>) {
+        for (name, value) in options {
+            self.insert(
+                format!("{JAAS}{name}"),
+                Setting { origin: format!("{origin}: {name}"), value },
+            );
+        }
+    }
+
+    /// The settings that were not taken, with their keys.
+    pub(super) fn remaining(&self) -> impl Iterator<Item = (&str, &Setting)> {
+        self.settings.iter().map(|(key, setting)| (key.as_str(), setting))
     }
 
     /// A note that names the keys that were not taken.

@@ -19,20 +19,26 @@ impl Providers {
         Providers(names.split(',').map(str::trim).filter_map(provider).collect())
     }
 
-    /// `text` with every placeholder replaced. Replacements are not searched again.
-    pub(super) fn resolve(&self, mut text: &str) -> Result<String, String> {
-        let mut resolved = String::new();
+    /// `text` with every placeholder replaced. Replacements are not searched again. The result is
+    /// trimmed, as in Kafka's Java client.
+    pub(super) fn resolve(&self, original: &str) -> Result<String, String> {
+        let (mut resolved, mut text) = (String::new(), original);
         while let Some((before, rest)) = text.split_once("${")
             && let Some((inside, after)) = rest.split_once('}')
         {
             resolved.push_str(before);
             match inside.split_once(':') {
-                Some((name, reference)) => resolved.push_str(&self.look_up(name, reference)?),
+                Some((name, reference)) => {
+                    // Inside sasl.jaas.config, trimming the whole would keep a file's last newline.
+                    resolved
+                        .push_str(self.look_up(name, reference)?.trim_end_matches(['\r', '\n']));
+                }
                 None => resolved.extend(["${", inside, "}"]),
             }
             text = after;
         }
-        Ok(resolved + text)
+        resolved.push_str(text);
+        Ok(if resolved == original { resolved } else { resolved.trim().to_owned() })
     }
 
     fn look_up(&self, name: &str, reference: &str) -> Result<String, String> {

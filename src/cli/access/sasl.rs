@@ -1,12 +1,11 @@
 //! The SASL login, from flags and properties.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
-use super::properties::Properties;
+use super::properties::{Properties, Setting};
 use crate::client::sasl::{Login, Mechanism};
 use crate::config::files;
 use crate::engine::tls::Tls;
@@ -49,24 +48,32 @@ impl SaslArguments {
             };
         }
         let named = file.take("sasl.mechanism").or_else(|| file.take("sasl.mechanisms"));
-        let jaas = file.take("sasl.jaas.config").map(|setting| {
+        if let Some(Setting { origin, value }) = file.take("sasl.jaas.config") {
             let form = r#"LoginModule required username="NAME" password="SECRET";"#;
-            jaas_options(&setting.value)
-                .ok_or_else(|| format!("{}: must have the form {form}", setting.origin))
-        });
-        let mut jaas = jaas.transpose()?.unwrap_or_default();
+            let options = jaas_options(&value)
+                .ok_or_else(|| format!("{origin}: must have the form {form}"))?;
+            file.add_options(&origin, options);
+        }
         let mechanism = match (self.sasl, named) {
             (Some(mechanism), _) => mechanism,
             (None, Some(setting)) if setting.value.eq_ignore_ascii_case("OAUTHBEARER") => {
-                return super::oauth::resolve(file, jaas, tls).map(Some);
+                return super::oauth::resolve(file, tls).map(Some);
             }
             (None, Some(setting)) => setting.choice(&Mechanism::ALL).map_err(|error| {
                 format!("{error}, or OAUTHBEARER; use a listener with one of these, or mutual TLS")
             })?,
             (None, None) => Mechanism::ScramSha512,
         };
-        let [user, password] = ["username", "password"]
-            .map(|key| jaas.remove(key).or_else(|| Some(file.take(&format!("sasl.{key}"))?.value)));
+        if let Some(setting) = file.take_any(&[], &["tokenauth"])
+            && setting.flag()?
+        {
+            let origin = setting.origin;
+            return Err(format!("{origin}: delegation tokens are not supported; log in as a user"));
+        }
+        let [user, password] = ["username", "password"].map(|key| {
+            let setting = file.take_any(&[], &[key]).or_else(|| file.take(&format!("sasl.{key}")));
+            setting.map(|setting| setting.value)
+        });
         let user = self.user.clone().or(user).ok_or_else(|| {
             let places = "sasl.jaas.config, sasl.username or --user";
             format!("{}: security.protocol uses SASL: name the user in {places}", file.name())
@@ -88,8 +95,8 @@ fn first_line(file: &Path) -> std::io::Result<String> {
 }
 
 /// The options of `Module required key="value" key='value' key=value;`. `None` if a quote is open.
-fn jaas_options(mut rest: &str) -> Option<BTreeMap<String, String>> {
-    let mut options = BTreeMap::new();
+fn jaas_options(mut rest: &str) -> Option<Vec<(String, String)>> {
+    let mut options = Vec::new();
     while let Some((before, after)) = rest.split_once('=') {
         let mut chars = after.trim_start().chars();
         let mut value = String::new();
@@ -106,7 +113,7 @@ fn jaas_options(mut rest: &str) -> Option<BTreeMap<String, String>> {
                 value.extend(chars.by_ref().take_while(|c| !c.is_whitespace() && *c != ';'));
             }
         }
-        options.insert(before.split_whitespace().next_back()?.to_owned(), value);
+        options.push((before.split_whitespace().next_back()?.to_owned(), value));
         rest = chars.as_str();
     }
     Some(options)

@@ -59,6 +59,7 @@ fn errors_and_unused_keys_are_named_without_secrets() {
         ("security.protocol=TLS", ":2: security.protocol = TLS: must be one of PLAINTEXT, SSL,"),
         ("sasl.mechanism=GSSAPI", ":2: sasl.mechanism = GSSAPI: must be one of PLAIN,"),
         ("sasl.jaas.config=M required password=\"hunter2", ":2: sasl.jaas.config: must have"),
+        ("sasl.jaas.config=M required password=hunter2 tokenauth=true;", "tokenauth: delegation"),
         ("sasl.password=hunter2", "name the user"),
         ("sasl.password=hunter2\\u1", ":2: sasl.password: \\u must"),
     ] {
@@ -115,7 +116,7 @@ fn placeholders_are_resolved_or_refused_but_never_sent() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().display();
     fs::write(folder.path().join("secrets"), "word=old\nword=${f:again}\nWord=other").unwrap();
-    fs::write(folder.path().join("word"), "whole file").unwrap();
+    fs::write(folder.path().join("word"), "whole file\r\n").unwrap();
     let password = |value: &str| {
         let text = format!(
             "security.protocol=SASL_PLAINTEXT\nsasl.username=me\nsasl.password={value}\n\
@@ -192,10 +193,14 @@ fn a_bearer_token_is_requested_with_the_client_s_credentials() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let properties = format!(
         "sasl.oauthbearer.token.endpoint.url=http://{}/token\nsasl.jaas.config=M required \
-         clientId='id' clientSecret='hunter2' scope='a b' extension_logicalCluster='c';",
+         clientId='i+d' clientSecret='hunter2' scope='a b' extension_logicalCluster='c' \
+         oauth.audience=k;\nsasl.oauthbearer.header.urlencode=true\nsasl.login.retry.backoff.ms=1\n\
+         sasl.login.callback.handler.class=a.OAuthBearerLoginCallbackHandler\n\
+         sasl.login.refresh.window.factor=0.8",
         listener.local_addr().unwrap()
     );
     let responses = [
+        "503 Service Unavailable\r\n\r\n",
         "200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n{\"acc\r\n11\r\ness_token\":\"abc\"}\r\n0\r\n\r\n",
         "401 Unauthorized\r\n\r\n{\"error\":\"invalid_client\"}",
     ];
@@ -203,7 +208,7 @@ fn a_bearer_token_is_requested_with_the_client_s_credentials() {
         responses.map(|response| {
             let (mut socket, _) = listener.accept().unwrap();
             let mut request = Vec::new();
-            while !request.ends_with(b"grant_type=client_credentials&scope=a%20b") {
+            while !request.ends_with(b"grant_type=client_credentials&scope=a%20b&audience=k") {
                 let mut byte = [0];
                 socket.read_exact(&mut byte).unwrap();
                 request.extend(byte);
@@ -216,6 +221,28 @@ fn a_bearer_token_is_requested_with_the_client_s_credentials() {
     assert_eq!(message, "n,,\x01auth=Bearer abc\x01logicalCluster=c\x01\x01");
     let error = bearer_message(&properties).unwrap_err();
     assert!(error.contains("401 Unauthorized, invalid_client") && !error.contains("hunter2"));
-    let [request, _] = server.join().unwrap();
-    assert!(request.starts_with("POST /token ") && request.contains("Basic aWQ6aHVudGVyMg==\r\n"));
+    let [request, ..] = server.join().unwrap();
+    assert!(
+        request.starts_with("POST /token ") && request.contains("Basic aSUyQmQ6aHVudGVyMg==\r\n")
+    );
+}
+
+#[test]
+fn a_setting_that_affects_the_token_request_is_read_or_refused_by_name() {
+    for (option, property, expected) in [
+        ("ssl.truststore.location=absent", "", ": ssl.truststore.location = absent: No such"),
+        ("oauth.ssl.truststore.location=absent", "", "oauth.ssl.truststore.location = absent: No"),
+        ("", "https.ca.location=absent", ":5: https.ca.location = absent: No such"),
+        ("", "sasl.login.read.timeout.ms=soon", "timeout.ms = soon: must be a whole number"),
+        ("oauth.refresh.token=hunter2", "", "oauth.refresh.token: is not supported"),
+        ("", "sasl.oauthbearer.grant.type=jwt-bearer", "grant.type: is not supported"),
+        ("", "sasl.login.callback.handler.class=a.Own", "handler.class: is not supported"),
+    ] {
+        let properties = format!(
+            "sasl.oauthbearer.token.endpoint.url=https://127.0.0.1:0/\n\
+             sasl.jaas.config=M required clientId=id clientSecret=hunter2 {option};\n{property}"
+        );
+        let error = bearer_message(&properties).unwrap_err();
+        assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
+    }
 }

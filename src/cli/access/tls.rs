@@ -24,7 +24,7 @@ const KEY: &[&str] = &["ssl.keystore.key", "ssl.key.location", "ssl.key.pem"];
 const NO_CERTIFICATE: &str =
     "must have a certificate in PEM, which begins with -----BEGIN CERTIFICATE";
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(super) struct TlsArguments {
     /// Encrypt connections (TLS), for Kafka's SSL and SASL_SSL listeners
     #[arg(long)]

@@ -12,9 +12,7 @@ use crate::cli::exit::{Exit, Failure};
 use crate::client::blocking::{Client, ClientError, accepted};
 use crate::client::describe::Partition;
 use crate::types::{BrokerId, ErrorCode, PartitionId};
-use crate::wire::{
-    ApiKey, ElectLeadersRequest, ElectLeadersResponse, ElectLeadersTopic, Request, Response,
-};
+use crate::wire::{ApiKey, ElectLeadersRequest, ElectLeadersResponse, ElectLeadersTopic};
 
 /// KIP-966's.
 const VERSION: i16 = 3;
@@ -157,11 +155,11 @@ fn ask(
             .leader
             .map(|leader| vec![BrokerId(leader); arguments.partition.len()]),
     });
-    let request = Request::ElectLeaders(ElectLeadersRequest {
+    let request = ElectLeadersRequest {
         election_type: arguments.election_type.code(),
         topics: topic.map(|topic| vec![topic]),
         timeout_ms: timeout_ms(arguments),
-    });
+    };
     // Older versions would drop the election type or the designated leader.
     let needed = i16::from(arguments.election_type.code());
     let needed = if needed > 1 { VERSION } else { needed };
@@ -169,10 +167,7 @@ fn ask(
         let message = format!("this election type needs ElectLeaders version {needed}");
         accepted("elect leaders", ErrorCode::UnsupportedVersion.code(), Some(&message))?;
     }
-    match client.call(VERSION, &request).map_err(outcome_unknown)? {
-        Response::ElectLeaders(response) => Ok(response),
-        _ => Err(client.unexpected(ApiKey::ElectLeaders).into()),
-    }
+    Ok(client.request(VERSION, request).map_err(outcome_unknown)?)
 }
 
 /// Without a connection the command cannot see an election that the controller has received.

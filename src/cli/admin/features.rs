@@ -10,7 +10,7 @@ use crate::cli::exit::{Exit, Failure};
 use crate::client::blocking::{Client, accepted};
 use crate::client::versions;
 use crate::protocol::metadata::ELR_FEATURE;
-use crate::wire::{ApiKey, Request, Response};
+use crate::wire::{ApiKey, Response};
 
 /// The first version that lists features whose range begins at level 0.
 const API_VERSIONS_VERSION: i16 = 4;
@@ -127,10 +127,7 @@ fn change(
     };
     let request =
         UpdateFeaturesRequest::default().with_feature_updates(updates.iter().map(key).collect());
-    let response = client.call(UPDATE_FEATURES_VERSION, &Request::UpdateFeatures(request))?;
-    let Response::UpdateFeatures(response) = response else {
-        return Err(client.unexpected(ApiKey::UpdateFeatures).into());
-    };
+    let response = client.request(UPDATE_FEATURES_VERSION, request)?;
     accepted(action, response.error_code, response.error_message.as_deref())?;
     // Before version 2, each feature has its own outcome.
     for result in &response.results {

@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::{AdminError, ClusterArguments, table};
 use crate::cli::exit::{Exit, Failure};
 use crate::client::blocking::{Client, accepted};
-use crate::wire::{ApiKey, Request, Response};
+use crate::wire::ApiKey;
 
 const VERSION: i16 = 0;
 
@@ -105,10 +105,7 @@ fn alter(client: &mut Client, requested: &Requested<'_>) -> Result<(), AdminErro
         .with_name(TopicName(topic.to_owned().into()))
         .with_partitions(vec![partition]);
     let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
-    let response = client.call(VERSION, &Request::AlterPartitionReassignments(request))?;
-    let Response::AlterPartitionReassignments(response) = response else {
-        return Err(client.unexpected(ApiKey::AlterPartitionReassignments).into());
-    };
+    let response = client.request(VERSION, request)?;
     accepted(&what, response.error_code, response.error_message.as_deref())?;
     let outcome = response.responses.iter().flat_map(|topic| &topic.partitions).next();
     let outcome = outcome.ok_or_else(|| client.unexpected(ApiKey::AlterPartitionReassignments))?;
@@ -117,10 +114,7 @@ fn alter(client: &mut Client, requested: &Requested<'_>) -> Result<(), AdminErro
 
 fn list(client: &mut Client) -> Result<Listed, AdminError> {
     let request = ListPartitionReassignmentsRequest::default().with_topics(None);
-    let response = client.call(VERSION, &Request::ListPartitionReassignments(request))?;
-    let Response::ListPartitionReassignments(response) = response else {
-        return Err(client.unexpected(ApiKey::ListPartitionReassignments).into());
-    };
+    let response = client.request(VERSION, request)?;
     accepted("list reassignments", response.error_code, response.error_message.as_deref())?;
     let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
     let mut reassignments = Vec::new();

@@ -18,7 +18,8 @@ use crate::compare::gate::Judgement;
 use crate::results::schema::RunResult;
 use crate::results::{folder, time};
 use crate::system::child::end_with_parent;
-use crate::types::EngineKind;
+use crate::types::Engine;
+use crate::types::cold::ColdSort;
 
 use super::super::exit::{Exit, Failure};
 use super::super::workloads::Overrides;
@@ -51,7 +52,7 @@ pub struct Arguments {
     quick: bool,
     /// Run every cell on this engine
     #[arg(long, value_parser = run::engine_parser())]
-    engine: Option<EngineKind>,
+    engine: Option<Engine>,
     /// Slow this program's runs down, to test the gate
     #[arg(long, value_name = "PERCENT", value_parser = share::parse, hide = true)]
     inject_slowdown: Option<f64>,
@@ -112,7 +113,7 @@ impl Arguments {
                 let Some(result) = result else { return Ok(session) };
                 results.push((side, result));
             }
-            results.sort_by_key(|(side, _)| *side == Side::New);
+            results.cold_sort_by_key(|(side, _)| *side == Side::New);
             let mut results = results.into_iter().map(|(_, result)| result);
             session.rounds.extend(results.next().zip(results.next()));
         }

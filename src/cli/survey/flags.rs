@@ -53,7 +53,7 @@ pub(super) struct NeedFlags {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Sizes and limits")]
 pub(super) struct TuningFlags {
-    /// The most that all replicas together may write [default: 250GB for each device]
+    /// The most that all replicas together may write [default: 250GB for each device, more for steady state]
     #[arg(long, value_name = "SIZE", value_parser = size)]
     max_write: Option<u64>,
     /// Event loops of each broker, except at light load [default: by the cores]
@@ -111,9 +111,10 @@ impl TuningFlags {
     pub(super) fn options(&self, need: Option<Need>) -> Options {
         let settings = self.set.iter().cloned().collect();
         let linger_us = settings::duration(&settings, "linger").map(|it| it.as_micros() as u64);
+        let partitions = need.as_ref().and_then(|need| need.partitions);
         Options {
             need: need.map(|need| Need { linger_us, ..need }),
-            sizes: Sizes { shards: self.shards, driver_threads: self.driver_threads },
+            sizes: Sizes { shards: self.shards, driver_threads: self.driver_threads, partitions },
             write_bytes_max: self.max_write,
             outage: self.outage.unwrap_or_default(),
             settings,

@@ -1,4 +1,4 @@
-//! Newer requests expressed in what older brokers serve.
+//! Translates newer requests for brokers that do not support them.
 
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::describe_topic_partitions_response::{
@@ -8,6 +8,7 @@ use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{DescribeClusterResponse, DescribeTopicPartitionsResponse};
 
 use super::{Client, ClientError};
+use crate::types::cold::ColdSort;
 use crate::wire::{Request, Response};
 
 /// `request` without the fields that `version` lacks; `None` if it needs no change.
@@ -47,7 +48,7 @@ impl Client {
             Request::DescribeTopicPartitions(request) => {
                 let names: Vec<_> = request.topics.iter().map(|one| one.name.clone()).collect();
                 let mut topics = self.metadata((!names.is_empty()).then_some(names))?.topics;
-                topics.sort_by(|a, b| a.name.cmp(&b.name));
+                topics.cold_sort_by(|a, b| a.name.cmp(&b.name));
                 let response = DescribeTopicPartitionsResponse::default()
                     .with_topics(topics.into_iter().map(describe).collect());
                 Some(Response::DescribeTopicPartitions(response))
@@ -58,7 +59,7 @@ impl Client {
 }
 
 fn describe(mut topic: MetadataResponseTopic) -> DescribeTopicPartitionsResponseTopic {
-    topic.partitions.sort_by_key(|partition| partition.partition_index);
+    topic.partitions.cold_sort_by_key(|partition| partition.partition_index);
     let partitions = topic.partitions.into_iter().map(|partition| {
         DescribeTopicPartitionsResponsePartition::default()
             .with_error_code(partition.error_code)

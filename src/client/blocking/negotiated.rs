@@ -15,7 +15,7 @@ use super::{Client, ClientError, accepted};
 use crate::client::access::Access;
 use crate::client::versions;
 use crate::types::ErrorCode;
-use crate::wire::{ApiKey, Request, Response, VersionRange};
+use crate::wire::{ApiKey, Request, Response, TypedRequest, VersionRange};
 
 const METADATA_VERSION: i16 = 12;
 
@@ -53,15 +53,33 @@ impl Client {
     pub(crate) fn version(&mut self, api: ApiKey, newest: i16) -> Result<Option<i16>, ClientError> {
         if self.versions.is_none() {
             // Every broker serves version 0.
-            let request = Request::ApiVersions(ApiVersionsRequest::default());
-            let Response::ApiVersions(response) = self.ask(0, &request)? else {
-                return Err(self.unexpected(ApiKey::ApiVersions));
-            };
+            let request = ApiVersionsRequest::default();
+            let response = self.request_in(0, request)?;
             accepted("list API versions", response.error_code, None)?;
             self.versions = Some(response);
         }
         let usable = VersionRange { min: api.codec_range().min, max: newest };
         Ok(self.versions.as_ref().and_then(|served| versions::newest(served, api, usable)))
+    }
+
+    /// As [`Client::call`], but takes and returns the bodies of one API.
+    pub(crate) fn request<R: TypedRequest>(
+        &mut self,
+        newest: i16,
+        body: R,
+    ) -> Result<R::Response, ClientError> {
+        let request = body.into_request();
+        R::response_body(self.call(newest, &request)?).ok_or_else(|| self.unexpected(request.api()))
+    }
+
+    /// Sends `body` in exactly `version`, without negotiation or routing.
+    pub(crate) fn request_in<R: TypedRequest>(
+        &mut self,
+        version: i16,
+        body: R,
+    ) -> Result<R::Response, ClientError> {
+        let request = body.into_request();
+        R::response_body(self.ask(version, &request)?).ok_or_else(|| self.unexpected(request.api()))
     }
 
     /// Sends `request` in the negotiated version. NOT_CONTROLLER is followed once: brokers of a
@@ -154,8 +172,7 @@ impl Client {
         }
         let request = SaslHandshakeRequest::default().with_mechanism("PLAIN".into());
         let mut client = Client::connect_as(&self.access, &self.address, self.timeout).ok()?;
-        let response = client.ask(1, &Request::SaslHandshake(request));
-        let Response::SaslHandshake(response) = response.ok()? else { return None };
+        let response = client.request_in(1, request).ok()?;
         let mechanisms: Vec<&str> = response.mechanisms.iter().map(|name| name.as_str()).collect();
         let message = format!(
             "the listener requires SASL ({}): pass --user and --sasl, or --command-config",

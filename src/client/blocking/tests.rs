@@ -1,4 +1,4 @@
-//! Against listeners of this process.
+//! Tests the client against listeners in this process.
 
 use std::net::TcpListener;
 
@@ -18,7 +18,7 @@ fn every_address_of_a_name_is_tried() {
     let names: Vec<SocketAddr> =
         ("localhost", 1).to_socket_addrs().expect("a hosts file").collect();
     for ip in ["127.0.0.1", "::1"] {
-        // A host that knows localhost by one address has nothing to choose from.
+        // Skip an address that `localhost` does not resolve to on this host.
         if names.iter().any(|name| name.ip().to_string() == ip) {
             let (listener, name) = one_of_two(ip);
             let found =
@@ -38,7 +38,7 @@ fn an_address_that_refuses_is_said_to_refuse() {
     }
 }
 
-/// What Kafka's listener answers to a request that is no TLS: an alert.
+/// A TLS listener responds to a plaintext request with an alert.
 #[test]
 fn a_listener_with_tls_is_told_apart() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");

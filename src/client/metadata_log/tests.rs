@@ -1,4 +1,4 @@
-//! What each kind of reader makes of records that it knows and of others.
+//! Tests both policies with known and unknown records.
 
 use super::*;
 use crate::record::BatchBuilder;
@@ -29,7 +29,7 @@ fn known(base: i64, levels: &[i16]) -> Bytes {
     batch(base, &values.iter().map(|value| &value[..]).collect::<Vec<_>>())
 }
 
-/// Offsets of the records and the words about others.
+/// The offsets of decoded records, and the notes about skipped ones.
 #[derive(Debug, Default, PartialEq)]
 struct Taken {
     offsets: Vec<i64>,

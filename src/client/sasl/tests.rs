@@ -42,8 +42,8 @@ fn a_broker_that_breaks_the_rules_gets_no_proof() {
         ("r=mine,s=QQ==,i=4096", "nonce"),
         ("r=other-1,s=QQ==,i=4096", "nonce"),
         ("r=mine-1,s=?,i=4096", "salt"),
-        ("r=mine-1,s=QQ==,i=1", "rounds"),
-        ("r=mine-1,s=QQ==,i=4000000000", "rounds"),
+        ("r=mine-1,s=QQ==,i=1", "iteration count"),
+        ("r=mine-1,s=QQ==,i=4000000000", "iteration count"),
         ("", "nonce"),
     ] {
         let refused = talk(Mechanism::ScramSha512, "u", "mine").answered(answer(first));

@@ -444,3 +444,19 @@ fn single_values_replace_an_interval_that_says_nothing() {
     let table = systems::text(&both, 1);
     assert!(table.contains("too few repeats: 1.00, 2.50") && !table.contains(" to "), "{table}");
 }
+
+fn failed_figures(report: Report) -> Vec<String> {
+    let figures = gate::judge(report, LIMITS).figures.into_iter();
+    figures.filter(|it| it.decision == Decision::Regression).map(|it| it.figure).collect()
+}
+
+#[test]
+fn a_gate_fails_on_what_only_consumers_feel() {
+    let (base, slow) = (result(&STEADY), result(&scaled(&STEADY, 2.0)));
+    let mut new = base.clone();
+    for (repeat, slow) in new.cells[0].repeats.iter_mut().zip(&slow.cells[0].repeats) {
+        repeat.consumed = slow.consumed.clone();
+    }
+    let failed = failed_figures(compare(&base, &new, &gate_options()).unwrap());
+    assert_eq!(failed, ["consumed p50", "consumed p99"]);
+}

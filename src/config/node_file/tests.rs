@@ -23,6 +23,7 @@ fn broker() -> BrokerConfig {
         segment_preparation = "zero-fill"
         journal_directory = "journal-1"
         journal_bytes = "4MiB"
+        stripe_brokers = 5
         [group]
         size_max = 7
         [offsets_topic]
@@ -47,6 +48,8 @@ fn a_broker_file_reads_back_as_it_was_written() {
         preparation: Some(Preparation::ZeroFill),
         journal_directory: Some("/run/journal-1".into()),
         journal_bytes: 4 << 20,
+        named_engine: None,
+        stripe_brokers: 5,
     };
     assert_eq!(broker.storage, storage);
 
@@ -56,6 +59,14 @@ fn a_broker_file_reads_back_as_it_was_written() {
     let text = broker.to_toml().expect("an UTF-8 path");
     let again = BrokerConfig::from_text(Path::new("/run/broker.toml"), &text);
     assert_eq!(again.expect("what was written"), broker);
+}
+
+#[test]
+fn a_broker_file_keeps_its_engine_or_the_lack_of_one() {
+    for engine in Engine::ALL.map(|(_, engine)| Some(engine)).into_iter().chain([None]) {
+        let text = broker().on_engine(engine).to_toml().unwrap();
+        assert_eq!(BrokerConfig::from_text(Path::new("b"), &text).unwrap().named_engine(), engine);
+    }
 }
 
 #[test]

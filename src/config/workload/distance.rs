@@ -1,14 +1,17 @@
-//! Checks of the emulated distances against the zones and the matrix.
+//! Checks of the emulated distances against the zones, the matrix and the timeouts.
 
 use std::time::Duration;
 
-use super::Workload;
+use super::{Cluster, Workload};
 use crate::config::read::ConfigError;
 use crate::config::typed::Reader;
 use crate::config::units::show_duration;
 use crate::experiment::replication::later_settings::LaterSettings;
 use crate::experiment::replication::zones::{OWN_ZONE, Site};
 use crate::types::BrokerId;
+
+/// A leader's lease runs from sending one append, and must last until the response to the next.
+const ROUND_TRIPS_PER_ELECTION_TIMEOUT: u32 = 3;
 
 impl Workload {
     /// Whether any cell has an emulated round trip.
@@ -23,10 +26,9 @@ impl Workload {
     }
 }
 
-/// Also notes where cells will differ in something that the matrix does not name.
 pub(super) fn check(
     reader: &Reader<'_, LaterSettings>,
-    workload: &mut Workload,
+    workload: &Workload,
 ) -> Result<(), ConfigError> {
     let (zones, brokers) = (&workload.cluster.zones, workload.cluster.brokers);
     let LaterSettings { zone_jitter, driver_zone, .. } = workload.cluster.later_settings();
@@ -39,7 +41,7 @@ pub(super) fn check(
         return Err(reader.clash("zone_jitter", show_duration(*zone_jitter), "zone_rtt", problem));
     }
     let ids = (1..).map(BrokerId).take(brokers);
-    let mut names = Vec::from_iter(ids.clone().map(|id| zones.name(Site::Broker(id))));
+    let mut names = Vec::from_iter(ids.map(|id| zones.name(Site::Broker(id))));
     names.push(OWN_ZONE.to_owned());
     names.sort_unstable();
     names.dedup();
@@ -47,17 +49,39 @@ pub(super) fn check(
         let problem = format!("must be one of {}", names.join(", "));
         return Err(reader.clash("driver_zone", driver_zone.clone(), "zone_rtt", problem));
     }
-    let near = ids.filter(|id| !zones.are_apart(Site::Driver, Site::Broker(*id))).count();
-    let is_uneven = |partitions: &u32| !(*partitions as usize).is_multiple_of(brokers);
-    if (1..brokers).contains(&near)
-        && workload.matrix.zone_rtts.iter().any(|round_trip| !round_trip.is_zero())
-        && workload.matrix.partitions.iter().any(is_uneven)
-    {
-        workload.notes.push(format!(
-            "the driver shares a zone with {near} of {brokers} brokers, and leaders change from \
-             cell to cell, so rows may differ by a zone_rtt for that alone; set \
-             cluster.driver_zone = \"{OWN_ZONE}\", or use a multiple of {brokers} partitions"
-        ));
+    Ok(())
+}
+
+/// Refuses timeouts with which the cluster could not start at the longest distance.
+pub(super) fn check_timeouts(
+    reader: &Reader<'_, Cluster>,
+    workload: &Workload,
+) -> Result<(), ConfigError> {
+    let (cluster, zones) = (&workload.cluster, &workload.cluster.zones);
+    let zone_rtt = workload.matrix.zone_rtts.iter().copied().max().unwrap_or_default();
+    let to_controller = |site| zones.round_trip(site, Site::Controller(0), zone_rtt);
+    let refuse = |key: &str, value: Duration, problem: String| {
+        Err(reader.clash(key, show_duration(value), "controllers", problem))
+    };
+    let voters = (1..cluster.controllers).map(Site::Controller).map(to_controller).max();
+    if let Some(round_trip) = voters.filter(|it| !it.is_zero()) {
+        let least = ROUND_TRIPS_PER_ELECTION_TIMEOUT * (round_trip + zones.jitter() / 2);
+        if cluster.controller_election_timeout < least {
+            let [least, round_trip] = [least, round_trip].map(show_duration);
+            let problem =
+                format!("must be at least {least} with a zone_rtt of {round_trip} between voters");
+            let timeout = cluster.controller_election_timeout;
+            return refuse("controller_election_timeout", timeout, problem);
+        }
+    }
+    let brokers = (1..).map(BrokerId).take(cluster.brokers).map(Site::Broker);
+    let round_trip = brokers.map(to_controller).max().unwrap_or_default();
+    if cluster.session_timeout <= round_trip {
+        let problem = format!(
+            "must be longer than a broker's round trip to the controller, {}",
+            show_duration(round_trip)
+        );
+        return refuse("session_timeout", cluster.session_timeout, problem);
     }
     Ok(())
 }
@@ -89,11 +113,21 @@ mod tests {
     }
 
     #[test]
-    fn a_driver_beside_some_leaders_is_noted() {
-        let notes = |rest| read(&format!("cluster.zone_rtt = '1ms'\n{rest}")).unwrap().notes.len();
-        assert_eq!(notes("cluster.zones = 'a,b,c'"), 1);
-        assert_eq!(notes("cluster.zones = 'a,b,c'\nmatrix.partitions = [6]"), 0);
-        assert_eq!(notes(""), 0);
+    fn timeouts_must_allow_for_the_distance() {
+        let with = |keys: &str| read(&format!("matrix.zone_rtt = [0, '400ms']\n[cluster]\n{keys}"));
+        for (keys, words) in [
+            ("controllers = 3", ["controller_election_timeout", "at least 1s200ms"]),
+            (
+                "session_timeout = '400ms'\nheartbeat_interval = '50ms'",
+                ["session_timeout", "round trip"],
+            ),
+        ] {
+            let error = with(keys).expect_err(keys);
+            assert!(words.iter().all(|it| error.contains(it)), "{error}");
+        }
+        for keys in ["zones = 'a'", "controller_election_timeout = '1200ms'"] {
+            with(&format!("controllers = 3\n{keys}")).expect(keys);
+        }
     }
 
     #[test]

@@ -13,6 +13,7 @@ use crate::experiment::rebalance::event::{GroupEvent, GroupEventKind, MemberRole
 use crate::experiment::rebalance::group::{Group, OffsetsTopic, Policy};
 use crate::experiment::rebalance::upgrade;
 use crate::experiment::rebalance::varied::Varied;
+use crate::types::cold::ColdSort;
 
 use super::fault::RawFault;
 use super::{Cluster, Load};
@@ -33,6 +34,20 @@ impl GroupExperiment {
     pub fn reconciles(&self) -> bool {
         let mut groups = self.varied.groups(self.group).into_iter();
         groups.any(|group| group.policy == Policy::ServerReconcile)
+    }
+
+    /// Names the policies that have no deferral, and so no initial delay.
+    pub(super) fn initial_delay_note(&self) -> Option<String> {
+        let deferring = [Policy::CoopDeferred, Policy::CoopIncremental, Policy::Connect];
+        let used = Policy::ALL.iter().filter(|(_, policy)| self.varied.policy.contains(policy));
+        let others = used.filter(|(_, policy)| !deferring.contains(policy));
+        let names = Vec::from_iter(others.map(|(name, _)| *name)).join(", ");
+        (!self.group.initial_delay.is_zero() && !names.is_empty()).then(|| {
+            format!(
+                "group.initial_delay has no effect under {names}: only coop-deferred, \
+                 coop-incremental and connect delay the first assignment"
+            )
+        })
     }
 
     /// When the last of its events is over; zero without any.
@@ -100,7 +115,7 @@ pub(super) fn read(
             return Err(source.refused("group_event.kind", kind.span(), kind.get_ref(), problem));
         }
     }
-    events.sort_by_key(|event| event.at);
+    events.cold_sort_by_key(|event| event.at);
     Ok(GroupExperiment { group, varied, events })
 }
 

@@ -5,6 +5,7 @@
 
 mod backlog;
 mod distance;
+mod engines;
 mod fault;
 mod group;
 pub(crate) mod input;
@@ -36,8 +37,6 @@ pub use target::{Link, Role, Target};
 
 use std::path::Path;
 use std::time::Duration;
-
-use crate::types::EngineKind;
 
 use super::{ConfigError, defaults, files, read};
 
@@ -127,12 +126,6 @@ impl Workload {
     /// The same cells, slowed down on purpose: `--inject-slowdown`.
     pub fn slowed_down(mut self, share: f64) -> Workload {
         self.load.injected_slowdown = share;
-        self
-    }
-
-    /// The same cells on one engine: `--engine`.
-    pub fn on_engine(mut self, engine: EngineKind) -> Workload {
-        self.matrix.engines = vec![engine];
         self
     }
 }

@@ -10,14 +10,15 @@ use crate::config::read::{ConfigError, Field, Source};
 use crate::config::typed::{Known, MatrixReader, Raw, RawLists, Reader};
 use crate::config::units::Scalar;
 use crate::config::{defaults, election, units};
-use crate::experiment::keys::Table;
+use crate::experiment::keys::{ReadLists, Table, key};
 use crate::experiment::rebalance::group::{Group, OffsetsTopic};
 use crate::experiment::rebalance::varied::Varied;
 use crate::experiment::replication::election::ElectionConfig;
 use crate::experiment::replication::later_settings::LaterSettings;
 use crate::experiment::replication::load::FlushTable;
 use crate::experiment::replication::matrix::RECORD_BYTES_MIN;
-use crate::types::{Acks, DurabilityMode, Replication, UncleanRecovery};
+use crate::experiment::values::choice;
+use crate::types::{Acks, DurabilityMode, Engine, Replication, UncleanRecovery};
 
 use super::fault::{self, RawFault};
 use super::group::{self, GroupExperiment, RawGroup, RawGroupEvent};
@@ -88,7 +89,7 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
         let limit = raw.cluster.get("message_bytes_max");
         return Err(source.clash(batch_bytes, shown, problem, (MESSAGE_LIMIT, &limit)));
     }
-    let matrix = matrix(&source, &raw, &cluster, &load)?;
+    let matrix = matrix(&source, &raw, &mut cluster, &load)?;
     let acks = raw.matrix.get("acks");
     if matrix.pacings.contains(&Pacing::Closed) && matrix.acks.contains(&Acks::None) {
         let problem =
@@ -127,7 +128,11 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
         workload.notes.extend(strategy_note(&workload));
     }
     check_journal_directory(&source, &raw.cluster, &workload)?;
-    super::distance::check(&later, &mut workload)?;
+    super::distance::check(&later, &workload)?;
+    let reader =
+        Reader { source: &source, prefix: "cluster.", raw: &raw.cluster.within::<Cluster>("") };
+    super::distance::check_timeouts(&reader, &workload)?;
+    workload.notes.extend(workload.group.as_ref().and_then(GroupExperiment::initial_delay_note));
     super::backlog::check(&Reader { source: &source, prefix: "load.", raw: &raw.load }, &workload)?;
     Ok(workload)
 }
@@ -314,7 +319,7 @@ fn load(source: &Source<'_>, workload: &RawWorkload) -> Result<Load, ConfigError
 fn matrix(
     source: &Source<'_>,
     raw: &RawWorkload,
-    cluster: &Cluster,
+    cluster: &mut Cluster,
     load: &Load,
 ) -> Result<Matrix, ConfigError> {
     let length = |key: String| raw.matrix.get(&key).map(|list| (key, list.get_ref().len()));
@@ -334,7 +339,15 @@ fn matrix(
         lists: &raw.matrix.within::<Matrix>(""),
         elsewhere: (cluster_reader, Reader { source, prefix: "load.", raw: &raw.load }),
     };
-    let mut matrix = Matrix { flush, ..Matrix::read(&reader)? };
+    // Engines are read apart, since two of one kind would count as a value listed twice.
+    let engines = reader.several("engine", &key(Engine::Uring, choice(&Engine::ALL)))?;
+    if raw.matrix.get("engine").is_some() || raw.cluster.get("engine").is_some() {
+        cluster.set_engines(&engines);
+    }
+    let engines = engines.into_iter().map(Engine::kind).collect();
+    let reader =
+        MatrixReader { lists: &raw.matrix.within::<Matrix>("").without("engine"), ..reader };
+    let mut matrix = Matrix { flush, engines, ..Matrix::read(&reader)? };
     if raw.matrix.get("isr_expand").is_none() {
         matrix.isr_expands = vec![defaults::isr_expand(&cluster.election)];
     }

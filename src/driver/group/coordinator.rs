@@ -1,12 +1,12 @@
-//! A member's connections to its coordinator: three, since answers on one of them keep the order of
-//! their requests (spec/rebalancing.md 6.1), or a single one.
+//! A member's connections to its coordinator. Responses on a connection are ordered, so by default
+//! rounds, commits and heartbeats each have their own (spec/rebalancing.md 6.1).
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use bytes::BytesMut;
 
-use super::asking::{self, Meaning, Names};
+use super::messages::{self, Decoded, Names};
 use crate::driver::CLIENT_ID;
 use crate::engine::{ConnectionId, Io};
 use crate::measure::group::observed::{Exchange, GroupApi};
@@ -15,129 +15,135 @@ use crate::protocol::group::subscription::EmbeddedProtocol;
 use crate::types::{ErrorCode, MonotonicTime};
 use crate::wire;
 
-/// In the order of [`Coordinator::lines`], if there is one for each.
+/// The purpose of each connection, by index, unless they share one.
 const CONNECTIONS: [Connection; 3] =
     [Connection::Rounds, Connection::Commits, Connection::Heartbeats];
 
-struct Asked {
+struct PendingRequest {
     correlation_id: i32,
     request: RequestId,
     api: GroupApi,
-    /// Of the round that is synced.
+    /// For a SyncGroup request, the protocol needed to decode the assignment.
     protocol: Option<EmbeddedProtocol>,
     sent: MonotonicTime,
     frame_bytes: usize,
     embedded_bytes: usize,
 }
 
-struct Line {
+struct Channel {
     connection: ConnectionId,
     is_up: bool,
-    asked: VecDeque<Asked>,
+    pending: VecDeque<PendingRequest>,
 }
 
-/// The coordinator as one member reaches it.
+/// One member's connections to the coordinator.
 pub(super) struct Coordinator {
-    lines: Vec<Line>,
+    channels: Vec<Channel>,
     next_correlation_id: i32,
 }
 
-/// What a frame was.
-pub(super) struct Heard {
+/// A response, matched to its request.
+pub(super) struct Completed {
     pub(super) request: RequestId,
     pub(super) answer: Answer,
     pub(super) exchange: Exchange,
 }
 
 impl Coordinator {
-    /// Starts to connect to the broker at `address`; once if everything `shares` a connection.
+    /// Starts connecting to `address`. With `shares`, all requests use one connection.
     pub(super) fn connect(io: &mut dyn Io, address: SocketAddr, shares: bool) -> Coordinator {
         let count = if shares { 1 } else { CONNECTIONS.len() };
-        let line =
-            |_| Line { connection: io.connect(address), is_up: false, asked: VecDeque::new() };
-        Coordinator { lines: (0..count).map(line).collect(), next_correlation_id: 0 }
+        let channel =
+            |_| Channel { connection: io.connect(address), is_up: false, pending: VecDeque::new() };
+        Coordinator { channels: (0..count).map(channel).collect(), next_correlation_id: 0 }
     }
 
-    /// Whether `connection` is one of these.
     pub(super) fn owns(&self, connection: ConnectionId) -> bool {
-        self.lines.iter().any(|line| line.connection == connection)
+        self.channels.iter().any(|channel| channel.connection == connection)
     }
 
-    /// One of them is up; whether all are now.
+    /// Marks `connection` as established. Returns whether all connections are up.
     pub(super) fn on_connected(&mut self, connection: ConnectionId) -> bool {
-        for line in self.lines.iter_mut().filter(|line| line.connection == connection) {
-            line.is_up = true;
+        for channel in self.channels.iter_mut().filter(|channel| channel.connection == connection) {
+            channel.is_up = true;
         }
-        self.lines.iter().all(|line| line.is_up)
+        self.channels.iter().all(|channel| channel.is_up)
     }
 
-    /// Ends them.
+    /// Closes all connections.
     pub(super) fn hang_up(self, io: &mut dyn Io) {
-        self.lines.iter().for_each(|line| io.close(line.connection));
+        self.channels.iter().for_each(|channel| io.close(channel.connection));
     }
 
-    /// Sends `request`.
-    pub(super) fn ask(
+    /// Sends `request` on the connection for its kind.
+    pub(super) fn send_request(
         &mut self,
         io: &mut dyn Io,
         names: &Names,
         id: RequestId,
         request: &Request,
     ) -> Result<(), wire::WireError> {
-        let api = asking::api(request);
-        let (message, embedded_bytes) = asking::encoded(names, request);
+        let api = messages::api(request);
+        let (message, embedded_bytes) = messages::encoded(names, request);
         let correlation_id = self.next_correlation_id;
-        let (_, version) = asking::version(api);
+        let (_, version) = messages::version(api);
         let frame = wire::encode_request(correlation_id, CLIENT_ID, version, &message)?;
         self.next_correlation_id = correlation_id.wrapping_add(1) & i32::MAX;
         let at = CONNECTIONS.iter().position(|one| *one == request.connection()).unwrap_or(0);
-        let at = at.min(self.lines.len() - 1);
+        let at = at.min(self.channels.len() - 1);
         let protocol = match request {
             Request::SyncGroup(sync) => Some(sync.protocol),
             _ => None,
         };
         let (sent, frame_bytes) = (io.now(), frame.len());
-        let asked =
-            Asked { correlation_id, request: id, api, protocol, sent, frame_bytes, embedded_bytes };
-        self.lines[at].asked.push_back(asked);
-        io.send(self.lines[at].connection, frame, &[]);
+        let pending = PendingRequest {
+            correlation_id,
+            request: id,
+            api,
+            protocol,
+            sent,
+            frame_bytes,
+            embedded_bytes,
+        };
+        self.channels[at].pending.push_back(pending);
+        io.send(self.channels[at].connection, frame, &[]);
         Ok(())
     }
 
-    /// The answer in a frame; `None` if it is none that was waited for.
+    /// Decodes a response. Returns `None` if it matches no request in flight.
     pub(super) fn on_frame(
         &mut self,
         names: &Names,
         connection: ConnectionId,
         frame: BytesMut,
         received: MonotonicTime,
-    ) -> Option<Heard> {
-        let line = self.lines.iter_mut().find(|line| line.connection == connection)?;
-        let asked = line.asked.pop_front()?;
-        let frame_bytes = asked.frame_bytes + frame.len();
-        let (api, version) = asking::version(asked.api);
+    ) -> Option<Completed> {
+        let channel = self.channels.iter_mut().find(|channel| channel.connection == connection)?;
+        let pending = channel.pending.pop_front()?;
+        let frame_bytes = pending.frame_bytes + frame.len();
+        let (api, version) = messages::version(pending.api);
         let (correlation_id, response) = wire::parse_response(api, version, frame.freeze()).ok()?;
-        let (meaning, embedded_bytes) = asking::meaning(names, response)?;
-        if correlation_id != asked.correlation_id {
+        let (meaning, embedded_bytes) = messages::decode(names, response)?;
+        if correlation_id != pending.correlation_id {
             return None;
         }
-        let answer = match (meaning, asked.protocol) {
-            (Meaning::Answer(answer), _) => answer,
-            (Meaning::Synced(Ok(bytes)), Some(protocol)) => {
+        let answer = match (meaning, pending.protocol) {
+            (Decoded::Answer(answer), _) => answer,
+            (Decoded::Synced(Ok(bytes)), Some(protocol)) => {
                 let assignment = wire::read_assignment(protocol, &bytes);
                 Answer::SyncGroup(assignment.ok_or(ErrorCode::InconsistentGroupProtocol))
             }
-            (Meaning::Synced(result), _) => {
+            (Decoded::Synced(result), _) => {
                 Answer::SyncGroup(Err(result.err().unwrap_or(ErrorCode::UnknownServerError)))
             }
         };
         let bytes = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         let exchange = Exchange {
-            api: asked.api,
-            took_ns: received.0.saturating_sub(asked.sent.0),
+            api: pending.api,
+            took_ns: received.0.saturating_sub(pending.sent.0),
             frame_bytes: bytes(frame_bytes),
-            embedded_bytes: bytes(asked.embedded_bytes + embedded_bytes),
+            embedded_bytes: bytes(pending.embedded_bytes + embedded_bytes),
         };
-        Some(Heard { request: asked.request, answer, exchange })
+        Some(Completed { request: pending.request, answer, exchange })
     }
 }

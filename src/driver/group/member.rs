@@ -1,4 +1,4 @@
-//! One member: the machine, its connections, its partitions, and what it notes.
+//! One group member: its state machine, connections, partitions and observations.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -9,8 +9,8 @@ use kafka_protocol::messages::GroupId;
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::asking::Names;
 use super::coordinator::Coordinator;
+use super::messages::Names;
 use super::reader::Reader;
 use super::spec::GroupSpec;
 use crate::config::workload::Offers;
@@ -24,16 +24,16 @@ use crate::protocol::group::member::{
 use crate::protocol::group::{GroupPartition, MemberId};
 use crate::types::{ErrorCode, MonotonicTime, Offset, PartitionId};
 
-/// How long an answer to a fetch may take beyond what the leader may hold it back: a broker that
-/// stands still keeps its connections.
+/// How long a fetch may take beyond its maximum wait. A paused broker keeps its connections open,
+/// so only a timeout detects it.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How a member stands, for whoever chooses among them.
+/// A member's state, used to select the target of a group event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// It is in the group, or on its way.
+    /// The member has joined or is joining.
     Member(Membership),
-    /// It is gone.
+    /// The member has left or was killed.
     Gone,
 }
 
@@ -44,7 +44,7 @@ pub struct Membership {
     pub is_leader: bool,
     /// The generation whose assignment is in force; 0 before the first.
     pub generation: i32,
-    /// Partitions that it reads.
+    /// The number of partitions that it reads.
     pub partitions: usize,
 }
 
@@ -54,17 +54,17 @@ pub(super) struct Member {
     names: Names,
     machine: Machine,
     coordinator: Option<Coordinator>,
-    /// What is being committed: one commit is out at most.
+    /// The offsets of the commit in flight. There is at most one such commit.
     committing: Vec<(GroupPartition, Offset)>,
-    /// It waits to be told who coordinates.
-    pub(super) is_looking: bool,
+    /// Whether the member is waiting for a coordinator lookup.
+    pub(super) awaits_coordinator: bool,
     fetchers: Fetchers,
     readers: BTreeMap<u32, Reader>,
     spec: GroupSpec,
     view: Option<View>,
-    /// Whether fetches must be dealt out anew.
-    is_redealt: bool,
-    /// Processes the record at hand until then.
+    /// Whether partitions must be reassigned to fetchers.
+    must_reassign: bool,
+    /// When the simulated processing of the current record ends.
     busy_until: MonotonicTime,
     generation: i32,
     id: Option<MemberId>,
@@ -74,14 +74,14 @@ pub(super) struct Member {
     pub(super) standing: Standing,
 }
 
-/// What a member works with for a moment.
+/// The engine and the observation log, borrowed for one call.
 pub(super) struct Turn<'a> {
     pub(super) io: &'a mut dyn Io,
     pub(super) observed: &'a mut Vec<Observed>,
 }
 
 impl Member {
-    /// Number `number`, which has not joined yet.
+    /// Creates a member that has not joined yet.
     pub(super) fn new(spec: &GroupSpec, number: u32, offers: Offers) -> Member {
         Member {
             number,
@@ -93,12 +93,12 @@ impl Member {
             machine: Machine::new(spec.settings(number, offers)),
             coordinator: None,
             committing: Vec::new(),
-            is_looking: false,
+            awaits_coordinator: false,
             fetchers: Fetchers::new(&spec.topic, FETCH_TIMEOUT),
             readers: BTreeMap::new(),
             spec: spec.clone(),
             view: None,
-            is_redealt: false,
+            must_reassign: false,
             busy_until: MonotonicTime::ZERO,
             generation: -1,
             id: None,
@@ -109,16 +109,15 @@ impl Member {
         }
     }
 
-    /// Its number.
     pub(super) fn number(&self) -> u32 {
         self.number
     }
 
-    /// It is told who leads.
+    /// Applies new topic metadata.
     pub(super) fn on_view(&mut self, turn: &mut Turn<'_>, view: &View) {
         self.view = Some(view.clone());
         self.names.topic_id = view.topic_id;
-        self.is_redealt = true;
+        self.must_reassign = true;
         let partitions = (0_i32..).zip(&view.leaders).map(|(index, _)| GroupPartition {
             topic: self.names.topic.clone(),
             partition: PartitionId(index),
@@ -126,9 +125,9 @@ impl Member {
         self.step(turn, Input::Partitions(partitions.collect()));
     }
 
-    /// It is told who coordinates its group, or that nobody does.
+    /// Handles the result of a coordinator lookup.
     pub(super) fn on_coordinator(&mut self, turn: &mut Turn<'_>, address: Option<SocketAddr>) {
-        self.is_looking = false;
+        self.awaits_coordinator = false;
         match address {
             Some(address) => {
                 let shares = self.spec.group.one_connection;
@@ -138,24 +137,24 @@ impl Member {
         }
     }
 
-    /// It is to leave in order.
+    /// Starts a clean shutdown.
     pub(super) fn leave(&mut self, turn: &mut Turn<'_>) {
         self.is_leaving = true;
         self.step(turn, Input::Leave);
     }
 
-    /// It cannot be in the group.
+    /// Records a fatal error and stops the member.
     fn fail(&mut self, turn: &mut Turn<'_>, trouble: Trouble) {
         self.note(turn, Sight::Failed(trouble));
         self.end(turn);
     }
 
-    /// It ends without a word, as a process that is killed: its sockets close.
+    /// Closes the member's connections without leaving the group, as if its process were killed.
     pub(super) fn end(&mut self, turn: &mut Turn<'_>) {
         self.readers.clear();
         self.fetchers.hang_up(turn.io);
         self.lose_coordinator(turn.io);
-        self.is_looking = false;
+        self.awaits_coordinator = false;
         if self.standing != Standing::Gone {
             self.standing = Standing::Gone;
             self.note(turn, Sight::Gone);
@@ -196,10 +195,10 @@ impl Member {
     ) {
         if let Some(coordinator) = self.coordinator.as_mut().filter(|one| one.owns(connection)) {
             match coordinator.on_frame(&self.names, connection, frame, received) {
-                Some(heard) => {
-                    self.note(turn, Sight::Answered(heard.exchange));
-                    self.learn(turn, &heard.answer);
-                    self.step(turn, Input::Answered(heard.request, heard.answer));
+                Some(completed) => {
+                    self.note(turn, Sight::Answered(completed.exchange));
+                    self.learn(turn, &completed.answer);
+                    self.step(turn, Input::Answered(completed.request, completed.answer));
                 }
                 None => {
                     self.lose_coordinator(turn.io);
@@ -221,12 +220,12 @@ impl Member {
         }
     }
 
-    /// Whether a failure says that leaders have moved; asked once, then forgotten.
+    /// Returns and clears the flag that a failure suggests stale metadata.
     pub(super) fn take_is_stale(&mut self) -> bool {
         self.fetchers.take_is_stale()
     }
 
-    /// Does what is due.
+    /// Runs due timers, processes fetched batches and sends fetches.
     pub(super) fn pump(&mut self, turn: &mut Turn<'_>) {
         let now = turn.io.now();
         if self.machine.deadline().is_some_and(|at| at <= now) {
@@ -234,7 +233,7 @@ impl Member {
         }
         self.process(turn);
         self.finish_drains(turn);
-        if std::mem::take(&mut self.is_redealt)
+        if std::mem::take(&mut self.must_reassign)
             && let Some(view) = &self.view
         {
             let reads = |partition: usize| {
@@ -280,8 +279,7 @@ impl Member {
         MonotonicTime::earliest(times)
     }
 
-    /// Processes what is taken, as long as its lease lasts: the clock is looked at before every
-    /// batch.
+    /// Processes fetched batches while the lease is valid, checking the clock before each batch.
     fn process(&mut self, turn: &mut Turn<'_>) {
         let mut next = 0;
         while let Some((&partition, reader)) = self.readers.range_mut(next..).next() {
@@ -316,7 +314,8 @@ impl Member {
     fn step(&mut self, turn: &mut Turn<'_>, input: Input) {
         let mut outputs = Vec::new();
         self.machine.step(turn.io.now(), input, &mut outputs);
-        // Partitions start with the assignment that names them, whichever is said first.
+        // Update the generation first, since a partition's start may precede `Applied` in the
+        // outputs.
         for output in &outputs {
             if let Output::Applied { generation, .. } = output {
                 self.generation = generation.0;
@@ -329,14 +328,14 @@ impl Member {
         match output {
             Output::FindCoordinator => {
                 self.lose_coordinator(turn.io);
-                self.is_looking = true;
+                self.awaits_coordinator = true;
             }
             Output::Send(id, request) => self.send(turn, id, &request),
             Output::Start(partition, offset) => {
                 let reader = Reader::new(offset.unwrap_or(Offset::ZERO), self.generation);
                 let partition = partition.partition.0.unsigned_abs();
                 self.readers.insert(partition, reader);
-                self.is_redealt = true;
+                self.must_reassign = true;
                 self.note(turn, Sight::Started { partition, generation: self.generation });
             }
             Output::Stop(partition) => {
@@ -345,12 +344,12 @@ impl Member {
                 if let Some(reader) = self.readers.get_mut(&partition) {
                     reader.drained_at = Some(turn.io.now().plus(drain));
                 }
-                self.is_redealt = true;
+                self.must_reassign = true;
                 self.note(turn, Sight::Stopped { partition, is_revoked: !self.is_leaving });
             }
             Output::Released(_) => {}
             Output::Abandon => {
-                self.is_redealt = true;
+                self.must_reassign = true;
                 for (partition, reader) in std::mem::take(&mut self.readers) {
                     if reader.is_reading() {
                         self.note(turn, Sight::Stopped { partition, is_revoked: false });
@@ -375,12 +374,12 @@ impl Member {
             self.committing.clone_from(offsets);
         }
         let Some(coordinator) = &mut self.coordinator else { return };
-        if coordinator.ask(turn.io, &self.names, id, request).is_err() {
+        if coordinator.send_request(turn.io, &self.names, id, request).is_err() {
             self.fail(turn, Trouble::Unsayable);
         }
     }
 
-    /// What an answer says beside what the machine makes of it.
+    /// Records the member id, the group leader and commit results from a response.
     fn learn(&mut self, turn: &mut Turn<'_>, answer: &Answer) {
         match answer {
             Answer::JoinGroup(Ok(joined)) => {

@@ -1,4 +1,4 @@
-//! Members of one group on one event loop, as they are ordered to come and go.
+//! Runs the members of one group on one event loop, and starts and stops them on command.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -17,61 +17,61 @@ use crate::engine::{App, Event, Io, Waker};
 use crate::measure::group::observed::Observed;
 use crate::types::MonotonicTime;
 
-/// How long members may take to leave once all is over: a heavy drain, a commit, an answer.
+/// How long members may take to drain, commit and leave at the end of a cell.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What members are ordered to do, by number.
+/// A command for the member with the given number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// A member joins, new or once gone.
+    /// Start or restart the member.
     Join(u32),
-    /// It leaves in order.
+    /// Leave the group cleanly.
     Leave(u32),
-    /// It ends without a word.
+    /// Stop without leaving the group.
     Kill(u32),
-    /// It stands still: whatever comes waits for it.
+    /// Stop handling events, which are queued meanwhile.
     Pause(u32),
-    /// It goes on.
+    /// Handle the queued events and continue.
     Resume(u32),
-    /// All leave in order, and that is the end.
+    /// All members leave cleanly, and the loop ends.
     Finish,
 }
 
 /// Polls for the next order, which comes with the protocols that a joining member offers.
 pub(super) type Orders = Box<dyn FnMut() -> Option<(Order, Offers)> + Send>;
 
-/// Where goes what is noted.
+/// Where the members' observations are stored.
 pub enum Notes {
-    /// It is kept.
+    /// In memory.
     Kept,
-    /// To a file, a line each, so that it outlives the process.
+    /// In a file, one per line, so that they survive a kill.
     File(BufWriter<File>),
 }
 
-/// A member's place on the loop.
-struct Seat {
+/// A member and the loop's state for it.
+struct Slot {
     member: Member,
-    /// What waits for it while it stands still.
+    /// The queued events, while the member is paused.
     held: Option<VecDeque<Event>>,
-    told: Standing,
-    /// The member starts again with these once it has left.
+    published: Standing,
+    /// If set, the member restarts with these protocols once it has left.
     restart: Option<Offers>,
 }
 
-/// The program.
+/// The engine application that hosts the members.
 pub(super) struct MemberLoop {
     pub(super) spec: GroupSpec,
     pub(super) bootstrap: SocketAddr,
     pub(super) orders: Orders,
-    /// Hears once how to wake this loop after an order.
+    /// Sends the loop's waker to the commanding thread, once at startup.
     pub(super) wakers: Sender<Waker>,
-    /// Hears how each member stands, whenever that changes.
+    /// Publishes every change of a member's state.
     pub(super) standings: Sender<(u32, Standing)>,
     pub(super) notes: Notes,
     pub(super) observed: Vec<Observed>,
     directory: Option<Directory>,
     view: Option<View>,
-    seats: Vec<Seat>,
+    slots: Vec<Slot>,
     ends_at: Option<MonotonicTime>,
 }
 
@@ -92,70 +92,70 @@ impl MemberLoop {
             observed: Vec::new(),
             directory: None,
             view: None,
-            seats: Vec::new(),
+            slots: Vec::new(),
             ends_at: None,
         }
     }
 
-    fn obey(&mut self, io: &mut dyn Io, order: Order, offers: Offers) {
+    fn execute(&mut self, io: &mut dyn Io, order: Order, offers: Offers) {
         let turn = &mut Turn { io, observed: &mut self.observed };
-        let seat = |seats: &mut Vec<Seat>, number: u32| {
-            seats.iter().position(|seat| seat.member.number() == number)
+        let slot = |slots: &mut Vec<Slot>, number: u32| {
+            slots.iter().position(|slot| slot.member.number() == number)
         };
         match order {
             Order::Join(number) => {
                 // Cutting a clean shutdown short would lose its last commit.
-                if let Some(at) = seat(&mut self.seats, number)
-                    && self.seats[at].member.is_leaving
-                    && self.seats[at].member.standing != Standing::Gone
+                if let Some(at) = slot(&mut self.slots, number)
+                    && self.slots[at].member.is_leaving
+                    && self.slots[at].member.standing != Standing::Gone
                 {
-                    self.seats[at].restart = Some(offers);
+                    self.slots[at].restart = Some(offers);
                     return;
                 }
                 let mut member = Member::new(&self.spec, number, offers);
                 if let Some(view) = &self.view {
                     member.on_view(turn, view);
                 }
-                let told = member.standing;
-                let _ = self.standings.send((number, told));
-                let new = Seat { member, held: None, told, restart: None };
-                match seat(&mut self.seats, number) {
+                let published = member.standing;
+                let _ = self.standings.send((number, published));
+                let new = Slot { member, held: None, published, restart: None };
+                match slot(&mut self.slots, number) {
                     Some(at) => {
-                        self.seats[at].member.end(turn);
-                        self.seats[at] = new;
+                        self.slots[at].member.end(turn);
+                        self.slots[at] = new;
                     }
-                    None => self.seats.push(new),
+                    None => self.slots.push(new),
                 }
             }
             Order::Leave(number) => {
-                if let Some(at) = seat(&mut self.seats, number) {
-                    self.seats[at].restart = None;
-                    self.seats[at].member.leave(turn);
+                if let Some(at) = slot(&mut self.slots, number) {
+                    self.slots[at].restart = None;
+                    self.slots[at].member.leave(turn);
                 }
             }
             Order::Kill(number) => {
-                if let Some(at) = seat(&mut self.seats, number) {
-                    self.seats[at].restart = None;
-                    self.seats[at].member.end(turn);
+                if let Some(at) = slot(&mut self.slots, number) {
+                    self.slots[at].restart = None;
+                    self.slots[at].member.end(turn);
                 }
             }
             Order::Pause(number) => {
-                if let Some(at) = seat(&mut self.seats, number) {
-                    self.seats[at].held.get_or_insert_default();
+                if let Some(at) = slot(&mut self.slots, number) {
+                    self.slots[at].held.get_or_insert_default();
                 }
             }
             Order::Resume(number) => {
-                let Some(at) = seat(&mut self.seats, number) else { return };
-                for event in self.seats[at].held.take().unwrap_or_default() {
-                    deliver(&mut self.seats[at].member, turn, event);
+                let Some(at) = slot(&mut self.slots, number) else { return };
+                for event in self.slots[at].held.take().unwrap_or_default() {
+                    deliver(&mut self.slots[at].member, turn, event);
                 }
             }
             Order::Finish => {
                 self.ends_at = Some(turn.io.now().plus(LEAVE_TIMEOUT));
-                for seat in &mut self.seats {
-                    seat.held = None;
-                    seat.restart = None;
-                    seat.member.leave(turn);
+                for slot in &mut self.slots {
+                    slot.held = None;
+                    slot.restart = None;
+                    slot.member.leave(turn);
                 }
             }
         }
@@ -163,11 +163,11 @@ impl MemberLoop {
 
     /// Starts the members whose restart waited for their shutdown.
     fn restart_stopped(&mut self, io: &mut dyn Io) {
-        for at in 0..self.seats.len() {
-            let seat = &self.seats[at];
-            if let (Standing::Gone, Some(offers)) = (seat.member.standing, seat.restart) {
-                let number = seat.member.number();
-                self.obey(io, Order::Join(number), offers);
+        for at in 0..self.slots.len() {
+            let slot = &self.slots[at];
+            if let (Standing::Gone, Some(offers)) = (slot.member.standing, slot.restart) {
+                let number = slot.member.number();
+                self.execute(io, Order::Join(number), offers);
                 // Its first turn must not wait for an event.
                 io.waker().wake();
             }
@@ -178,30 +178,31 @@ impl MemberLoop {
         let turn = &mut Turn { io, observed: &mut self.observed };
         match found {
             Found::View(view) => {
-                self.seats.iter_mut().for_each(|seat| seat.member.on_view(turn, &view));
+                self.slots.iter_mut().for_each(|slot| slot.member.on_view(turn, &view));
                 self.view = Some(view);
             }
             Found::Coordinator(address) => {
-                let looking = |seat: &&mut Seat| seat.member.is_looking && seat.held.is_none();
-                for seat in self.seats.iter_mut().filter(looking) {
-                    seat.member.on_coordinator(turn, address);
+                let looking =
+                    |slot: &&mut Slot| slot.member.awaits_coordinator && slot.held.is_none();
+                for slot in self.slots.iter_mut().filter(looking) {
+                    slot.member.on_coordinator(turn, address);
                 }
             }
         }
     }
 
-    /// Says how members stand and writes down what they saw. Who is gone has no seat any more: a killed
-    /// member would look for its coordinator again.
-    fn tell(&mut self) {
-        for seat in self.seats.iter_mut().filter(|seat| seat.told != seat.member.standing) {
-            seat.told = seat.member.standing;
-            // Nobody asks any more once the cell is over.
-            let _ = self.standings.send((seat.member.number(), seat.told));
+    /// Publishes state changes and writes out observations. Stopped members are removed, or a
+    /// killed one would look for its coordinator again.
+    fn publish(&mut self) {
+        for slot in self.slots.iter_mut().filter(|slot| slot.published != slot.member.standing) {
+            slot.published = slot.member.standing;
+            // The receiver is gone once the cell has ended.
+            let _ = self.standings.send((slot.member.number(), slot.published));
         }
-        self.seats.retain(|seat| seat.told != Standing::Gone);
+        self.slots.retain(|slot| slot.published != Standing::Gone);
         if let Notes::File(file) = &mut self.notes {
             for one in self.observed.drain(..) {
-                // What cannot be written is missed by who reads it: it counts as never done.
+                // If a write fails, the reader treats the observation as never having happened.
                 let _ = serde_json::to_writer(&mut *file, &one).map(|()| file.write_all(b"\n"));
             }
             let _ = file.flush();
@@ -252,31 +253,31 @@ impl App for MemberLoop {
             }
             return;
         }
-        let Some(seat) = self.seats.iter_mut().find(|seat| seat.member.owns(connection)) else {
+        let Some(slot) = self.slots.iter_mut().find(|slot| slot.member.owns(connection)) else {
             return;
         };
-        match &mut seat.held {
+        match &mut slot.held {
             Some(held) => held.push_back(event),
             None => {
                 let turn = &mut Turn { io, observed: &mut self.observed };
-                deliver(&mut seat.member, turn, event);
+                deliver(&mut slot.member, turn, event);
             }
         }
     }
 
     fn on_batch_end(&mut self, io: &mut dyn Io) {
         while let Some((order, offers)) = (self.orders)() {
-            self.obey(io, order, offers);
+            self.execute(io, order, offers);
         }
         let now = io.now();
-        for seat in self.seats.iter_mut().filter(|seat| seat.held.is_none()) {
-            seat.member.pump(&mut Turn { io, observed: &mut self.observed });
+        for slot in self.slots.iter_mut().filter(|slot| slot.held.is_none()) {
+            slot.member.pump(&mut Turn { io, observed: &mut self.observed });
             if let Some(directory) = &mut self.directory {
-                if seat.member.take_is_stale() {
-                    directory.look_for_leaders();
+                if slot.member.take_is_stale() {
+                    directory.refresh_leaders();
                 }
-                if seat.member.is_looking {
-                    directory.look_for_coordinator();
+                if slot.member.awaits_coordinator {
+                    directory.refresh_coordinator();
                 }
             }
         }
@@ -285,20 +286,20 @@ impl App for MemberLoop {
         }
         if self.ends_at.is_some_and(|at| at <= now) {
             let turn = &mut Turn { io, observed: &mut self.observed };
-            self.seats.iter_mut().for_each(|seat| seat.member.end(turn));
+            self.slots.iter_mut().for_each(|slot| slot.member.end(turn));
         }
         self.restart_stopped(io);
-        self.tell();
+        self.publish();
     }
 
     fn deadline(&self) -> Option<MonotonicTime> {
-        let awake = self.seats.iter().filter(|seat| seat.held.is_none());
-        let members = awake.filter_map(|seat| seat.member.deadline());
+        let awake = self.slots.iter().filter(|slot| slot.held.is_none());
+        let members = awake.filter_map(|slot| slot.member.deadline());
         let directory = self.directory.as_ref().and_then(Directory::deadline);
         members.chain(directory).chain(self.ends_at).min()
     }
 
     fn is_finished(&self) -> bool {
-        self.ends_at.is_some() && self.seats.is_empty()
+        self.ends_at.is_some() && self.slots.is_empty()
     }
 }

@@ -1,4 +1,4 @@
-//! The records of one partition on their way through a member: fetched, taken, processed.
+//! Queues the fetched batches of one partition until the member processes them.
 
 use std::collections::VecDeque;
 
@@ -14,7 +14,7 @@ use crate::wire::FetchPartitionResponse;
 pub(super) struct Reader {
     /// The generation that gave it to the member.
     pub(super) generation: i32,
-    /// When what a stop asks for is done, once nothing is left of what was taken.
+    /// Set while the partition is being revoked: when its drain ends, once the queue is empty.
     pub(super) drained_at: Option<MonotonicTime>,
     tracker: Tracker,
     taken: VecDeque<Batch>,
@@ -28,7 +28,7 @@ impl Reader {
         Reader { generation, drained_at: None, tracker, taken: VecDeque::new() }
     }
 
-    /// Whether it takes records.
+    /// Whether the partition is still being fetched.
     pub(super) fn is_reading(&self) -> bool {
         self.drained_at.is_none()
     }
@@ -38,12 +38,12 @@ impl Reader {
         self.tracker.next_offset()
     }
 
-    /// Its position is out of range: it goes on at the log's start.
+    /// Continues at the log start offset after an out-of-range error.
     pub(super) fn resume_at(&mut self, log_start: Offset) {
         self.tracker.resume_at(log_start);
     }
 
-    /// Takes the batches of an answer that come next.
+    /// Queues the response's batches that continue from the current position.
     pub(super) fn take(&mut self, partition: u32, fetched: &FetchPartitionResponse) {
         if let Some(trace) = &fetched.trace {
             self.tracker.trace(trace.clock, &trace.steps, &Clocks::default());
@@ -51,7 +51,7 @@ impl Reader {
         for chunk in &fetched.records {
             for batch in record::batches(chunk) {
                 let Ok((header, range)) = batch else { return };
-                // An answer to a fetch from before the partition was here last.
+                // This response is for a fetch from an earlier assignment of the partition.
                 if header.base_offset > self.next_offset() {
                     return;
                 }
@@ -75,12 +75,11 @@ impl Reader {
         }
     }
 
-    /// The oldest batch that is taken and not processed.
+    /// Removes the oldest queued batch.
     pub(super) fn next(&mut self) -> Option<Batch> {
         self.taken.pop_front()
     }
 
-    /// Whether [`Reader::next`] has one.
     pub(super) fn has_next(&self) -> bool {
         !self.taken.is_empty()
     }

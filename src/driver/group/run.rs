@@ -1,4 +1,4 @@
-//! Runs members of a group: on a thread of this process, or as what a process of their own does.
+//! Runs group members on a thread, or a single member as its own process.
 
 use std::fs::File;
 use std::io::BufWriter;
@@ -20,7 +20,7 @@ use crate::engine::{Limits, LoopOptions, Waker, delayed};
 use crate::measure::group::observed::Observed;
 use crate::measure::{clock, threads};
 
-/// Twice what a fetch asks for: an answer may exceed that by one batch.
+/// Twice the fetch size limit, which a response may exceed by one batch.
 const FRAME_BYTES_MAX: usize = 64 << 20;
 /// A half-received frame with no progress for this long ends its connection.
 const HALF_FRAME_IDLE_MAX: Duration = Duration::from_secs(30);
@@ -30,13 +30,13 @@ pub struct Members {
     orders: Sender<(Order, Offers)>,
     waker: Waker,
     standings: Receiver<(u32, Standing)>,
-    /// Until it is joined.
+    /// `None` once the thread has been joined.
     thread: Option<JoinHandle<Result<Vec<Observed>, DriverError>>>,
 }
 
 impl Drop for Members {
     fn drop(&mut self) {
-        // Whoever gives them up does not want to wait for them.
+        // Ask the members to leave, but do not wait for them.
         if self.thread.is_some() {
             self.order(Order::Finish);
         }
@@ -44,15 +44,16 @@ impl Drop for Members {
 }
 
 impl Members {
-    /// Starts the thread; nobody joins before it is ordered.
+    /// Starts the thread. Members join only on [`Order::Join`].
     ///
-    /// Errors: [`DriverError`] if the system gives no thread or no ring.
+    /// Errors: [`DriverError`] if the thread or its event loop cannot be started.
     pub fn start(bootstrap: SocketAddr, spec: GroupSpec) -> Result<Members, DriverError> {
         let (orders, ordered) = unbounded();
         let ordered = Box::new(move || ordered.try_recv().ok());
         let (wakers, woken) = unbounded();
-        let (tells, standings) = unbounded();
-        let member_loop = MemberLoop::new((spec, bootstrap), ordered, (wakers, tells), Notes::Kept);
+        let (publisher, standings) = unbounded();
+        let member_loop =
+            MemberLoop::new((spec, bootstrap), ordered, (wakers, publisher), Notes::Kept);
         let thread =
             threads::start("members", move || run(member_loop)).map_err(DriverError::Thread)?;
         match woken.recv() {
@@ -61,24 +62,24 @@ impl Members {
         }
     }
 
-    /// Orders; they are obeyed in turn.
+    /// Queues a command. Commands run in order.
     pub fn order(&self, order: Order) {
         self.order_offering(order, Offers::Policy);
     }
 
     /// As [`Members::order`], with the protocols that a joining member offers.
     pub(crate) fn order_offering(&self, order: Order, offers: Offers) {
-        // A thread that has ended says why in the end.
+        // If the thread has exited, `finish` reports why.
         let _ = self.orders.send((order, offers));
         self.waker.wake();
     }
 
-    /// How members stand that have changed since this was asked.
+    /// The members' state changes since the last call.
     pub fn standings(&self) -> impl Iterator<Item = (u32, Standing)> + '_ {
         self.standings.try_iter()
     }
 
-    /// Has all leave; what they saw, in order of time.
+    /// Stops all members cleanly and returns their observations in time order.
     ///
     /// Errors: [`DriverError::Engine`].
     pub fn finish(mut self) -> Result<Vec<Observed>, DriverError> {
@@ -93,8 +94,8 @@ fn joined(
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-/// What a process does that is one member: it joins, and leaves once `orders` say so. What it sees
-/// is written to `notes` before anybody can be told of it.
+/// Runs a member on the calling thread until `orders` stop it. Its observations are written to
+/// `notes` before their effects are sent to the cluster.
 ///
 /// Errors: [`DriverError::Engine`].
 pub fn run_alone(
@@ -117,14 +118,14 @@ pub(crate) fn run_alone_offering(
     offers: Offers,
 ) -> Result<(), DriverError> {
     let orders = Box::new(move || orders.try_recv().ok().map(|order| (order, offers)));
-    let (tells, _) = unbounded();
+    let (publisher, _) = unbounded();
     let notes = Notes::File(BufWriter::new(notes));
-    run(MemberLoop::new((spec, bootstrap), orders, (wakers, tells), notes)).map(|_| ())
+    run(MemberLoop::new((spec, bootstrap), orders, (wakers, publisher), notes)).map(|_| ())
 }
 
 fn run(member_loop: MemberLoop) -> Result<Vec<Observed>, DriverError> {
     let _ = clock::use_finest_timers();
     let limits =
         Limits { frame_bytes_max: FRAME_BYTES_MAX, half_frame_idle_max: HALF_FRAME_IDLE_MAX };
-    Ok(delayed::run_uring(member_loop, limits, LoopOptions::default())?.observed)
+    Ok(delayed::run_client(member_loop, limits, LoopOptions::default())?.observed)
 }

@@ -1,4 +1,4 @@
-//! What the members of a group are told.
+//! The settings of a group's members.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,8 +12,8 @@ use crate::protocol::group::policy::{
 };
 use crate::protocol::group::subscription::EmbeddedProtocol;
 
-/// Pause before something that failed is tried again: an election takes a few milliseconds, and what
-/// is waited here is part of every pause that is measured.
+/// The retry backoff. It is short, because it adds to every measured pause and an election takes
+/// only milliseconds.
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
 /// A group and what it reads.
@@ -21,16 +21,16 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 pub struct GroupSpec {
     /// The group's id.
     pub id: String,
-    /// The topic, which exists.
+    /// The topic to read, which must exist.
     pub topic: String,
-    /// Its partitions.
+    /// The topic's partition count.
     pub partitions: u32,
     /// How the group is run.
     pub group: Group,
 }
 
 impl GroupSpec {
-    /// What member number `number` is told.
+    /// The state machine's settings for member `number`.
     pub(super) fn settings(&self, number: u32, offers: Offers) -> Settings {
         let Group { session_timeout, rebalance_timeout, heartbeat_interval, .. } = self.group;
         let is_static = self.group.policy == Chosen::Static;
@@ -40,7 +40,7 @@ impl GroupSpec {
             instance_id: is_static.then(|| Arc::from(format!("member-{number}"))),
             offers: offered(&self.group, offers),
             reconciled_as: is_reconciled.then(|| {
-                // A member that is back is another one.
+                // A restarted member must have a new id.
                 let id = format!("{}-{number}-{}", self.id, clock::now().0);
                 MemberId(id.into())
             }),
@@ -61,20 +61,20 @@ impl GroupSpec {
         }
     }
 
-    /// How long a member needs to let go of a partition.
+    /// How long a member takes to release a partition.
     pub(super) fn drain(&self) -> Drain {
         self.group.drain
     }
 }
 
-/// Where in the time between two heartbeats a member's are: those of members that have been together
-/// for long are anywhere, and an eager round stands until the last of them has heard of it. Multiples
-/// of the golden ratio lie apart, however many there are.
+/// A member's heartbeat phase, from 0 to 1. In a long-lived group the phases are spread out, and an
+/// eager rebalance waits for the last one. Multiples of the golden ratio spread evenly for any
+/// group size.
 fn phase(number: u32) -> f64 {
     (f64::from(number) * 0.618_033_988_75).fract()
 }
 
-/// In order of preference.
+/// The protocols that a member offers, in order of preference.
 fn offered(group: &Group, offers: Offers) -> Vec<Offer> {
     let own = offer(group);
     // All protocols of a group have one protocol type.
@@ -114,11 +114,11 @@ fn offer(group: &Group) -> Offer {
     let (protocol, policy) = match group.policy {
         Chosen::Eager | Chosen::Static => (EmbeddedProtocol::Eager, Policy::Eager(Assignor::Range)),
         Chosen::EagerSticky => (EmbeddedProtocol::Eager, Policy::Eager(Assignor::Sticky)),
-        // Only the second version has timers.
+        // Backoff needs the timers of version 2.
         Chosen::CoopImmediate if group.backoff => {
             (EmbeddedProtocol::Cooperative2, Policy::Immediate)
         }
-        // The coordinator plans for `ServerReconcile`.
+        // Under `ServerReconcile` the coordinator computes the assignment.
         Chosen::CoopImmediate | Chosen::ServerReconcile => {
             (EmbeddedProtocol::Cooperative1, Policy::Immediate)
         }

@@ -21,7 +21,7 @@ impl KnownBrokers {
 
     /// Returns the broker's index.
     pub(super) fn add(&mut self, address: SocketAddr, host: Option<&str>) -> usize {
-        // Without TLS a name selects nothing.
+        // The host name matters only for TLS.
         let broker = (address, host.filter(|_| self.tls.is_some()).map(str::to_owned));
         self.brokers.iter().position(|known| *known == broker).unwrap_or_else(|| {
             self.brokers.push(broker);

@@ -34,8 +34,7 @@ pub struct View {
 }
 
 impl View {
-    /// What `response` says of its one topic, which has so many `partitions`; its leaders are to be
-    /// spoken to in `versions`.
+    /// Builds the view of the only topic in `response`, which has `partitions` partitions.
     ///
     /// Errors: [`DriverError::Address`].
     pub fn of(

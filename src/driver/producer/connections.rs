@@ -61,7 +61,7 @@ impl Producers {
                     spare => self.rules.spread_batches_max.max(spare + 1),
                 };
                 partition.spare = own;
-                self.line_up(index);
+                self.reschedule(index);
             }
         }
     }
@@ -83,10 +83,10 @@ impl Producers {
         }
         partition.producer = partition.spare.remove(next);
         partition.spare.push_back(current);
-        self.line_up(index);
+        self.reschedule(index);
     }
 
-    /// A batch of partition `index` was answered or has failed.
+    /// Updates partition `index` after one of its batches completed or failed.
     pub(super) fn on_batch_ended(&mut self, index: usize) {
         let partition = &mut self.partitions[index];
         partition.in_flight -= 1;
@@ -100,10 +100,10 @@ impl Producers {
         if moves_on {
             self.rotate(index);
         }
-        self.line_up(index);
+        self.reschedule(index);
     }
 
-    /// Has connection `index` polled until it is idle again.
+    /// Adds connection `index` to those that are polled, until it is idle again.
     pub(super) fn activate(&mut self, index: usize) {
         if !std::mem::replace(&mut self.producers[index].is_active, true) {
             self.active.push_back(index);

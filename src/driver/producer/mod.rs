@@ -39,20 +39,20 @@ use crate::wire::{self, FrameEncoder, ProduceParams, ProduceResults};
 pub use self::sequence::Sequence;
 use self::turns::{Turn, Turns};
 
-/// Under `acks=0` nothing says that the socket has room again, so it is looked at this often.
+/// How often a full socket is polled under `acks=0`, where no response signals that it has room.
 const UNSENT_PAUSE: Duration = Duration::from_millis(1);
 
 /// Batches after which no further request is sent before responses are read: a few milliseconds of
 /// work at 64 KiB a batch.
 pub const PUMP_BATCHES_MAX: usize = 32;
 
-/// What the producer has to hand for one round of work.
+/// The state that the producer borrows for one round of work.
 pub struct Round<'a> {
     /// The engine.
     pub io: &'a mut dyn Io,
-    /// Where results go.
+    /// Records the results.
     pub recorder: &'a mut Recorder,
-    /// What consumers wait for.
+    /// Tracks the batches that consumers must receive.
     pub(super) trackers: &'a mut Trackers,
 }
 
@@ -71,19 +71,19 @@ impl Round<'_> {
 #[derive(Debug)]
 struct Partition {
     load: PartitionLoad,
-    /// In the order they were first sent in; nothing new leaves before them.
+    /// Batches to retry, in their original order. They are sent before any new batch.
     resend: VecDeque<(BatchFacts, Bytes)>,
     resend_at: MonotonicTime,
-    /// Its leader has moved: nothing leaves until the cluster was asked where to.
+    /// Set when the leader has moved. Nothing is sent until the metadata is refreshed.
     awaits_view: bool,
     /// Set if the producer is idempotent.
     sequence: Option<Sequence>,
-    /// Which connection it is sent over, and its place among that one's turns.
+    /// The index of the partition's current connection.
     producer: Option<usize>,
     turn: Option<Turn>,
     /// Its other connections, least recently used first.
     spare: VecDeque<usize>,
-    /// Unanswered batches.
+    /// The number of batches in flight.
     in_flight: usize,
     in_flight_max: usize,
 }
@@ -91,7 +91,7 @@ struct Partition {
 #[derive(Debug)]
 struct InFlight {
     facts: BatchFacts,
-    /// Kept only where failed batches are sent again.
+    /// The encoded batch, kept only if retries are enabled.
     batch: Option<Bytes>,
 }
 
@@ -105,7 +105,7 @@ struct Request {
     batches: Vec<InFlight>,
 }
 
-/// One connection and what is out on it.
+/// One connection and its requests in flight.
 #[derive(Debug)]
 struct Producer {
     broker: BrokerId,
@@ -115,7 +115,7 @@ struct Producer {
     in_flight: VecDeque<Request>,
     has_partitions: bool,
     turns: Turns,
-    /// Under `acks=0`: the socket had no room when last looked at.
+    /// Under `acks=0`, whether the socket was full when last polled.
     is_socket_full: bool,
     /// Whether it is in `active`.
     is_active: bool,
@@ -129,21 +129,22 @@ struct Rules {
     acks: Acks,
     retry: Retry,
     linger_scope: LingerScope,
-    /// The linger, if a ready batch takes lingering ones along.
+    /// The linger, if a request for a ready batch also carries batches that are still lingering.
     shared_linger: Option<Duration>,
     connections: usize,
     /// Whether the batches of a partition must be appended in the order they were sent.
     keeps_order: bool,
-    /// Unanswered batches of a partition with several connections: bounds memory under overload.
+    /// The in-flight limit of a partition with several connections. It bounds memory under
+    /// overload.
     spread_batches_max: usize,
     request_timeout: Duration,
-    /// Unanswered requests per connection.
+    /// The most requests in flight per connection.
     window: usize,
-    /// Unanswered batches over all connections.
+    /// The most batches in flight over all connections.
     window_total: usize,
-    /// Under `acks=0`, instead: bytes the socket has not taken.
+    /// The most bytes queued for a socket. Under `acks=0` this replaces the windows.
     unsent_bytes_max: usize,
-    /// As in the [`CellSpec`].
+    /// See [`CellSpec::injected_slowdown`].
     injected_slowdown: f64,
 }
 
@@ -153,12 +154,12 @@ pub struct Producers {
     rules: Rules,
     began: MonotonicTime,
     partitions: Vec<Partition>,
-    /// Those of one leader are adjacent.
+    /// Connections to the same leader are adjacent.
     producers: Vec<Producer>,
     by_connection: BTreeMap<ConnectionId, usize>,
     /// The connections that are polled, next first: idle ones cost the event loop nothing.
     active: VecDeque<usize>,
-    /// Batches.
+    /// The number of batches in flight.
     in_flight: usize,
     is_stale: bool,
     has_acknowledgement: bool,
@@ -221,7 +222,7 @@ impl Producers {
                 keeps_order: spec.idempotent || spec.keep_history,
                 spread_batches_max: spec
                     .in_flight_max
-                    .max(requests::UNANSWERED_BYTES_MAX / batch_bytes),
+                    .max(requests::IN_FLIGHT_BYTES_MAX / batch_bytes),
                 request_timeout: spec.request_timeout,
                 window: window_total.unwrap_or(spec.in_flight_max),
                 window_total: window_total.unwrap_or(usize::MAX),
@@ -247,10 +248,11 @@ impl Producers {
         }
     }
 
-    /// Partition `index` may have something to send at another time than before.
-    fn line_up(&mut self, index: usize) {
+    /// Reschedules partition `index` after its next send time may have changed.
+    fn reschedule(&mut self, index: usize) {
         let Some(at) = self.closes(index) else { return };
-        // Who was served comes after all that are due, however far behind it is.
+        // For fairness, a partition that has just sent queues behind all that are due, however far
+        // it lags.
         let at = at.max(self.pumped_at);
         let Partition { producer, turn, .. } = &mut self.partitions[index];
         if let Some(producer) = *producer {
@@ -259,28 +261,28 @@ impl Producers {
         }
     }
 
-    /// The load begins at `at`; not to be pumped before.
+    /// Sets the start of the load. Do not call `pump` before that time.
     pub fn begin(&mut self, at: MonotonicTime) {
         self.began = at;
     }
 
-    /// The load goes on to `until`, and its measured part is yet to begin.
+    /// Extends the load to `until`, and resets the evidence for the new measured part.
     pub fn extend_to(&mut self, until: MonotonicTime) {
         let end_ns = self.elapsed_ns(until);
         for index in 0..self.partitions.len() {
             self.partitions[index].load.extend_to(end_ns);
-            self.line_up(index);
+            self.reschedule(index);
         }
         self.evidence = ProducerEvidence { throttle: self.evidence.throttle, ..Default::default() };
         self.producers.iter_mut().for_each(|producer| producer.was_used = false);
     }
 
-    /// Whether it was pumped since the load began.
+    /// Whether `pump` has run since the load began.
     pub fn has_begun(&self) -> bool {
         self.began <= self.pumped_at
     }
 
-    /// Opens lost connections again whose pause is over.
+    /// Reopens lost connections whose backoff has elapsed.
     pub fn reopen(&mut self, io: &mut dyn Io, now: MonotonicTime) {
         for &index in &self.active {
             self.producers[index].link.reopen_if_due(io, now);
@@ -310,14 +312,14 @@ impl Producers {
         self.in_flight
     }
 
-    /// Whether a failure says that leaders have moved, asked once, then forgotten; or a leader
-    /// cannot be reached, for as long as that is so.
+    /// Whether the metadata needs a refresh, because a request failed since the last call or a
+    /// leader is unreachable.
     pub fn take_is_stale(&mut self) -> bool {
-        let is_away = |one: &Producer| one.has_partitions && one.link.reopen_at().is_some();
-        std::mem::take(&mut self.is_stale) || self.polled().any(is_away)
+        let is_unreachable = |one: &Producer| one.has_partitions && one.link.reopen_at().is_some();
+        std::mem::take(&mut self.is_stale) || self.polled().any(is_unreachable)
     }
 
-    /// Whether every record due was sent, and every batch sent was answered or given up.
+    /// Whether every due record was sent, and every batch has completed or failed.
     pub fn is_done(&self, now: MonotonicTime) -> bool {
         let now_ns = self.elapsed_ns(now);
         self.in_flight == 0
@@ -326,7 +328,7 @@ impl Producers {
             })
     }
 
-    /// The engine says that a connection is up. Whether it was one of these.
+    /// Marks `connection` as established. Returns whether it belongs to a producer.
     pub fn on_connected(&mut self, connection: ConnectionId) -> bool {
         let own = self.producers.iter().position(|producer| producer.link.owns(connection));
         let Some(index) = own else { return false };
@@ -338,7 +340,7 @@ impl Producers {
         true
     }
 
-    /// Whether `connection` is an established one of these.
+    /// Whether `connection` is an established producer connection.
     pub fn owns(&self, connection: ConnectionId) -> bool {
         self.position(connection).is_some()
     }
@@ -352,12 +354,11 @@ impl Producers {
         self.active.iter().map(|&index| &self.producers[index])
     }
 
-    /// Sends batches that have closed where there is room, and gives up what was never answered.
-    /// After so many batches it returns, so that answers are not left lying: the deadline has then
-    /// passed already.
+    /// Times out overdue requests and sends closed batches. Returns after [`PUMP_BATCHES_MAX`]
+    /// batches so that responses are read promptly; the deadline is then already due.
     pub fn pump(&mut self, round: &mut Round<'_>, batcher: &mut Batcher) {
         self.pumped_at = round.io.now();
-        self.give_up_unanswered(round, self.pumped_at);
+        self.expire_requests(round, self.pumped_at);
         self.reopen(round.io, self.pumped_at);
         // One request per connection in turn, so that none waits for another's whole window.
         let (mut sent, mut untried) = (0, self.active.len());

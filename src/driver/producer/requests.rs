@@ -20,8 +20,8 @@ use super::{InFlight, Partition, Producers, Request, Round, index_of};
 /// Bytes of batches after which a request is full: Kafka's `max.request.size`.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
 
-/// Of one connection, about: Kafka's `buffer.memory`.
-pub(super) const UNANSWERED_BYTES_MAX: usize = 32 << 20;
+/// The approximate limit on bytes in flight per connection, as Kafka's `buffer.memory`.
+pub(super) const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
 
 impl Producers {
     /// Sends one request over connection `index`, if it has room and a batch is ready. Returns the
@@ -46,7 +46,8 @@ impl Producers {
                 return 0;
             }
         }
-        // A drained partition gets a new place, so it has one batch in the request at most.
+        // A partition is requeued with a later number once its batch is taken, so it appears in the
+        // request only once.
         let places = self.producers[index].turns.count();
         let is_closed_loop = self.rules.window_total != usize::MAX;
         let (batches_max, size_max) = match self.rules.linger_scope {
@@ -54,10 +55,10 @@ impl Producers {
             LingerScope::Broker => (usize::MAX, REQUEST_BYTES_MAX),
             LingerScope::Partition => (batches_max, usize::MAX),
         };
-        let bytes_max = (UNANSWERED_BYTES_MAX / self.rules.window).clamp(1, REQUEST_BYTES_MAX);
+        let bytes_max = (IN_FLIGHT_BYTES_MAX / self.rules.window).clamp(1, REQUEST_BYTES_MAX);
         let (mut batches, mut bytes, mut last_bytes) = (std::mem::take(&mut self.taken), 0, 0);
         let (mut ready, mut visited) = (self.pumped_at, None);
-        // A batch is encoded only when it is taken, so the previous one stands for its size.
+        // A batch is encoded only when taken, so its size is estimated from the previous one.
         while batches.len() < batches_max && bytes < bytes_max && bytes + last_bytes <= size_max {
             let next = match self.next_ready(batcher, index, places, &mut ready) {
                 None if !batches.is_empty() => {
@@ -99,7 +100,7 @@ impl Producers {
                 let id = PartitionId(partition_index as i32);
                 resend.pop_front().or_else(|| batcher.next(id, load, sequence.as_mut(), now))
             });
-            self.line_up(partition_index);
+            self.reschedule(partition_index);
             if next.is_some() {
                 return next;
             }
@@ -130,7 +131,7 @@ impl Producers {
             if next.is_some() {
                 partition.turn = None;
                 turns.remove(partition_index, turn);
-                self.line_up(partition_index);
+                self.reschedule(partition_index);
                 return next;
             }
         }
@@ -146,7 +147,7 @@ impl Producers {
     ) {
         let producer = &mut self.producers[index];
         let correlation_id = producer.link.correlation_id();
-        let is_answered = self.rules.acks != Acks::None;
+        let expects_response = self.rules.acks != Acks::None;
         let parts = batches.iter().map(|(facts, batch)| (facts.partition, batch));
         self.encoder.produce_request(correlation_id, &self.rules.request, parts);
         let sent = round.io.now();
@@ -171,7 +172,7 @@ impl Producers {
                 facts.first_sent = sent;
             }
             round.recorder_for(&facts, ready).sent(&facts, batch.len());
-            if is_answered
+            if expects_response
                 && let Some(sequence) = &mut self.partitions[index_of(facts.partition)].sequence
             {
                 sequence.sent();
@@ -182,7 +183,7 @@ impl Producers {
         batches.extend(outstanding);
         // A partition with several connections shares none of them.
         let partition = index_of(batches[0].facts.partition);
-        if is_answered {
+        if expects_response {
             self.in_flight += batches.len();
             for out in &batches {
                 self.partitions[index_of(out.facts.partition)].in_flight += 1;

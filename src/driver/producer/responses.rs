@@ -17,12 +17,11 @@ use crate::wire::{self, ApiKey, ProducePartitionResponse};
 
 use super::{InFlight, Producers, Request, Round, index_of};
 
-/// Pause before a failed batch is sent again: an election or a restart takes longer, and a refusal
-/// would only be repeated.
-const RESEND_PAUSE: Duration = Duration::from_millis(20);
+/// The retry backoff. An immediate retry would fail again, since elections and restarts take time.
+const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
-/// Longest an injected slowdown holds one acknowledgement back: answers that a stall delayed come
-/// together, and holding each back by its share of the stall would make the stall endless.
+/// The most that an injected slowdown delays one acknowledgement. Responses arrive in a burst after
+/// a stall, and delaying each in proportion would make the stall endless.
 const INJECTED_DELAY_MAX: Duration = Duration::from_micros(150);
 
 impl Producers {
@@ -127,17 +126,17 @@ impl Producers {
         };
         if let Some(sequence) = &mut self.partitions[index_of(facts.partition)].sequence {
             sequence.ended(Some(ErrorCode::None));
-            self.line_up(index_of(facts.partition));
+            self.reschedule(index_of(facts.partition));
         }
         self.on_batch_ended(index_of(facts.partition));
-        let received = self.held_back(round, facts, received);
+        let received = self.with_slowdown(round, facts, received);
         round.recorder_for(facts, ready).acknowledged(facts, base_offset, result.stamps, received);
         let end = base_offset.plus(i64::from(facts.dues.records()));
         round.trackers.announce(index_of(facts.partition), Produced::Acknowledged { end });
     }
 
     /// `received`, plus any injected slowdown.
-    fn held_back(
+    fn with_slowdown(
         &self,
         round: &Round<'_>,
         facts: &BatchFacts,
@@ -157,8 +156,8 @@ impl Producers {
         now
     }
 
-    /// Gives up everything that is not answered and not sent; what was due from `measured_from_ns`
-    /// after the begin of the load and never sent is counted.
+    /// Abandons all batches at the end of the drain. Records due from `measured_from_ns` on that
+    /// were never sent are counted as unsent.
     pub fn abandon(&mut self, recorder: &mut Recorder, measured_from_ns: u64) {
         for producer in &mut self.producers {
             let batches = producer.in_flight.drain(..).flat_map(|request| request.batches);
@@ -171,9 +170,9 @@ impl Producers {
         }
     }
 
-    /// Closes connections whose oldest request is out for too long. What is behind it on the same
-    /// connection goes down with it.
-    pub(super) fn give_up_unanswered(&mut self, round: &mut Round<'_>, now: MonotonicTime) {
+    /// Closes each connection whose oldest request has timed out, which also fails its later
+    /// requests.
+    pub(super) fn expire_requests(&mut self, round: &mut Round<'_>, now: MonotonicTime) {
         for place in 0..self.active.len() {
             let index = self.active[place];
             let mut is_given_up = false;
@@ -199,7 +198,7 @@ impl Producers {
         Some(request.batches)
     }
 
-    /// Fails everything out on connection `index`.
+    /// Fails all requests in flight on connection `index`.
     fn fail_all(
         &mut self,
         round: &mut Round<'_>,
@@ -241,7 +240,7 @@ impl Producers {
             let first = out.facts.first_sequence;
             let place = partition.resend.partition_point(|(facts, _)| facts.first_sequence < first);
             partition.resend.insert(place, (out.facts, batch));
-            partition.resend_at = at.plus(RESEND_PAUSE);
+            partition.resend_at = at.plus(RETRY_BACKOFF);
         }
         if has_lost {
             for (facts, _) in partition.resend.drain(..) {
@@ -249,7 +248,7 @@ impl Producers {
             }
         }
         self.on_batch_ended(index);
-        self.line_up(index);
+        self.reschedule(index);
     }
 }
 

@@ -1,20 +1,19 @@
-//! What an idempotent producer keeps of one partition, so that a batch that is sent again is in the
-//! log once.
+//! An idempotent producer's sequence numbers, which let brokers deduplicate retries.
 //!
-//! It never sends records again under another sequence: whether they are in the log is then
-//! anybody's guess. Where the log has lost acknowledged batches, and so refuses what follows them,
-//! the batches at hand have failed and the next ones begin a new epoch.
+//! Records are never resent under a new sequence number, since that could duplicate them. If the
+//! log has lost acknowledged batches and rejects their successors, the pending batches fail and a
+//! new epoch begins.
 
 use crate::types::{ErrorCode, ProducerEpoch, ProducerId};
 
-/// Batches of a partition that may be unanswered: brokers remember no more (as Kafka's).
+/// The most batches in flight per partition. Brokers remember only this many, as in Kafka.
 const IN_FLIGHT_MAX: usize = 5;
 
-/// Refusals in a row that mean a loss. A leader that was deposed may refuse too: at most five
-/// answers come between two pauses of 20 ms, so this takes two seconds.
+/// This many consecutive out-of-order errors mean that the log has lost batches. A deposed leader
+/// may return some too, so the limit takes two seconds to reach: five responses per 20 ms backoff.
 const REFUSALS_MAX: u32 = 500;
 
-/// See the module.
+/// The sequence state of one partition.
 #[derive(Debug)]
 pub struct Sequence {
     id: ProducerId,
@@ -25,12 +24,12 @@ pub struct Sequence {
 }
 
 impl Sequence {
-    /// Of producer `id`, which has sent nothing yet.
     pub(super) fn new(id: ProducerId) -> Sequence {
         Sequence { id, epoch: ProducerEpoch(0), next: 0, in_flight: 0, refusals: 0 }
     }
 
-    /// Whose batch comes next, and its first sequence number; it has so many records.
+    /// Reserves `record_count` sequence numbers. Returns the producer id, the epoch and the first
+    /// number.
     pub fn take(&mut self, record_count: i32) -> (ProducerId, ProducerEpoch, i32) {
         if self.has_lost() {
             let epoch = ProducerEpoch(self.epoch.0 + 1);
@@ -41,7 +40,7 @@ impl Sequence {
         (self.id, self.epoch, base_sequence)
     }
 
-    /// Whether another batch may leave: after a loss, once nothing is out.
+    /// Whether another batch may be sent. After a loss, all batches in flight must complete first.
     pub(super) fn has_room(&self) -> bool {
         match self.has_lost() {
             true => self.in_flight == 0,
@@ -53,7 +52,7 @@ impl Sequence {
         self.in_flight += 1;
     }
 
-    /// A batch is not out any more; `error` is the broker's, if it answered.
+    /// Completes a batch. `error` is the broker's code, or `None` if there was no response.
     pub(super) fn ended(&mut self, error: Option<ErrorCode>) {
         self.in_flight -= 1;
         match error {
@@ -63,7 +62,7 @@ impl Sequence {
         }
     }
 
-    /// Whether acknowledged batches are missing in the log: none of those at hand will be appended.
+    /// Whether the log has lost acknowledged batches, so that no pending batch can be appended.
     pub(super) fn has_lost(&self) -> bool {
         self.refusals > REFUSALS_MAX
     }

@@ -1,25 +1,24 @@
-//! Whose turn it is on one connection: of the partitions that have something to send the one that
-//! was served longest ago, found without looking at the others.
+//! A queue of one connection's partitions, ordered by when they have something to send.
 
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::types::MonotonicTime;
 
-/// A partition's place in [`Turns`], which it keeps itself.
+/// A partition's key in [`Turns`]: its send time and insertion number. The partition stores it.
 pub(super) type Turn = (MonotonicTime, u64);
 
-/// When each partition has something to send. One that has moved back stays until its time has come, and
-/// is looked at in vain.
+/// Entries only move earlier. If a partition's send time is postponed, its stale entry comes up
+/// once with nothing to send.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
     order: BTreeSet<(Turn, usize)>,
-    /// Of those with one time, who came first is first.
+    /// Counts insertions, so that ties are first in, first out.
     count: u64,
 }
 
 impl Turns {
-    /// `partition` has something to send by `at`.
+    /// Schedules `partition` for `at`, unless it is already scheduled earlier.
     pub(super) fn set(&mut self, partition: usize, known: &mut Option<Turn>, at: MonotonicTime) {
         if known.is_some_and(|(known, _)| known <= at) {
             return;
@@ -31,18 +30,18 @@ impl Turns {
         self.order.insert(((at, self.count), partition));
     }
 
-    /// When [`Turns::take`] has one.
+    /// The earliest scheduled time.
     pub(super) fn next(&self) -> Option<MonotonicTime> {
         self.order.first().map(|((at, _), _)| *at)
     }
 
-    /// Places given so far.
+    /// The number of insertions so far.
     pub(super) fn count(&self) -> u64 {
         self.count
     }
 
-    /// The first partition whose time has come by `now`, if its place is among the first `count` given; it
-    /// has none any more.
+    /// Removes the first partition, if it is due at `now` and was among the first `count`
+    /// insertions.
     pub(super) fn take(&mut self, now: MonotonicTime, count: u64) -> Option<usize> {
         let is_taken = |((at, number), _): &&(Turn, usize)| *at <= now && *number <= count;
         let &(turn, partition) = self.order.first().filter(is_taken)?;
@@ -50,8 +49,8 @@ impl Turns {
         Some(partition)
     }
 
-    /// The first entry after `previous` whose time is at most `until` and whose place is among the
-    /// first `count` given. It keeps its place.
+    /// The first entry after `previous` that is due by `until` and was among the first `count`
+    /// insertions.
     pub(super) fn after(
         &self,
         previous: Option<(Turn, usize)>,
@@ -62,12 +61,10 @@ impl Turns {
         later.take_while(|((at, _), _)| *at <= until).find(|((_, number), _)| *number <= count)
     }
 
-    /// Removes the place of `partition`.
     pub(super) fn remove(&mut self, partition: usize, turn: Turn) {
         self.order.remove(&(turn, partition));
     }
 
-    /// Nobody has a place any more.
     pub(super) fn clear(&mut self) {
         self.order.clear();
     }

@@ -1,4 +1,4 @@
-//! A broker's part of a login, for one user: what lies between a connection and its first request.
+//! The server side of SASL authentication, for one user.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -17,8 +17,8 @@ pub(super) const PASSWORD: &str = "pencil";
 const SALT: &[u8] = b"any salt";
 const ROUNDS: u32 = 4_096;
 
-/// Talks until the peer is logged in; `None` if it is not let in, which it is told.
-pub(super) fn let_in(socket: &mut TcpStream) -> Option<()> {
+/// Authenticates the peer. On failure, sends the error and returns `None`.
+pub(super) fn authenticate(socket: &mut TcpStream) -> Option<()> {
     let (head, request) = hear(socket)?;
     let Request::SaslHandshake(handshake) = request else { return None };
     say(socket, &head, &Response::SaslHandshake(SaslHandshakeResponse::default()))?;
@@ -33,7 +33,7 @@ pub(super) fn let_in(socket: &mut TcpStream) -> Option<()> {
     }
 }
 
-/// As a broker does that keeps a hash of the password, not the password.
+/// Verifies SCRAM from the salted password, as a broker does.
 fn scram(socket: &mut TcpStream, head: &RequestHead, first: &str) -> Option<()> {
     let mut salted = [0; 64];
     let rounds = ROUNDS.try_into().ok()?;
@@ -67,7 +67,7 @@ fn message(socket: &mut TcpStream) -> Option<(RequestHead, String)> {
     Some((head, String::from_utf8(request.auth_bytes.to_vec()).ok()?))
 }
 
-/// Says it, or that the peer is not let in.
+/// Sends `text`, or an authentication failure for `None`.
 fn answer(socket: &mut TcpStream, head: &RequestHead, text: Option<String>) -> Option<()> {
     let refused = ErrorCode::SaslAuthenticationFailed.code();
     let response = SaslAuthenticateResponse::default()

@@ -40,9 +40,9 @@ const CONNECT_NS: u64 = 50_000;
 /// From a broker's death to the election of other leaders.
 const ELECTION_NS: u64 = 200_000_000;
 const TURNS_MAX: u64 = 5_000_000;
-/// Every connection's fetch session.
+/// The id of every fetch session.
 const SESSION: i32 = 9;
-/// Whom an idempotent producer is told to be.
+/// The id that InitProducerId returns.
 pub const PRODUCER_ID: ProducerId = ProducerId(4_711);
 
 enum Item {
@@ -63,7 +63,7 @@ pub struct Log {
 
 struct Parked {
     head: RequestHead,
-    /// With all that its session reads.
+    /// The request, expanded to all partitions of its session.
     request: FetchRequest,
 }
 
@@ -82,28 +82,28 @@ pub struct Fake {
     opened: u64,
     parked: BTreeMap<ConnectionId, Parked>,
     sessions: BTreeMap<ConnectionId, Session>,
-    /// After so many requests a fetch session is forgotten.
+    /// A fetch session is evicted after this many requests.
     pub session_requests_max: usize,
-    /// Partitions that fetches have named.
+    /// The total number of partitions listed in fetch requests.
     pub partitions_named: usize,
     is_alive: Vec<bool>,
     /// Where broker 0 listens; the others on the ports after it.
     pub port: u16,
     pub logs: Vec<Log>,
     topic: StrBytes,
-    /// From a request to its answer.
+    /// The brokers' response time.
     pub answer_ns: u64,
-    /// Answers due in this span are late: they leave at its end.
+    /// Responses due in this span are delayed until its end.
     pub stall: Option<(u64, u64)>,
-    /// Nobody runs in this span, the driver neither: it was stopped by a signal.
+    /// In this span the brokers and the driver are all frozen, as by SIGSTOP.
     pub freeze: Option<(u64, u64)>,
     /// The next produce requests get these codes instead of an append.
     pub refuse: VecDeque<ErrorCode>,
-    /// Added to the brokers' instants: a clock that is not the driver's.
+    /// The offset of the brokers' timestamps from the driver's clock.
     pub skew_ns: i64,
     /// The brokers' clock.
     pub clock: ClockId,
-    /// Whether produce answers ever come.
+    /// Whether produce requests get responses.
     pub answers: bool,
     pub produce_requests: u64,
     /// The newest version that is served, of every API but ApiVersions.
@@ -212,8 +212,8 @@ impl Fake {
         None
     }
 
-    /// Serves one request that came over a real socket at `now`, and takes the answers that it, or
-    /// a fetch it woke, has: they are due at once.
+    /// Serves one request from a real socket. Returns its response and those of any fetches that it
+    /// woke.
     pub fn serve(
         &mut self,
         connection: ConnectionId,
@@ -469,7 +469,7 @@ impl Fake {
         }
     }
 
-    /// A request with all that its session reads; `None` if that is forgotten.
+    /// Expands a request to all partitions of its session; `None` if the session was evicted.
     fn whole(&mut self, connection: ConnectionId, request: FetchRequest) -> Option<FetchRequest> {
         let named = request.topics.first().map_or(0, |topic| topic.partitions.len());
         self.partitions_named += named;

@@ -86,7 +86,7 @@ fn run_with(fake: &mut Fake, spec: &CellSpec, options: &Options) -> Result<Part,
     fake.run(cell).into_result()
 }
 
-/// What the checker finds in the brokers' logs, where everything acknowledged or seen was promised.
+/// Runs the checker on the brokers' logs, requiring every acknowledged or consumed record.
 fn read_back(fake: &Fake, spec: &CellSpec, outcome: &CellOutcome) -> Verdict {
     let history = outcome.history.as_ref().expect("kept");
     let mut replicas = Vec::new();
@@ -150,7 +150,7 @@ fn a_healthy_cell_measures_all_three_end_points() {
 #[test]
 fn a_request_has_a_batch_of_each_partition_that_has_one() {
     let mut fake = Fake::new(3);
-    // Every partition is behind when the driver goes on.
+    // Every partition is behind schedule when the driver resumes.
     fake.freeze = Some((1_700 * MS, 2_000 * MS));
     let spec = CellSpec { partitions: 90, ..spec() };
     let outcome = run(&mut fake, &spec).unwrap();
@@ -161,7 +161,8 @@ fn a_request_has_a_batch_of_each_partition_that_has_one() {
     assert!(read_back(&fake, &spec, &outcome).is_sound());
 }
 
-/// Beside the first request of each session, a fetch names what the answer before it had news of.
+/// After a session's first request, a fetch lists only the partitions that the last response
+/// advanced.
 #[test]
 fn a_fetch_names_only_what_was_read_and_begins_anew_where_it_is_forgotten() {
     for session_requests_max in [usize::MAX, 10] {
@@ -211,7 +212,7 @@ fn shows_a_lost_second(fake: &mut Fake, spec: &CellSpec) {
     let outcome = run(fake, spec).unwrap();
     let batches = outcome.counts.batches_acknowledged;
     assert!(batches < 45_000, "what was held back left in large batches: {batches}");
-    // A paused leader's clock tells of commits that nobody heard of before it went on.
+    // A stalled leader's timestamps show commits from before its responses were sent.
     let committed = (fake.stall.is_none()).then_some(&outcome.committed_latency.response);
     for latency in [&outcome.acknowledged_latency.response].into_iter().chain(committed) {
         assert_eq!(latency.count(), 50_000);
@@ -355,7 +356,7 @@ fn refused_batches_are_failures_unless_they_are_sent_again() {
 
     let mut fake = Fake::new(1);
     fake.refuse = refusals.into();
-    // No warm-up: its batches would be sent again first, until nothing is refused any more.
+    // Without a warm-up, since its retries would use up the injected errors.
     let spec = CellSpec { retry: Retry::UntilAcknowledged, warmup: Duration::ZERO, ..spec() };
     let outcome = run(&mut fake, &spec).unwrap();
     assert_eq!(outcome.counts.records_failed, 0);
@@ -375,7 +376,7 @@ fn a_batch_that_can_never_be_accepted_is_not_sent_again() {
     assert_eq!(outcome.counts.batches_resent, 0);
 }
 
-/// Three brokers, a leader of which is away for 0.7 s, and a cell that outlasts it.
+/// Three brokers, of which one leader is down for 0.7 s during the cell.
 fn outage(retry: Retry) -> (Fake, CellSpec) {
     let mut fake = Fake::new(3);
     fake.kill_at(1, 2 * S);
@@ -438,7 +439,8 @@ fn a_broker_clock_that_is_not_ours_is_not_subtracted_from() {
     let mut fake = Fake::new(1);
     fake.clock = ClockId(fake.clock.0 ^ 1);
     let outcome = run(&mut fake, &spec()).unwrap();
-    // What a consumer has is committed: the leader's own word is of no use here.
+    // The leader's timestamps are unusable here, so the consumer's receipt stands in for the
+    // commit.
     assert!(outcome.is_commit_a_consumers);
     let [committed, consumed] = [&outcome.committed_latency, &outcome.consumed_latency]
         .map(|latency| latency.response.value_at_quantile(0.5));
@@ -447,7 +449,7 @@ fn a_broker_clock_that_is_not_ours_is_not_subtracted_from() {
     assert_eq!(outcome.acknowledged_latency.response.count(), 1_000);
 }
 
-/// The versions of a broker that is some years old: without tagged fields, so without stamps.
+/// Old API versions have no tagged fields, and so no stage timestamps.
 #[test]
 fn an_older_cluster_is_spoken_to_as_it_understands() {
     let mut fake = Fake::new(3);

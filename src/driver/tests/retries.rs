@@ -56,7 +56,7 @@ fn an_idempotent_producer_counts_its_batches_through() {
         let mut headers: Vec<record::BatchHeader> =
             log.batches.iter().map(|batch| record::parse_batch(batch).unwrap()).collect();
         assert!(headers.len() > 100);
-        // This broker appends whatever comes.
+        // The fake broker does not enforce the sequence order.
         headers.sort_by_key(|header| header.base_sequence);
         let mut next = 0;
         for header in headers {

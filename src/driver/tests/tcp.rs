@@ -25,16 +25,16 @@ use crate::types::{Acks, ErrorCode};
 
 pub(super) struct Server {
     pub(super) fake: Fake,
-    /// Whether who connects must log in first.
-    has_door: bool,
+    /// Whether clients must authenticate.
+    requires_login: bool,
     sockets: BTreeMap<ConnectionId, TcpStream>,
 }
 
 /// Serves one connection until its peer closes it. Answers go out under the lock, so that a fetch
 /// woken by another connection's append cannot overtake.
 fn serve(server: &Mutex<Server>, connection: ConnectionId, mut socket: TcpStream) {
-    let has_door = server.lock().unwrap().has_door;
-    if has_door && door::let_in(&mut socket).is_none() {
+    let requires_login = server.lock().unwrap().requires_login;
+    if requires_login && door::authenticate(&mut socket).is_none() {
         return socket.shutdown(Shutdown::Both).unwrap();
     }
     let mut length = [0; 4];
@@ -47,7 +47,7 @@ fn serve(server: &Mutex<Server>, connection: ConnectionId, mut socket: TcpStream
         for (of, answer) in fake.serve(connection, Bytes::from(frame), clock::now()) {
             let length = (answer.len() as u32).to_be_bytes();
             if let Some(mut socket) = sockets.get(&of) {
-                // A peer that has gone needs no answer.
+                // Ignore a peer that has disconnected.
                 let _ = socket.write_all(&[length.as_slice(), &answer].concat());
             }
         }
@@ -55,12 +55,12 @@ fn serve(server: &Mutex<Server>, connection: ConnectionId, mut socket: TcpStream
 }
 
 /// A broker on a port of its own, for as long as the test runs.
-pub(super) fn listen(has_door: bool) -> Arc<Mutex<Server>> {
+pub(super) fn listen(requires_login: bool) -> Arc<Mutex<Server>> {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let mut fake = Fake::new(1);
     fake.port = listener.local_addr().unwrap().port();
     fake.answer_ns = 0;
-    let server = Arc::new(Mutex::new(Server { fake, has_door, sockets: BTreeMap::new() }));
+    let server = Arc::new(Mutex::new(Server { fake, requires_login, sockets: BTreeMap::new() }));
     let accepting = Arc::clone(&server);
     thread::spawn(move || {
         for (number, socket) in (0..).zip(listener.incoming()) {

@@ -90,6 +90,16 @@ fn a_failure_before_the_load_is_reported_with_its_cause() {
 }
 
 #[test]
+fn every_thread_produces_to_every_broker() {
+    let options = Options { brokers: 3, ..threads(3, false) };
+    for role in Role::all(&CellSpec { partitions: 9, ..brief() }, &options) {
+        let mut leaders = Vec::from_iter((0..9).filter(|it| role.owns(*it)).map(|it| it % 3));
+        leaders.sort_unstable();
+        assert_eq!(leaders, [0, 1, 2]);
+    }
+}
+
+#[test]
 fn a_closed_loop_keeps_its_total_in_flight() {
     for (in_flight, expected) in [(2, vec![1, 1]), (7, vec![3, 2, 2])] {
         let spec = CellSpec { load: LoadMode::ClosedLoop { in_flight }, ..brief() };

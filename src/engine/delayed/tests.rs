@@ -5,12 +5,15 @@ use std::net::TcpListener;
 use std::thread;
 
 use super::*;
-use crate::measure::delay::{Delay, Installed, Route};
+use crate::measure::delay::{Delay, Installed, Route, Setting};
 
 const LIMITS: Limits =
     Limits { frame_bytes_max: 1 << 20, half_frame_idle_max: Duration::from_secs(600) };
-const DELAY: Delay =
-    Delay { round_trip: Duration::from_millis(20), jitter: Duration::from_millis(4) };
+const DELAY: Delay = Delay {
+    round_trip: Duration::from_millis(20),
+    jitter: Duration::from_millis(4),
+    setting: Setting::ZoneRtt,
+};
 const FRAMES: u8 = 50;
 
 /// Sends numbered frames, and a last one as it finishes.
@@ -79,16 +82,19 @@ fn delays_both_directions(run: fn(Caller, Limits, LoopOptions) -> Result<Caller,
         assert!(*took >= least, "{took:?}");
     }
     assert!(server.join().unwrap().ends_with(b"last"));
-    assert!(installed.holds().round_trip(DELAY.round_trip, 2 * u64::from(FRAMES)) >= Some(least));
+    assert!(
+        installed.holds().round_trip((DELAY.setting, DELAY.round_trip), 2 * u64::from(FRAMES))
+            >= Some(least)
+    );
 }
 
 #[test]
 fn uring_delays_both_directions_in_order_and_sends_the_last_frame() {
-    delays_both_directions(run_uring);
+    delays_both_directions(run_client);
 }
 
 #[cfg(feature = "glommio")]
 #[test]
 fn glommio_delays_both_directions_in_order_and_sends_the_last_frame() {
-    delays_both_directions(run_glommio);
+    delays_both_directions(|app, limits, options| run(Engine::Glommio, app, limits, options));
 }

@@ -1,4 +1,4 @@
-//! The `glommio` engine: one glommio executor per shard hosts the same [`App`] as the other engine.
+//! The `glommio` engine: one glommio executor per shard hosts the same [`App`] as the other engines.
 //!
 //! The app runs in one task. Other tasks, one per connection that reads, one per connection whose
 //! peer is slow, one per disk operation in flight, put events into the shard's queue and wake that

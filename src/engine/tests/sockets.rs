@@ -226,6 +226,15 @@ pub(super) fn tells_that_the_peer_closed(engine: Run) {
     assert!(host.finish().is_empty());
 }
 
+pub(super) fn sees_an_end_that_arrives_with_the_last_frame(engine: Run) {
+    let mut host = Host::start(engine);
+    let (mut peer, connection) = host.peer();
+    // On the shard's thread, so that the engine cannot poll between the frame and the end.
+    host.call(move |_, _| peer.write_all(&framed(b"last words")).unwrap());
+    assert_eq!(host.frame_from(connection), b"last words");
+    assert!(matches!(closed(&mut host, connection), CloseReason::Orderly));
+}
+
 pub(super) fn tells_that_the_peer_reset(engine: Run) {
     let mut host = Host::start(engine);
     let (mut peer, connection) = host.peer();

@@ -1,15 +1,13 @@
 //! What is in flight: each operation owns the memory the kernel may still touch.
 
-use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use std::os::fd::RawFd;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use slab::Slab;
 
+use super::super::reactor::Read;
 use super::super::socket::RawAddress;
-use super::super::{ConnectionId, FileId, OperationId, Write};
-
-/// Alignment that satisfies O_DIRECT memory on every device known.
-const DIRECT_ALIGNMENT_BYTES: usize = 4096;
+use super::super::{ConnectionId, Write};
 
 /// One submitted entry.
 pub(super) enum Operation {
@@ -41,23 +39,17 @@ pub(super) enum Operation {
         write: Write,
         write_result: i32,
     },
-    Read {
-        operation: OperationId,
-        file: FileId,
-        buffer: BytesMut,
-        pad: usize,
-    },
+    Read(Read),
 }
 
 /// All operations in flight, by the key that travels through the ring.
 pub(super) struct Operations {
     in_flight: Slab<Operation>,
-    listeners: Vec<OwnedFd>,
 }
 
 impl Operations {
     pub(super) fn new() -> Operations {
-        Operations { in_flight: Slab::with_capacity(256), listeners: Vec::new() }
+        Operations { in_flight: Slab::with_capacity(256) }
     }
 
     pub(super) fn start(&mut self, operation: Operation) -> u64 {
@@ -77,18 +69,12 @@ impl Operations {
         }
     }
 
-    pub(super) fn keep_listener(&mut self, listener: OwnedFd) -> RawFd {
-        let fd = listener.as_raw_fd();
-        self.listeners.push(listener);
-        fd
-    }
-
     pub(super) fn uses_disk(&self) -> bool {
         self.in_flight.iter().any(|(_, operation)| match operation {
             Operation::Write { .. }
             | Operation::LinkedWrite { .. }
             | Operation::LinkedSync { .. }
-            | Operation::Read { .. } => true,
+            | Operation::Read(_) => true,
             Operation::Accept { .. }
             | Operation::Connect { .. }
             | Operation::Receive { .. }
@@ -103,14 +89,4 @@ impl Operations {
     pub(super) fn is_idle(&self) -> bool {
         self.in_flight.is_empty()
     }
-}
-
-/// A buffer of `length` bytes from `pad` on, aligned there if the file is direct.
-pub(super) fn read_buffer(length: usize, direct: bool) -> (BytesMut, usize) {
-    if !direct {
-        return (BytesMut::zeroed(length), 0);
-    }
-    let buffer = BytesMut::zeroed(length + DIRECT_ALIGNMENT_BYTES);
-    let pad = buffer.as_ptr().align_offset(DIRECT_ALIGNMENT_BYTES);
-    (buffer, pad)
 }

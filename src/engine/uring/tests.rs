@@ -2,16 +2,20 @@
 
 use std::fs;
 
+use bytes::Bytes;
+
 use super::*;
+use crate::engine::tests::{Endless, LIMITS};
+use crate::engine::{Event, Io, OperationId, Route};
+use crate::measure::clock;
 
 const OPERATION: OperationId = OperationId(1);
 
-fn uring() -> Uring {
-    let limits = Limits { frame_bytes_max: 1000, half_frame_idle_max: Duration::from_secs(60) };
-    Uring::new(limits, Idle::Sleep).unwrap()
+fn uring() -> Reactor<Uring> {
+    Reactor::new(Uring::new(Idle::Sleep).unwrap(), LIMITS).unwrap()
 }
 
-fn write_to(uring: &mut Uring, file: OwnedFd, data: Bytes, sync: Sync) -> Write {
+fn write_to(uring: &mut Reactor<Uring>, file: OwnedFd, data: Bytes, sync: Sync) -> Write {
     let file = uring.register_file(file, false);
     Write { operation: OPERATION, file, position: 1, data, sync, route: Route::Async }
 }
@@ -25,8 +29,8 @@ fn after_completion(wrote: i32, synced: Option<i32>) -> Result<String, Option<i3
     let write = write_to(&mut uring, file.reopen().unwrap().into(), "abcdef".into(), sync);
     assert!(uring.submit_write(write).is_none());
     // The entries are dropped with their ring, before the kernel has seen them.
-    uring.ring = Ring::new(Idle::Sleep).unwrap();
-    let keys = uring.operations.keys().into_iter().rev();
+    uring.backend.ring = Ring::new(Idle::Sleep).unwrap();
+    let keys = uring.backend.operations.keys().into_iter().rev();
     for (key, result) in keys.zip([wrote].into_iter().chain(synced)) {
         uring.complete(key, result, clock::now());
     }
@@ -63,20 +67,6 @@ fn a_failed_write_or_sync_is_never_repeated() {
     assert_eq!(after_completion(6, Some(cancelled)), Err(Some(libc::ECANCELED)));
 }
 
-struct Waiting;
-
-impl App for Waiting {
-    fn start(&mut self, _: &mut dyn Io) {}
-    fn on_event(&mut self, _: &mut dyn Io, _: Event) {}
-    fn on_batch_end(&mut self, _: &mut dyn Io) {}
-    fn deadline(&self) -> Option<MonotonicTime> {
-        None
-    }
-    fn is_finished(&self) -> bool {
-        false
-    }
-}
-
 #[test]
 fn a_failed_ring_frees_no_buffer_in_flight() {
     let (mut uring, data) = (uring(), Bytes::from(vec![1; 100]));
@@ -84,8 +74,8 @@ fn a_failed_ring_frees_no_buffer_in_flight() {
     let write = write_to(&mut uring, file, data.clone(), Sync::Dsync);
     assert!(uring.submit_write(write).is_none());
     uring.submit_now();
-    uring.ring.break_descriptor();
-    let ended = run_on(uring, Waiting);
+    uring.backend.ring.break_descriptor();
+    let ended = run_on(uring, Endless(|_| {}));
     assert!(matches!(ended, Err(EngineError::Io { operation: "io_uring_enter", .. })));
     assert!(!data.is_unique());
 }

@@ -70,3 +70,24 @@ fn one_different_member_decides_for_the_array() {
     let (mixed, ..) = with("device/driver -> ../virtio_blk");
     assert!(!mixed.is_nvme() && mixed.is_virtual(), "{mixed:?}");
 }
+
+#[test]
+fn a_scsi_disk_is_virtual_by_its_adapter_or_its_model() {
+    for (adapter, model, expected) in [
+        ("virtio_scsi", "PersistentDisk", true),
+        ("hv_storvsc", "Virtual Disk", true),
+        ("mptspi", "Virtual disk", true),
+        ("mpt3sas", "MZILT3T8HBLS", false),
+    ] {
+        let disk = "devices/adapter/host0/target0:0:0/0:0:0:0";
+        let tree = sysfs_tree(&format!(
+            "class/block/sda -> ../../{disk}/block/sda\n{disk}/block/sda/device -> ../../../0:0:0:0\n\
+             {disk}/model = {model}\n{disk}/driver -> ../../../../../bus/sd\n\
+             devices/adapter/driver -> ../../bus/{adapter}"
+        ));
+        let sysfs = Sysfs(tree.path());
+        let facts = DeviceFacts::from_node(sysfs, &sysfs.by_name("sda").unwrap());
+        assert_eq!(facts.driver.as_deref(), Some("sd"), "it is part of the machine's identity");
+        assert_eq!(facts.is_virtual_in(sysfs), expected, "{adapter}");
+    }
+}

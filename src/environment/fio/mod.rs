@@ -195,11 +195,16 @@ pub fn sequential_buffered_bandwidth(directory: &Path) -> Result<f64, FioError> 
     Ok(rates[SEQUENTIAL_RUNS / 2])
 }
 
+/// fio's engine for the direct modes.
+pub(super) fn direct_engine() -> &'static str {
+    if crate::engine::uring::is_denied() { "psync" } else { "io_uring" }
+}
+
 /// fio's arguments for a job. `overwrite` and `fallocate=none` keep fio from preparing the file in
 /// its own way; times carry their unit because fio reads a bare 0.9 as 0.
 fn arguments(job: &FioPattern) -> Vec<String> {
     let mode = job.mode;
-    let engine = if mode.is_direct() { "io_uring" } else { "psync" };
+    let engine = if mode.is_direct() { direct_engine() } else { "psync" };
     let mut arguments = vec![
         "--name=ackmark".to_owned(),
         format!("--filename={}", escaped(&job.path)),

@@ -11,7 +11,7 @@ use super::Sensors;
 use crate::environment::filesystem::device_number;
 use crate::environment::pattern::{Pattern, PatternFile};
 use crate::environment::scratch::trial_path;
-use crate::environment::{DeviceFacts, FilesystemFacts, Samples, text, try_flushes};
+use crate::environment::{DeviceFacts, FilesystemFacts, Samples, system_calls, text, try_flushes};
 use crate::types::{DurabilityMode, Preparation};
 
 /// Each write size is timed for this long, or for so many writes.
@@ -37,6 +37,20 @@ pub(crate) struct Directory {
 }
 
 impl Directory {
+    /// Finds only the file system and the drives of `folder`, which takes no trial file.
+    pub(crate) fn locate(folder: &Path) -> Directory {
+        let (status, sensors) =
+            (system_calls::file_system_status(folder).ok(), Sensors::below(folder));
+        Directory {
+            filesystem: device_number(folder),
+            free_bytes: status.map_or(0, |it| it.free_bytes),
+            total_bytes: status.map_or(0, |it| it.total_bytes),
+            device: sensors.as_ref().map(Sensors::name),
+            drives: sensors.as_ref().map(Sensors::drive_names).unwrap_or_default(),
+            ..Directory::default()
+        }
+    }
+
     /// `folder` is the run's own in the directory.
     pub(crate) fn probe(folder: &Path, flushes: bool, speed: bool) -> Directory {
         let mut filesystem = FilesystemFacts::capture(folder);
@@ -53,15 +67,11 @@ impl Directory {
             facts["synced_write_p50_ns"] = json!({ "4KiB": time(4 << 10), "1MiB": time(1 << 20) });
         }
         Directory {
-            filesystem: device_number(folder),
-            free_bytes: filesystem.free_bytes.unwrap_or(0),
-            total_bytes: filesystem.total_bytes.unwrap_or(0),
-            device: sensors.as_ref().map(Sensors::name),
-            drives: sensors.as_ref().map(Sensors::drive_names).unwrap_or_default(),
             capacity_bytes,
             drops_flushes: device.is_some_and(|device| device.drops_flushes()),
             doubt: if flushes { try_flushes(folder) } else { None },
             facts,
+            ..Directory::locate(folder)
         }
     }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::measure::clock;
+use crate::statistics::median::lower_median;
 use crate::types::DurabilityMode;
-use crate::types::median::lower_median;
 
 use super::super::DeviceCounters;
 use super::super::fio::{self, FioEnd, FioPattern, FioResult};

@@ -163,8 +163,9 @@ fn notes(probe: &Probe) -> Block {
     notes.push(format!("CPU time stolen by the hypervisor: {}", shown(steal)));
     if let Some(version) = &probe.fio_version {
         notes.push(format!(
-            "{version} ran in turn with the probe: io_uring for the direct modes, psync for the \
-             others; its sync and write percentiles are added as independent"
+            "{version} ran in turn with the probe: {} for the direct modes, psync for the \
+             others; its sync and write percentiles are added as independent",
+            crate::environment::fio::direct_engine()
         ));
     }
     Block::section("Notes", vec![Block::List(notes)])

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::types::cold::ColdSort;
+
 /// A membership change during each cell's measured period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupEvent {
@@ -128,7 +130,7 @@ pub fn steps(events: &[GroupEvent], members: usize) -> Vec<Step> {
             }
         }
     }
-    steps.sort_by_key(|step| (step.at, step.act, step.event, step.member));
+    steps.cold_sort_by_key(|step| (step.at, step.act, step.event, step.member));
     steps
 }
 

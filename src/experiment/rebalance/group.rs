@@ -43,7 +43,8 @@ keys! {
         on_state_loss: OnStateLoss = key(OnStateLoss::RestartTimer, choice(&OnStateLoss::ALL));
         /// Whether members report their remaining delay to a new group leader.
         delay_hint: bool = key(true, Flag);
-        /// How long a new group waits for more members.
+        /// How long a new group waits for more members; coop-deferred, coop-incremental and connect
+        /// only.
         initial_delay: Duration = key(Duration::ZERO, time());
         /// Exponential back-off between consecutive revoking rebalances.
         backoff: bool = key(false, Flag);

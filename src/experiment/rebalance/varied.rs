@@ -66,7 +66,7 @@ macro_rules! varied {
             fn rows() -> Vec<Row> {
                 vec![$( Row::several(
                     stringify!($field),
-                    concat!("As group.", stringify!($field), ", varied."),
+                    concat!("Values of group.", stringify!($field), " to compare."),
                     &Group::$field(),
                 ) ),*]
             }

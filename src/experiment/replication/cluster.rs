@@ -34,25 +34,25 @@ keys! {
         controllers: usize = key(1, Controllers);
         /// Broker processes.
         brokers: usize = key(3, count(1..=64));
-        /// broker.rack of the brokers, in turn: "a,b,c" puts each of three into a zone of its own.
-        /// Controllers take the zones in turn too. Results then tell what crossed zones.
+        /// Zones (broker.rack), assigned to brokers and controllers round-robin: "a,b,c" gives each
+        /// of three brokers its own. Results then report cross-zone traffic.
         zones: Zones = key(Zones::NONE, ZoneNames);
         /// Replicas of each partition; at most brokers.
         replication_factor: usize = key(3, count(1..=64));
         /// min.insync.replicas; at most replication_factor.
         // Kafka's own default is 1, its documentation's advice for RF 3 is 2.
         min_isr: usize = key(2, count(1..=64));
-        /// unclean.recovery.strategy; Proactive sets unclean.leader.election.enable too, which is
-        /// all that counts below elr_level 2.
+        /// unclean.recovery.strategy. Proactive also sets unclean.leader.election.enable, the only
+        /// setting that applies below elr_level 2.
         unclean_recovery: UncleanRecovery =
             key(UncleanRecovery::Balanced, choice(&UncleanRecovery::ACCEPTED));
-        /// The brokers' event loop; to compare both, use matrix.engine.
-        engine: EngineKind = key(EngineKind::Uring, choice(&ENGINES));
+        /// The brokers' event loop. If none is named and io_uring is denied, it is epoll.
+        engine: EngineKind = key(EngineKind::Uring, choice(&ENGINE_KINDS));
         /// Event loops per broker.
         // Several brokers share a host here, so one each.
         shards: usize = key(1, count(1..=defaults::SHARDS_MAX));
-        /// What an event loop does once it has nothing to do: sleep, or look for something to do for up
-        /// to 0.1 ms first, which takes CPUs that are to spare.
+        /// Whether an idle event loop sleeps at once or first spins for up to 0.1 ms. Spinning
+        /// needs spare CPUs.
         idle: Idle = key(Idle::Sleep, choice(&Idle::ALL));
         /// Whether broker threads are pinned to CPUs.
         // With more parties than cores, pinning raises latency (spec/io.md section 3).
@@ -63,14 +63,14 @@ keys! {
         /// Recent batches kept in memory per partition.
         // Seconds of a modest rate, bounded under overload.
         memory_bytes: usize = key(32 << 20, bytes(1 << 20..=1 << 36));
-        /// The same over all partitions of a shard.
+        /// Recent batches kept in memory per shard, over all its partitions.
         // A thousand would take 32 GiB otherwise.
         memory_bytes_max: usize = key(128 << 20, bytes(1 << 20..=1 << 36));
         /// max.message.bytes: the largest record batch.
         message_bytes_max: usize = key(1_048_588, bytes(1 << 10..=64 << 20));
-        /// Appended, not yet durable bytes per shard before producers are no longer read from.
+        /// A shard stops reading from producers while this many appended bytes are not yet durable.
         undurable_bytes_max: usize = key(64 << 20, bytes(1 << 20..=1 << 36));
-        /// How a commit group reaches the disk.
+        /// How a commit group (appends that share a sync) is written and synced.
         commit_route: CommitRouteChoice =
             key(CommitRouteChoice::ByMode, choice(&COMMIT_ROUTES));
         /// Commit groups in flight per partition.
@@ -88,50 +88,50 @@ keys! {
         heartbeat_interval: Duration = key(Duration::from_secs(2), time_above_zero());
         /// broker.session.timeout.ms.
         session_timeout: Duration = key(Duration::from_secs(9), time_above_zero());
-        /// controller.quorum.election.timeout.ms: how long a voter hears from no leader before it
-        /// stands itself; matters with 3 controllers.
+        /// controller.quorum.election.timeout.ms: how long a controller waits for a silent leader
+        /// before starting an election. Only with 3 controllers.
         controller_election_timeout: Duration = key(Duration::from_secs(1), time_above_zero());
         /// Maximum batching delay of metadata records.
         // Not at all (Kafka waits 25 ms), so that the rest of an ISR change shows.
         metadata_append_linger: Duration = key(Duration::ZERO, time());
-        /// Whether a broker waits for the answer to one AlterPartition before the next.
+        /// Whether a broker has at most one AlterPartition request in flight.
         alter_partition_single_flight: bool =
             key(AlterPartitionPolicy::default().single_flight, Flag);
         /// Whether ISR changes of several partitions share an AlterPartition.
         alter_partition_batched: bool = key(AlterPartitionPolicy::default().batched, Flag);
-        /// Injected before each commit of the controller; to compare several, use
-        /// matrix.commit_delay.
+        /// Delay added to each metadata commit; to compare several, use matrix.commit_delay.
         commit_delay: Duration = key(Duration::ZERO, time());
-        /// When a follower fetches again: once what the last fetch brought is durable, or at once.
+        /// classic: a follower fetches again once the previous records are durable; pipelined:
+        /// immediately.
         // As Kafka, which fetches again once the last answer is appended.
         fetch_pipeline: FetchPipeline = key(FetchPipeline::Classic, choice(&FetchPipeline::ALL));
         /// Whether the leader serves an append to followers before or after its own sync.
         // As Kafka, which never waits for a sync of its own.
         serve_followers: ServeFollowers =
             key(ServeFollowers::BeforeSync, choice(&ServeFollowers::ALL));
-        /// How a leader's records get to its followers: they fetch them, or the leader stores them
-        /// as objects (a folder stands for the buckets) and they read those. remote-wal-topic tells
-        /// all brokers of each object first, so that the next leader knows them.
+        /// direct: followers fetch records from the leader. remote-wal: they read objects that the
+        /// leader uploads. remote-wal-topic: each object is also announced to all brokers first, so
+        /// that the next leader knows it.
         replication: Replication = key(Replication::Direct, choice(&Replication::ALL));
-        /// remote-wal: how long an object is open for batches.
+        /// remote-wal: how long an object collects batches before it is uploaded.
         upload_interval: Duration = key(Duration::from_millis(20), time_above_zero());
-        /// remote-wal: how large an object may grow.
+        /// remote-wal: maximum size of an object.
         upload_bytes_max: usize = key(4 << 20, bytes(1 << 10..=64 << 20));
-        /// remote-wal: whether an object is closed as soon as the broker has nothing else to do.
+        /// remote-wal: whether an object is uploaded as soon as the broker is idle.
         upload_eager: bool = key(false, Flag);
-        /// remote-wal: injected latency of the store. A GET of express takes 4 ms at the median, a
-        /// PUT 6 ms; of standard 30 and 70 ms.
+        /// remote-wal: emulated store latency. The median GET and PUT take 4 and 6 ms with express,
+        /// 30 and 70 ms with standard.
         store_profile: StoreProfile = key(StoreProfile::None, choice(&StoreProfile::ALL));
-        /// remote-wal: what a new leader stores again. minimal: what its followers lack and no bucket
-        /// has, as far as it is in memory; none: nothing, so that they fetch it. With
-        /// remote-wal-topic also comprehensive: besides, all of its log if a bucket is lost; and
-        /// optimized: all but what a slow tier has, where closed segments are copied.
+        /// remote-wal: what a new leader uploads again. minimal: records in memory that followers
+        /// lack and no bucket has. none: nothing; followers fetch them. comprehensive: also the
+        /// whole log if a bucket is lost. optimized: the same, except closed segments already
+        /// copied to a slow tier. The last two need remote-wal-topic.
         republish: Republish = key(Republish::Minimal, choice(&Republish::ALL));
         /// remote-wal: an S3-compatible store instead of folders beside the brokers' data. Credentials
         /// come from the environment (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY). {zone} in the URL is
         /// the broker's zone; without it the zones are folders of one bucket.
         buckets: Option<BucketUrl> = key(None, BucketUrls);
-        /// Partitions beside those of the cells' topics: created and replicated, never written to.
+        /// Extra partitions that are created and replicated but never written to.
         idle_partitions: u32 = key(0, count(0..=1_000_000));
         /// Where an append is made durable: in the partition's own segment, as in Kafka, or in one
         /// journal per shard, with one sync for all partitions. The page-cache modes use no journal.
@@ -178,6 +178,10 @@ impl Cluster {
 /// Event loops by name.
 pub const ENGINES: [(&str, EngineKind); 2] =
     [("uring", EngineKind::Uring), ("glommio", EngineKind::Glommio)];
+
+/// The kind of every engine.
+const ENGINE_KINDS: [(&str, EngineKind); 3] =
+    [ENGINES[0], ENGINES[1], ("epoll", EngineKind::Uring)];
 
 /// `commit.route` as chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

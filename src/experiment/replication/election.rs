@@ -15,11 +15,12 @@ keys! {
     /// unclean recovery manager.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct ElectionConfig in "election" {
-        /// KIP-966 or Kafka 4.2.
+        /// Whether to follow KIP-966 or Kafka 4.2 where they differ.
         compat: Compat = key(Compat::Kip, choice(&Compat::ALL));
         /// eligible.leader.replicas.version; at most 1 under kafka-4.2.
         elr_level: i16 = key(ELR_LEVEL, count(0..=ELR_LEVEL as u64));
-        /// Whether a leader is sought in the logs of all replicas where no electable one is left.
+        /// Whether the controller compares the replicas' logs to elect a leader when no eligible
+        /// replica is left.
         // Read at level 2 only. Off: an unclean election takes the first live replica without
         // looking at its log.
         unclean_recovery_manager: bool = key(true, Flag);

@@ -21,7 +21,7 @@ pub struct Factors {
     /// `ackmark` or `kafka`.
     #[serde(default = "unvaried::system")]
     pub system: String,
-    /// `uring` or `glommio`.
+    /// `uring`, `glommio` or `epoll`.
     pub engine: String,
     /// `open`, `closed` or `max`.
     pub load_mode: String,

@@ -17,6 +17,7 @@ use super::zones::Zones;
 use crate::experiment::keys::{key, keys};
 use crate::experiment::units::{Scalar, show_duration};
 use crate::experiment::values::{Values, time, words};
+use crate::types::{Engine, EngineKind};
 
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 
@@ -24,20 +25,23 @@ keys! {
     /// The keys of `[cluster]` that are not fields of [`Cluster`].
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LaterSettings in "cluster" {
-        /// Round trip added to everything that crosses a zone. Without zones, each broker is one.
+        /// Round-trip time added between zones. Without zones, each broker is its own zone.
         zone_rtt: Duration = key(Duration::ZERO, RoundTrip);
         /// Each emulated round trip varies by up to this much, either way; at most zone_rtt.
         zone_jitter: Duration = key(Duration::ZERO, RoundTrip);
         /// The driver's zone under zone_rtt; own is one without brokers. By default the first of
         /// zones, or own without them.
         driver_zone: String = key(String::new(), words("one of zones (without them `broker-1`, …), or `own`"));
-        /// Round trip between every broker and every controller; with 0, that of their zones.
+        /// Round-trip time between brokers and controllers; with 0, zone_rtt applies.
         controller_rtt: Duration = key(Duration::ZERO, RoundTrip);
         /// remote-wal: local.retention.ms of the cells' topics. Comprehensive republishing into
         /// another zone's bucket skips older segments; nothing is deleted.
         local_retention: Option<Duration> = key(None, super::storage::TimeLimit);
     }
-    besides {}
+    besides {
+        /// The engines that `cluster.engine` or `matrix.engine` names; empty if neither is set.
+        engines: Vec<Engine> = Vec::new();
+    }
 }
 
 static DEFAULTS: LazyLock<LaterSettings> = LazyLock::new(LaterSettings::plain);
@@ -62,6 +66,16 @@ impl Cluster {
 
     pub(crate) fn set_later_settings(&mut self, settings: LaterSettings) {
         self.zones.later = Holder((settings != *DEFAULTS).then(|| Box::new(settings)));
+    }
+
+    pub(crate) fn set_engines(&mut self, engines: &[Engine]) {
+        let engines = engines.to_vec();
+        self.set_later_settings(LaterSettings { engines, ..self.later_settings().clone() });
+    }
+
+    /// The engine for which `Matrix::engines` has `kind` at `position`.
+    pub(crate) fn engine_at(&self, position: usize, kind: EngineKind) -> Engine {
+        Engine::of(kind, self.later_settings().engines.get(position).copied())
     }
 
     /// Replaces the zones. An assignment to the field would reset the later settings.

@@ -29,7 +29,7 @@ keys! {
         level_window: Duration = key(Duration::ZERO, time());
         /// Measured time per cell and repeat; steady: until five rounds are steady.
         duration: Duration = key(Duration::from_secs(5), Length);
-        /// Measured time of each probe of the search for the saturation.
+        /// Duration of each probe in the search for the highest sustained rate.
         // An overload of 3 % leaves the cluster 60 ms behind, which is told from a slow sync.
         saturation_probe: Duration = key(Duration::from_secs(2), time_above_zero());
         /// Times the matrix is run, interleaved.
@@ -61,7 +61,7 @@ keys! {
         request_timeout: Duration = key(Duration::from_secs(30), time_above_zero());
         /// open: on a fixed schedule; closed: one record per response; max: every window kept full.
         mode: Mode = key(Mode::Open, choice(&Mode::ALL));
-        /// Gaps between the records of an open loop.
+        /// Distribution of the intervals between records in an open loop.
         arrival: Arrival = key(Arrival::Uniform, choice(&Arrival::ALL));
         /// Producer threads of the driver; a cell uses at most one per partition.
         threads: usize = key(1, count(1..=256));
@@ -76,7 +76,8 @@ keys! {
         duration_max: Duration = key(Duration::from_secs(25 * 60), time_up_to(DURATION_MAX));
         /// Length of a round of the steady-state test; at least 1s.
         steady_round: Duration = key(Duration::from_secs(60), time_up_to(DURATION_MAX));
-        /// Written to each device before a cell can be steady; capped at a third of its capacity.
+        /// Bytes that must be written to each device before a cell counts as steady; capped at a
+        /// third of its capacity.
         // Above the SLC caches of common drives.
         device_cache_bytes: u64 = key(320 << 30, bytes(0..=1 << 50));
         /// Independent consumers of every record; faults need and get at least one.
@@ -134,10 +135,10 @@ keys! {
     /// The thresholds of `page-cache-flush`.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct FlushTable in "flush" {
-        /// A sync after so many messages.
+        /// Sync after this many messages.
         // At 2000 records/s a sync each 50 ms, so that p50 shows the page cache and p99 the sync.
         messages: u64 = key(100, count(1..=UNBOUNDED));
-        /// A sync after this long.
+        /// Sync after this interval.
         interval: Duration = key(Duration::from_secs(1), time_above_zero());
     }
     besides {}

@@ -174,50 +174,50 @@ matrix! {
         system in systems: SystemKind = key(SystemKind::Ackmark, choice(&SystemKind::ALL));
         /// The brokers' event loops.
         engine in engines: EngineKind = Cluster::engine();
-        /// What an acknowledgement promises.
+        /// How a replica stores a record before acknowledging it.
         durability in durabilities: DurabilityMode = key(DurabilityMode::PageCache, Modes);
     }
     cluster {
-        /// As cluster.fetch_pipeline, varied.
+        /// Values of cluster.fetch_pipeline to compare.
         fetch_pipeline in fetch_pipelines: FetchPipeline = Cluster::fetch_pipeline();
-        /// As cluster.serve_followers, varied.
+        /// Values of cluster.serve_followers to compare.
         serve_followers in serve_followers: ServeFollowers = Cluster::serve_followers();
-        /// As cluster.commit_pipeline_depth, varied.
+        /// Values of cluster.commit_pipeline_depth to compare.
         commit_pipeline_depth in commit_pipeline_depths: usize = Cluster::commit_pipeline_depth();
-        /// As cluster.commit_delay, varied.
+        /// Values of cluster.commit_delay to compare.
         commit_delay in commit_delays: Duration = Cluster::commit_delay();
-        /// As cluster.replication, varied.
+        /// Values of cluster.replication to compare.
         replication in replications: Replication = Cluster::replication();
-        /// As cluster.upload_interval, varied.
+        /// Values of cluster.upload_interval to compare.
         upload_interval in upload_intervals: Duration = Cluster::upload_interval();
-        /// As cluster.store_profile, varied.
+        /// Values of cluster.store_profile to compare.
         store_profile in store_profiles: StoreProfile = Cluster::store_profile();
-        /// As cluster.shards, varied.
+        /// Values of cluster.shards to compare.
         shards in shards: usize = Cluster::shards();
-        /// As cluster.idle, varied.
+        /// Values of cluster.idle to compare.
         idle in idles: Idle = Cluster::idle();
-        /// As cluster.idle_partitions, varied.
+        /// Values of cluster.idle_partitions to compare.
         idle_partitions in idle_partitions: u32 = Cluster::idle_partitions();
-        /// As cluster.log_layout, varied.
+        /// Values of cluster.log_layout to compare.
         log_layout in log_layouts: LogLayout = Cluster::log_layout();
-        /// As cluster.zone_rtt, varied.
+        /// Values of cluster.zone_rtt to compare.
         zone_rtt in zone_rtts: Duration = LaterSettings::zone_rtt();
     }
     cell {
         /// Whether the high watermark waits for min ISR as KIP-966 asks, and for which ISR.
         hwm_gate in hwm_gates: HwmGate = key(HwmGate::Kip966, choice(&HwmGate::ALL));
-        /// Whether an ISR change waits for the controller's answer.
+        /// Whether a leader waits for the controller to commit an ISR change.
         isr_wait in isr_waits: IsrWait = key(IsrWait::Controller, choice(&IsrWait::ALL));
-        /// Which followers may rejoin the ISR; by default as election.compat and
-        /// election.elr_level have it.
+        /// Which followers may rejoin the ISR. The default depends on election.compat and
+        /// election.elr_level.
         isr_expand in isr_expands: IsrExpand = key(IsrExpand::CaughtUp, choice(&IsrExpand::ALL));
-        /// As cluster.republish, varied.
+        /// Values of cluster.republish to compare.
         republish in republishes: Republish = Cluster::republish();
         /// Partitions of the cell's topic.
         partitions in partitions: u32 = key(1, count(1..=10_000));
-        /// As load.connections, varied.
+        /// Values of load.connections to compare.
         connections in connections: usize = Load::connections();
-        /// As load.idempotent, varied.
+        /// Values of load.idempotent to compare.
         idempotent in idempotents: bool = Load::idempotent();
         /// Value size of a record; must fit into cluster.message_bytes_max.
         record_bytes in record_bytes: usize = key(1_024, bytes(RECORD_BYTES_MIN..=64 << 20));

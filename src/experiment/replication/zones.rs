@@ -79,12 +79,16 @@ impl Zones {
         self.name(one) != self.name(other)
     }
 
+    /// Whether `controller_rtt` sets the distance between two processes, instead of their zones.
+    pub(crate) fn has_controller_rtt(&self, one: Site, other: Site) -> bool {
+        let is_controller = |site| matches!(site, Site::Controller(_));
+        is_controller(one) != is_controller(other) && !self.controller_rtt().is_zero()
+    }
+
     /// The round trip that is added between two processes in a cell with `zone_rtt`.
     pub(crate) fn round_trip(&self, one: Site, other: Site, zone_rtt: Duration) -> Duration {
-        let is_controller = |site| matches!(site, Site::Controller(_));
-        let controller_rtt = self.controller_rtt();
-        if is_controller(one) != is_controller(other) && !controller_rtt.is_zero() {
-            return controller_rtt;
+        if self.has_controller_rtt(one, other) {
+            return self.controller_rtt();
         }
         if self.are_apart(one, other) { zone_rtt } else { Duration::ZERO }
     }

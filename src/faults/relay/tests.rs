@@ -6,7 +6,7 @@ use std::net::TcpStream as Stream;
 use std::thread;
 
 use super::*;
-use crate::measure::delay::{Delay, Holds};
+use crate::measure::delay::{Delay, Holds, Setting};
 
 const BROKER_1: End = End::Node(BrokerId(1));
 const BROKER_2: End = End::Node(BrokerId(2));
@@ -127,12 +127,12 @@ fn a_delay_is_added_to_every_byte_of_its_direction_and_keeps_the_order() {
 fn a_distance_delays_both_directions_between_its_nodes_only() {
     let (relay, door) = relay();
     let round_trip = Duration::from_millis(20);
-    let link = Arc::new(Link::new(Delay { round_trip, jitter: Duration::ZERO }));
+    let link = Arc::new(Link::new(Delay { round_trip, ..Delay::default() }));
     relay.set_link(BROKER_1, BROKER_2, &link);
     let held = || {
         let mut holds = Holds::default();
         link.add_to(&mut holds);
-        holds.round_trip(round_trip, 1)
+        holds.round_trip((Setting::ZoneRtt, round_trip), 1)
     };
     call(door, "ackmark-driver");
     assert_eq!(held(), None);

@@ -121,3 +121,69 @@ fn noise_rarely_fails_a_job_and_a_slowdown_of_a_quarter_fails_twice() {
         assert!(false_alarms <= false_max && caught >= caught_min, "{false_alarms}, {caught}");
     }
 }
+
+#[test]
+fn an_accepted_run_is_the_level_also_if_it_is_better_or_within_the_limit() {
+    for (accepted, next, fails) in [(50.0, 100.0, true), (109.0, 117.0, false)] {
+        let mut history = steady(30);
+        history.push(Run { accepted: true, ..run(30, accepted) });
+        assert_eq!(jobs(&mut history, &[next]) == [Regression], fails, "{accepted}");
+    }
+}
+
+#[test]
+fn a_creep_fails_until_it_is_fixed_or_accepted() {
+    let mut history = steady(10);
+    history.extend((10..90).map(|at| run(at, 95.0 + 0.5 * at as f64)));
+    let text = judged(&history, &run(90, 140.0)).text();
+    assert!(text.contains("101 us -> 140 us") && text.contains("worsened gradually"), "{text}");
+    assert_eq!(jobs(&mut history.clone(), &[101.0]), [Pass]);
+    history.push(Run { accepted: true, ..run(90, 140.0) });
+    assert!(!jobs(&mut history, &[140.0; 12]).contains(&Regression));
+}
+
+#[test]
+fn a_familiar_slow_mode_fails_only_if_it_lasts() {
+    let mut history = steady(10);
+    let early = jobs(&mut history, &[140.0, 100.0, 101.0].repeat(2));
+    assert_eq!(early, [Regression, Pass, Pass].repeat(2));
+    assert_eq!(jobs(&mut history.clone(), &[300.0]), [Regression]);
+    let lasting = jobs(&mut history, &[140.0; 8]);
+    assert_eq!((lasting[0], lasting[7]), (Inconclusive, Regression));
+}
+
+#[test]
+fn a_run_is_judged_across_a_kernel_update_which_is_named() {
+    let mut history = steady(10);
+    history.extend([run(10, 200.0), run(11, 200.0)]);
+    for (at, run) in history.iter_mut().enumerate() {
+        run.entry.machine = if at < 10 { "6.1" } else { "6.2" }.to_owned();
+        run.machine_facts.insert("kernel.release".to_owned(), run.entry.machine.clone());
+    }
+    for at in [10, 11] {
+        let text = judged(&history[..at], &history[at]).text();
+        assert!(text.contains("kernel.release 6.1 -> 6.2, on 2026-01-11"), "{text}");
+        assert!(text.ends_with("gate: REGRESSION\n"), "{text}");
+    }
+}
+
+#[test]
+fn a_noisy_figure_is_listed_with_the_change_that_would_fail_it() {
+    let with_p99 = |at: usize, factor: f64| {
+        let mut run = run(at, 100.0);
+        run.entry.cells[0].figures[1].value *= factor;
+        run
+    };
+    let history = Vec::from_iter((0..21).map(|at| with_p99(at, [1.4, 0.7, 1.0][at % 3])));
+    let judgement = judged(&history, &run(21, 100.0));
+    let text = judgement.text();
+    assert!(
+        text.contains("too noisy to guard") && text.contains("1 of 3 figures; 2 passed"),
+        "{text}"
+    );
+    let detectable = serde_json::json!(judgement)["figures"][1]["detectable"].as_f64().unwrap();
+    for (share, decision) in [(0.95, Inconclusive), (1.01, Regression)] {
+        let run = with_p99(21, 1.0 + share * detectable);
+        assert_eq!(judged(&history, &run).decision, Outcome::Judged(decision));
+    }
+}

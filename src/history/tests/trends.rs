@@ -114,3 +114,14 @@ fn a_recorded_run_can_be_accepted_later_and_counts_once() {
     assert_eq!(runs_before(folder.path(), &mut again).unwrap().0.len(), 1);
     assert!(again.accepted);
 }
+
+#[test]
+fn only_commit_ids_are_abbreviated_and_two_runs_are_not_called_steady() {
+    assert_eq!(text::commit(&"ab".repeat(20)), "abababababab");
+    for label in ["nightly-2026-03-11", "20260311030000"] {
+        assert_eq!(text::commit(label), label);
+    }
+    let trends = trend::of(&[entry(0, 100.0).into(), entry(1, 200.0).into()], 0.03);
+    let page = page::render_trends("nightly", &trends);
+    assert!(page.contains("too short") && !page.contains("without a step"), "{page}");
+}

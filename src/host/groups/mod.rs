@@ -151,7 +151,7 @@ impl Groups {
     // --- client requests -------------------------------------------------------------------------
 
     /// Handles a request for one group of partition `id`.
-    pub(super) fn ask<P: ShardEnv>(
+    pub(super) fn on_request<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         part: Part,
@@ -268,7 +268,7 @@ impl Groups {
 
     /// Handles a replica's response, ignoring those from an earlier leader epoch. Returns the new
     /// log start offset if compaction has advanced it.
-    pub(super) fn answered<P: ShardEnv>(
+    pub(super) fn on_response<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
         part: Part,

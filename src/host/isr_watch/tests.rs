@@ -39,10 +39,14 @@ fn at(ms: u64) -> MonotonicTime {
 impl Scene {
     /// Broker 1 leads from 10 ms on, with broker 2 as follower; min ISR is 2.
     fn new(isr: &[i32]) -> Scene {
+        Scene::under(HwmGate::Kip966, IsrWait::Controller, isr)
+    }
+
+    fn under(hwm_gate: HwmGate, isr_wait: IsrWait, isr: &[i32]) -> Scene {
         let settings = Settings {
             min_isr: 2,
-            hwm_gate: HwmGate::Kip966,
-            isr_wait: IsrWait::Controller,
+            hwm_gate,
+            isr_wait,
             isr_expand: IsrExpand::Kafka,
             produce_under_min_isr: ProduceUnderMinIsr::Wait,
             fetch_pipeline: FetchPipeline::Classic,
@@ -175,7 +179,14 @@ fn falling_below_min_isr_and_recovering_records_every_timestamp() {
     scene.append(70, 2);
     scene.step(200, Input::Tick);
     scene.commit(210, 203, 2);
-    assert_eq!(scene.told(), [], "the shrink waits for the high watermark");
+    let lagging = IsrEventKind::Stall {
+        reason: StallReason::LaggingMember,
+        since_ns: ns(60),
+        until_ns: ns(210),
+        records: 3,
+        held_record_ns: ns(150) + 2 * ns(140),
+    };
+    assert_eq!(scene.told(), [lagging], "the shrink waits for the high watermark");
     scene.fetch(300, 4);
     scene.append(310, 1);
     scene.fetch(320, 7);
@@ -193,11 +204,11 @@ fn falling_below_min_isr_and_recovering_records_every_timestamp() {
     let under = IsrEventKind::UnderMinIsr { since_ns: ns(210), until_ns: Some(ns(340)) };
     let stall = IsrEventKind::Stall {
         reason: StallReason::UnderMinIsr,
-        since_ns: ns(60),
+        since_ns: ns(210),
         until_ns: ns(340),
         records: 4,
-        // One record from 60, two from 70, one from 310 ms.
-        held_record_ns: ns(280) + 2 * ns(270) + ns(30),
+        // Three records since the gate closed, and one from 310 ms.
+        held_record_ns: 3 * ns(130) + ns(30),
     };
     let expand = IsrEventKind::Change {
         change: IsrChange::Expand,
@@ -273,4 +284,42 @@ fn a_refused_proposal_that_is_made_again_is_a_change_of_its_own() {
     });
     let expected = [(ns(20), IsrOutcome::Dropped), (ns(30), IsrOutcome::Committed)];
     assert_eq!(Vec::from_iter(changes), expected);
+}
+
+#[test]
+fn a_shrink_is_one_stall_although_records_pass_before_its_response() {
+    for (wait, until_ms) in [(IsrWait::Controller, 210), (IsrWait::None, 200)] {
+        let mut scene = Scene::under(HwmGate::Legacy, wait, &[1, 2]);
+        scene.append(20, 4);
+        scene.fetch(50, 4);
+        scene.told();
+        scene.append(60, 1);
+        scene.step(200, Input::Tick);
+        scene.append(205, 1);
+        let partition_epoch = PartitionEpoch(2);
+        let shrunk = PartitionMetadata { partition_epoch, ..metadata(&[1], Some(1), 0) };
+        scene.step(210, Input::Metadata(shrunk));
+        scene.append(211, 1);
+        scene.commit(212, 203, 2);
+        scene.append(220, 1);
+        let stalls = scene.told().into_iter().filter_map(|event| match event {
+            IsrEventKind::Stall { reason, since_ns, until_ns, .. } => {
+                Some((reason, since_ns, until_ns))
+            }
+            _ => None,
+        });
+        assert_eq!(Vec::from_iter(stalls), [(StallReason::LaggingMember, ns(60), ns(until_ms))]);
+    }
+}
+
+#[test]
+fn a_gate_that_held_no_record_is_not_charged_with_the_next_wait() {
+    let mut scene = Scene::new(&[1]);
+    scene.fetch(20, 0);
+    scene.commit(30, 21, 2);
+    scene.append(40, 1);
+    scene.fetch(50, 1);
+    let told = scene.told();
+    assert_eq!(scene.machine.high_watermark(), Offset(1));
+    assert!(!told.iter().any(|it| matches!(it, IsrEventKind::Stall { .. })), "{told:?}");
 }

@@ -88,7 +88,7 @@ impl<P: ShardEnv> Host<P> {
             for (frame, received) in frames {
                 if self.clients.owns(connection) {
                     self.frame(io, connection, frame, received);
-                    self.read_mail(io);
+                    self.deliver_messages(io);
                 }
             }
         }

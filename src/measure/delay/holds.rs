@@ -5,6 +5,11 @@ use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use super::Setting;
+
+/// A setting and the round trip that it asks for.
+type Asked = (Setting, Duration);
+
 /// Buckets per power of two, as a power of two.
 const FRACTION_BITS: u32 = 7;
 /// Enough for `u32::MAX` nanoseconds.
@@ -38,12 +43,12 @@ impl Counters {
 }
 
 /// Frames by the round trip that was asked for and by bucket. As text, words of the form
-/// `ROUND_TRIP_NS:BUCKET:FRAMES`.
+/// `ROUND_TRIP_NS:BUCKET:FRAMES[/controller]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Holds(BTreeMap<(Duration, usize), u64>);
+pub(crate) struct Holds(BTreeMap<(Asked, usize), u64>);
 
 impl Holds {
-    pub(super) fn add(&mut self, asked: Duration, counters: &Counters) {
+    pub(super) fn add(&mut self, asked: Asked, counters: &Counters) {
         let counts = counters.0.iter().map(|count| count.load(Relaxed));
         for (bucket, frames) in counts.enumerate().filter(|(_, frames)| *frames > 0) {
             *self.0.entry((asked, bucket)).or_default() += frames;
@@ -53,11 +58,12 @@ impl Holds {
     /// `None` if `text` is malformed.
     pub(crate) fn parse(text: &str) -> Option<Holds> {
         let entry = |word: &str| {
+            let (word, setting) = Setting::split_off(word);
             let (asked, rest) = word.split_once(':')?;
             let (bucket, frames) = rest.split_once(':')?;
             let bucket = bucket.parse::<usize>().ok().filter(|bucket| *bucket < BUCKETS)?;
             let frames = frames.parse::<u64>().ok().filter(|frames| *frames < 1 << 48)?;
-            Some(((Duration::from_nanos(asked.parse().ok()?), bucket), frames))
+            Some((((setting, Duration::from_nanos(asked.parse().ok()?)), bucket), frames))
         };
         text.split_whitespace().map(entry).collect::<Option<_>>().map(Holds)
     }
@@ -77,7 +83,7 @@ impl Holds {
     }
 
     /// Twice the median hold on the links with the round trip `asked`, given `frames_min` of them.
-    pub(crate) fn round_trip(&self, asked: Duration, frames_min: u64) -> Option<Duration> {
+    pub(crate) fn round_trip(&self, asked: Asked, frames_min: u64) -> Option<Duration> {
         let mut buckets = self.0.range((asked, 0)..(asked, BUCKETS));
         let frames: u64 = buckets.clone().map(|(_, frames)| frames).sum();
         let mut seen = 0;
@@ -90,15 +96,16 @@ impl Holds {
 
     /// `frames` that were each held for half of `achieved`.
     #[cfg(test)]
-    pub(crate) fn of(asked: Duration, achieved: Duration, frames: u64) -> Holds {
+    pub(crate) fn of(asked: Asked, achieved: Duration, frames: u64) -> Holds {
         Holds([((asked, bucket(achieved.as_nanos() as u64 / 2)), frames)].into())
     }
 }
 
 impl fmt::Display for Holds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut entries = self.0.iter();
-        entries.try_for_each(|((asked, bucket), n)| write!(f, "{}:{bucket}:{n} ", asked.as_nanos()))
+        self.0.iter().try_for_each(|(((setting, asked), bucket), frames)| {
+            write!(f, "{}:{bucket}:{frames}{} ", asked.as_nanos(), setting.suffix())
+        })
     }
 }
 
@@ -116,9 +123,10 @@ mod tests {
 
     #[test]
     fn holds_survive_text_and_leave_earlier_frames_out() {
-        let [asked, late] = [1, 4].map(Duration::from_millis);
+        let [exact, late] = [1, 4].map(Duration::from_millis);
+        let asked = (Setting::ControllerRtt, exact);
         let before = Holds::of(asked, late, 50);
-        let mut after = Holds::of(asked, asked, 10);
+        let mut after = Holds::of(asked, exact, 10);
         let restarted = after.clone();
         after.merge(&before);
         assert_eq!(Holds::parse(&after.to_string()).as_ref(), Some(&after));
@@ -127,7 +135,10 @@ mod tests {
         assert_eq!(median_ms(&after), Some(4));
         assert_eq!(median_ms(&after.clone().since(&before)), Some(1));
         assert_eq!(restarted.clone().since(&before), restarted);
-        assert_eq!((after.round_trip(asked, 61), after.round_trip(late, 0)), (None, None));
+        assert_eq!(
+            (after.round_trip(asked, 61), after.round_trip((Setting::ZoneRtt, exact), 0)),
+            (None, None)
+        );
         for malformed in ["1:2", "1:99999:1", "a:b:c", "1:2:18446744073709551615"] {
             assert_eq!(Holds::parse(malformed), None, "{malformed}");
         }

@@ -1,7 +1,8 @@
 use super::*;
 
 fn micros(round_trip: u64, jitter: u64) -> Delay {
-    Delay { round_trip: Duration::from_micros(round_trip), jitter: Duration::from_micros(jitter) }
+    let [round_trip, jitter] = [round_trip, jitter].map(Duration::from_micros);
+    Delay { round_trip, jitter, setting: Setting::ZoneRtt }
 }
 
 /// The round trip in microseconds over 1,000 frames whose timers fire `late_us(frame)` late.
@@ -13,7 +14,7 @@ fn achieved_us(delay: Delay, late_us: impl Fn(u64) -> u64) -> u128 {
     }
     let mut holds = Holds::default();
     link.add_to(&mut holds);
-    holds.round_trip(delay.round_trip, 1_000).unwrap().as_micros()
+    holds.round_trip((delay.setting, delay.round_trip), 1_000).unwrap().as_micros()
 }
 
 #[test]
@@ -32,14 +33,25 @@ fn lateness_that_cannot_be_compensated_is_recorded() {
 }
 
 #[test]
-fn jitter_spreads_each_direction_evenly_around_half_the_round_trip() {
-    let link = Link::new(micros(1_000, 200));
-    let length_us = |now| link.depart(MonotonicTime(now), Duration::ZERO).length_ns / 1_000;
-    let mut lengths: Vec<u64> = (0..10_000).map(length_us).collect();
+fn jitter_spreads_around_half_the_round_trip_and_no_frame_waits_for_another() {
+    let link = Link { seed: 1.into(), ..Link::new(micros(1_000, 200)) };
+    let depart = |frame: u64| link.depart(MonotonicTime(frame * 50_000), Duration::ZERO);
+    let holds = Vec::from_iter((0..10_000).map(depart));
+    assert!(holds.is_sorted_by_key(|hold| hold.until));
+    let mut lengths = Vec::from_iter(holds.iter().map(|hold| hold.length_ns / 1_000));
     lengths.sort_unstable();
-    assert_eq!((lengths[0], lengths[9_999]), (400, 599));
+    assert!((400..405).contains(&lengths[0]) && (595..=600).contains(&lengths[9_999]));
     assert!((495..=505).contains(&lengths[5_000]), "{}", lengths[5_000]);
     assert_eq!(Link::new(micros(0, 200)).depart(MonotonicTime(5), Duration::ZERO).until.0, 5);
+}
+
+#[test]
+fn jitter_does_not_shorten_the_round_trips_of_a_peer_that_waits_for_each_response() {
+    let link = Link { seed: 1.into(), ..Link::new(micros(1_000, 1_000)) };
+    let end =
+        (0..10_000).fold(MonotonicTime::ZERO, |now, _| link.depart(now, Duration::ZERO).until);
+    let round_trip_us = end.0 / 5_000 / 1_000;
+    assert!((980..=1_020).contains(&round_trip_us), "{round_trip_us}");
 }
 
 #[test]
@@ -47,6 +59,8 @@ fn a_route_survives_text_and_is_installed_until_dropped() {
     let route = |port, delay| Route { address: SocketAddr::from(([127, 0, 0, 103], port)), delay };
     let (far, near) = (route(1, micros(500, 20)), route(2, micros(0, 0)));
     assert_eq!(far.to_string().parse(), Ok(far));
+    let controller = route(3, Delay { setting: Setting::ControllerRtt, ..far.delay });
+    assert_eq!(controller.to_string().parse(), Ok(controller));
     for malformed in ["", "127.0.0.1:1,5", "host:1,5,0", "127.0.0.1:1,-5,0"] {
         assert!(malformed.parse::<Route>().is_err(), "{malformed}");
     }

@@ -1,7 +1,7 @@
-//! Where a broker's events go: from the shards through a bounded channel to a thread that appends
-//! them to a file, one JSON object a line. A shard never waits: what does not fit is counted.
+//! Writes a broker's ISR events to a file as JSON lines. Shards send them to a writer thread over a
+//! bounded channel and never block; events that do not fit are counted as lost.
 //!
-//! The file lies outside the data directory, so that what a fault takes from the log it leaves here.
+//! The file is outside the data directory, so that it survives faults that destroy the logs.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write;
@@ -14,24 +14,22 @@ use super::BrokerError;
 use crate::host::IsrEvents;
 use crate::measure::isr::IsrEvent;
 use crate::measure::threads;
-use crate::node::tell;
+use crate::node::logging::warn;
 
-/// Events between a shard and the disk: all partitions of a broker changing at once fit.
+/// The channel's capacity, enough for all partitions of a broker to change at once.
 const EVENTS_MAX: usize = 4096;
 
-/// A shard's end.
 pub(super) struct EventSink {
     sender: Option<Sender<IsrEvent>>,
     lost: u64,
 }
 
 impl EventSink {
-    /// For a broker that keeps no events.
-    pub(super) fn nowhere() -> EventSink {
+    /// A sink that discards all events.
+    pub(super) fn discarding() -> EventSink {
         EventSink { sender: None, lost: 0 }
     }
 
-    /// Into `sender`, which may be full.
     pub(super) fn to(sender: Sender<IsrEvent>) -> EventSink {
         EventSink { sender: Some(sender), lost: 0 }
     }
@@ -52,14 +50,13 @@ impl IsrEvents for EventSink {
     }
 }
 
-/// The file's end.
 pub(super) struct EventWriter {
     sender: Sender<IsrEvent>,
     thread: JoinHandle<()>,
 }
 
 impl EventWriter {
-    /// Appends to `file`, which is made if there is none.
+    /// Starts the writer thread, which creates `file` or appends to it.
     pub(super) fn start(file: &Path) -> Result<EventWriter, BrokerError> {
         let system = |operation| move |source| BrokerError::System { operation, source };
         let opened = OpenOptions::new().create(true).append(true).open(file);
@@ -70,27 +67,26 @@ impl EventWriter {
         Ok(EventWriter { sender, thread })
     }
 
-    /// An end for a shard.
     pub(super) fn sink(&self) -> EventSink {
         EventSink::to(self.sender.clone())
     }
 
-    /// Waits until everything told is written; every sink must be gone.
+    /// Waits until all events are written. Every sink must have been dropped.
     pub(super) fn finish(self) {
         drop(self.sender);
-        // A panic there has been reported; events are no reason to fail a broker.
+        // The panic hook has reported any panic, and lost events should not fail the broker.
         let _ = self.thread.join();
     }
 }
 
-/// Each event at once, in one write: a killed process leaves whole lines.
+/// Writes each event immediately with one call, so that a killed process leaves only whole lines.
 fn write_all(mut file: File, events: &Receiver<IsrEvent>) {
     let mut failed = false;
     for event in events {
         let Ok(line) = event.to_line() else { continue };
         if let (Err(error), false) = (file.write_all(&line), failed) {
             failed = true;
-            tell(format_args!("events_file: {error}: later events may be missing"));
+            warn(format_args!("events_file: {error}: later events may be missing"));
         }
     }
 }

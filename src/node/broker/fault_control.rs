@@ -1,9 +1,9 @@
-//! Faults by word: the harness writes a line to standard input, the broker makes its disk or its view of
-//! a bucket behave so and says the line back on standard output. Only with `fault_control`.
+//! Injects disk and bucket faults on command, if `fault_control` is set. The harness writes a
+//! command to standard input, and the broker echoes it to standard output once it has applied it.
 //!
-//! Lines: `disk none`, `disk full`, `disk write-error`, `disk sync-error`, `disk slow-sync MICROS`; and
-//! `bucket none`, `bucket down`, `bucket errors`, `bucket slow MICROS`, each with the bucket's zone
-//! behind it if it has one.
+//! The commands are `disk none`, `disk full`, `disk write-error`, `disk sync-error`, `disk
+//! slow-sync MICROS`, `bucket none`, `bucket down`, `bucket errors` and `bucket slow MICROS`. A
+//! bucket command ends with the bucket's zone, if it has one.
 
 use std::io::{self, Write as _};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::object_storage::faults::{BucketFault, BucketFaults};
 use crate::storage::{DiskFault, DiskFaults};
 
-/// What can be made to fail.
+/// The fault switches of the disk and the object store.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Switches {
     pub(super) disk: Arc<DiskFaults>,
@@ -20,19 +20,19 @@ pub(super) struct Switches {
     pub(super) buckets: Option<Arc<BucketFaults>>,
 }
 
-/// Does what the line says and answers it.
-pub(super) fn take_order(line: String, switches: &Switches) {
-    let answer = match obey(&line, switches) {
+/// Applies a command and writes the reply.
+pub(super) fn handle_command(line: String, switches: &Switches) {
+    let answer = match apply_command(&line, switches) {
         Some(()) => line,
         None => format!("refused {line}"),
     };
     let mut out = io::stdout().lock();
-    // Whoever asked is gone then.
+    // A write error means that the harness has exited.
     let _ = writeln!(out, "{answer}").and_then(|()| out.flush());
 }
 
-/// Nothing if the line means nothing here.
-fn obey(line: &str, switches: &Switches) -> Option<()> {
+/// Returns `None` for an unknown or inapplicable command.
+fn apply_command(line: &str, switches: &Switches) -> Option<()> {
     let words: Vec<&str> = line.split_whitespace().collect();
     let micros = |text: &str| text.parse().ok().map(Duration::from_micros);
     let disk = &switches.disk;
@@ -67,7 +67,7 @@ mod tests {
     #[test]
     fn only_known_words_are_obeyed() {
         let switches = Switches::default();
-        let obeys = |line| obey(line, &switches).is_some();
+        let obeys = |line| apply_command(line, &switches).is_some();
         assert!(obeys("disk slow-sync 1500"));
         assert_eq!(switches.disk.sync_delay(), Some(Duration::from_micros(1500)));
         assert!(obeys("disk none"));
@@ -81,7 +81,7 @@ mod tests {
     fn buckets_fail_each_by_itself() {
         let buckets: Arc<BucketFaults> = Arc::default();
         let switches = Switches { buckets: Some(buckets.clone()), ..Switches::default() };
-        let obeys = |line| obey(line, &switches).is_some();
+        let obeys = |line| apply_command(line, &switches).is_some();
         assert!(obeys("bucket down a") && obeys("bucket slow 1500") && obeys("bucket errors b"));
         let slow = BucketFault::Slow(Duration::from_micros(1500));
         let expected = [Some(BucketFault::Down), Some(BucketFault::Errors), Some(slow)];

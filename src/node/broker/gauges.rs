@@ -1,6 +1,5 @@
-//! What a broker tells about itself: each shard publishes its counts a few times a second, at the end
-//! of a batch of events, as plain atomics; whoever scrapes adds the shards up. Nothing on the hot
-//! path knows of it.
+//! A broker's metrics. Each shard publishes its counters to atomics a few times a second, after a
+//! batch of events, and a scrape sums the shards. The hot path is not involved.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -56,7 +55,7 @@ impl Publisher {
         self.due
     }
 
-    /// Publishes what there is to say `now`.
+    /// Stores `tally` in the gauges and schedules the next update.
     pub(super) fn publish(&mut self, now: MonotonicTime, tally: Tally) {
         let is_first = self.last == MonotonicTime::ZERO;
         let since_last = now.since(self.last);
@@ -81,16 +80,16 @@ impl Publisher {
     }
 }
 
-/// What the broker exchanged with others.
+/// The broker's traffic counters.
 #[derive(Clone, Debug)]
 pub(super) struct Exchanged {
-    /// Its own.
+    /// This broker's zone.
     pub(super) zone: Option<String>,
     pub(super) traffic: Arc<Traffic>,
 }
 
 impl Exchanged {
-    /// A zone that is not known is empty, which to Prometheus is no label.
+    /// An unknown zone gets an empty label, which Prometheus treats as absent.
     fn family(&self) -> Family<[(&'static str, String); 4], Counter> {
         let family = Family::default();
         let named = |zone: &Option<String>| zone.clone().unwrap_or_default();
@@ -108,7 +107,7 @@ impl Exchanged {
         family
     }
 
-    /// What was refused of objects.
+    /// The number of object slices that failed verification.
     fn damaged_slices(&self) -> u64 {
         let exchanges = self.traffic.exchanges().into_iter();
         let damaged = exchanges.filter(|one| one.purpose == Purpose::Damaged);
@@ -116,7 +115,7 @@ impl Exchanged {
     }
 }
 
-/// Serves the sum over all shards at `address`, on a thread of its own. Gives where it listens.
+/// Serves the metrics of all shards at `address`, on a new thread. Returns the bound address.
 pub(super) fn serve(
     address: SocketAddr,
     shards: Vec<Arc<Gauges>>,
@@ -134,7 +133,9 @@ fn render(shards: &[Arc<Gauges>], exchanged: &Exchanged) -> Result<String, fmt::
         ("replicas", "Replicas here", |g| &g.replicas),
         ("leaders", "Replicas here that lead", |g| &g.leaders),
         ("under_min_isr", "Partitions led here under min ISR", |g| &g.under_min_isr),
-        ("isr_changes_pending", "Partitions led here with an ISR proposal out", |g| &g.isr_pending),
+        ("isr_changes_pending", "Partitions led here with a pending ISR change", |g| {
+            &g.isr_pending
+        }),
         ("hwm_stalled", "Partitions led here whose records wait for min ISR", |g| &g.stalled),
     ];
     for (name, help, of) in gauges {

@@ -1,4 +1,4 @@
-//! Where a shard's messages arrive: a channel, and a wake-up for the loop that reads it.
+//! A shard's message channel, with a waker for its event loop.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -12,7 +12,7 @@ use crate::host::Message;
 #[derive(Clone)]
 pub(super) struct Mailbox {
     sender: Sender<Message>,
-    /// Set when the shard's engine runs; what was sent before is found when it starts.
+    /// Set once the shard's engine runs. Earlier messages are read when it starts.
     waker: Arc<OnceLock<Waker>>,
     /// Only for a [`Mailbox::batching`] handle: messages were sent since the last flush.
     needs_wake: Option<Arc<AtomicBool>>,
@@ -29,7 +29,7 @@ impl Mailbox {
         Mailbox { needs_wake: Some(Arc::default()), ..self.clone() }
     }
 
-    /// Delivers a message and wakes the shard. A shard that has ended takes none.
+    /// Sends a message and wakes the shard. The message is dropped if the shard has exited.
     pub(super) fn send(&self, message: Message) {
         match (self.sender.send(message), &self.needs_wake) {
             (Ok(()), Some(needs_wake)) => needs_wake.store(true, Ordering::Relaxed),
@@ -54,9 +54,9 @@ impl Mailbox {
         }
     }
 
-    /// The shard runs from now on.
+    /// Registers the waker once the shard's engine runs.
     pub(super) fn open(&self, waker: Waker) {
-        // A second opening would be the same shard's: the first waker stays right.
+        // A second call would come from the same shard, so the first waker stays valid.
         let _ = self.waker.set(waker);
     }
 }

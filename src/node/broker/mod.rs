@@ -1,9 +1,9 @@
 //! A broker's process: shards that share nothing, one thread each, and their start and stop. What a
 //! shard does is in [`crate::host`].
 //!
-//! In reading order: `shard` (the loop), `process` (what it gives to the host), `mailbox`
-//! (between shards), `events` and `gauges` (for results and scrapers),
-//! `fault_control` and `slow_disk` (faults on demand).
+//! Reading order: `shard` (the event loop), `process` (the host's environment), `mailbox` (messages
+//! between shards), `events` and `gauges` (ISR events and metrics), `fault_control` and `slow_disk`
+//! (injected faults).
 
 pub(crate) mod bench;
 mod events;
@@ -34,7 +34,7 @@ use self::mailbox::Mailbox;
 use self::process::Process;
 use self::shard::Shard;
 use self::slow_disk::SlowDisk;
-use super::tell;
+use super::logging::warn;
 use crate::config::node::BrokerConfig;
 use crate::engine::{self, EngineError, Limits, LoopOptions};
 use crate::host::{ControllerLink, Host, HostError, Message, ShardId, registration};
@@ -48,48 +48,48 @@ use crate::object_storage::service::{Buckets, Service, wait_for};
 use crate::protocol::controller::Registration;
 use crate::protocol::metadata::{DirectoryId, IncarnationId};
 use crate::storage::{self, Preparer, ShardStorage, StorageError, StorageOptions};
-use crate::types::EngineKind;
+use crate::types::Engine;
 
-/// A controller that says nothing for so long, though asked, is given up: Kafka's
-/// `controller.quorum.request.timeout.ms`. The metadata log's long poll is answered more often.
+/// The timeout for controller requests, as Kafka's `controller.quorum.request.timeout.ms`. It
+/// exceeds the metadata log's long poll.
 const CONTROLLER_SILENCE_MAX: Duration = Duration::from_secs(2);
 
 /// Memory that a broker touches at its start, over all shards. More is taken as it is needed.
 const POOL_BYTES_MAX: usize = 2 << 30;
 
-/// Why a broker ended other than by being asked to.
+/// Why a broker failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BrokerError {
     /// The data directory cannot be used.
     #[error("{}: {source}", path.display())]
     DataDirectory {
-        /// Which.
+        /// The data directory.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
     /// The data directory is not this broker's.
     #[error(transparent)]
     NotOwned(#[from] DataDirectoryError),
-    /// The port cannot be had.
+    /// The listen address cannot be bound.
     #[error("listen on {address}: {source}")]
     Listen {
         /// The configured address.
         address: SocketAddr,
-        /// Why.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
     /// More shards are to be pinned than there are CPUs.
     #[error("shards = {shards} with pin = true: this process may run on {cpus} CPUs only")]
     TooFewCpus {
-        /// As configured.
+        /// The configured number of shards.
         shards: usize,
-        /// As allowed.
+        /// The number of CPUs that the process may use.
         cpus: usize,
     },
-    /// What a shard does failed.
+    /// A shard failed.
     #[error(transparent)]
     Host(#[from] HostError),
     /// A log failed; the broker stops rather than acknowledge what it did not store.
@@ -117,7 +117,11 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
     let owner = Owner { role: "broker", node: config.node_id, cluster_id: &config.cluster_id };
     let data_directory = data_directory::claim(&config.data_dir, owner)?;
     let cpus = cpus(&config)?;
-    let config = Arc::new(config);
+    let engine = engine_of(&config);
+    if engine == Engine::Epoll && config.named_engine().is_none() {
+        warn(format_args!("io_uring is denied here, so this broker runs on engine epoll"));
+    }
+    let config = Arc::new(config.on_engine(Some(engine)));
     let bucket_faults = Arc::default();
     let switches = config.fault_control.then(|| Switches {
         disk: Arc::default(),
@@ -133,7 +137,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
     if stops_with_input || switches.is_some() {
         let obey = move |line| {
             if let Some(switches) = &switches {
-                fault_control::take_order(line, switches);
+                fault_control::handle_command(line, switches);
             }
         };
         super::watch_input(stops_with_input, obey)
@@ -163,7 +167,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
     let (ended, ends) = mpsc::channel();
     if let Err(error) = storage::reserve::open(&config.data_dir, config.log.segment_bytes) {
         let directory = config.data_dir.display();
-        tell(format_args!(
+        warn(format_args!(
             "{directory}: no space is reserved for retention on a full disk: {error}"
         ));
     }
@@ -180,7 +184,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
             }
             _ => (None, None),
         };
-        let sink = events.as_ref().map_or_else(EventSink::nowhere, EventWriter::sink);
+        let sink = events.as_ref().map_or_else(EventSink::discarding, EventWriter::sink);
         let (config, open) = (config.clone(), open_replicas.clone());
         let peers: Vec<Mailbox> = mailboxes.iter().map(Mailbox::batching).collect();
         let process = Process::new(config.clone(), peers.clone(), storage, open)
@@ -205,7 +209,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
             .map_err(|source| BrokerError::System { operation: "start a shard", source })?;
     }
     drop(ended);
-    // The first failure ends the process: half a broker must not go on acknowledging.
+    // The first failure ends the process, so that the other shards stop acknowledging writes.
     ends.into_iter().collect::<Result<(), BrokerError>>()?;
     events.into_iter().for_each(EventWriter::finish);
     Ok(())
@@ -225,19 +229,24 @@ fn open_storage(
         preparer,
     };
     let (storages, damages) = options.open()?;
-    damages.iter().for_each(|damage| tell(format_args!("{damage}")));
+    damages.iter().for_each(|damage| warn(format_args!("{damage}")));
     Ok(storages)
 }
 
-/// Says what is wrong with the own bucket, if anything: followers do without it meanwhile.
+/// Checks this zone's bucket in the background and logs any error. Followers work without it
+/// meanwhile.
 fn check_bucket(buckets: &Buckets) -> io::Result<()> {
     let (place, zone) = (buckets.place.clone(), buckets.zone.clone());
     let check = move || {
         if let Err(error) = wait_for(Bucket::check(&place, zone.as_deref())) {
-            tell(format_args!("remote_wal.buckets: {error}"));
+            warn(format_args!("remote_wal.buckets: {error}"));
         }
     };
     threads::start("bucket check", check).map(drop)
+}
+
+fn engine_of(config: &BrokerConfig) -> Engine {
+    config.named_engine().unwrap_or_else(engine::available)
 }
 
 fn run_shard(shard: Shard, config: &BrokerConfig, cpu: Option<usize>) -> Result<(), BrokerError> {
@@ -246,14 +255,11 @@ fn run_shard(shard: Shard, config: &BrokerConfig, cpu: Option<usize>) -> Result<
         half_frame_idle_max: config.half_frame_idle_max,
     };
     let loop_options = LoopOptions { cpu, idle: config.idle };
-    let shard = match config.engine {
-        EngineKind::Uring => engine::delayed::run_uring(shard, limits, loop_options)?,
-        EngineKind::Glommio => engine::delayed::run_glommio(shard, limits, loop_options)?,
-    };
+    let shard = engine::delayed::run(engine_of(config), shard, limits, loop_options)?;
     Ok(shard.into_result()?)
 }
 
-/// What the broker registers with; reads (and takes away) the mark of the last clean stop.
+/// Builds the broker's registration, consuming the clean shutdown marker.
 fn registration_of(
     config: &BrokerConfig,
     data_directory: DirectoryId,
@@ -265,10 +271,10 @@ fn registration_of(
             LastStopError::Storage(error) => error.into(),
         })?;
     if let Some(why) = unusable_marker {
-        tell(format_args!("the last stop counts as unclean: {why}"));
+        warn(format_args!("the last stop counts as unclean: {why}"));
     }
     for damage in damages {
-        tell(format_args!("not as the last clean stop left it: {damage}"));
+        warn(format_args!("changed since the last clean shutdown: {damage}"));
     }
     let incarnation = IncarnationId(Uuid::new_v4().into_bytes());
     let registration = registration(config, incarnation, data_directory);

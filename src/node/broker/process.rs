@@ -1,5 +1,5 @@
-//! What a shard is given by the process it lives in: logs on disk, other shards' mailboxes, the
-//! broker's directory and its limits.
+//! A shard's environment in a real process: logs on disk, the other shards' mailboxes, the data
+//! directory and resource limits.
 
 use std::fmt;
 use std::io;
@@ -14,7 +14,8 @@ use crate::host::{HostError, Message, Opened, ShardEnv, ShardId};
 use crate::log_manager::{self, Log, LogManager, OpenReplicas};
 use crate::measure::clock;
 use crate::measure::traffic::Traffic;
-use crate::node::{announce, clean_shutdown, tell};
+use crate::node::logging::warn;
+use crate::node::{announce, clean_shutdown};
 use crate::object_storage;
 use crate::object_storage::service::{Reply, Service};
 use crate::protocol::broker::VouchedLog;
@@ -22,24 +23,23 @@ use crate::protocol::controller::Resources;
 use crate::storage::{self, ShardStorage, StorageError, reserve};
 use crate::types::{BrokerEpoch, MonotonicTime, Offset, TopicPartition};
 
-/// Connections closed for what they sent of which a shard tells.
-const MISUNDERSTOOD_TOLD_MAX: u32 = 10;
+/// The most protocol errors that a shard logs.
+const PROTOCOL_ERRORS_LOGGED_MAX: u32 = 10;
 
-/// See the module.
 pub(super) struct Process {
     config: Arc<BrokerConfig>,
     mailboxes: Vec<Mailbox>,
     pub(super) storage: LogManager,
-    /// Where metrics are served; told together with the broker's own address.
+    /// The metrics address, which is announced with the broker's own.
     metrics: Option<SocketAddr>,
     events: EventSink,
-    /// Of all shards.
+    /// Traffic counters shared by all shards.
     traffic: Arc<Traffic>,
-    /// The object store, and the way back from it.
+    /// The object store and the callback for its responses.
     store: Option<(Service, Reply)>,
     has_refused: bool,
-    /// Connections that were closed for what came over them, as far as they were told.
-    misunderstood: u32,
+    /// The number of protocol errors logged so far.
+    protocol_errors: u32,
 }
 
 impl Process {
@@ -50,35 +50,32 @@ impl Process {
         open: OpenReplicas,
     ) -> Process {
         Process {
-            storage: LogManager::new(config.clone(), storage, open, |line| tell(line)),
+            storage: LogManager::new(config.clone(), storage, open, |line| warn(line)),
             config,
             mailboxes,
             metrics: None,
-            events: EventSink::nowhere(),
+            events: EventSink::discarding(),
             traffic: Arc::default(),
             store: None,
             has_refused: false,
-            misunderstood: 0,
+            protocol_errors: 0,
         }
     }
 
-    /// With metrics served there.
     pub(super) fn with_metrics(self, metrics: Option<SocketAddr>) -> Process {
         Process { metrics, ..self }
     }
 
-    /// With the count of all shards' bytes.
     pub(super) fn with_traffic(self, traffic: Arc<Traffic>) -> Process {
         Process { traffic, ..self }
     }
 
-    /// With an object store that answers to `mailbox`.
+    /// Adds an object store whose responses go to `mailbox`.
     pub(super) fn with_store(self, service: Option<Service>, mailbox: Mailbox) -> Process {
         let reply: Reply = Arc::new(move |answer| mailbox.send(Message::Store(answer)));
         Process { store: service.map(|service| (service, reply)), ..self }
     }
 
-    /// With ears for the ISR's life.
     pub(super) fn with_events(self, events: EventSink) -> Process {
         Process { events, ..self }
     }
@@ -175,7 +172,7 @@ impl ShardEnv for Process {
     }
 
     fn mark_clean(&mut self, epoch: BrokerEpoch, logs: &[VouchedLog]) -> Result<(), HostError> {
-        // What was not even opened, nobody vouches for.
+        // The marker cannot cover logs that were never opened.
         if !self.storage.open_replicas().are_complete() {
             return Ok(());
         }
@@ -218,24 +215,24 @@ impl ShardEnv for Process {
     }
 
     fn log(&mut self, line: fmt::Arguments<'_>) {
-        tell(line);
+        warn(line);
     }
 
-    /// Said when it happens first: who is refused wants to know why.
+    /// Logs the reason the first time that a connection is refused.
     fn refused(&mut self, most: u64) {
         if !std::mem::replace(&mut self.has_refused, true) {
-            tell(format_args!(
+            warn(format_args!(
                 "refuses connections: {most} are open already, and the limit on open files \
                  (`ulimit -n` or LimitNOFILE) leaves no more beside the replicas'"
             ));
         }
     }
 
-    /// Only the first are logged: a client may cause them without end.
+    /// Only the first few errors are logged, because a client could cause any number.
     fn on_protocol_error(&mut self, what: fmt::Arguments<'_>) {
-        if self.misunderstood < MISUNDERSTOOD_TOLD_MAX {
-            self.misunderstood += 1;
-            tell(format_args!("closed a connection for what it sent: {what}"));
+        if self.protocol_errors < PROTOCOL_ERRORS_LOGGED_MAX {
+            self.protocol_errors += 1;
+            warn(format_args!("closed a connection after an invalid request: {what}"));
         }
     }
 }

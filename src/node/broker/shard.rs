@@ -1,5 +1,5 @@
-//! One event loop of a broker: hands events to [`Host`], and adds what only a process has: other
-//! shards' messages, a disk that can be made slow, gauges.
+//! One event loop of a broker. It passes events to [`Host`], and adds messages between shards,
+//! injected disk delays and metrics.
 
 use crossbeam::channel::Receiver;
 
@@ -14,16 +14,15 @@ use crate::measure::storage::stalls::StallDetector;
 use crate::storage::ShardStorage;
 use crate::types::MonotonicTime;
 
-/// See the module.
 pub(super) struct Shard {
     pub(super) host: Host<Process>,
     mailbox: Mailbox,
     inbox: Receiver<Message>,
     /// The batching handles through which the host posts to other shards.
     pub(super) peers: Vec<Mailbox>,
-    /// If anybody is to see the figures.
+    /// Set if metrics are served.
     pub(super) publisher: Option<Publisher>,
-    /// If the disk can be made slow.
+    /// Set if disk delays can be injected.
     pub(super) slow_disk: Option<SlowDisk>,
     stalls: StallDetector<'static>,
 }
@@ -97,7 +96,7 @@ impl App for Shard {
 
     fn on_batch_end(&mut self, io: &mut dyn Io) {
         self.stalls.working(|| io.now());
-        // Before the host's writes, which may block.
+        // Wake the other shards before the host's writes, which may block.
         self.peers.iter().for_each(Mailbox::flush);
         self.host.on_batch_end(io);
         self.peers.iter().for_each(Mailbox::flush);

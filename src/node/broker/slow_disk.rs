@@ -1,4 +1,4 @@
-//! Completions held back while syncs are to take longer.
+//! Emulates slow syncs by delaying write completions.
 
 use std::collections::VecDeque;
 use std::io;
@@ -8,14 +8,14 @@ use crate::engine::OperationId;
 use crate::storage::DiskFaults;
 use crate::types::MonotonicTime;
 
-/// A completion on its way to its log.
+/// The result of a write, not yet delivered to its log.
 pub(super) struct Completion {
     pub(super) operation: OperationId,
     pub(super) result: io::Result<()>,
     pub(super) completed: MonotonicTime,
 }
 
-/// A shard's completions, later than they came.
+/// A shard's queue of delayed completions.
 pub(super) struct SlowDisk {
     faults: Arc<DiskFaults>,
     held: VecDeque<Completion>,
@@ -26,7 +26,7 @@ impl SlowDisk {
         SlowDisk { faults, held: VecDeque::new() }
     }
 
-    /// Takes a completion; gives it back if it is not to be late. None overtakes another.
+    /// Queues a completion, or returns it if it needs no delay. Completions keep their order.
     pub(super) fn hold(&mut self, completion: Completion) -> Option<Completion> {
         match self.faults.sync_delay() {
             None if self.held.is_empty() => Some(completion),
@@ -39,12 +39,12 @@ impl SlowDisk {
         }
     }
 
-    /// When the next one is due.
+    /// When the next completion is due.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         self.held.front().map(|completion| completion.completed)
     }
 
-    /// The next one, if it is due.
+    /// Removes the next completion if it is due.
     pub(super) fn due(&mut self, now: MonotonicTime) -> Option<Completion> {
         let is_due = self.held.front().is_some_and(|completion| completion.completed <= now);
         is_due.then(|| self.held.pop_front()).flatten()

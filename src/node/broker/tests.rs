@@ -1,6 +1,6 @@
-//! What a shard puts on the wire and on disk, between a controller and a leader played here by hand.
-//! The rules are tested in `protocol`; these tests hold what only the shell can lose on the way: an
-//! epoch that is not passed on, an answer that is not waited for, a mark that is not written.
+//! Tests a shard against a scripted controller and leader. The rules are tested in `protocol`;
+//! these tests cover the wiring: passing on epochs, awaiting responses and writing the shutdown
+//! marker.
 
 use std::io;
 use std::net::SocketAddr;
@@ -45,14 +45,14 @@ const OWN_EPOCH: BrokerEpoch = BrokerEpoch(7);
 const PARTITION: TopicPartition =
     TopicPartition { topic: TopicId([9; 16]), partition: PartitionId(0) };
 
-/// Sockets that only note what they were asked for, and a clock that moves by hand. Logs get the
-/// files they ask for and nothing is written to them.
+/// A fake engine that records socket calls and has a manual clock. Log files are created but not
+/// written.
 struct Sockets {
     opened: Vec<SocketAddr>,
     sent: Vec<(ConnectionId, Bytes)>,
     files: Vec<OwnedFd>,
     now: MonotonicTime,
-    /// Closed, where that is expected.
+    /// The closed connections; `None` if the test expects none.
     closed: Option<Vec<ConnectionId>>,
 }
 
@@ -69,7 +69,7 @@ impl Sockets {
         opened[0]
     }
 
-    /// The requests sent to `connection` since this was asked last.
+    /// The requests sent to `connection` since the last call.
     fn take_requests(&mut self, connection: ConnectionId, to: Listener) -> Vec<Request> {
         let (taken, rest) = self.sent.drain(..).partition(|(at, _)| *at == connection);
         self.sent = rest;
@@ -144,7 +144,7 @@ struct Broker {
 }
 
 impl Broker {
-    /// Started; its registration has left.
+    /// Starts a broker, which sends its registration.
     fn start(data_dir: &Path, shards: usize) -> Broker {
         let text = format!(
             "node_id = 2\ncluster_id = \"c\"\nlisten = \"127.0.0.1:9094\"\nshards = {shards}\n\
@@ -187,7 +187,7 @@ impl Broker {
         broker
     }
 
-    /// One event, and what follows at the end of its batch.
+    /// Delivers one event and ends the batch.
     fn on(&mut self, event: Event) {
         self.shard.on_event(&mut self.io, event);
         self.shard.on_batch_end(&mut self.io);
@@ -224,7 +224,7 @@ impl Broker {
         self.shard.host.replicas().any(|(hosted, ..)| hosted == id)
     }
 
-    /// What it asks of its leader next.
+    /// The next fetch that the broker sends to its leader.
     fn fetch_from_leader(&mut self) -> FetchRequest {
         let connection = self.io.only(LEADER);
         self.on(Event::Connected { connection });
@@ -264,8 +264,8 @@ fn partition_led_by(leader: BrokerId, id: TopicPartition) -> Record {
     Record::Partition(id, partition)
 }
 
-/// Without it the leader and the controller take an earlier life's fetch for this one's
-/// (KAFKA-15221): `-1` skips every check.
+/// Without the epoch, a fetch from before a restart could count for the new process (KAFKA-15221),
+/// since `-1` skips every check.
 #[test]
 fn a_followers_fetch_names_its_broker_epoch_and_where_it_stands() {
     let dir = tempfile::tempdir().unwrap();
@@ -319,8 +319,8 @@ fn alter_partition_names_the_epochs_of_every_member_and_of_the_sender() {
     assert_eq!(partition.leader_recovery_state, 1);
 }
 
-/// The log still says what an earlier life of this broker was: its roles are not this life's. The
-/// same whether the registration's answer or the metadata comes first.
+/// Roles from before a restart must not apply to the new process, whether the registration response
+/// or the metadata arrives first.
 #[test]
 fn no_role_is_taken_from_metadata_older_than_the_own_registration() {
     let earlier = registration(OWN_ID, BrokerEpoch(3), "127.0.0.1:9094");
@@ -340,8 +340,8 @@ fn no_role_is_taken_from_metadata_older_than_the_own_registration() {
     broker.fetch_from_leader();
 }
 
-/// The mark says which life ended; it is the last thing written, when every shard's logs are
-/// closed. The next start gives it to the controller, once.
+/// The marker holds the broker epoch and is written after all shards have closed their logs. The
+/// next start reports it to the controller once.
 #[test]
 fn a_clean_stop_leaves_the_mark_of_its_epoch_once_every_shard_has_closed() {
     let dir = tempfile::tempdir().unwrap();
@@ -350,7 +350,7 @@ fn a_clean_stop_leaves_the_mark_of_its_epoch_once_every_shard_has_closed() {
     let idle = BrokerHeartbeatResponse::default;
     broker.heartbeat_answered(idle());
     broker.shard.host.on_message(&mut broker.io, Message::Stop);
-    // A heartbeat may be due that was decided before the stop; the one that asks comes after it.
+    // An earlier heartbeat may still be pending; the shutdown request follows it.
     broker.on(Event::Deadline);
     let last = broker.heartbeat_answered(idle().with_should_shut_down(true));
     assert_eq!((last.broker_epoch, last.want_shut_down), (OWN_EPOCH.0, true));
@@ -371,7 +371,7 @@ fn a_clean_stop_leaves_the_mark_of_its_epoch_once_every_shard_has_closed() {
     assert_eq!(left.previous_epoch, None, "once");
 }
 
-/// Its network may be gone: TCP alone would not tell for minutes.
+/// TCP alone would take minutes to detect a lost network.
 #[test]
 fn a_controller_that_stays_silent_is_given_up() {
     let dir = tempfile::tempdir().unwrap();
@@ -385,7 +385,7 @@ fn a_controller_that_stays_silent_is_given_up() {
     assert_eq!(broker.io.closed, Some(vec![ConnectionId(0)]));
 }
 
-/// One partition of a fetch has news, here an error: the other must not hold the answer back.
+/// One partition has an error to report, so the other must not delay the response.
 #[test]
 fn a_fetch_is_answered_once_one_of_its_partitions_has_news() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,8 +1,7 @@
-//! One connection to the controller: frames in, answers out in the same order, one request at a
-//! time as Kafka has it. A broker that long-polls the metadata log does so on a connection of its
-//! own.
+//! Serves one connection to the controller, one request at a time, as Kafka does. Brokers therefore
+//! long-poll the metadata log on a separate connection.
 //!
-//! Whatever arrives, only this connection suffers: a frame that cannot be served ends it.
+//! An invalid frame closes only its own connection.
 
 use std::io;
 use std::rc::Rc;
@@ -25,14 +24,14 @@ use crate::wire::{self, Listener, RequestHead, WireError};
 const IDLE_MAX: Duration = Duration::from_secs(600);
 /// A frame that began to arrive must end within this, and one that is sent must make progress.
 const FRAME_TIME_MAX: Duration = Duration::from_secs(30);
-/// Read at a time; a frame's buffer grows with what arrives, not with what its length claims.
+/// The size of one read. A frame's buffer grows as data arrives, regardless of its declared length.
 const READ_BYTES: usize = 64 << 10;
 /// The peer must take this much of a frame within [`FRAME_TIME_MAX`].
 const WRITE_BYTES: usize = 1 << 20;
 
-/// A request on its way to the controller machine.
+/// A request queued for the controller's state machine.
 #[derive(Debug)]
-pub(super) struct Ask {
+pub(super) struct QueuedRequest {
     pub(super) body: Request,
     pub(super) answer: oneshot::Sender<Response>,
     /// When it was put into the queue.
@@ -41,17 +40,16 @@ pub(super) struct Ask {
     pub(super) deadline: Option<MonotonicTime>,
 }
 
-impl Ask {
-    /// Asked now.
-    pub(super) fn new(body: Request, answer: oneshot::Sender<Response>) -> Ask {
-        Ask { body, answer, asked: clock::now(), deadline: None }
+impl QueuedRequest {
+    pub(super) fn new(body: Request, answer: oneshot::Sender<Response>) -> QueuedRequest {
+        QueuedRequest { body, answer, asked: clock::now(), deadline: None }
     }
 }
 
 /// What every connection needs.
 #[derive(Clone)]
 pub(super) struct Service {
-    pub(super) queue: mpsc::Sender<Ask>,
+    pub(super) queue: mpsc::Sender<QueuedRequest>,
     pub(super) reader: MetadataReader,
     pub(super) quorum: Quorum,
     pub(super) request_bytes_max: usize,
@@ -60,24 +58,24 @@ pub(super) struct Service {
 /// Why a connection ends.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Closed {
-    /// The peer, or the network.
+    /// The peer disconnected or the network failed.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// A frame of a length nobody sends.
+    /// The frame's length is negative or above the limit.
     #[error("frame of {size_bytes} bytes: at most {size_bytes_max} are read")]
     FrameSize { size_bytes: i32, size_bytes_max: usize },
-    /// A frame nobody serves.
+    /// The request is malformed or unsupported.
     #[error(transparent)]
     Wire(#[from] WireError),
-    /// Not from a voter of this quorum, or not for this one.
-    #[error("a call from a voter that is none of ours")]
+    /// A Raft message came from another quorum or was addressed to another voter.
+    #[error("a Raft message for another quorum or voter")]
     Voter,
     /// A frame began and did not end in time.
     #[error("a frame that did not end within {} s", FRAME_TIME_MAX.as_secs())]
-    HalfFrame,
-    /// The controller is stopping, or not the active one and the answer has no place to say so.
+    FrameTimeout,
+    /// The controller is stopping, or is inactive and the response has no error field to say so.
     #[error("this controller does not answer")]
-    Unanswered,
+    NoResponse,
 }
 
 /// Serves a connection until it ends.
@@ -91,27 +89,28 @@ pub(super) async fn serve(mut stream: TcpStream, service: Rc<Service>) -> Result
             return Ok(());
         };
         if is_raft_frame(&frame) {
-            // Voters that do not lead are silent until the next election.
+            // A follower sends nothing until the next election, so its connection never counts as
+            // idle.
             idle_max = Duration::MAX;
-            let answer = service.quorum.answer(&frame).await.ok_or(Closed::Voter)?;
+            let answer = service.quorum.respond(&frame).await.ok_or(Closed::Voter)?;
             write_frame(&mut stream, &[answer]).await?;
             continue;
         }
         let (head, request) = wire::parse_request(Listener::Controller, frame)?;
-        let pieces = service.answer(&head, request).await?;
+        let pieces = service.respond(&head, request).await?;
         write_frame(&mut stream, &pieces).await?;
     }
 }
 
 impl Service {
-    async fn answer(
+    async fn respond(
         &self,
         head: &RequestHead,
         request: wire::Request,
     ) -> Result<Vec<Bytes>, Closed> {
         let response = match request {
             wire::Request::Fetch(fetch) => {
-                let response = self.reader.answer(&fetch).await;
+                let response = self.reader.respond(&fetch).await;
                 return Ok(wire::encode_fetch_response(head, &response));
             }
             wire::Request::ApiVersions(_) | wire::Request::UnsupportedApiVersions => {
@@ -127,12 +126,12 @@ impl Service {
             wire::Request::DescribeQuorum(request) => {
                 wire::Response::DescribeQuorum(self.describe_quorum(head, request).await)
             }
-            request => self.ask(head, request).await?,
+            request => self.enqueue(head, request).await?,
         };
         Ok(vec![wire::encode_response(head, &response)?])
     }
 
-    async fn ask(
+    async fn enqueue(
         &self,
         head: &RequestHead,
         request: wire::Request,
@@ -151,10 +150,10 @@ impl Service {
         };
         let (answer, answered) = oneshot::channel();
         self.queue
-            .send(Ask { deadline, ..Ask::new(body, answer) })
+            .send(QueuedRequest { deadline, ..QueuedRequest::new(body, answer) })
             .await
-            .map_err(|_| Closed::Unanswered)?;
-        let response = answered.await.map_err(|_| Closed::Unanswered)?;
+            .map_err(|_| Closed::NoResponse)?;
+        let response = answered.await.map_err(|_| Closed::NoResponse)?;
         Ok(controller_api::response(head.version, response).ok_or_else(unserved)?)
     }
 }
@@ -181,7 +180,7 @@ pub(super) async fn read_frame(
         let frame = buffer.split_to(4 + body_bytes).freeze();
         Ok(Some(frame.slice(4..)))
     };
-    tokio::time::timeout(FRAME_TIME_MAX, rest).await.map_err(|_| Closed::HalfFrame)?
+    tokio::time::timeout(FRAME_TIME_MAX, rest).await.map_err(|_| Closed::FrameTimeout)?
 }
 
 async fn fill(stream: &mut TcpStream, buffer: &mut BytesMut, size: usize) -> Result<(), Closed> {
@@ -194,7 +193,8 @@ async fn fill(stream: &mut TcpStream, buffer: &mut BytesMut, size: usize) -> Res
     Ok(())
 }
 
-/// Pieces are copied together: one write is one segment, and metadata is small.
+/// Copies the pieces into one buffer to avoid small TCP segments. Metadata is small, so this is
+/// cheap.
 pub(super) async fn write_frame(stream: &mut TcpStream, pieces: &[Bytes]) -> Result<(), Closed> {
     let size: usize = pieces.iter().map(Bytes::len).sum();
     let mut frame = BytesMut::with_capacity(4 + size);
@@ -202,7 +202,7 @@ pub(super) async fn write_frame(stream: &mut TcpStream, pieces: &[Bytes]) -> Res
     pieces.iter().for_each(|piece| frame.extend_from_slice(piece));
     for chunk in frame.chunks(WRITE_BYTES) {
         let written = tokio::time::timeout(FRAME_TIME_MAX, stream.write_all(chunk)).await;
-        written.map_err(|_| Closed::HalfFrame)??;
+        written.map_err(|_| Closed::FrameTimeout)??;
     }
     Ok(())
 }

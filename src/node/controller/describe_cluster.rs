@@ -1,4 +1,4 @@
-//! DescribeCluster of a controller: the controllers. Kafka's tools begin with it if they are told
+//! Serves DescribeCluster with the list of controllers. Kafka's tools send it first under
 //! `--bootstrap-controller`.
 
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
@@ -11,7 +11,7 @@ use super::connection::Service;
 use super::raft::VoterView;
 use crate::types::ErrorCode;
 
-/// What a request names that wants controllers; others want brokers.
+/// The endpoint type that selects controllers rather than brokers.
 const CONTROLLERS: i8 = 2;
 
 impl Service {

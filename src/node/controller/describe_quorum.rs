@@ -1,5 +1,4 @@
-//! DescribeQuorum: the voters and the brokers that follow them, as the active controller sees them.
-//! Another voter passes the question on, once.
+//! Serves DescribeQuorum from the active controller's state. Other voters forward the request once.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -24,24 +23,22 @@ use crate::measure::{clock, delay};
 use crate::types::{BrokerId, ErrorCode, MonotonicTime, Offset};
 use crate::wire::{self, ApiKey, QUORUM_VOTER_CLIENT_ID, Request, RequestHead, Response};
 
-/// The version in which voters ask each other.
+/// The version of forwarded requests.
 const VERSION: i16 = 2;
 /// First versions with timestamps, and with addresses and messages.
 const TIMESTAMPS_FROM: i16 = 1;
 const NODES_FROM: i16 = 2;
-/// For the other voter's answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 const TOPIC: &str = "__cluster_metadata";
-/// Kafka's "unknown" of offsets and timestamps.
+/// Kafka's value for an unknown offset or timestamp.
 const UNKNOWN: i64 = -1;
 
-/// How far each broker had read when it last asked this voter for more.
+/// The offset and time of each broker's latest metadata fetch.
 #[derive(Debug, Default)]
 pub(super) struct Observers(RefCell<BTreeMap<BrokerId, (Offset, MonotonicTime)>>);
 
 impl Observers {
-    /// `broker` asks for what follows `offset`.
     pub(super) fn fetched(&self, broker: BrokerId, offset: Offset) {
         self.0.borrow_mut().insert(broker, (offset, clock::now()));
     }
@@ -61,7 +58,7 @@ impl Service {
         } else if self.quorum.leads().is_some() {
             self.describe()
         } else if let Some(address) = other {
-            let passed = tokio::time::timeout(TIMEOUT, pass_on(address, request)).await;
+            let passed = tokio::time::timeout(TIMEOUT, forward(address, request)).await;
             let answer = passed.ok().and_then(Result::ok).flatten();
             answer.unwrap_or_else(|| {
                 let message = format!("the active controller at {address} does not answer");
@@ -144,7 +141,7 @@ fn names_the_log(request: &DescribeQuorumRequest) -> bool {
     topic.topic_name.as_str() == TOPIC && partition.partition_index == 0
 }
 
-/// Without what `version` has no place for.
+/// Clears the fields that `version` does not support.
 fn in_version(version: i16, mut response: DescribeQuorumResponse) -> DescribeQuorumResponse {
     if version < NODES_FROM {
         response.nodes.clear();
@@ -164,8 +161,9 @@ fn in_version(version: i16, mut response: DescribeQuorumResponse) -> DescribeQuo
     response
 }
 
-/// `None`: the other voter closed the connection, or its answer is not one.
-async fn pass_on(
+/// Forwards the request. Returns `None` if the other voter disconnects or sends an invalid
+/// response.
+async fn forward(
     address: SocketAddr,
     request: DescribeQuorumRequest,
 ) -> Result<Option<DescribeQuorumResponse>, Closed> {
@@ -175,7 +173,7 @@ async fn pass_on(
     let frame = wire::encode_request(0, QUORUM_VOTER_CLIENT_ID, VERSION, &request)?;
     delay::cross(address).await?;
     write_frame(&mut stream, &[frame]).await?;
-    let answer = read_frame(&mut stream, &mut BytesMut::new(), ANSWER_BYTES_MAX).await?;
+    let answer = read_frame(&mut stream, &mut BytesMut::new(), RESPONSE_BYTES_MAX).await?;
     delay::cross(address).await?;
     let parsed = |answer| wire::parse_response(ApiKey::DescribeQuorum, VERSION, answer);
     Ok(match answer.map(parsed).transpose()? {

@@ -1,13 +1,12 @@
 //! Metadata Fetch: brokers follow the metadata log with Kafka's long-polled Fetch.
 //!
-//! The active controller answers; another voter says who it believes is. Only committed records
-//! are readable: the high watermark of every answer is how far this voter has applied the log.
-//! Source: spec/kafka-wire.md 2.2.
+//! Only the active controller serves records; other voters return the leader that they know. The
+//! high watermark is the applied offset, so only committed records are readable. Source:
+//! spec/kafka-wire.md 2.2.
 //!
-//! Where the log begins with a snapshot there is no second protocol for it. Its records are a log
-//! with gaps that ends where the kept entries begin, so a fetch at offset 0 gets all of it, however
-//! large, as the batch that Kafka gives even above the limits. A reader that stopped in between the
-//! two has nowhere to go on from: OFFSET_OUT_OF_RANGE, start over.
+//! Snapshots need no separate protocol. A snapshot is a log with gaps that ends where the retained
+//! entries begin, and a fetch at offset 0 returns all of it, regardless of size limits. A fetch
+//! inside the snapshot gets OFFSET_OUT_OF_RANGE and must restart from 0.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -23,16 +22,16 @@ use crate::wire::{
     FetchTopicResponse,
 };
 
-/// Longest wait of a fetch, whatever it asks for.
+/// Caps the wait that a fetch may request.
 const WAIT_MAX: Duration = Duration::from_secs(30);
-/// Most bytes of one answer, unless a single batch is larger.
-const ANSWER_BYTES_MAX: usize = 8 << 20;
+/// The response size limit, which a single batch may exceed.
+const RESPONSE_BYTES_MAX: usize = 8 << 20;
 
 /// What connections need to answer fetches.
 #[derive(Clone)]
 pub(super) struct MetadataReader {
     pub(super) quorum: Quorum,
-    /// The epoch of the active controller, while it is this one.
+    /// The current epoch while this voter is the active controller.
     pub(super) active: watch::Receiver<Option<LeaderEpoch>>,
     pub(super) cluster_id: Rc<str>,
     pub(super) node_id: BrokerId,
@@ -40,8 +39,8 @@ pub(super) struct MetadataReader {
 }
 
 impl MetadataReader {
-    /// Answers a fetch, waiting for records as long as it asks for.
-    pub(super) async fn answer(&self, request: &FetchRequest) -> FetchResponse {
+    /// Serves a fetch, waiting up to its maximum wait for records.
+    pub(super) async fn respond(&self, request: &FetchRequest) -> FetchResponse {
         let asked = match self.only_partition(request) {
             Ok(asked) => asked,
             Err(error) => return FetchResponse { error, session_id: 0, topics: vec![] },
@@ -75,7 +74,7 @@ impl MetadataReader {
         Ok((topic, partition))
     }
 
-    /// The epoch under which this controller is active.
+    /// Validates the fetch, and returns the epoch in which this controller is active.
     fn check(&self, topic: &FetchTopic, asked: &FetchPartition) -> Result<LeaderEpoch, ErrorCode> {
         if topic.topic.id != TopicId::METADATA {
             return Err(ErrorCode::UnknownTopicId);
@@ -113,7 +112,7 @@ impl MetadataReader {
                     _ = active.wait_for(|active| *active != Some(epoch)) => {}
                 }
             };
-            // Neither the end of the wait nor of the process changes what is readable now.
+            // After a timeout or a shutdown, respond with what is readable now.
             let _ = tokio::time::timeout(wait.min(WAIT_MAX), moved).await;
         }
         if *self.active.borrow() != Some(epoch) {
@@ -121,13 +120,14 @@ impl MetadataReader {
         }
         let log = self.quorum.voter.log.borrow();
         if asked.fetch_offset < log.start_offset() {
-            // Only the whole snapshot is a state; entries may have been dropped during the wait.
+            // A snapshot is consistent only as a whole. Entries may have been purged during the
+            // wait.
             let is_whole = asked.fetch_offset == Offset::ZERO;
             let records = is_whole.then(|| self.quorum.snapshot_records());
             return records.ok_or(ErrorCode::OffsetOutOfRange);
         }
         let bytes_max = request.max_bytes.min(asked.partition_max_bytes);
-        let bytes_max = usize::try_from(bytes_max).unwrap_or(0).min(ANSWER_BYTES_MAX);
+        let bytes_max = usize::try_from(bytes_max).unwrap_or(0).min(RESPONSE_BYTES_MAX);
         Ok(log.read(asked.fetch_offset, self.committed(), bytes_max))
     }
 

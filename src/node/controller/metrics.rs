@@ -1,7 +1,7 @@
-//! What a controller tells about itself. Counted as it happens; what is a property of the metadata is
-//! counted when somebody asks.
+//! A controller's metrics. Events are counted as they happen, and gauges are computed from the
+//! metadata on each scrape.
 //!
-//! Gauges of partitions are of the active controller only, so that a sum over all voters is right.
+//! Only the active controller reports partition gauges, so that summing over voters is correct.
 
 use std::cell::{Cell, OnceCell};
 use std::fmt;
@@ -19,19 +19,19 @@ use crate::protocol::metadata::{ClusterMetadata, Record};
 
 type Stages = Family<[(&'static str, &'static str); 1], Histogram, fn() -> Histogram>;
 
-/// From 16 us to 4 s, each bucket twice the one before.
+/// A histogram with buckets that double from 16 us.
 fn latency() -> Histogram {
     Histogram::new(exponential_buckets(16e-6, 2.0, 18))
 }
 
-/// The part of an AlterPartition's way through the controller.
+/// A stage of handling an AlterPartition request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
     /// From the queue to the decision.
     Queue,
     /// From the decision to the commit: linger, sync, other voters.
     Commit,
-    /// Both.
+    /// From the queue to the commit.
     Total,
 }
 
@@ -48,7 +48,6 @@ impl Stage {
     }
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Metrics {
     event_queue_time: Histogram,
@@ -56,7 +55,7 @@ pub(super) struct Metrics {
     alter_partition: Stages,
     isr_shrinks: Cell<u64>,
     isr_expands: Cell<u64>,
-    /// Of the machine, while there is one.
+    /// The unclean recoveries in progress, while this voter is active.
     recoveries: Cell<usize>,
     /// Known once this voter has been active.
     settings: OnceCell<Settings>,
@@ -65,7 +64,7 @@ pub(super) struct Metrics {
 impl Default for Metrics {
     fn default() -> Metrics {
         let alter_partition: Stages = Family::new_with_constructor(latency);
-        // A family without a sample would not be told at all.
+        // Create every stage now, because an empty family is not exported.
         for stage in Stage::ALL {
             drop(alter_partition.get_or_create(&stage.label()));
         }
@@ -81,9 +80,9 @@ impl Default for Metrics {
     }
 }
 
-/// What is not counted here but read when somebody asks.
+/// The values that are read at scrape time.
 pub(super) struct Now<'a> {
-    /// Committed.
+    /// The committed metadata.
     pub(super) metadata: &'a ClusterMetadata,
     pub(super) is_active: bool,
     pub(super) queue_length: usize,
@@ -130,10 +129,10 @@ impl Metrics {
         }
     }
 
-    /// Everything, as Prometheus reads it.
+    /// Renders all metrics in Prometheus's text format.
     ///
     /// # Errors
-    /// Never, as far as is known: it writes to memory.
+    /// Not expected, since it writes to a string.
     pub(super) fn render(&self, now: &Now<'_>) -> Result<String, fmt::Error> {
         let mut registry = Registry::default();
         let partitions = match self.settings.get() {

@@ -1,15 +1,15 @@
 //! The controller process: one voter of the metadata log, on one thread.
 //!
-//! In reading order: `connection` (frames in, answers out), `shell` (the controller machine while
-//! this voter leads), `raft` (the log among the voters), `metadata_log` (the log on disk), `fetch` (the
-//! log for brokers), `describe_quorum`, `describe_cluster`; what goes over the wire is
-//! [`crate::host::controller_api`]'s.
+//! Reading order: `connection` (framing), `shell` (runs the state machine while this voter leads),
+//! `raft` (replication), `metadata_log` (storage), `fetch` (serves the log to brokers),
+//! `describe_quorum` and `describe_cluster`. [`crate::host::controller_api`] converts the wire
+//! messages.
 //!
-//! Connections put requests into one queue; the shell feeds them to the machine and proposes what
-//! it decided; once that is committed the answers go. Whatever arrived while a sync was running is
-//! decided together and shares the next one.
+//! Connections put requests into one queue. The shell feeds them to the state machine, proposes the
+//! resulting records, and responds once those are committed. Requests that arrive during a sync
+//! share the next one.
 //!
-//! Off the hot path: no produced record passes here. No rule is decided here either.
+//! No produced record passes through this module, and the protocol rules are in `protocol`.
 
 mod connection;
 mod decisions;
@@ -60,27 +60,27 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// How long Raft may take to end.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Why a controller ends, other than by being asked to.
+/// Why a controller failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ControllerError {
-    /// No event loop, or no signals.
+    /// The event loop or the signal handlers could not be set up.
     #[error("controller event loop: {source}")]
     Runtime {
-        /// The system's reason.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The address cannot be listened on.
     #[error("listen on {address}: {source}")]
     Listen {
-        /// As configured.
+        /// The configured address.
         address: SocketAddr,
-        /// The system's reason.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The line that says where it listens cannot be written.
+    /// The listen address could not be written to standard output.
     #[error("standard output: {source}")]
     Announce {
-        /// The system's reason.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The data directory is not this controller's.
@@ -103,7 +103,7 @@ pub fn run(config: ControllerConfig, stops_with_input: bool) -> Result<(), Contr
         if stops_with_input {
             super::watch_input(true, drop).map_err(|source| ControllerError::Runtime { source })?;
         }
-        serve(config, say, stop).await
+        serve(config, on_listening, stop).await
     })
 }
 
@@ -146,7 +146,7 @@ struct Listening {
     metrics: Option<SocketAddr>,
 }
 
-fn say(listening: Listening, recovery: Recovery) -> io::Result<()> {
+fn on_listening(listening: Listening, recovery: Recovery) -> io::Result<()> {
     if recovery.truncated_bytes > 0 {
         let Recovery { truncated_bytes, end_offset } = recovery;
         logging::warn(format_args!(
@@ -159,7 +159,7 @@ fn say(listening: Listening, recovery: Recovery) -> io::Result<()> {
 
 async fn serve(
     config: ControllerConfig,
-    say: impl FnOnce(Listening, Recovery) -> io::Result<()>,
+    on_listening: impl FnOnce(Listening, Recovery) -> io::Result<()>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), ControllerError> {
     let listen = |source| ControllerError::Listen { address: config.listen, source };
@@ -196,18 +196,18 @@ async fn serve(
     };
     let mut shell = Shell::new(&config, quorum.clone(), active, to_itself);
     if quorum.is_alone() {
-        // Whoever reads the line need not find out who is active.
+        // Become active before announcing, so that the caller can send requests at once.
         shell.wait_until_active().await?;
     }
     let listening = Listening { address, metrics };
-    say(listening, recovery).map_err(|source| ControllerError::Announce { source })?;
+    on_listening(listening, recovery).map_err(|source| ControllerError::Announce { source })?;
     let ended = shell.run(asked, stop).await;
-    // A failed Raft may not answer any more.
+    // A failed Raft instance may never finish stopping.
     let _ = tokio::time::timeout(STOP_TIMEOUT, quorum.stop()).await;
     Ok(ended?)
 }
 
-/// Serves metrics from now on. Gives where.
+/// Starts serving metrics and returns the bound address.
 async fn export(
     address: SocketAddr,
     render: impl Fn() -> Result<String, fmt::Error> + 'static,
@@ -225,7 +225,7 @@ async fn accept(listener: TcpListener, service: Rc<Service>) {
             Ok((stream, _)) => {
                 let service = service.clone();
                 tokio::task::spawn_local(async move {
-                    // The peer sees why by what it sent; nobody here can act on it.
+                    // A connection's error affects only that peer, so it is ignored.
                     let _ = connection::serve(stream, service).await;
                 });
             }
@@ -234,7 +234,7 @@ async fn accept(listener: TcpListener, service: Rc<Service>) {
     }
 }
 
-/// Timestamps are for people, in the log and in descriptions; no rule reads them.
+/// The wall clock, for timestamps in the log and in responses. No protocol rule depends on it.
 fn wall_clock_ms() -> i64 {
     let now = std::time::SystemTime::now();
     let since_epoch = now.duration_since(std::time::SystemTime::UNIX_EPOCH).unwrap_or_default();

@@ -1,5 +1,4 @@
-//! A data directory as a controller leaves it that has run for long, made at once: for measuring
-//! starts.
+//! Generates the data directory of a long-running controller, to benchmark startup.
 
 use std::path::{Path, PathBuf};
 
@@ -14,19 +13,19 @@ use crate::types::{BrokerId, Offset, PartitionId, TopicId, TopicPartition};
 /// The replicas of every partition.
 const BROKERS: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
 
-/// Why it could not be made.
+/// Why the directory could not be generated.
 #[derive(Debug, thiserror::Error)]
 pub enum SeedError {
     /// A file cannot be written.
     #[error(transparent)]
     Log(#[from] MetadataLogError),
-    /// The directory is not to be had.
+    /// The directory is in use or belongs to another node.
     #[error(transparent)]
     DataDirectory(#[from] DataDirectoryError),
 }
 
-/// A new data directory for the controller `node` with a snapshot of `partitions` partitions in
-/// topics of a hundred, three replicas each. Gives the snapshot's file.
+/// Creates a data directory for the controller `node`, with a snapshot of `partitions` partitions:
+/// a hundred per topic, with three replicas each. Returns the snapshot's path.
 ///
 /// # Errors
 /// [`SeedError::Log`], [`SeedError::DataDirectory`].
@@ -40,7 +39,7 @@ pub fn seed(
     let mut metadata = ClusterMetadata::default();
     let mut write = |record: Record| {
         let offset = metadata.end_offset();
-        // Each record's topic is written before it.
+        // This cannot fail, since each topic's record precedes its partitions.
         let applied = metadata.apply(offset, &record);
         debug_assert!(applied.is_ok(), "{applied:?}");
     };

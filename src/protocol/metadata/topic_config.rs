@@ -99,7 +99,7 @@ impl TopicConfig {
     /// The defaults for `compat`, with `eligible.leader.replicas.version` at `elr_level`.
     ///
     /// Kafka applies the gate at every level, and has neither the caught-up join rule nor failing
-    /// produce requests (spec/kip966.md, departures 1, 7 and 8). In the KIP all three come with the
+    /// produce requests (spec/kip966.md, departures 1, 7 and 8). Under `kip` all three come with the
     /// feature, and level 0 has none of them.
     pub fn unset(compat: Option<Compat>, elr_level: i16) -> TopicConfig {
         let (gate, expand, produce) = match (compat, elr_level) {

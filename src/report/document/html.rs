@@ -108,7 +108,12 @@ fn table(table: &Table) -> String {
     // Rows that share the first row's pointer inherit it, which keeps large pages small.
     let shared = table.rows.first().map_or("", |row| row.at.as_str());
     let mut rows = String::new();
-    for row in &table.rows {
+    for (index, row) in table.rows.iter().enumerate() {
+        if let Some(heading) = table.heading_above(index) {
+            let span = table.columns.len().to_string();
+            let cell = element("th", &[("class", "across"), ("colspan", &span)], &escaped(heading));
+            rows += &element("tr", &[], &cell);
+        }
         let cells =
             row.entries.iter().zip(&table.columns).map(|(it, column)| cell(it, column.kind));
         let at = if row.at == shared { "" } else { row.at.as_str() };

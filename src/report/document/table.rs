@@ -10,6 +10,8 @@ pub(crate) struct Table {
     pub(super) note: String,
     pub(super) columns: Vec<Column>,
     pub(super) rows: Vec<Row>,
+    /// Lines across all columns, each with the index of the row below it.
+    headings: Vec<(usize, String)>,
 }
 
 #[derive(Debug)]
@@ -111,6 +113,15 @@ impl Table {
     /// Sets the anchor on a page.
     pub(crate) fn with_id(self, id: impl Into<String>) -> Table {
         Table { id: id.into(), ..self }
+    }
+
+    /// Adds a line across all columns that introduces the next rows.
+    pub(crate) fn push_heading(&mut self, text: String) {
+        self.headings.push((self.rows.len(), text));
+    }
+
+    pub(super) fn heading_above(&self, row: usize) -> Option<&str> {
+        self.headings.iter().find(|(index, _)| *index == row).map(|(_, text)| text.as_str())
     }
 
     /// Adds a row, labels first. A short row is filled with blanks.

@@ -138,13 +138,13 @@ fn table(table: &Table, width: usize) -> String {
         let fits = span(&strips[..labels]) + GAP + span(group) <= width;
         for columns in group.chunks(if fits { group.len() } else { 1 }) {
             if part.len() > labels && span(&part) + GAP + span(columns) > width {
-                text += &(grid(&part) + "\n");
+                text += &(grid(table, &part, width) + "\n");
                 part.truncate(labels);
             }
             part.extend_from_slice(columns);
         }
     }
-    text + &grid(&part)
+    text + &grid(table, &part, width)
 }
 
 /// Sizes the columns. If the table is too wide, the widest columns of text are wrapped.
@@ -176,7 +176,7 @@ fn strips(table: &Table, width: usize) -> Vec<Strip<'_>> {
     strips
 }
 
-fn grid(strips: &[Strip<'_>]) -> String {
+fn grid(table: &Table, strips: &[Strip<'_>], width: usize) -> String {
     let line = |cells: Vec<String>| format!("{}\n", cells.join(&" ".repeat(GAP)).trim_end());
     let mut text = String::new();
     if strips.iter().any(|strip| !strip.column.group.is_empty()) {
@@ -184,6 +184,9 @@ fn grid(strips: &[Strip<'_>]) -> String {
         text += &line(groups.map(|it| format!("{:>1$}", it[0].column.group, span(it))).collect());
     }
     for row in 0..strips.first().map_or(0, |strip| strip.texts.len()) {
+        if let Some(heading) = row.checked_sub(1).and_then(|row| table.heading_above(row)) {
+            text += &format!("\n{}", hanging("", heading, width));
+        }
         let cells = Vec::from_iter(strips.iter().map(|it| wrap(&it.texts[row], it.width)));
         for index in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
             let padded = strips.iter().zip(&cells).map(|(strip, lines)| {

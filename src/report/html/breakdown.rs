@@ -8,6 +8,7 @@ use crate::report::document::{Bar, Block, Entry, Table};
 use crate::report::entries;
 use crate::report::stages::{self, Kind};
 use crate::results::schema::{Cell, Stage, StageBand};
+use crate::types::cold::ColdSort;
 
 use super::figure::micros;
 use super::groups::Slice;
@@ -43,7 +44,7 @@ fn band<'a>(cell: &'a Cell, percentile: &str) -> Option<(usize, &'a StageBand)> 
 pub fn largest(cell: &Cell, count: usize) -> Vec<(String, u64, f64)> {
     let mut parts = parts(cell, "p50").unwrap_or_default();
     let whole: u64 = parts.iter().map(|(_, part)| part).sum();
-    parts.sort_by_key(|(_, part)| std::cmp::Reverse(*part));
+    parts.cold_sort_by_key(|(_, part)| std::cmp::Reverse(*part));
     let share = |part: u64| part as f64 / whole.max(1) as f64;
     let named = |(name, part): (String, u64)| (stages::label(&name).to_owned(), part, share(part));
     parts.into_iter().take(count).map(named).collect()

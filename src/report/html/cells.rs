@@ -9,6 +9,7 @@ use crate::report::document::{Block, Entry, Fold, Section, Table};
 use crate::report::entries::{self, pointer};
 use crate::report::topics::{isr, traffic};
 use crate::results::schema::{Cell, RunResult};
+use crate::types::cold::ColdSort;
 
 /// This percentile stays in result.json: it adds little to p90 and p99.
 const LEFT_OUT: &str = "p95";
@@ -113,7 +114,7 @@ fn distributions(cell: &Cell) -> Block {
     ];
     let percentiles = latency.acknowledged.percentiles_ns.keys().map(String::as_str);
     let mut percentiles = Vec::from_iter(percentiles.filter(|name| *name != LEFT_OUT));
-    percentiles.sort_by(|a, b| depth(a).total_cmp(&depth(b)));
+    percentiles.cold_sort_by(|a, b| depth(a).total_cmp(&depth(b)));
     let names = [vec!["samples", "mean"], percentiles, vec!["max"]].concat();
     let mut table = Table::new(&["latency"]).numbers(&names);
     for (label, key, latency) in all.into_iter().filter(|(_, _, latency)| latency.count > 0) {

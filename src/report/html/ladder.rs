@@ -3,6 +3,7 @@
 use crate::report::document::{Bar, Block, Entry, Table};
 use crate::report::entries;
 use crate::results::schema::{Cell, Repeat};
+use crate::types::cold::ColdSort;
 
 use super::figure::difference;
 use super::groups::Slice;
@@ -55,7 +56,7 @@ pub fn table(slice: &Slice<'_>) -> Option<Block> {
     if steps.len() < 2 {
         return None;
     }
-    steps.sort_by_key(|(rung, cell, _)| (*rung, cell.index));
+    steps.cold_sort_by_key(|(rung, cell, _)| (*rung, cell.index));
     let longest = steps.iter().filter_map(|(_, cell, _)| p(cell, "p50")).max().unwrap_or(1);
     let below = |rung: u8| {
         let lower = steps.iter().filter(|(other, _, _)| *other < rung);

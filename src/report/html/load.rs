@@ -4,6 +4,7 @@ use crate::report::document::{Block, Picture};
 use crate::report::numbers;
 use crate::results::schema::Cell;
 use crate::results::sweeps::Sweep;
+use crate::types::cold::ColdSort;
 
 use super::chart::{Chart, Line, LogScale, Tick, between, dots, path, round_latency, thin_labels};
 use super::groups::Group;
@@ -65,7 +66,7 @@ fn points(group: &Group<'_>, series: usize) -> Vec<Point> {
     };
     let own = group.entries.iter().filter(|entry| entry.series == series);
     let mut points: Vec<Point> = own.filter_map(|entry| point(entry.cell)).collect();
-    points.sort_by(|a, b| a.offered.total_cmp(&b.offered));
+    points.cold_sort_by(|a, b| a.offered.total_cmp(&b.offered));
     points
 }
 

@@ -22,8 +22,8 @@ mod summary;
 pub(super) mod timeline;
 
 use crate::report::document::{self, Block, Fold, Section};
-use crate::report::origin;
 use crate::report::topics::{self, overview, warnings};
+use crate::report::{origin, outages};
 use crate::results::schema::{Cell, RunResult};
 
 use self::groups::Group;
@@ -59,6 +59,9 @@ pub fn render(sources: &[Source<'_>]) -> String {
     };
     let links = sources.iter().enumerate().filter(|_| sources.len() > 1).map(link);
     let mut blocks = vec![Block::Links(links.collect())];
+    if sources.len() > 1 {
+        blocks.push(outages::section(&Vec::from_iter(sources.iter().map(|it| it.result))));
+    }
     blocks.extend(sources.iter().enumerate().map(|(index, it)| Block::Html(article(index, it))));
     blocks.push(Block::note(FOOTER));
     document::page_of_articles(&format!("ackmark: {}", names.join(", ")), &blocks)
@@ -97,6 +100,7 @@ fn sections(run: &str, result: &RunResult) -> Vec<Section> {
         Block::section(&group.label, vec![Block::Paragraph(text)])
     });
     add("summary", "Summary", summaries.chain([cells::eventful(run, result)]).collect());
+    add("events", "Events", vec![outages::section(&[result])]);
     add("doubts", "Warnings", vec![Block::Warnings(warnings::of(result))]);
     let table = overview::table(result, Some(&|cell: &Cell| cells::id(run, cell)));
     add("overview", "All cells", vec![table, Block::note(COLUMNS), overview::legend(result)]);

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::report::{numbers, stalls};
 use crate::results::schema::{Cell, Event, Interval, Repeat};
+use crate::types::cold::ColdSort;
 
 use super::chart::{
     Chart, Line, LinearScale, LogScale, Mark, dots, path, round_latency, stagger, thin_labels,
@@ -102,7 +103,7 @@ pub fn view(cell: &Cell, cells: usize) -> Option<TimelineView> {
         Some(Mark { from: x.share(from_s), to: x.share(to_s), label: flag.to_owned(), level: 0 })
     }));
     let flags = marks.partition_point(|mark| mark.label.is_empty());
-    marks[flags..].sort_by(|a, b| a.from.total_cmp(&b.from));
+    marks[flags..].cold_sort_by(|a, b| a.from.total_cmp(&b.from));
     stagger(&mut marks);
     let mut chart = Chart {
         description: format!("Latency of {} by the second", cell.name),

@@ -5,7 +5,7 @@ use crate::report::bars::Bar;
 use crate::report::numbers;
 use crate::report::targets::{Measured, TARGETS};
 use crate::results::schema::{Cell, EventCost, GroupRepeat};
-use crate::types::median::lower_median;
+use crate::statistics::median::lower_median;
 
 /// Policies under which every member gives up everything.
 const EAGER: [&str; 3] = ["eager", "eager-sticky", "static"];

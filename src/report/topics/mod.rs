@@ -33,7 +33,6 @@ pub(super) fn details(result: &RunResult) -> Vec<Block> {
         notes::failovers(result),
         notes::audit(result),
         isr::changes(result),
-        isr::around_stalls(result),
         traffic::section(result),
         traffic::store(result),
         traffic::costs(result),

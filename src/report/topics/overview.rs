@@ -39,7 +39,7 @@ pub(crate) fn shape(result: &RunResult) -> String {
         Some(system) if result.cells.iter().all(|cell| cell.factors.system != "ackmark") => {
             format!("system {system}")
         }
-        _ => format!("engine {}", engines.join(" and ")),
+        _ => format!("engine {}", engines.join(if engines.len() > 2 { ", " } else { " and " })),
     };
     format!(
         "{} cells x {} repeats of {}, RF {}, min ISR {}, {load}, {subject}",

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::{Context, Observation, Verdict};
 use crate::results::measured::is_synced;
 use crate::results::storage::Counter;
+use crate::types::cpu_list;
 use crate::types::{Purpose, Replication, SystemKind};
 
 /// Share of replicated bytes that may bypass the store unmarked: less than moves a p99.
@@ -154,7 +155,8 @@ pub(super) fn pin(context: &Context<'_>) -> Observation {
     let Some(placement) = &context.evidence.placement else {
         return context.unobserved("the nodes' processes could not be inspected");
     };
-    let of_process = |(name, cpus): (&String, &Vec<usize>)| format!("{name} {}", cpu_list(cpus));
+    let of_process =
+        |(name, cpus): (&String, &Vec<usize>)| format!("{name} {}", cpu_list::show(cpus));
     let cpus = placement.cpus.iter().map(of_process).collect::<Vec<_>>().join("; ");
     if !context.workload.cluster.pin || !placement.shares_cores {
         return context.compared(!placement.shares_cores, format!("CPUs: {cpus}"));
@@ -165,13 +167,4 @@ pub(super) fn pin(context: &Context<'_>) -> Observation {
         false => "an affinity was changed from outside".to_owned(),
     };
     context.found(Verdict::Differs, "shared cores", format!("{cause} (CPUs: {cpus})"))
-}
-
-/// As `taskset` writes it: `0-3,8`.
-fn cpu_list(cpus: &[usize]) -> String {
-    let range = |run: &[usize]| match run {
-        [first, .., last] => format!("{first}-{last}"),
-        _ => run[0].to_string(),
-    };
-    cpus.chunk_by(|one, next| one + 1 == *next).map(range).collect::<Vec<_>>().join(",")
 }

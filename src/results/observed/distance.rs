@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Context, Observation, Verdict};
 use crate::config::units::duration_from_str;
-use crate::measure::delay::Holds;
+use crate::measure::delay::{Holds, Setting};
 
 /// An achieved round trip may be off by the larger of this and a tenth.
 const TOLERANCE_MIN: Duration = Duration::from_micros(50);
@@ -23,16 +23,18 @@ pub(super) fn round_trip(context: &Context<'_>) -> Observation {
             return context.found(Verdict::Invalid, "0s", detail);
         }
     };
+    let setting = if context.key == "zone_rtt" { Setting::ZoneRtt } else { Setting::ControllerRtt };
+    let links = (setting, asked);
     let mut pooled = Holds::default();
     processes.iter().for_each(|(_, holds)| pooled.merge(holds));
     let each = processes.iter().filter_map(|(name, holds)| {
-        Some((name.as_str(), holds.round_trip(asked, OWN_FRAMES_MIN)?))
+        Some((name.as_str(), holds.round_trip(links, OWN_FRAMES_MIN)?))
     });
     let worst = each.max_by_key(|(_, achieved)| achieved.abs_diff(asked));
-    let all = || Some(("all processes", pooled.round_trip(asked, POOLED_FRAMES_MIN)?));
+    let all = || Some(("all processes", pooled.round_trip(links, POOLED_FRAMES_MIN)?));
     let Some((name, achieved)) = worst.or_else(all) else {
         let found = context.unobserved("too few frames crossed at this distance to measure it");
-        let is_idle = context.key == "zone_rtt" && pooled.round_trip(asked, 1).is_none();
+        let is_idle = setting == Setting::ZoneRtt && pooled.round_trip(links, 1).is_none();
         let verdict = if is_idle { Verdict::NotExercised } else { Verdict::Unobserved };
         return Observation { verdict, ..found };
     };

@@ -5,7 +5,7 @@ use super::evidence::{Crossings, PlacementEvidence, StoreEvidence, TopicEvidence
 use super::table::{RULES, Source};
 use super::*;
 use crate::experiment;
-use crate::measure::delay::Holds;
+use crate::measure::delay::{Holds, Setting};
 use crate::measure::evidence::{ConsumerEvidence, LoadEvidence, ProducerEvidence, ThreadEvidence};
 use crate::results::measured::{self, tests::repeat};
 use crate::results::storage::Storage;
@@ -48,6 +48,7 @@ fn observed(tables: &str, change: impl FnOnce(&mut Measured, &mut Evidence)) -> 
             producer,
             consumer,
             threads: ThreadEvidence { producers: 1, ..Default::default() },
+            ..LoadEvidence::default()
         },
         driver_cpus: Some(0.1),
         brokers: vec![settings.clone(); 3],
@@ -93,7 +94,25 @@ fn read_from_store(measured: &mut Measured, bytes: u64) {
 
 fn held(name: &str, asked_us: u64, achieved_us: u64, frames: u64) -> (String, Holds) {
     let [asked, achieved] = [asked_us, achieved_us].map(Duration::from_micros);
-    (name.to_owned(), Holds::of(asked, achieved, frames))
+    (name.to_owned(), Holds::of((Setting::ZoneRtt, asked), achieved, frames))
+}
+
+fn held_for_the_controller() -> Vec<(String, Holds)> {
+    let asked = Duration::from_millis(1);
+    vec![("broker 1".to_owned(), Holds::of((Setting::ControllerRtt, asked), asked, 10))]
+}
+
+#[test]
+fn equal_round_trips_do_not_confirm_each_other() {
+    for (holds, verdicts) in [
+        (held_for_the_controller(), [Verdict::NotExercised, Verdict::Confirmed]),
+        (vec![held("a", 1_000, 1_000, 10)], [Verdict::Confirmed, Verdict::Unobserved]),
+    ] {
+        let tables = "[cluster]\nzone_rtt = '1ms'\ncontroller_rtt = '1ms'";
+        let cell = observed(tables, |_, evidence| evidence.holds = Some(holds));
+        let verdict = |key: &str| cell.observation(key).unwrap().verdict;
+        assert_eq!(["zone_rtt", "controller_rtt"].map(verdict), verdicts);
+    }
 }
 
 #[test]
@@ -123,7 +142,7 @@ fn the_round_trip_of_the_worst_process_is_recorded_and_marked_beyond_its_toleran
 fn every_factor_has_an_observation_or_a_stated_reason() {
     let cell = observed(&format!("{REMOTE}\ncontroller_rtt = '1ms'"), |measured, evidence| {
         read_from_store(measured, 100);
-        evidence.holds = Some(vec![held("broker 1", 1_000, 1_000, 10)]);
+        evidence.holds = Some(held_for_the_controller());
     });
     assert_eq!(cell.warnings, [""; 0]);
     for factor in experiment::factors() {

@@ -1,48 +1,48 @@
-//! Idempotent producers that retry whatever happens: until a batch is acknowledged it is sent again
-//! and again, in any order, to any broker, whether an answer is out, lost or was a refusal.
+//! Idempotent producers that retry aggressively. A batch is resent until it is acknowledged, in any
+//! order and to any broker, even while a response is pending.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
 use super::messages::producer_id_request;
-use super::{Asked, Clients, Sent};
+use super::{Clients, PendingRequest, Sent};
 use crate::engine::Io;
 use crate::sim::broker::Broker;
 use crate::sim::io::SimIo;
 use crate::sim::random::Random;
 use crate::types::{Acks, ErrorCode, MonotonicTime, ProducerEpoch, ProducerId, TopicPartition};
 
-/// Batches from the oldest that is not acknowledged on, as in Kafka: brokers remember no more.
+/// The most batches outstanding. Brokers remember only this many, as in Kafka.
 const OUTSTANDING_MAX: usize = 5;
-/// The oldest batch is refused in order so often only if acknowledged ones before it are lost. A
-/// leader that has lost office may say so too, but not for long.
+/// This many consecutive rejections of the oldest batch mean that acknowledged batches were lost. A
+/// deposed leader may reject it too, but only briefly.
 const REFUSALS_MAX: u32 = 40;
 
 /// One producer, with all its batches in one partition.
 #[derive(Debug)]
 pub(super) struct Idempotent {
     pub(super) partition: TopicPartition,
-    /// Asked of a broker first.
+    /// `None` until InitProducerId succeeds.
     pub(super) id: Option<ProducerId>,
     next_sequence: i32,
-    /// From the oldest that is not acknowledged on.
+    /// The batches from the oldest unacknowledged one onwards.
     outstanding: VecDeque<Sequenced>,
     refusals: u32,
-    /// Batches that were refused until it began anew.
+    /// The batches that were abandoned when the producer restarted.
     given_up: Vec<u64>,
 }
 
-/// A batch until it and all before it are acknowledged.
+/// A batch that is kept until it and all earlier ones are acknowledged.
 #[derive(Clone, Debug)]
 pub(super) struct Sequenced {
-    /// Of its first record.
+    /// The number of its first record.
     pub(super) number: u64,
     pub(super) bytes: Bytes,
     pub(super) is_acknowledged: bool,
 }
 
-/// Where a new batch belongs.
+/// The producer fields of a new batch.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BatchIdentity {
     pub(super) id: ProducerId,
@@ -66,7 +66,7 @@ impl Idempotent {
         !self.outstanding.is_empty()
     }
 
-    /// Where the next new batch of so many records goes, if there may be one.
+    /// Reserves sequence numbers for a new batch, if another may be outstanding.
     pub(super) fn begin(&mut self, record_count: i32) -> Option<BatchIdentity> {
         let id = self.id.filter(|_| self.outstanding.len() < OUTSTANDING_MAX)?;
         let place =
@@ -79,14 +79,14 @@ impl Idempotent {
         self.outstanding.push_back(batch);
     }
 
-    /// Some batch to send again; the oldest more often than others.
+    /// Picks a batch to resend, favouring the oldest.
     pub(super) fn again(&self, random: &mut Random) -> Option<Sequenced> {
         let index = if random.chance(500) { 0 } else { random.below(self.outstanding.len()) };
         self.outstanding.get(index).cloned()
     }
 
-    /// An answer to one of the times that batch `number` was sent; whether it is the first to
-    /// acknowledge it.
+    /// Handles a response to any attempt of batch `number`. Returns whether it is the first
+    /// acknowledgement.
     pub(super) fn answered(&mut self, number: u64, error: ErrorCode) -> bool {
         let Some(index) = self.outstanding.iter().position(|batch| batch.number == number) else {
             return false;
@@ -120,7 +120,7 @@ impl Clients {
             .flat_map(|it| it.given_up.iter().map(|number| (it.partition, *number)))
     }
 
-    /// An idempotent producer sends a batch again, or one more if it `may_begin` any.
+    /// Makes an idempotent producer resend a batch, or send a new one if `may_begin`.
     pub(super) fn retry(
         &mut self,
         io: &mut SimIo<'_>,
@@ -136,7 +136,12 @@ impl Clients {
             return;
         }
         if !has_id {
-            return self.ask(io, leader, producer_id_request(), Asked::ProducerId(index));
+            return self.send_request(
+                io,
+                leader,
+                producer_id_request(),
+                PendingRequest::ProducerId(index),
+            );
         }
         if may_begin && random.chance(400) {
             self.begin_sequenced(io.now(), index, 1 + random.below(3));

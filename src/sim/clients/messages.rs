@@ -1,11 +1,11 @@
-//! The clients' requests as frames, and what they want of the answers.
+//! Encodes the simulated clients' requests and decodes their responses.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use kafka_protocol::messages::InitProducerIdRequest;
 
-use super::{Asked, Note, TOPIC_NAME};
+use super::{Note, PendingRequest, TOPIC_NAME};
 use crate::types::{Acks, BrokerId, ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use crate::wire::{
     self, ApiKey, FetchPartition, FetchRequest, FetchTopic, ProducePartition, ProduceRequest,
@@ -19,7 +19,6 @@ const LIST_OFFSETS_VERSION: i16 = 7;
 const INIT_PRODUCER_ID_VERSION: i16 = 4;
 const FETCH_BYTES_MAX: i32 = 1 << 20;
 
-/// How long a producer waits.
 const PRODUCE_TIMEOUT: Duration = Duration::from_millis(400);
 /// How long a consumer's fetch may be parked.
 const CONSUME_WAIT: Duration = Duration::from_millis(30);
@@ -58,25 +57,25 @@ pub(super) fn fetch_request(id: TopicPartition, from: Offset, epoch: Option<Lead
     wire::encode_fetch_request(0, CLIENT_ID, FETCH_VERSION, &request)
 }
 
-/// Reads what a broker answers; `None` if the bytes make no sense.
-pub(super) fn read_answer(asked: Asked, frame: Bytes) -> Option<Response> {
+/// Decodes a response. Returns `None` if it is malformed.
+pub(super) fn decode_response(asked: PendingRequest, frame: Bytes) -> Option<Response> {
     let (api, version) = match asked {
-        Asked::Produce(_) => (ApiKey::Produce, PRODUCE_VERSION),
-        Asked::ProducerId(_) => (ApiKey::InitProducerId, INIT_PRODUCER_ID_VERSION),
-        Asked::Fetch(..) => (ApiKey::Fetch, FETCH_VERSION),
-        Asked::Latest(_) => (ApiKey::ListOffsets, LIST_OFFSETS_VERSION),
+        PendingRequest::Produce(_) => (ApiKey::Produce, PRODUCE_VERSION),
+        PendingRequest::ProducerId(_) => (ApiKey::InitProducerId, INIT_PRODUCER_ID_VERSION),
+        PendingRequest::Fetch(..) => (ApiKey::Fetch, FETCH_VERSION),
+        PendingRequest::Latest(_) => (ApiKey::ListOffsets, LIST_OFFSETS_VERSION),
     };
     wire::parse_response(api, version, frame).ok().map(|(_, response)| response)
 }
 
-/// What a history wants to know of an answer that leaves `broker`.
+/// Extracts what the partition's history records about a response from `broker`.
 pub(super) fn note(
     broker: BrokerId,
-    asked: Asked,
+    asked: PendingRequest,
     response: &Response,
 ) -> Option<(TopicPartition, Note)> {
     match (asked, response) {
-        (Asked::Produce(sent), response) if sent.acks == Acks::All => {
+        (PendingRequest::Produce(sent), response) if sent.acks == Acks::All => {
             let is_good = produced(response)? == ErrorCode::None;
             let note = match sent.producer {
                 None => Note::Answered(sent.number, is_good),
@@ -85,7 +84,7 @@ pub(super) fn note(
             };
             Some((sent.partition, note))
         }
-        (Asked::Latest(partition), Response::ListOffsets(response)) => {
+        (PendingRequest::Latest(partition), Response::ListOffsets(response)) => {
             let answer = response.topics.first()?.partitions.first()?;
             let told = Note::ToldLatest(LeaderEpoch(answer.leader_epoch), Offset(answer.offset));
             (answer.error_code == 0).then_some((partition, told))
@@ -94,7 +93,7 @@ pub(super) fn note(
     }
 }
 
-/// What became of the one batch of a produce.
+/// The error code of a produce response's only partition.
 pub(super) fn produced(response: &Response) -> Option<ErrorCode> {
     let Response::Produce(response) = response else { return None };
     Some(response.topics.first()?.partitions.first()?.error)

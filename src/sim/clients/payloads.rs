@@ -12,15 +12,14 @@ const VALUE_POSITION: usize = record::HEADER_BYTES + 8;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Payloads {
-    /// Of one value.
+    /// The maximum size of a value.
     pub bytes_max: usize,
-    /// Values that hold batches, of a thousand.
+    /// The share of values that contain a forged batch.
     pub forged_per_mille: usize,
 }
 
 impl Clients {
-    /// Begins a batch of so many records; gives the number of the first, which names it in the whole
-    /// run.
+    /// Starts a batch. Returns its first record's number, which identifies it within the run.
     pub(super) fn start_batch(
         &mut self,
         now: MonotonicTime,
@@ -44,7 +43,7 @@ impl Clients {
     }
 }
 
-/// The name of a batch, if it was sent with `acks=all`.
+/// The number of a batch, if it was sent with `acks=all`.
 pub fn name_of(batch: &[u8]) -> Option<u64> {
     let first = record::records(batch).ok()?.next()?.ok()?;
     let value = u64::from_be_bytes(*first.value?.first_chunk()?);

@@ -11,7 +11,7 @@ use crate::wire;
 
 #[derive(Debug, Default)]
 pub(super) struct Snapshot {
-    /// The log is kept from here on.
+    /// The offset from which the log is retained.
     end: Option<Offset>,
     batches: Vec<Bytes>,
     pub(super) stats: Stats,

@@ -1,4 +1,4 @@
-//! The broker that coordinates, its log, and what members ask as it gets it.
+//! The simulated group coordinator, its log, and the conversion of members' requests.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +19,6 @@ use crate::wire;
 
 use super::host::partitions;
 
-/// The name of the one group.
 pub(super) const GROUP: &str = "group";
 
 /// Where the response to a request goes.
@@ -32,17 +31,16 @@ pub(super) struct RequestContext {
     pub(super) connection: Connection,
 }
 
-/// See the file.
 pub(super) struct Broker {
-    /// `None`: nobody coordinates.
+    /// `None` while the group has no coordinator.
     pub(super) machine: Option<Coordinator>,
-    /// Counts coordinators, so that nothing of an earlier one reaches the next.
+    /// The coordinator's incarnation, so that events for an earlier one are dropped.
     pub(super) life: u64,
-    /// What is committed.
+    /// The committed records.
     pub(super) log: Vec<Record>,
-    /// What is appended and not decided, in order.
+    /// The appends in flight, in order.
     pub(super) appending: BTreeMap<AppendId, Vec<Record>>,
-    /// By number of the request.
+    /// The pending requests, by request number.
     pub(super) contexts: BTreeMap<u64, RequestContext>,
     /// Offsets that are being committed, by number of the request.
     pub(super) committing: BTreeMap<u64, Vec<(GroupPartition, Offset)>>,
@@ -62,7 +60,7 @@ impl Broker {
         }
     }
 
-    /// A new coordinator reads what is committed; it serves once it has.
+    /// Starts a new coordinator, which loads the committed log before it serves requests.
     pub(super) fn lead(&mut self, now: MonotonicTime) {
         let settings = Settings {
             initial_rebalance_delay: Duration::ZERO,
@@ -90,8 +88,8 @@ impl Broker {
     }
 }
 
-/// A member's request as the coordinator gets it. `new_id` is what it would be called.
-pub(super) fn asked(request: &Request, new_id: String, partition_count: i32) -> Asked {
+/// Converts a member's request for the coordinator. `new_id` is the id that a new member would get.
+pub(super) fn to_coordinator(request: &Request, new_id: String, partition_count: i32) -> Asked {
     match request {
         Request::JoinGroup(join) => Asked::Join(Join {
             identity: MemberIdentity {
@@ -159,8 +157,8 @@ fn identity(of: &Membership) -> MemberIdentity {
     MemberIdentity { member: of.member.clone(), instance: of.instance_id.clone() }
 }
 
-/// What the coordinator said, as the member gets it; `None` for what no member asks.
-pub(super) fn answered(told: Told) -> Option<Answer> {
+/// Converts the coordinator's response for the member; `None` for APIs that members do not use.
+pub(super) fn to_member(told: Told) -> Option<Answer> {
     Some(match told {
         Told::Join(Ok(joined)) => Answer::JoinGroup(Ok(Joined {
             generation: joined.generation,

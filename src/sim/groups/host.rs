@@ -1,4 +1,4 @@
-//! What a member runs on: its loop over the partitions that it was given.
+//! A simulated member process, which processes its assigned partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,11 +10,10 @@ use crate::protocol::group::{Generation, GroupPartition, MemberId};
 use crate::sim::invariants::{Violation, broken};
 use crate::types::{MonotonicTime, PartitionId};
 
-/// The one topic.
 pub(super) const TOPIC: &str = "topic";
-/// A session lasts so long.
+/// The session timeout.
 const SESSION: Duration = Duration::from_secs(1);
-/// A round waits so long.
+/// The rebalance timeout.
 const REBALANCE: Duration = Duration::from_secs(3);
 
 /// A partition that is processed.
@@ -22,28 +21,25 @@ const REBALANCE: Duration = Duration::from_secs(3);
 pub(super) struct Running {
     /// Next offset.
     pub(super) next: i64,
-    /// Under which generation it began.
+    /// The generation in which the member started it.
     pub(super) generation: Generation,
     /// It takes no more records.
     pub(super) is_stopped: bool,
 }
 
-/// See the file.
 pub(super) struct Host {
-    /// `None`: killed, or gone.
+    /// `None` once the member was killed or has left.
     pub(super) machine: Option<Member>,
-    /// Of its connections to the coordinator.
+    /// The epoch of its connections to the coordinator.
     pub(super) epoch: u64,
-    /// Nothing happens before that.
     pub(super) paused_until: MonotonicTime,
     pub(super) running: BTreeMap<GroupPartition, Running>,
-    /// What it began and has neither released nor dropped.
+    /// The partitions that it has started and neither released nor dropped.
     pub(super) held: BTreeSet<GroupPartition>,
     pub(super) is_leaving: bool,
 }
 
 impl Host {
-    /// Member number `number`.
     pub(super) fn new(options: &Options, number: usize) -> Host {
         let id = || MemberId(format!("member-{number}").into());
         let settings = Settings {
@@ -70,14 +66,14 @@ impl Host {
         }
     }
 
-    /// Whether its lease says that nobody else may have `partition`.
+    /// Whether the member holds `partition` under a valid lease.
     fn holds(&self, now: MonotonicTime, partition: &GroupPartition) -> bool {
         let until = self.machine.as_ref().and_then(Member::runs_until);
         self.held.contains(partition) && until.is_some_and(|until| now < until)
     }
 }
 
-/// `one_owner`: a member begins a partition; another one's last offset of it is committed by then.
+/// Checks `one_owner` as a member starts a partition: the previous owner must have released it.
 pub(super) fn take_hold(
     hosts: &mut [Host],
     host: usize,

@@ -1,10 +1,10 @@
-//! A consumer group under a seed: the machines of its members and of its coordinator as they ship,
-//! on virtual time, with late messages, broken connections, members that are paused, killed and
-//! join, drains that take their time, appends that fail, and coordinators that move. After every
-//! event the properties of `truth` are looked at; in the end faults stop and the group must settle.
+//! Simulates a consumer group with the real member and coordinator state machines, in virtual time.
+//! Faults include delays, broken connections, paused, killed and new members, slow drains, failed
+//! appends and coordinator failovers. The invariants in `truth` are checked after every event, and
+//! the group must settle once faults stop.
 //!
-//! Embedded protocols go through `wire`, as bytes. Brokers, logs and requests are made: an append
-//! that is committed is read by the next coordinator, one in flight as the coordinator dies may be.
+//! Embedded protocols are encoded by `wire`; brokers, logs and requests are modelled. A new
+//! coordinator reads every committed append, and possibly some that were in flight.
 //!
 //! Source of the properties: spec/rebalancing.md 11.
 
@@ -26,7 +26,7 @@ use crate::protocol::group::GroupPartition;
 use crate::protocol::group::coordinator::{Answer, AppendId, Request};
 use crate::types::ErrorCode;
 
-/// What happens. Members are numbered.
+/// A scheduled event. Members are identified by index.
 #[derive(Clone, Debug)]
 enum Event {
     /// A member's request arrives at the coordinator.
@@ -41,22 +41,22 @@ enum Event {
     WakeMember(usize),
     /// The member's loop looks for records.
     Process(usize),
-    /// The member has finished what it took from a partition.
+    /// The member has processed all fetched records of a partition.
     Drained(usize, GroupPartition),
-    /// An append of this life of the coordinator is decided.
+    /// An append of this coordinator incarnation completes.
     Appended(u64, AppendId, Result<(), ErrorCode>),
     /// The coordinator's timer may be due.
     WakeCoordinator(u64),
     /// Another broker begins to coordinate.
     Lead(u64),
-    /// It has read its log.
+    /// The new coordinator has loaded its log.
     Loaded(u64),
     /// Something fails, or a member comes or goes.
     Fault,
 }
 
 impl Event {
-    /// Where it happens, if at a member.
+    /// The member at which the event happens, if any.
     fn host(&self) -> Option<usize> {
         match self {
             Event::Answer(context, _) => Some(context.host),
@@ -75,7 +75,7 @@ impl Event {
     }
 }
 
-/// One run.
+/// Runs one simulation.
 ///
 /// # Errors
 /// The broken property.

@@ -1,4 +1,4 @@
-//! What differs between runs.
+//! The randomly drawn settings of a group simulation.
 
 use std::time::Duration;
 
@@ -9,22 +9,22 @@ use crate::protocol::group::policy::{
 use crate::protocol::group::subscription::EmbeddedProtocol;
 use crate::sim::random::Random;
 
-/// What one run is like.
+/// The settings of one run.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Partitions of the one topic.
     pub partition_count: i32,
-    /// Members at first.
+    /// The initial number of members.
     pub member_count: usize,
-    /// What all members offer.
+    /// The protocols that every member offers.
     pub offers: Vec<Offer>,
     /// The group has no rounds: the coordinator assigns.
     pub is_reconciled: bool,
-    /// What keeps members apart.
+    /// How members are kept from processing the same partition.
     pub fencing: Fencing,
     /// Longest drain of a partition.
     pub drain_max: Duration,
-    /// Of all members.
+    /// The heartbeat phase of every member.
     pub heartbeat_phase: Duration,
 }
 
@@ -68,8 +68,8 @@ impl Options {
         if !random.chance(150) {
             return options;
         }
-        // Without rounds a member that needs longer to let go than the coordinator waits is removed
-        // whenever it has joined again: such a group does not settle.
+        // Under server-side reconciliation, a member that drains for longer than the rebalance
+        // timeout is evicted after every rejoin, so the group would never settle.
         Options { is_reconciled: true, drain_max: options.drain_max.min(seconds(2)), ..options }
     }
 }

@@ -1,4 +1,4 @@
-//! What really happened to the partitions, and what must never happen to them.
+//! The true history of each partition, and the invariants on it.
 
 use std::collections::BTreeMap;
 
@@ -6,20 +6,20 @@ use crate::protocol::group::{Generation, GroupPartition};
 use crate::sim::invariants::{Violation, broken, expect};
 use crate::types::Offset;
 
-/// A partition as nobody in the group sees it.
+/// A partition's history across all members.
 #[derive(Clone, Debug, Default)]
 struct History {
-    /// Everything before it was processed by somebody.
+    /// All records below this offset have been processed.
     processed: i64,
-    /// Who began it last, and under which generation.
+    /// The member that last started the partition, and its generation.
     begun: Option<(usize, Generation)>,
-    /// The highest offset whose commit was answered.
+    /// The highest offset whose commit was acknowledged.
     acknowledged: i64,
-    /// The highest offset that was told to anybody.
+    /// The highest offset that OffsetFetch has returned.
     told: i64,
 }
 
-/// All partitions.
+/// The histories of all partitions.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Truth {
     partitions: BTreeMap<GroupPartition, History>,
@@ -47,9 +47,9 @@ impl Truth {
         }
     }
 
-    /// `one_owner`: nobody processes a partition that another began under a later generation.
-    /// `nothing_skipped`: nobody begins after a record that was not processed. Gives how many of the
-    /// records were processed before.
+    /// Checks `one_owner`: no member processes a partition that another started in a later
+    /// generation. Checks `nothing_skipped`: no unprocessed record is skipped. Returns the number
+    /// of records processed twice.
     pub(super) fn process(
         &mut self,
         partition: &GroupPartition,
@@ -78,14 +78,14 @@ impl Truth {
         Ok(repeated.unsigned_abs())
     }
 
-    /// An OffsetCommit was answered NONE.
+    /// Records a successful OffsetCommit.
     pub(super) fn acknowledge(&mut self, partition: &GroupPartition, offset: i64) {
         let history = self.partitions.entry(partition.clone()).or_default();
         history.acknowledged = history.acknowledged.max(offset);
     }
 
-    /// `offsets_kept`: what is told never goes back, nor behind what was acknowledged when it was asked
-    /// for.
+    /// Checks `offsets_kept`: a fetched offset is never below an earlier one or an acknowledged
+    /// commit.
     pub(super) fn tell(
         &mut self,
         partition: &GroupPartition,

@@ -1,4 +1,4 @@
-//! One run: what happens when, and what it leads to.
+//! The event loop of a group simulation.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,15 +20,14 @@ use crate::types::{ErrorCode, MonotonicTime, Offset};
 
 /// How long faults go on.
 const FAULTS: Duration = Duration::from_secs(20);
-/// In which time a group must be at rest once they have stopped: sessions, waits for lost partitions,
-/// and rounds, each as long as the slowest drain.
+/// How long the group may take to settle after the faults. It covers session timeouts, deferred
+/// assignments and rounds that wait for the slowest drain.
 const SETTLING: Duration = Duration::from_secs(40);
-/// How long it must have been at rest by then.
+/// How long the group must have been stable at the end.
 const REST: Duration = Duration::from_secs(4);
-/// A partition gets a record in each of these.
+/// The interval between records in each partition.
 const RECORD_INTERVAL_NS: u64 = 5_000_000;
 
-/// See the file.
 pub(super) struct World<'a> {
     trace: &'a mut Trace,
     queue: Queue<Event>,
@@ -36,7 +35,7 @@ pub(super) struct World<'a> {
     options: Options,
     broker: Broker,
     hosts: Vec<Host>,
-    /// When the last message of a connection arrives, each way: the next does not overtake it.
+    /// The latest arrival time on each connection and direction, to keep messages in order.
     arrivals: BTreeMap<(usize, Connection, bool), MonotonicTime>,
     truth: Truth,
     is_calm: bool,
@@ -72,7 +71,7 @@ impl World<'_> {
         }
         let end = MonotonicTime::ZERO.plus(FAULTS + SETTLING);
         while let Some(event) = self.queue.advance().filter(|_| self.queue.now() <= end) {
-            self.happen(event)?;
+            self.handle(event)?;
         }
         self.settled()?;
         Ok(self.stats)
@@ -88,7 +87,7 @@ impl World<'_> {
         network.between(Duration::from_micros(100), Duration::from_millis(longest))
     }
 
-    fn happen(&mut self, event: Event) -> Outcome {
+    fn handle(&mut self, event: Event) -> Outcome {
         if let Some(host) = event.host() {
             let paused_until = self.hosts[host].paused_until;
             if paused_until > self.queue.now() {
@@ -108,7 +107,7 @@ impl World<'_> {
                         self.broker.committing.insert(number, offsets.collect());
                     }
                     let request = partition::RequestId(number);
-                    self.tell_broker(Fact::Ask(request, GROUP.to_owned(), *asked))?;
+                    self.step_coordinator(Fact::Ask(request, GROUP.to_owned(), *asked))?;
                 }
                 Ok(())
             }
@@ -116,7 +115,7 @@ impl World<'_> {
                 if !self.is_connected(context.host, context.epoch) {
                     return Ok(());
                 }
-                let Some(answer) = coordinator::answered(*told) else { return Ok(()) };
+                let Some(answer) = coordinator::to_member(*told) else { return Ok(()) };
                 self.tell(context.host, Input::Answered(context.request, answer))
             }
             Event::Found(host, epoch) => {
@@ -155,13 +154,13 @@ impl World<'_> {
                     if result.is_ok() {
                         self.broker.log.extend(records);
                     }
-                    self.tell_broker(Fact::Appended(append, result))?;
+                    self.step_coordinator(Fact::Appended(append, result))?;
                 }
                 Ok(())
             }
             Event::WakeCoordinator(life) => {
                 if life == self.broker.life {
-                    self.tell_broker(Fact::Tick)?;
+                    self.step_coordinator(Fact::Tick)?;
                 }
                 Ok(())
             }
@@ -176,7 +175,7 @@ impl World<'_> {
             Event::Loaded(life) => {
                 if life == self.broker.life {
                     self.stats.add("coordinators", 1);
-                    self.tell_broker(Fact::EndLoad)?;
+                    self.step_coordinator(Fact::EndLoad)?;
                 }
                 Ok(())
             }
@@ -265,7 +264,8 @@ impl World<'_> {
         let epoch = self.hosts[host].epoch;
         let context = RequestContext { host, epoch, request, connection: asked.connection() };
         let new_id = format!("member-{host}-{}", request.0);
-        let asked = Box::new(coordinator::asked(asked, new_id, self.options.partition_count));
+        let asked =
+            Box::new(coordinator::to_coordinator(asked, new_id, self.options.partition_count));
         let arrives = self.arrives(context, true);
         self.queue.add_at(arrives, Event::Ask(context, asked));
     }
@@ -278,7 +278,7 @@ impl World<'_> {
         *last
     }
 
-    /// One turn of a member's loop: the clock is looked at before each partition.
+    /// Runs one iteration of a member's processing loop, if its lease is valid.
     fn process(&mut self, host: usize) -> Outcome {
         let member = &mut self.hosts[host];
         let Some(machine) = &mut member.machine else { return Ok(()) };
@@ -302,7 +302,7 @@ impl World<'_> {
 
     // --- the coordinator ---------------------------------------------------------------------------
 
-    fn tell_broker(&mut self, fact: Fact) -> Outcome {
+    fn step_coordinator(&mut self, fact: Fact) -> Outcome {
         let Some(machine) = &mut self.broker.machine else { return Ok(()) };
         let mut out = Vec::new();
         machine.step(self.queue.now(), fact, &mut out);
@@ -312,7 +312,7 @@ impl World<'_> {
         for act in out {
             match act {
                 Act::Answer(request, told) => {
-                    self.look_at(request.0, &told)?;
+                    self.check_offsets(request.0, &told)?;
                     let Some(context) = self.broker.contexts.remove(&request.0) else { continue };
                     let arrives = self.arrives(context, false);
                     self.queue.add_at(arrives, Event::Answer(context, Box::new(told)));
@@ -323,7 +323,7 @@ impl World<'_> {
                     let fails = !self.is_calm && disk.chance(20);
                     let result = if fails { Err(ErrorCode::NotEnoughReplicas) } else { Ok(()) };
                     let took = disk.between(Duration::from_millis(1), Duration::from_millis(9));
-                    // Decided in order.
+                    // Appends complete in order.
                     let last = self.arrivals.entry((usize::MAX, Connection::Commits, true));
                     let at = last.or_insert(self.queue.now());
                     *at = self.queue.now().plus(took).max(*at);
@@ -335,8 +335,8 @@ impl World<'_> {
         Ok(())
     }
 
-    /// What an answer says about offsets.
-    fn look_at(&mut self, request: u64, told: &Told) -> Outcome {
+    /// Records and checks the offsets in a response.
+    fn check_offsets(&mut self, request: u64, told: &Told) -> Outcome {
         let committing = self.broker.committing.remove(&request).unwrap_or_default();
         match told {
             Told::Commit(answers) => {

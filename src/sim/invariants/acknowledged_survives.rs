@@ -26,9 +26,9 @@ pub(super) fn check(view: &View<'_>) -> Result<(), String> {
     }
 }
 
-/// Whether something is gone that may be gone: acknowledged batches that enough unclean shutdowns
-/// excuse, or what was committed without having been asked to be, by an election that the
-/// controller knows to be unclean (it needs ISR and ELR to have been emptied by unclean shutdowns).
+/// Whether records were lost in a permitted way: acknowledged batches after too many unclean
+/// shutdowns, or other committed records in an election that the controller knows to be unclean.
+/// Such an election needs unclean shutdowns to have emptied the ISR and ELR.
 pub(super) fn is_loss_excused(view: &View<'_>) -> bool {
     let end = view.past.committed_end();
     let lacks_committed = view.newest_leader().is_some_and(|leader| {
@@ -43,8 +43,8 @@ fn is_excused(view: &View<'_>, write: &Write) -> bool {
     !view.now.promises.lossless && write.unclean.len() >= view.min_isr_of(write)
 }
 
-/// Acknowledged batches that the newest leader lacks. If it has the last one it has them all: they
-/// lie on one log.
+/// The acknowledged batches that the newest leader lacks. They form one log, so having the last
+/// implies having all.
 fn missing<'a>(view: &View<'a>) -> impl Iterator<Item = &'a Write> {
     let leader = view.newest_leader();
     let lacks = move |write: &&Write| {

@@ -1,6 +1,5 @@
-//! The leader of the current epoch, while its committed ISR lets it commit by the settings it has
-//! read, waits for everyone
-//! who could succeed it: its maximal ISR contains the controller's ISR and ELR.
+//! While the current leader's ISR lets it commit, it waits for every possible successor: its
+//! maximal ISR contains the controller's ISR and ELR.
 //!
 //! Source: spec/kip966.md 2.5 (replication-quorum superset of the TLA+ model).
 

@@ -1,5 +1,5 @@
-//! What must hold after every step, one property per file, each with its source. A property looks
-//! at the present and at the partition's [`History`], and changes neither.
+//! The invariants that are checked after every step, one per file. Each reads the current state and
+//! the partition's [`History`] without changing them.
 //!
 //! The simulation and the exhaustive model check the same list.
 
@@ -25,7 +25,7 @@ use crate::types::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 /// One replica, running or not.
 #[derive(Clone, Debug)]
 pub struct ReplicaView<'a> {
-    /// Where.
+    /// The broker that hosts the replica.
     pub broker: BrokerId,
     /// What its log holds.
     pub disk: &'a Disk,
@@ -33,31 +33,31 @@ pub struct ReplicaView<'a> {
     pub machine: Option<MachineView>,
 }
 
-/// All that properties see of a replica's machine: where none of it has changed, nor a log, nor what is
-/// decided, nothing can be broken that was not.
+/// The part of a replica's state machine that invariants read. If it, the logs and the metadata are
+/// unchanged, no invariant needs checking.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MachineView {
     /// `None` before the first metadata.
     pub leader_epoch: Option<LeaderEpoch>,
-    /// As the replica has it.
+    /// The replica's own high watermark.
     pub high_watermark: Offset,
-    /// If it leads.
+    /// Set if the replica is a leader.
     pub leads: Option<LeaderView>,
 }
 
-/// What properties see of a leader.
+/// The part of a leader's state that invariants read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderView {
     /// Effective min ISR by the settings it has read.
     pub min_isr: usize,
     /// Whether its committed ISR lets the high watermark move.
     pub may_commit: bool,
-    /// Whom the high watermark waits for.
+    /// The replicas that the high watermark waits for.
     pub maximal_isr: Vec<BrokerId>,
 }
 
 impl MachineView {
-    /// Of a machine as it is.
+    /// Captures the current state of `machine`.
     pub fn of(machine: &Partition) -> MachineView {
         MachineView {
             leader_epoch: machine.leader_epoch(),
@@ -71,7 +71,7 @@ impl MachineView {
     }
 }
 
-/// What the controller was asked in the step at hand, as far as a property cares.
+/// The kind of request that the controller handled in the current step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
     /// A broker registered without the mark of a clean shutdown.
@@ -85,52 +85,51 @@ pub enum Cause {
 pub struct Promises {
     /// Records survive as KIP-966 says: strict min ISR, ELR on, no unclean election, min ISR fixed.
     pub kip966: bool,
-    /// Whatever is acknowledged is on the disk of those who acknowledged it, and the last leader is
-    /// remembered: no number of crashes loses it.
+    /// Acknowledged records are synced and the last leader is remembered, so no number of crashes
+    /// loses them.
     pub lossless: bool,
     /// An ELR may stay although the ISR has min ISR members (shipped Kafka).
     pub elr_outlives_min_isr: bool,
 }
 
-/// The present of one partition.
+/// The current state of one partition.
 #[derive(Clone, Copy, Debug)]
 pub struct Present<'a> {
-    /// Which.
+    /// The partition's id.
     pub id: TopicPartition,
-    /// The controller's metadata as decided.
+    /// The controller's metadata, including uncommitted changes.
     pub metadata: &'a ClusterMetadata,
     /// Every replica.
     pub replicas: &'a [ReplicaView<'a>],
     /// What the settings promise.
     pub promises: Promises,
-    /// What the controller was just asked.
+    /// The request that the controller has just handled.
     pub cause: Cause,
-    /// The topic's settings as decided.
+    /// The topic's settings at the controller.
     pub config: TopicConfig,
 }
 
-/// The present of one partition, and its past.
+/// The current state of one partition, with its history.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
-    /// As of this step.
+    /// The state after this step.
     pub now: Present<'a>,
-    /// Up to the step before.
+    /// The history up to the previous step.
     pub past: &'a History,
 }
 
 impl<'a> Present<'a> {
-    /// The partition as decided.
+    /// The partition in the controller's metadata.
     pub fn partition(&self) -> Option<&'a PartitionRegistration> {
         self.metadata.partition(self.id)
     }
 
-    /// The effective min ISR as decided.
+    /// The effective min ISR at the controller.
     pub fn min_isr(&self) -> usize {
         self.partition().map_or(usize::MAX, |it| it.replicas.len().min(self.config.min_isr))
     }
 
-    /// The lowest min ISR by which somebody decides now: the controller, or a leader that has not
-    /// read its newest value.
+    /// The lowest min ISR in use, by the controller or by a leader with stale metadata.
     pub fn lowest_min_isr(&self) -> usize {
         let leaders = self.leaders().map(|(.., leader)| leader.min_isr);
         leaders.fold(self.min_isr(), usize::min)
@@ -141,7 +140,7 @@ impl<'a> Present<'a> {
         self.replicas.iter().find(|replica| replica.broker == broker)
     }
 
-    /// The leader as decided, if it was elected from outside ISR and ELR and has not reported
+    /// The leader, if it was elected from outside the ISR and ELR and has not yet reported
     /// recovery.
     pub fn unclean_leader(&self) -> Option<&'a ReplicaView<'a>> {
         let partition = self.partition().filter(|partition| partition.recovering)?;
@@ -174,8 +173,8 @@ impl<'a> View<'a> {
         })
     }
 
-    /// The lowest min ISR by which somebody decided since the append: fewer unclean shutdowns must not
-    /// lose the batch.
+    /// The lowest min ISR in use since the append. The batch must survive fewer unclean shutdowns
+    /// than this.
     pub fn min_isr_of(&self, write: &Write) -> usize {
         write.min_isr.min(self.now.lowest_min_isr())
     }
@@ -186,16 +185,16 @@ impl<'a> View<'a> {
     }
 }
 
-/// A property.
+/// A named invariant.
 #[derive(Clone, Copy)]
 pub struct Invariant {
-    /// Its name: its file's.
+    /// The name, which is also that of its file.
     pub name: &'static str,
-    /// Says how the present breaks it, if it does.
+    /// Returns a description of the violation, if there is one.
     pub check: fn(&View<'_>) -> Result<(), String>,
 }
 
-/// All of them.
+/// All invariants.
 pub const ALL: [Invariant; 12] = [
     Invariant { name: "acknowledged_survives", check: acknowledged_survives::check },
     Invariant { name: "acknowledged_is_replicated", check: acknowledged_is_replicated::check },
@@ -211,16 +210,16 @@ pub const ALL: [Invariant; 12] = [
     Invariant { name: "eligible_reach_min_isr", check: eligible_reach_min_isr::check },
 ];
 
-/// A broken property.
+/// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Violation {
     /// Name of the property.
     pub invariant: &'static str,
-    /// How.
+    /// A description of the violation.
     pub what: String,
 }
 
-/// Says that a property is broken, and how.
+/// Returns a violation of `invariant`.
 ///
 /// # Errors
 /// Always.
@@ -228,10 +227,10 @@ pub fn broken<T>(invariant: &'static str, what: String) -> Result<T, Violation> 
     Err(Violation { invariant, what })
 }
 
-/// A property that is looked at on the way: says how it is broken unless it `holds`.
+/// Checks an invariant inline. `what` describes the violation unless it `holds`.
 ///
 /// # Errors
-/// The property, if it is broken.
+/// The violation.
 pub fn expect(
     holds: bool,
     invariant: &'static str,
@@ -240,7 +239,7 @@ pub fn expect(
     if holds { Ok(()) } else { broken(invariant, what()) }
 }
 
-/// The first property that the present breaks; with `only`, no other is looked at.
+/// Returns the first violation. `only` restricts the check to one invariant.
 pub fn check_all(view: &View<'_>, only: Option<&str>) -> Option<Violation> {
     let mut checked = ALL.iter().filter(|invariant| only.is_none_or(|only| invariant.name == only));
     checked.find_map(|invariant| {
@@ -249,8 +248,8 @@ pub fn check_all(view: &View<'_>, only: Option<&str>) -> Option<Violation> {
     })
 }
 
-/// Whether something committed is gone with more unclean shutdowns than the rules survive, so that
-/// from here on nothing is promised.
+/// Whether committed records were lost after more unclean shutdowns than the protocol tolerates,
+/// which ends the guarantee.
 pub fn is_loss_excused(view: &View<'_>) -> bool {
     view.is_promised() && acknowledged_survives::is_loss_excused(view)
 }

@@ -46,7 +46,8 @@ fn a_commit_in_the_last_step_of_a_leader_counts() {
     });
 }
 
-/// A batch expires before its producer hears of it, and the next leader has restarted behind it.
+/// A batch expires before its producer gets the response, and the next leader's log starts after
+/// it.
 #[test]
 fn only_the_retry_of_an_expired_batch_may_be_refused() {
     assert_reached(EXPIRED_RETRY_REFUSED, |options| {

@@ -19,13 +19,13 @@ use crate::types::{Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId, TopicP
 pub(crate) struct StoredLog {
     pub(super) id: TopicPartition,
     pub(crate) log: log_manager::Log,
-    /// What the log was given. Its flushed end is the log's durable offset.
+    /// The batches that were appended. Its flushed end is the log's durable offset.
     pub(crate) disk: Disk,
     pub(super) shared: Rc<Shared>,
 }
 
 impl StoredLog {
-    /// Others rely on these offsets from now on.
+    /// Records offsets that were reported to other nodes, and so must survive a crash.
     pub(crate) fn note_reported(&self, start: Offset, end: Option<Offset>) {
         let mut all = self.shared.reported.borrow_mut();
         let known = all.entry(self.id).or_insert(Reported { start, end });

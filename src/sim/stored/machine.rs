@@ -40,10 +40,10 @@ pub(crate) struct Shared {
     pub(super) drive: Drive,
     pub(super) archive: Archive,
     pub(super) defect: Option<Defect>,
-    /// Logs as they were before a truncation, restart, deletion or crash. The files follow such a
-    /// change in the background, so a crash can bring any of them back.
+    /// Logs as they were before a truncation, restart, deletion or crash. The files are updated in
+    /// the background, so a crash can restore any of these states.
     pub(super) superseded: RefCell<BTreeMap<TopicPartition, Vec<Disk>>>,
-    /// By the running process.
+    /// The offsets that the running process has reported.
     pub(super) reported: RefCell<BTreeMap<TopicPartition, Reported>>,
     violation: RefCell<Option<Violation>>,
     stats: RefCell<Stats>,
@@ -68,9 +68,9 @@ impl Shared {
 pub(crate) struct Machine {
     config: Arc<BrokerConfig>,
     shared: Rc<Shared>,
-    /// Of the running process.
+    /// The running process's background jobs.
     jobs: Option<Jobs>,
-    /// Of the running process, by shard.
+    /// The running process's open files, by shard.
     pub(crate) loops: Vec<LoopFiles>,
 }
 
@@ -135,8 +135,8 @@ impl Machine {
         self.jobs.iter_mut().for_each(|jobs| jobs.run(number));
     }
 
-    /// The process and its logs are gone. Reduces `disks` to what the next one will find, and returns
-    /// the number of batches lost.
+    /// Ends the process. Reduces `disks` to what the next process will find, and returns the number
+    /// of batches lost.
     pub(crate) fn end(&mut self, end: End, disks: &mut BTreeMap<TopicPartition, Disk>) -> usize {
         self.jobs = None;
         let mut has_recycled = false;
@@ -159,14 +159,14 @@ impl Machine {
         })
     }
 
-    /// The broker gets an empty drive. No process runs.
+    /// Erases the drive. The broker must be down.
     pub(crate) fn erase(&mut self) {
         self.shared.drive.erase();
         self.shared.superseded.take();
     }
 }
 
-/// What a broker's process does with its data directory before its shards start.
+/// Recovers the data directory as a broker does before its shards start.
 pub(super) fn open(
     drive: &Drive,
     config: &BrokerConfig,

@@ -1,5 +1,5 @@
-//! What a run with real storage draws in addition. Sizes are so small that a few dozen batches roll
-//! segments and wrap the journal.
+//! The extra options of a run with real storage. Sizes are small enough that a few dozen batches
+//! roll segments and wrap the journal.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const MS: fn(u64) -> Duration = Duration::from_millis;
 /// Holds three records of [`Payloads::bytes_max`].
 const MESSAGE_BYTES_MAX: usize = 4096;
 
-/// A mistake in or around storage, put in on purpose to show that runs find it.
+/// A deliberate storage bug, to show that the simulation finds it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Defect {
     /// A log gets its files with its first batch, and not before it restarts at another offset.
@@ -34,7 +34,7 @@ pub(crate) enum Defect {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StorageRun {
     pub(crate) defect: Option<Defect>,
-    /// Of the drives' own random streams.
+    /// Seeds the drives' random streams.
     pub(crate) seed: u64,
     /// Alignment of direct writes.
     pub(crate) block_bytes: usize,
@@ -49,7 +49,7 @@ pub(crate) struct StorageRun {
 }
 
 impl StorageRun {
-    /// Also adapts `options` to real logs.
+    /// Draws the storage options, and adapts `options` to real logs.
     pub(crate) fn draw(
         random: &mut Random,
         options: &mut Options,
@@ -104,7 +104,7 @@ impl StorageRun {
         if has_stale_values || has_empty_replica {
             faults.level_min = faults.level_min.max(1);
         }
-        // Level 0 does not promise to survive an unclean end, which a full disk causes too.
+        // Feature level 0 tolerates no unclean shutdown, and a full disk causes one.
         if faults.level_min > 0 {
             faults.weigh(&[Fault::DiskFull], random.pick(&[0, 0, 1, 2]));
             faults.weigh(&[Fault::Kill, Fault::PowerFailure], random.pick(&[1, 2, 4]));

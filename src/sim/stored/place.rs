@@ -47,7 +47,7 @@ pub(crate) struct StoredPlace {
 }
 
 impl StoredPlace {
-    /// `disks` are what the unopened logs must hold. `None` if a full disk is in the way.
+    /// Opens a log and checks it against its entry in `disks`. Returns `None` if the disk is full.
     pub(crate) fn open_log(
         &mut self,
         id: TopicPartition,
@@ -89,7 +89,7 @@ impl StoredPlace {
         self.logs.begin_delete(log.id, &mut log.log, io)
     }
 
-    /// A log that was not opened need not hold anything from now on.
+    /// Stops expecting any contents in a log that was never opened.
     pub(crate) fn give_up(&self, id: TopicPartition, disks: &mut BTreeMap<TopicPartition, Disk>) {
         disks.remove(&id).into_iter().for_each(|disk| self.shared.supersede(id, disk));
     }

@@ -1,5 +1,5 @@
-//! What is left of a broker's logs after its process: recovers a copy of the drive, and holds the
-//! result against the batches that the logs were given.
+//! Checks what survives a broker's process: recovers a copy of its drive and compares the logs with
+//! the batches that were appended.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ use crate::types::{MonotonicTime, Offset, PartitionId, TopicId, TopicPartition};
 
 /// A log as recovery finds it.
 struct Recovered {
-    /// `None` if its directory does not say.
+    /// `None` if the directory has no topic id.
     topic: Option<TopicId>,
     start: Offset,
     end: Offset,
@@ -69,7 +69,7 @@ pub(super) fn reconcile(
         if let Some(&reported) = reported.get(&id).filter(|_| keeps_durable) {
             check_reported(id, reported, &before, log)?;
         }
-        // Producers of expired batches are in a file that such a log does not sync.
+        // In this mode, the file with the producer state of expired batches is not synced.
         if !keeps_durable {
             after.restarted_at = after.restarted_at.max(log.start);
         }
@@ -84,7 +84,8 @@ pub(super) fn reconcile(
     Ok(lost_count)
 }
 
-/// A fetch vouches for the log's start and end, and for the absence of what was truncated.
+/// Checks that the start and end reported in a fetch survived, and that truncated batches did not
+/// return.
 fn check_reported(
     id: TopicPartition,
     reported: Reported,
@@ -98,7 +99,7 @@ fn check_reported(
     })
 }
 
-/// The topic whose batches are in a directory that names none.
+/// Infers the topic of a directory without a topic id from its batches.
 fn owner(
     shared: &Shared,
     disks: &BTreeMap<TopicPartition, Disk>,
@@ -139,7 +140,7 @@ fn survivor(
         let is_kept = log.end == before.end() && log.is_part_of(before);
         expect(is_kept, "clean_stop_keeps_log", describe)?;
     }
-    // A restart reaches the files in the background; the first durable batch after it follows that.
+    // A log restart reaches the files in the background, but before any later batch is durable.
     let durable = Some(before.flushed_end()).filter(|durable| *durable > before.restarted_at);
     let durable = durable.filter(|_| keeps_durable);
     let has_durable = |disk: &&Disk| {

@@ -1,4 +1,4 @@
-//! Brokers in the world: events to their loops, and how their processes end.
+//! Delivers events to simulated brokers, and starts and ends their processes.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use super::store::STORE_DELAY_MAX;
 use super::{Node, Outcome, SimIo, World, broken};
 use crate::host::{Host, HostError, Message};
 use crate::sim::agenda::Event;
-use crate::sim::broker::SimPlace;
+use crate::sim::broker::SimEnv;
 use crate::sim::invariants::Cause;
 use crate::sim::io::Address;
 use crate::sim::stored::End;
@@ -14,11 +14,11 @@ use crate::sim::{scenarios, trace};
 use crate::types::BrokerId;
 
 impl World<'_> {
-    /// Has a broker's loop take a step, if its process is still that one.
+    /// Runs one step of a shard, unless its process has ended.
     pub(super) fn with_shard(
         &mut self,
         node: Node,
-        act: impl FnOnce(&mut Host<SimPlace>, &mut SimIo<'_>),
+        act: impl FnOnce(&mut Host<SimEnv>, &mut SimIo<'_>),
     ) -> Outcome {
         let Address::Broker(id) = node.address else { return Ok(()) };
         let Some(index) = self.cluster.index_of(id) else { return Ok(()) };
@@ -48,7 +48,7 @@ impl World<'_> {
         let deadline = deadline.filter(|_| !host.is_finished());
         self.check_storage()?;
         let broker = &self.cluster.brokers[index];
-        // The log of a broker that has failed need not follow its machine. Nothing more leaves it.
+        // A failed broker's log may disagree with its state machine, and it sends nothing more.
         if let (Some(_), Some(Err(HostError::Storage(error)))) = (&broker.machine, broker.end()) {
             self.judge_storage_error(index, &format!("{error:?}"))?;
             self.trace.detail(|| format!("broker {id} fails for lack of space"));
@@ -58,7 +58,7 @@ impl World<'_> {
         if self.options.broker.replication.has_store() {
             self.store.saw_step(self.agenda.now(), broker, &actions, &self.agenda)?;
         }
-        self.carry_out(node, actions);
+        self.perform(node, actions);
         self.schedule_background(index);
         self.agenda.post(&mut self.random.network, node, mail);
         for request in asked {
@@ -81,7 +81,7 @@ impl World<'_> {
         let id = self.cluster.brokers[index].id();
         match self.cluster.brokers[index].end() {
             None => Ok(()),
-            // The controller gave it another one under its feet.
+            // The controller assigned a new epoch to the running broker.
             Some(Err(HostError::EpochChanged { .. })) => self.end_uncleanly(index, false),
             Some(Err(error)) => broken("log_follows_machine", format!("broker {id}: {error}")),
             Some(Ok(())) => {

@@ -1,4 +1,4 @@
-//! Packets to nodes, and what nodes ask of their event loops to the network and the disk.
+//! Delivers packets to nodes, and performs their network and disk requests.
 
 use std::io;
 use std::time::Duration;
@@ -54,11 +54,11 @@ impl World<'_> {
                 (self.agenda.close(end), NodeEvent::Closed { connection: end, reason })
             }
         };
-        node.map_or(Ok(()), |node| self.tell(node, event))
+        node.map_or(Ok(()), |node| self.deliver(node, event))
     }
 
-    /// Gives an event to a node's loop.
-    pub(super) fn tell(&mut self, node: Node, event: NodeEvent) -> Outcome {
+    /// Delivers an event to a node.
+    pub(super) fn deliver(&mut self, node: Node, event: NodeEvent) -> Outcome {
         match node.address {
             Address::Broker(_) => self.with_shard(node, |host, io| host.on_event(io, event)),
             Address::Controller(voter) => {
@@ -73,14 +73,14 @@ impl World<'_> {
         }
     }
 
-    /// What a node asked its event loop for.
-    pub(super) fn carry_out(&mut self, node: Node, actions: Vec<Action>) {
+    /// Performs the I/O that a node requested.
+    pub(super) fn perform(&mut self, node: Node, actions: Vec<Action>) {
         let (agenda, random) = (&mut self.agenda, &mut self.random);
         for action in actions {
             match action {
                 Action::Connect(end, socket) => {
                     agenda.open(&mut random.network, end, node, Address::of(socket));
-                    // Controllers connect to ask, and do not wait for ever.
+                    // Controllers connect only to query replica logs, and those requests time out.
                     if let Address::Controller(_) = node.address {
                         self.stats.add("questions for logs", 1);
                         agenda.add(self.options.call_timeout, Event::GiveUp(end));
@@ -98,7 +98,9 @@ impl World<'_> {
                     // Requests leave from the even end, and begin with their API key.
                     let key = ApiKey::AlterPartition.code().to_be_bytes();
                     let is_proposal = end.0 & 1 == 0 && frame.starts_with(&key);
-                    if is_proposal && self.has_storm && self.faults.fires(Fault::LateAlterPartition)
+                    if is_proposal
+                        && self.injects_faults
+                        && self.faults.fires(Fault::LateAlterPartition)
                     {
                         self.stats.add("late AlterPartition requests", 1);
                         agenda.strand(end, frame, self.faults.outage(&mut random.faults));
@@ -117,12 +119,12 @@ impl World<'_> {
                     agenda.add(delay, Event::Done(node, event));
                 }
                 Action::Transfer(transfer) => {
-                    let storage = self.storage.filter(|_| self.has_storm);
+                    let storage = self.storage.filter(|_| self.injects_faults);
                     let longest = storage.map_or(CALM_DELAY_MAX, |it| it.write_delay_max);
                     agenda.add(random.disk.operation(longest), Event::Transfer(node, transfer));
                 }
                 Action::Read(operation) => {
-                    let result = if self.has_storm && self.faults.fires(Fault::ReadError) {
+                    let result = if self.injects_faults && self.faults.fires(Fault::ReadError) {
                         self.stats.add("failed disk reads", 1);
                         Err(io::Error::from_raw_os_error(libc::EIO))
                     } else {

@@ -1,4 +1,4 @@
-//! The controllers in the world: events and commits to them, and which of them is active.
+//! Delivers events and commits to the simulated controllers, and fails them over.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ impl World<'_> {
             self.agenda.add(delay, Event::Commit(self.cluster.controllers.life(), end));
         }
         let node = Node::controller(self.cluster.controllers.active());
-        self.carry_out(node, actions);
+        self.perform(node, actions);
         self.agenda.wake(node, self.cluster.controllers.deadline());
         self.trace.details(|| self.cluster.describe_partitions());
         self.note_unregistered_disks();
@@ -47,7 +47,7 @@ impl World<'_> {
         self.with_controllers(|controllers, out| controllers.commit(end, out))
     }
 
-    /// The active controller's process starts anew, or (its process goes on) another voter takes over.
+    /// Restarts the active controller, or fails over to another voter while it keeps running.
     pub(super) fn restart_controller(&mut self) -> Outcome {
         let active = self.cluster.controllers.active();
         let next = u8::try_from(self.random.faults.below(usize::from(VOTERS))).unwrap_or(0);
@@ -59,7 +59,7 @@ impl World<'_> {
             self.agenda.end_process(&mut self.random.network, address);
             self.cluster.controllers.process_ended(active);
         }
-        // What was decided and not committed is undone: the invariants compare with that.
+        // Uncommitted changes are lost, so the invariants must not compare against them.
         self.witness.forget_decisions();
         self.with_controllers(|controllers, out| controllers.take_over(next, out))
     }

@@ -15,11 +15,11 @@ use crate::types::BrokerId;
 
 /// Longest time of a disk operation once the faults have ended.
 pub(super) const CALM_DELAY_MAX: Duration = Duration::from_millis(2);
-/// A call that found the drive full has been reported to its shard by then.
+/// The longest time until a shard learns that a call failed on a full drive.
 const REPORT_WITHIN: Duration = Duration::from_millis(100);
 /// Time a broker has to stop cleanly.
 const STOP_WITHIN: Duration = Duration::from_secs(6);
-/// A background task makes few more syncs than this.
+/// About the most syncs that one background task makes.
 const TASK_SYNCS_MAX: usize = 4;
 
 impl World<'_> {
@@ -41,7 +41,7 @@ impl World<'_> {
         for (shard, _) in (0..).zip(woken).filter(|(_, is_woken)| *is_woken) {
             self.agenda.add(Duration::ZERO, Event::Done(Node { shard, ..node }, NodeEvent::Woken));
         }
-        let storage = self.storage.filter(|_| self.has_storm);
+        let storage = self.storage.filter(|_| self.injects_faults);
         let longest = storage.map_or(CALM_DELAY_MAX, |storage| storage.job_delay_max);
         for number in jobs {
             self.agenda.add(self.random.disk.operation(longest), Event::Job(node, number));
@@ -55,7 +55,7 @@ impl World<'_> {
         }
         self.trace.event(self.agenda.now(), || format!("{node}: background job {number}"));
         let broker = self.cluster.brokers[index].id();
-        let power_fails = self.has_storm
+        let power_fails = self.injects_faults
             && self.faults.fires(Fault::PowerFailureInTask)
             && self.faults.allows_unclean(self.cluster.metadata(), broker);
         let syncs = power_fails.then(|| self.random.disk.below(TASK_SYNCS_MAX));
@@ -72,7 +72,7 @@ impl World<'_> {
 
     /// Draws whether a broker is killed now, while its files lack a change that its logs have made.
     fn kills_before_task(&mut self, index: usize) -> bool {
-        if !self.has_storm || !self.storage.is_some_and(|storage| storage.kills_before_tasks) {
+        if !self.injects_faults || !self.storage.is_some_and(|storage| storage.kills_before_tasks) {
             return false;
         }
         let broker = &self.cluster.brokers[index];
@@ -102,7 +102,7 @@ impl World<'_> {
                 self.trace
                     .event(completed, || format!("{node}: {operation:?} written: {result:?}"));
                 if !ShardStorage::owns(operation) {
-                    return self.tell(node, NodeEvent::Written { operation, result, completed });
+                    return self.deliver(node, NodeEvent::Written { operation, result, completed });
                 }
                 self.with_shard(node, |host, _| {
                     if let Some(stored) = &mut host.place_mut().stored {
@@ -111,13 +111,13 @@ impl World<'_> {
                 })
             }
             Completion::Read(operation, mut result) => {
-                if self.has_storm && self.faults.fires(Fault::ReadError) {
+                if self.injects_faults && self.faults.fires(Fault::ReadError) {
                     self.stats.add("failed disk reads", 1);
                     result = Err(io::Error::from_raw_os_error(libc::EIO));
                 }
                 let length = result.as_ref().map(|bytes| bytes.len());
                 self.trace.event(completed, || format!("{node}: {operation:?} read: {length:?}"));
-                self.tell(node, NodeEvent::Read { operation, result })
+                self.deliver(node, NodeEvent::Read { operation, result })
             }
         }
     }
@@ -142,7 +142,7 @@ impl World<'_> {
         }
     }
 
-    /// A broker may end for lack of space; for no other error of its storage.
+    /// Checks a fatal storage error. Only a lack of space is acceptable.
     pub(super) fn judge_storage_error(&self, index: usize, error: &str) -> Outcome {
         let broker = &self.cluster.brokers[index];
         let what = || format!("broker {}: {error}", broker.id());

@@ -1,7 +1,7 @@
-//! The world of one run: nodes, network and clients on virtual time. Hands events to nodes and carries
-//! out what they ask of their event loops; after every event the invariants look.
+//! The event loop of one simulation. It delivers events to nodes, performs their I/O in virtual
+//! time, and checks the invariants after every event.
 //!
-//! `Ok` means nothing was found; the error names the broken property.
+//! Methods return the first violated invariant as their error.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -36,13 +36,12 @@ use super::witness::Witness;
 use crate::engine;
 use crate::types::{BrokerId, MonotonicTime};
 
-/// A run that takes more events than this goes round in circles.
+/// A run with more events than this is assumed to be in a livelock.
 const EVENTS_MAX: u64 = 400_000;
 
-/// See the module.
 pub(super) struct World<'t> {
     options: Options,
-    /// With real storage.
+    /// Set if the run uses real storage.
     storage: Option<StorageRun>,
     random: Streams,
     agenda: Agenda,
@@ -51,7 +50,7 @@ pub(super) struct World<'t> {
     clients: Clients,
     witness: Witness<'t>,
     store: store::Buckets,
-    has_storm: bool,
+    injects_faults: bool,
     has_load: bool,
     has_reassigned: bool,
     stats: Stats,
@@ -61,7 +60,7 @@ pub(super) struct World<'t> {
 type Outcome = Result<(), Violation>;
 
 impl<'t> World<'t> {
-    /// A cluster that starts now; with `only`, no other property is looked at.
+    /// Creates the cluster. `only` restricts the checks to one invariant.
     pub fn new(
         options: Options,
         storage: Option<StorageRun>,
@@ -90,7 +89,7 @@ impl<'t> World<'t> {
             clients: Clients::new(options.clients, partitions(), archive),
             witness: Witness::new(partitions(), options.promises, only),
             store: store::Buckets::default(),
-            has_storm: false,
+            injects_faults: false,
             has_load: false,
             has_reassigned: false,
             storage,
@@ -119,7 +118,7 @@ impl<'t> World<'t> {
         stats.plus(self.witness.stats()).plus(self.cluster.controllers.stats())
     }
 
-    /// The whole run: start, faults under load, then calm in which everything must heal.
+    /// Starts the cluster, injects faults under load, and then requires it to heal.
     ///
     /// # Errors
     /// The broken property.
@@ -137,33 +136,35 @@ impl<'t> World<'t> {
             let ids = world.witness.partitions();
             brokers.all(|broker| ids.iter().all(|&id| broker.replica(id).is_some()))
         })?;
-        (self.has_storm, self.has_load) = (true, true);
+        (self.injects_faults, self.has_load) = (true, true);
         self.agenda.add(Duration::ZERO, Event::Fault);
         let consumers = self.witness.partitions().into_iter().map(Call::Consume);
         for call in [Call::Produce, Call::Retry].into_iter().chain(consumers) {
             self.agenda.add(Duration::ZERO, Event::Client(call));
         }
-        self.comes_to(self.options.duration, |_| false)?;
+        self.reaches_within(self.options.duration, |_| false)?;
         self.has_load = false;
-        self.comes_to(self.storage.map_or(Duration::ZERO, |storage| storage.idle), |_| false)?;
+        self.reaches_within(self.storage.map_or(Duration::ZERO, |storage| storage.idle), |_| {
+            false
+        })?;
         self.recover()
     }
 
-    /// Goes on until something is so. It must be in time.
+    /// Runs until `is_done` holds. Exceeding `limit` violates the invariant `what`.
     fn run_until(
         &mut self,
         what: &'static str,
         limit: Duration,
         is_done: impl Fn(&Self) -> bool,
     ) -> Outcome {
-        match self.comes_to(limit, is_done)? {
+        match self.reaches_within(limit, is_done)? {
             true => Ok(()),
             false => not_in_time(what, &self.cluster),
         }
     }
 
-    /// Goes on until something is so, if it is in time.
-    fn comes_to(
+    /// Runs until `is_done` holds or `limit` has passed. Returns whether it held.
+    fn reaches_within(
         &mut self,
         limit: Duration,
         is_done: impl Fn(&Self) -> bool,
@@ -201,11 +202,11 @@ impl<'t> World<'t> {
                     return Ok(());
                 }
                 self.trace.event(self.agenda.now(), || format!("{node}: timer"));
-                self.tell(node, engine::Event::Deadline)
+                self.deliver(node, engine::Event::Deadline)
             }
             Event::Done(node, event) => {
                 self.trace.event(self.agenda.now(), || format!("{node}: {event:?}"));
-                self.tell(node, event)
+                self.deliver(node, event)
             }
             Event::Transfer(node, transfer) => self.complete(node, transfer),
             Event::Job(node, number) => self.run_job(node, number),
@@ -219,7 +220,7 @@ impl<'t> World<'t> {
                 Ok(())
             }
             Event::Commit(life, end) => self.commit(life, end),
-            Event::Fault => self.fail_something(),
+            Event::Fault => self.inject_fault(),
             Event::Client(call) => self.call(call),
             Event::Mend(links) => {
                 self.trace.event(self.agenda.now(), || format!("mend {links:?}"));
@@ -244,11 +245,11 @@ impl<'t> World<'t> {
         let mut io = self.agenda.io();
         let done = act(&mut self.clients, &mut io, &mut self.random, &self.cluster.brokers);
         let actions = io.actions;
-        self.carry_out(CLIENT, actions);
+        self.perform(CLIENT, actions);
         done
     }
 
-    /// After every event.
+    /// Checks the invariants. This is called after every event.
     fn check(&mut self, cause: Cause) -> Outcome {
         self.witness.look(cause, &self.cluster, &mut self.clients)
     }

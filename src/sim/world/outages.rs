@@ -1,5 +1,4 @@
-//! Carries faults out: processes that end and start again, links that are cut and mended, and what
-//! an operator does meanwhile.
+//! Injects faults: crashes and restarts, cut links, and operator actions.
 
 use super::{Broker, Outcome, World, operator};
 use crate::host::Message;
@@ -19,7 +18,8 @@ impl World<'_> {
         self.agenda.add(outage, Event::StartBroker(id));
     }
 
-    /// The process ends without the mark; with a power failure some of what was not flushed goes.
+    /// Ends the process without a clean shutdown marker. A power failure also drops some unflushed
+    /// data.
     pub(super) fn end_uncleanly(&mut self, index: usize, power_fails: bool) -> Outcome {
         let id = self.cluster.brokers[index].id();
         let end = if power_fails { End::PowerLoss } else { End::Killed };
@@ -41,8 +41,8 @@ impl World<'_> {
         self.witness.saw_unclean_end(id, registered);
     }
 
-    pub(super) fn fail_something(&mut self) -> Outcome {
-        if !self.has_storm {
+    pub(super) fn inject_fault(&mut self) -> Outcome {
+        if !self.injects_faults {
             return Ok(());
         }
         let pause = self.faults.pause(&mut self.random.faults);
@@ -109,7 +109,7 @@ impl World<'_> {
         }
     }
 
-    /// Two brokers or more from the one at `first` on become the replicas of every partition.
+    /// Reassigns every partition to two or more consecutive brokers, starting at index `first`.
     fn reassign(&mut self, first: usize) -> Outcome {
         let count = self.cluster.brokers.len();
         let replica_count = 2 + self.random.faults.below(count - 1);
@@ -127,7 +127,8 @@ impl World<'_> {
     /// reassignment.
     fn move_partition(&mut self, first: usize) -> Outcome {
         let id = self.random.faults.pick(&self.witness.partitions());
-        // Dropping an eligible replica is the operator's own risk.
+        // Do not cancel if that would drop an eligible replica: the protocol does not protect
+        // against it.
         let may_cancel = self.cluster.metadata().partition(id).is_some_and(|it| {
             let mut eligible = it.isr.iter().chain(&it.elr).chain(&it.last_known_elr);
             !it.adding.is_empty() && !eligible.any(|member| it.adding.contains(member))

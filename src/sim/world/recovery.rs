@@ -10,24 +10,22 @@ use crate::protocol::controller::ElectionKind;
 use crate::sim::scenarios;
 use crate::types::{Acks, TopicPartition};
 
-/// Time the cluster has to heal by itself: sessions expire, brokers register, followers catch up.
-/// It has as much again while followers come closer: how much there is to copy, and by how small
-/// fetches, is drawn.
+/// How long the cluster may take to heal: sessions expire, brokers register and followers catch up.
+/// It is extended while followers make progress, since the backlog and the fetch size are random.
 const HEAL_WITHIN: Duration = Duration::from_secs(6);
 /// Time producers have, once the cluster is healed, until their last batches are acknowledged.
 const RETRY_WITHIN: Duration = Duration::from_secs(20);
-/// Time the last write has to be acknowledged and read.
+/// The last write must be acknowledged and read within this time.
 const WRITE_WITHIN: Duration = Duration::from_secs(2);
 /// Time until all that was stored is deleted. The last leader may first store its whole log again.
 const DELETE_WITHIN: Duration = Duration::from_secs(20);
 /// Time until retention has caught up with the last write.
 const EXPIRE_WITHIN: Duration = Duration::from_secs(4);
-/// How often it is tried.
 const WRITE_ATTEMPTS: usize = 3;
 
 impl World<'_> {
     pub(super) fn recover(&mut self) -> Outcome {
-        self.has_storm = false;
+        self.injects_faults = false;
         self.agenda.calm(&mut self.random.network);
         self.clients.calm();
         self.trace.event(self.agenda.now(), || "faults and load stop".to_owned());
@@ -47,7 +45,7 @@ impl World<'_> {
         self.finish_retries()?;
         self.write_everywhere()?;
         self.run_until("retention_bounds_logs", EXPIRE_WITHIN, Self::are_logs_bounded)?;
-        let all_go = self.comes_to(DELETE_WITHIN, |world| world.store.is_empty())?;
+        let all_go = self.reaches_within(DELETE_WITHIN, |world| world.store.is_empty())?;
         expect(all_go, "no_object_stays", || self.store.names())
     }
 
@@ -65,7 +63,7 @@ impl World<'_> {
         while self.cluster.lacking_count() < lacking {
             let is_extended = lacking < i64::MAX;
             lacking = self.cluster.lacking_count();
-            if self.comes_to(HEAL_WITHIN, |world| world.cluster.is_healed())? {
+            if self.reaches_within(HEAL_WITHIN, |world| world.cluster.is_healed())? {
                 self.stats.add(scenarios::LONG_HEALING, is_extended.into());
                 return Ok(true);
             }
@@ -73,7 +71,7 @@ impl World<'_> {
         Ok(false)
     }
 
-    /// What `Manual` and a full set of last known replicas leave to a person; records may be lost.
+    /// Elects leaders where the recovery strategy waits for an operator. This may lose records.
     fn elect_uncleanly_where_leaderless(&mut self) -> Outcome {
         let metadata = self.cluster.metadata();
         let leaderless = metadata.partitions().filter(|(_, partition)| partition.leader.is_none());
@@ -96,9 +94,9 @@ impl World<'_> {
         self.administer(operator::elect(kind))
     }
 
-    /// All that idempotent producers have sent is acknowledged in the end: whoever goes on retrying gets
-    /// through. They begin anew only where more was lost than is promised to survive, or the batch has
-    /// expired and a replica restarted its log behind it.
+    /// Checks that every batch of an idempotent producer is eventually acknowledged. A producer may
+    /// give up only after a permitted data loss, or if the batch expired and a log restart skipped
+    /// it.
     ///
     /// Source: KIP-98 ("Idempotent Producer Guarantees").
     fn finish_retries(&mut self) -> Outcome {
@@ -106,18 +104,18 @@ impl World<'_> {
         let is_expired = |(_, batch): &(_, u64)| self.witness.forgotten_batches.contains(batch);
         let expired_count = self.clients.given_up().filter(is_expired).count();
         self.stats.add(scenarios::EXPIRED_RETRY_REFUSED, expired_count as u64);
-        let bereaved = self.clients.given_up().find(|&(id, batch)| {
+        let rejected = self.clients.given_up().find(|&(id, batch)| {
             self.witness.is_promised(id)
                 && !self.witness.forgot_producers.contains(&id)
                 && !self.witness.forgotten_batches.contains(&batch)
         });
-        expect(bereaved.is_none(), "retries_succeed", || {
-            format!("{bereaved:?} refuses the batch after the last one")
+        expect(rejected.is_none(), "retries_succeed", || {
+            format!("{rejected:?} refuses the batch after the last one")
         })
     }
 
-    /// One more `acks=all` write per partition is committed and read; as a producer does, it is
-    /// tried again where a late ISR change got in its way.
+    /// Checks that each partition commits and serves one more `acks=all` write. The write is
+    /// retried, since a late ISR change may fail it.
     fn write_everywhere(&mut self) -> Outcome {
         let ids = self.witness.partitions();
         for _ in 0..WRITE_ATTEMPTS {
@@ -130,7 +128,7 @@ impl World<'_> {
                     });
                 }
             }
-            let is_done = self.comes_to(WRITE_WITHIN, |world| {
+            let is_done = self.reaches_within(WRITE_WITHIN, |world| {
                 let (cluster, clients) = (&world.cluster, &world.clients);
                 let is_read = |&id| cluster.leader_end(id) == Some(clients.position(id));
                 clients.acknowledged >= goal && cluster.is_healed() && ids.iter().all(is_read)

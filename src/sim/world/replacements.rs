@@ -10,7 +10,7 @@ use crate::sim::stored::End;
 use crate::types::{BrokerId, TopicPartition};
 
 impl World<'_> {
-    /// For the promises this is an unclean shutdown that loses everything.
+    /// Replaces a broker's disk, which counts as an unclean shutdown that loses everything.
     pub(super) fn replace_disk(&mut self, index: usize) -> Outcome {
         let id = self.cluster.brokers[index].id();
         if !self.faults.allows_unclean(self.cluster.metadata(), id) {
@@ -57,7 +57,7 @@ impl World<'_> {
         }
         self.administer(Request::DeleteTopics(vec![TopicSelector::Id(old)]))?;
         self.administer(operator::create_topic(&self.options, topic, &brokers))?;
-        // At once, or a controller restart could bring the old topic back.
+        // Commit immediately, or a controller restart could bring the old topic back.
         self.commit(self.cluster.controllers.life(), self.cluster.metadata().end_offset())
     }
 }

@@ -1,5 +1,5 @@
-//! The object store in the world: it answers late, in any order, or not well; what is not answered well
-//! may have been carried out, or come damaged.
+//! The simulated object store. Responses are delayed, reordered, corrupted or failed, and a failed
+//! request may still take effect.
 //!
 //! | property | what must hold | source |
 //! |---|---|---|
@@ -32,19 +32,19 @@ use crate::wire::{self, ApiKey, Response};
 
 /// Longest time a request takes.
 pub(super) const STORE_DELAY_MAX: Duration = Duration::from_millis(40);
-/// Three attempts of half a second.
+/// The longest that reading an object may take: three attempts of half a second.
 const READING_MAX: Duration = Duration::from_millis(1_500);
-/// In which followers fetch.
+/// The Fetch version that followers use.
 const FETCH_VERSION: i16 = 17;
 
 /// Objects, and what brokers know of them.
 #[derive(Debug, Default)]
 pub(super) struct Buckets {
-    /// By name; without zones there is one bucket.
+    /// The objects by key, in a single bucket.
     objects: BTreeMap<String, Bytes>,
-    /// Those whose PUT was answered well. One of another PUT nobody is told of, and it may go at once.
+    /// The objects whose PUT succeeded. Others are never announced, so they may be deleted at once.
     stored: BTreeSet<String>,
-    /// When a follower was last told of each.
+    /// When each object was last announced to a follower.
     told: BTreeMap<String, MonotonicTime>,
     /// The furthest end of each replica's log.
     reached: BTreeMap<(BrokerId, TopicPartition), Offset>,
@@ -58,18 +58,18 @@ impl Buckets {
         self.objects.keys().all(|key| is_of_tier(key))
     }
 
-    /// Objects of the slow tier.
+    /// The number of objects in the slow tier.
     pub(super) fn tiered(&self) -> u64 {
         self.objects.keys().filter(|key| is_of_tier(key)).count() as u64
     }
 
-    /// Those that are left, but for the slow tier's.
+    /// The keys of the remaining objects outside the slow tier.
     pub(super) fn names(&self) -> String {
         let names = self.objects.keys().filter(|key| !is_of_tier(key));
         names.map(String::as_str).collect::<Vec<_>>().join(", ")
     }
 
-    /// A broker is about to do `actions`.
+    /// Checks the objects that `broker` is about to announce in `actions`.
     pub(super) fn saw_step(
         &mut self,
         now: MonotonicTime,
@@ -82,7 +82,7 @@ impl Buckets {
             *reached = log.disk().end().max(*reached);
         }
         for action in actions {
-            // The end of whoever began a connection is even: followers began those of their fetches.
+            // The initiator's end is even, so responses to followers leave from odd ends.
             let Action::Send(end, frame) = action else { continue };
             let asked_by = agenda.address(ConnectionId(end.0 ^ 1));
             if end.0 & 1 == 0 || !matches!(asked_by, Some(Address::Broker(_))) {
@@ -103,7 +103,7 @@ impl Buckets {
         Ok(())
     }
 
-    /// What becomes of a request of `broker`, `fails_per_mille` of a thousand of which fail.
+    /// Executes a request of `broker`, failing it at the given rate.
     pub(super) fn answer(
         &mut self,
         now: MonotonicTime,
@@ -213,7 +213,7 @@ impl Buckets {
             let machine = leader.and_then(|leader| leader.replica(id)).map(|(machine, _)| machine);
             let leads =
                 |it: &Partition| it.is_leader() && it.leader_epoch() == Some(publisher_epoch);
-            // A newer leader may have declared it void, which a deposed one hears before it knows.
+            // A newer leader may have voided the object before this one learns that it was deposed.
             let partition = cluster.metadata().partition(id);
             let partition = partition.filter(|it| it.leader_epoch == publisher_epoch);
             let Some(partition) = partition.filter(|_| machine.is_some_and(leads)) else {
@@ -229,12 +229,12 @@ impl Buckets {
     }
 }
 
-/// Whether an object of this name is of that broker (spec/remote-wal.md 2).
+/// Whether `broker` stored the object `key` (spec/remote-wal.md 2).
 fn is_stored_by(broker: BrokerId, key: &str) -> bool {
     key.split('/').nth(4) == Some(&broker.to_string())
 }
 
-/// One byte is another, or the end is missing.
+/// Corrupts one byte or truncates the data.
 fn damaged(random: &mut Random, part: &Bytes) -> Bytes {
     let at = random.below(part.len().max(1));
     if random.chance(500) {
@@ -247,7 +247,7 @@ fn damaged(random: &mut Random, part: &Bytes) -> Bytes {
 
 /// Whether some of its batches were appended under an epoch before the publisher's.
 fn is_stored_again(key: &str, object: &Bytes) -> bool {
-    // Behind a batch's base offset and length.
+    // The leader epoch follows the batch's base offset and length.
     let appended_under =
         |slice: &Listed| LeaderEpoch(object.slice(slice.place.position as usize + 12..).get_i32());
     let head = Head::read(key, object).ok();

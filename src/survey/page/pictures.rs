@@ -180,13 +180,12 @@ pub(in crate::survey) fn by_load(surveys: &[(&str, &Survey)]) -> Option<Picture>
 }
 
 fn by_percentile(survey: &Survey, (load, part): (&str, Part)) -> Option<Picture> {
-    let drift = drift::of(survey);
     let curve = |index: usize, writer: Writer| {
         let point = |step: u32| {
             let decades = f64::from(step) / f64::from(POINTS_PER_DECADE);
             let figure =
                 tails::quantile(survey, part, MODES[index], writer, 1.0 - 10_f64.powf(-decades));
-            Some((decades, figure.widened(drift).sharp()?))
+            Some((decades, figure.sharp()?))
         };
         let points =
             (POINTS_PER_DECADE / 3..=DECADES * POINTS_PER_DECADE).map_while(point).collect();

@@ -6,13 +6,22 @@ use serde_json::Value;
 
 use super::{counted, is_flat_out, is_marked, mode_label};
 use crate::results::schema::Cell;
-use crate::survey::slices::{CAUSES, Cause, disturbance, kept};
+use crate::survey::slices::{CAUSES, Cause, STOLEN, THROTTLED, disturbance, kept};
 use crate::survey::stored::{Method, Survey};
 use crate::survey::summary::{Entry, Section};
 use crate::survey::workloads::{MODES, Part};
 
 /// Beginnings of the run warnings that are cautions.
-const URGENT: [&str; 4] = ["oversubscribed", "virtual machine", "debug build", "a control group"];
+const URGENT: [&str; 8] = [
+    "oversubscribed",
+    "virtual machine",
+    "debug build",
+    "a control group",
+    "isolated CPUs",
+    "efficiency cores",
+    "CPU frequency governor",
+    "idle states",
+];
 
 /// The share of disturbed slices from which the screen says so.
 const DISTURBED_SHARE_NOTED: f64 = 0.1;
@@ -32,6 +41,7 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
             cautions.push(format!("{}{}", cause.words, culprit(cause, &all)));
         }
     }
+    cautions.extend(of_throughput(survey));
     let hot = cells().flat_map(|it| &it.warnings).find(|it| it.ends_with("overheated"));
     cautions.extend(hot.cloned());
     let shown = [
@@ -63,7 +73,10 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
 /// What puts all figures in doubt.
 fn grave(survey: &Survey) -> Vec<String> {
     let record = &survey.record;
-    let mut cautions = record.notes.clone();
+    let mut warnings = survey.results.iter().flat_map(|it| &it.warnings);
+    let epoll = warnings.find(|it| it.starts_with("engine epoll"));
+    let mut cautions = Vec::from_iter(epoll.and_then(|it| it.split(':').next()).map(str::to_owned));
+    cautions.extend_from_slice(&record.notes);
     if record.method == Method::Slices {
         cautions.push(
             "measured in short slices by an earlier release: its tails miss most stalls".to_owned(),
@@ -98,20 +111,36 @@ pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<Str
         .partition(|warning| URGENT.iter().any(|start| warning.starts_with(start)));
     let mut cautions = grave(survey);
     cautions.extend(disturbances(survey));
+    cautions.extend(of_unbroken_runs(survey));
     cautions.extend(of_cells(survey));
-    if main_entries(sections).any(|(_, entry)| entry.is_marked()) {
+    if main_entries(sections).any(Entry::is_marked) {
         cautions.push("*: that cell has one of the warnings above".to_owned());
     }
     cautions.extend(urgent);
     (cautions, others)
 }
 
-/// Each entry with its column.
-pub(super) fn main_entries(sections: &[Section]) -> impl Iterator<Item = (&str, &Entry)> {
+pub(super) fn main_entries(sections: &[Section]) -> impl Iterator<Item = &Entry> {
     let tables = sections.iter().flat_map(|it| &it.tables).filter(|it| it.is_main);
-    tables.flat_map(|table| {
-        table.rows.iter().flat_map(|row| table.columns.iter().copied().zip(&row.entries))
-    })
+    tables.flat_map(|table| &table.rows).flat_map(|row| &row.entries)
+}
+
+/// A run that is flat out has no stalls that would name a lack of CPU time.
+fn of_throughput(survey: &Survey) -> impl Iterator<Item = String> {
+    let parts = [Part::PeakCached, Part::PeakSynced, Part::Steady];
+    let runs = move || parts.into_iter().flat_map(|it| survey.cells(it)).flat_map(|it| &it.repeats);
+    let is_hit = move |cause: &Cause| runs().any(|it| cause.level(&it.contamination) > 1.0);
+    [STOLEN, THROTTLED].into_iter().filter(is_hit).map(|it| format!("at full load, {}", it.words))
+}
+
+/// What disturbed the unbroken runs, which are never set aside.
+fn of_unbroken_runs(survey: &Survey) -> Option<String> {
+    let cells = survey.results.iter().flat_map(|result| &result.cells);
+    let runs = cells.filter(|it| it.is_unbroken_run()).flat_map(|it| &it.repeats);
+    let all = Vec::from_iter(runs.map(|it| &it.contamination));
+    let causes = Vec::from_iter(CAUSES.iter().filter_map(|cause| describe(cause, &all)));
+    let runs = counted(all.len(), "unbroken run");
+    (!causes.is_empty()).then(|| format!("of {runs}, {}", causes.join("; ")))
 }
 
 /// How many slices were set aside, and why.

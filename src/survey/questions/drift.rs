@@ -5,9 +5,9 @@ use statrs::statistics::Statistics;
 
 use super::rounds;
 use crate::results::schema::Cell;
+use crate::statistics::median::median;
 use crate::survey::stored::Survey;
 use crate::survey::workloads::Part;
-use crate::types::median::median;
 
 /// A survey is cut into so many periods.
 const PERIODS: usize = 5;

@@ -3,11 +3,11 @@
 use serde_json::Value;
 
 use super::is_on_hosts;
+use crate::statistics::median::median;
 use crate::survey::plan::REPLICAS;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::number;
 use crate::survey::workloads::MODES;
-use crate::types::median::median;
 
 pub(in crate::survey) fn environment(survey: &Survey) -> &Value {
     survey.results.first().map_or(&survey.record.drive.environment, |it| &it.environment)

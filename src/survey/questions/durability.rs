@@ -117,13 +117,13 @@ pub(super) fn section(survey: &Survey) -> Section {
                 &|part, mode, writer| ratio(survey, part, mode, writer),
             ),
             by_acks("p99_ms", "99th percentile in ms", &MODES, &|part, mode, writer| {
-                tails::quantile(survey, part, mode, writer, 0.99).widened(drift)
+                tails::quantile(survey, part, mode, writer, 0.99)
             }),
             latencies(survey, drift),
             Table {
                 is_main: true,
                 ..by_acks("p90_ms", "90th percentile in ms", &MODES, &|part, mode, writer| {
-                    tails::quantile(survey, part, mode, writer, 0.9).widened(drift)
+                    tails::quantile(survey, part, mode, writer, 0.9)
                 })
             },
             by_acks("worst_ms", "The slowest record, in ms", &MODES, &|part, mode, writer| {
@@ -167,7 +167,7 @@ fn latencies(survey: &Survey, drift: f64) -> Table {
             let series = Series::of(survey, part, mode, writer);
             [
                 series.entry(Series::p50).widened(drift),
-                tails::quantile(survey, part, mode, writer, 0.99).widened(drift),
+                tails::quantile(survey, part, mode, writer, 0.99),
             ]
         });
         let label = match writer {

@@ -2,13 +2,15 @@
 
 use super::{Rounds, counted_repeats, drift, find, mode_label, rate_text, rounds};
 use crate::measure::isr::{IsrEvent, IsrEventKind, IsrInterval, StallReason};
+use crate::results::outages::{self, ONE_FOLLOWER, TWO_FOLLOWERS};
 use crate::results::schema::{Cell, Factors, Repeat};
+use crate::statistics::median::median;
 use crate::survey::estimate::Estimate;
 use crate::survey::outage::Outage;
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Entry, Row, Section, Table, quantity};
 use crate::survey::workloads::{MODES, Part};
-use crate::types::median::median;
+use crate::types::cold::ColdSort;
 
 /// Label, `hwm_gate` and `isr_wait`.
 type Rule = (&'static str, &'static str, &'static str);
@@ -54,8 +56,70 @@ const DETAILS: [Column; 4] = [
     ("acks=all latency, worst", "all", |_, it| Some(it.acknowledged.max_ns? as f64 / 1e6)),
 ];
 
-const MEANWHILE: &str = "While both followers are away, acks=all writes are refused, and acks=1 \
-    writes are acknowledged but hidden from consumers; that lasts as long as the outage, which we chose.";
+const REJOINS: &str = "rejoin_ms";
+const EVENTS: &str = "events_ms";
+const CONTROLLER: &str = "of that, controller";
+
+type OfOutage = fn(&outages::Outage) -> Option<u64>;
+
+/// Heading, `acks` and figure in nanoseconds.
+const HELD: [(&str, &str, OfOutage); 3] = [
+    ("acks=1 reads", "1", |it| Some(it.reads.as_ref().filter(|_| it.recovered)?.held_ns)),
+    ("acks=all writes", "all", |it| Some(it.writes.as_ref().filter(|_| it.recovered)?.held_ns)),
+    (CONTROLLER, "all", |it| Some(it.causes?.controller_ns())),
+];
+
+/// The answer, without full stops, from the first row of each `table`. `time` formats an entry.
+pub(in crate::survey) fn sentences<'a>(
+    table: &dyn Fn(&str) -> Option<&'a Table>,
+    time: fn(&Entry) -> Option<String>,
+) -> Vec<String> {
+    let time = |id: &str, column: &str| {
+        let table = table(id)?;
+        time(&table.rows.first()?.entries[table.columns.iter().position(|it| *it == column)?])
+    };
+    let one = time(EVENTS, CONTROLLER)
+        .map(|it| format!("one follower stops: acks=all waits out the lag limit, plus {it}"));
+    let both = time(REJOINS, REJOIN[0].0)
+        .map(|it| format!("both stop: reads and acks=all resume {it} after one catches up"));
+    one.into_iter().chain(both).collect()
+}
+
+/// Beside the table of events, the others are only stored: `compare` and scripts read them.
+pub(in crate::survey) fn is_superseded(section: &Section, table: &Table) -> bool {
+    table.id != EVENTS && section.tables.iter().any(|it| it.id == EVENTS)
+}
+
+/// `None` if no outage was recorded, as in the surveys of older releases.
+fn events_table(survey: &Survey) -> Option<Table> {
+    let row = |who: &str, event: &str, part: Part, mode: &str, rule: Rule| {
+        let entries = HELD.map(|(_, acks, figure_ns)| {
+            let cell = find(survey, part, |it| it.durability == mode && it.acks == acks);
+            let outages = cell.into_iter().flat_map(counted_outages).filter(|it| it.event == event);
+            Entry::of(&Vec::from_iter(outages.map(|it| Some(figure_ns(it)? as f64 / 1e6))))
+        });
+        Row { label: format!("{who}, {}, {}", mode_label(mode), rule.0), entries: entries.into() }
+    };
+    let mut rows = vec![row("one", ONE_FOLLOWER, Part::OneFollower, MODES[0], KIP)];
+    for mode in &MODES[..2] {
+        let parts = [(Part::Gate, KIP), (Part::NoGate, NO_GATE), (Part::NoWait, NO_WAIT)];
+        rows.extend(parts.map(|(part, rule)| row("both", TWO_FOLLOWERS, part, mode, rule)));
+    }
+    let Outage { lag_ms, away_ms, .. } = survey.record.outage();
+    let title = format!(
+        "How long clients are held up when one follower or both stop for {away_ms} ms, under a lag \
+         limit of {lag_ms} ms, in ms"
+    );
+    let has_any = rows.iter().flat_map(|row| &row.entries).any(|entry| !entry.is_missing());
+    let columns = HELD.map(|it| it.0).into();
+    has_any.then_some(Table { id: EVENTS, title, columns, rows, is_main: false })
+}
+
+fn counted_outages(cell: &Cell) -> impl Iterator<Item = &outages::Outage> {
+    let counted = Vec::from_iter(counted_repeats(cell).map(|(_, it)| it.repeat));
+    let windows = cell.steady_state.iter().flat_map(|state| &state.windows);
+    windows.filter(move |it| counted.contains(&it.repeat)).flat_map(|it| &it.outages)
+}
 
 pub(super) fn section(survey: &Survey) -> Section {
     let Outage { lag_ms, away_ms, period_ms } = survey.record.outage();
@@ -71,49 +135,38 @@ pub(super) fn section(survey: &Survey) -> Section {
         }
     });
     let rejoin = Table {
-        id: "rejoin_ms",
+        id: REJOINS,
         title: "From the fetch with which a follower has caught up, in ms".to_owned(),
         columns: REJOIN.iter().map(|it| it.0).chain(["its share, %"]).collect(),
         rows: rejoins.collect(),
         is_main: true,
     };
-    let headline = || {
-        let [visible, .., share] = &rejoin.rows[0].entries[..] else { return None };
-        Some(format!(
-            "What the rules add once a follower has caught up: {}. The controller's share: {}.",
-            quantity(&visible.estimate()?, " ms"),
-            quantity(&share.estimate()?, " %"),
-        ))
-    };
     let title = format!(
         "Both followers stop for {away_ms} of every {period_ms} ms, under {}; stall and refusals per outage, mean latencies, in ms",
         rate_text(survey, Part::Gate)
     );
+    let details = "The controller and the worst record, in ms".to_owned();
+    let mut tables = vec![
+        table(survey, "outage", title, &MEANS),
+        table(survey, "outage_details", details, &DETAILS),
+        rejoin,
+    ];
+    tables.extend(events_table(survey));
+    let answers = sentences(&|id| tables.iter().find(|it| it.id == id), |it| {
+        Some(quantity(&it.estimate()?, " ms"))
+    });
     Section {
         question: "What do the min-ISR gate and the wait for the controller cost?",
-        answers: headline().map(|it| vec![MEANWHILE.to_owned(), it]).unwrap_or_default(),
-        tables: vec![
-            table(survey, "outage", title, &MEANS),
-            table(
-                survey,
-                "outage_details",
-                "The controller and the worst record, in ms".into(),
-                &DETAILS,
-            ),
-            rejoin,
-        ],
+        answers: answers.iter().map(|it| format!("If {}.", it.replacen(':', ",", 1))).collect(),
+        tables,
         method: format!(
-            "Consumers read up to the high watermark. Under KIP-966 it stands still while fewer \
-             than two replicas are in sync (the gate), and a change of the in-sync replicas (ISR) \
-             counts only once the controller has committed it (the wait). The headline is timed by \
-             the leader, for each outage, from the fetch with which a follower has caught up until \
-             the high watermark moves; it does not depend on the length of the outage. Stalls and \
-             mean latencies do. \"No gate\" is Kafka before 3.7; \"no wait\" can lose data and is a \
-             control. The load is light and on one partition. Its leader drops a follower that is \
-             {lag_ms} ms behind; until then the watermark stalls under every rule. Visible: from a \
-             record's due time until a consumer has it. Refused: NOT_ENOUGH_REPLICAS errors per \
-             outage with acks=all; they are retried, and latency includes that. With fsync the \
-             controller's disk also syncs data, unless a fourth directory gives it its own."
+            "Consumers and acks=all wait for every in-sync replica (ISR); acks=1 writes wait for \
+             none. The leader drops a stopped follower after 1 to 1.5 times the lag limit, which is \
+             {lag_ms} ms here and 30 s in Kafka. A change of the ISR counts once the controller has \
+             committed it (the wait). With fewer than two replicas in sync, acks=all is refused and \
+             retried, and KIP-966 hides new records from consumers (the gate). \"No gate\" is Kafka \
+             before 3.7; \"no wait\" can lose data and is a control. The load is light and on one \
+             partition; `ackmark run isr-events` measures more events, under load."
         ),
     }
 }
@@ -129,7 +182,7 @@ fn rejoins(survey: &Survey, part: Part, mode: &str, figure: OfRejoin) -> Rounds 
     let cells = cells.filter(|it| it.factors.durability == mode && it.factors.hwm_gate == KIP.1);
     let repeats = cells.flat_map(|cell| counted_repeats(cell).map(move |(_, it)| (cell, it)));
     let mut events = Vec::from_iter(repeats.filter_map(|(cell, it)| events(cell, it)).flatten());
-    events.sort_by_key(|event| event.ended_ns());
+    events.cold_sort_by_key(|event| event.ended_ns());
     let rejoin = |event: &IsrEvent| {
         let intervals = event.intervals();
         let ms =

@@ -5,7 +5,7 @@ mod distance;
 pub(super) mod drift;
 pub(super) mod drive;
 pub(super) mod durability;
-mod isr;
+pub(super) mod isr;
 pub(super) mod scale;
 pub(super) mod tails;
 pub(super) mod throughput;
@@ -92,8 +92,7 @@ fn setup(survey: &Survey) -> String {
 
 fn uncertainty(sections: &[Section]) -> String {
     let has = |is_ranged: bool| {
-        let mut figures =
-            cautions::main_entries(sections).filter_map(|(_, entry)| entry.estimate());
+        let mut figures = cautions::main_entries(sections).filter_map(|it| it.estimate());
         figures.any(|it| it.range.is_some() == is_ranged)
     };
     let sentences = [

@@ -1,7 +1,7 @@
 //! The tails and the stalls of a survey's unbroken runs at a paced load.
 
 use super::durability::{Series, Writer};
-use super::{counted, find, is_marked, mode_label};
+use super::{counted, drift, find, is_marked, mode_label};
 use crate::results::schema::Cell;
 use crate::results::stalls::Cause;
 use crate::survey::pool::Pool;
@@ -9,6 +9,9 @@ use crate::survey::stored::{Method, Survey};
 use crate::survey::summary::{Entry, number};
 use crate::survey::tail::Tail;
 use crate::survey::workloads::Part;
+
+/// A run meets one speed of the host, where slices average several, and queues amplify a change.
+const DRIFT_FACTOR: f64 = 2.0;
 
 /// The unbroken runs that have the same load as the slices of `part`.
 pub(in crate::survey) fn unbroken(part: Part) -> Option<Part> {
@@ -32,9 +35,10 @@ pub(in crate::survey) fn quantile(
     writer: Writer,
     quantile: f64,
 ) -> Entry {
+    let drift = drift::of(survey);
     if survey.record.method == Method::Slices {
         let series = Series::of(survey, part, mode, writer);
-        return series.entry(|it| Pool::of(&it.slices).estimate(quantile));
+        return series.entry(|it| Pool::of(&it.slices).estimate(quantile)).widened(drift);
     }
     // Stalls belong to the drive, so any run may meet the longest one that another run met.
     let runs = unbroken(part).into_iter().flat_map(|part| survey.cells(part));
@@ -42,7 +46,7 @@ pub(in crate::survey) fn quantile(
     let cell = run(survey, part, mode, writer);
     let estimate =
         cell.and_then(Tail::of).and_then(|it| it.predicted(quantile, stall_ns as f64 / 1e6));
-    Entry::from(estimate).marked_if(is_marked(cell))
+    Entry::from(estimate).widened(DRIFT_FACTOR * drift).marked_if(is_marked(cell))
 }
 
 pub(super) fn worst(survey: &Survey, part: Part, mode: &str, writer: Writer) -> Entry {

@@ -21,13 +21,15 @@ const BURST: &str = "Runs of this length cannot rule out an SLC cache, or a clou
     credits, which can last over 30 minutes.";
 const METHOD: &str = "MB/s counts each record's value once; the disks write it three times. The \
     disk's own figure is from six sequential O_DIRECT writers of 1 MiB blocks, flush included, in \
-    the same round. A synced mode's share is of writers that sync every block as that mode does, \
+    the same round; where the file system has no O_DIRECT, they sync every block instead. \
+    A synced mode's share is of writers that sync every block as that mode does, \
     one for each log. Where the disk's speed varies, a mode can exceed 100 %. Each mode runs without \
     a break, with retention and segments small enough to roll. The page cache is written back all along, and its time includes the \
     write-back that is left at the end; the disk is its limit if that is a quarter of the time. A \
     thread is busy while it runs or waits for a CPU. The brokers or the driver (the load generator) \
     are the limit if one of their threads is 80 % busy; if both are, or all CPUs, whichever uses \
-    more CPU time. Otherwise the disk is, if the rate reaches 65 % of its figure. Below that its \
+    more CPU time. Otherwise the disk is, if the rate reaches 65 % of its figure. Below that the \
+    network between hosts is, if transfers take 60 % of a fetch cycle or a produce request. The disk's \
     syncs are, if they take 60 % of a follower's fetch cycle: a follower fetches 1 MiB of a \
     partition and syncs it before it fetches again, so more partitions may carry more.";
 

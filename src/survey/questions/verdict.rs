@@ -36,6 +36,9 @@ const METHOD: &str = "Each mode named by --durability runs the load once, withou
     the rebuild, one broker is killed and restarted on an empty disk after a few seconds of load; \
     its p99 is that of the records due while that broker copies its replicas. Records that meet the \
     outage before it are left out. A longer log takes longer to copy.";
+const METHOD_OF_SLICES: &str = "An earlier release judged each mode by the p99 of short slices, \
+    each on a new topic. They saw no roll, write-back or retention, so run the survey again before \
+    you rely on this verdict.";
 
 pub(super) fn of(survey: &Survey, need: &Need) -> Verdict {
     if let (Method::Slices, Some(stored)) = (survey.record.method, &survey.record.summary.verdict) {
@@ -217,7 +220,10 @@ pub(super) fn section(survey: &Survey, verdict: &Verdict) -> Section {
             rows: verdict.modes.iter().map(row).collect(),
             is_main: true,
         }],
-        method: METHOD.to_owned(),
+        method: match survey.record.method {
+            Method::Slices => METHOD_OF_SLICES.to_owned(),
+            Method::UnbrokenRuns => METHOD.to_owned(),
+        },
     }
 }
 

@@ -25,12 +25,16 @@ const SYNC_PROBE_LENGTH: Duration = Duration::from_millis(120);
 const WRITE_BYTES: u64 = 1 << 20;
 const BLOCK_BYTES: u64 = 4096;
 const WRITERS_PER_REPLICA: u64 = 2;
+/// Of the cap on writes, for one probe.
+const PROBE_SHARE: f64 = 0.015;
 /// The least that a probe of the speed writes.
 pub(super) const PROBE_BYTES_MIN: f64 =
     (REPLICAS as u64 * WRITERS_PER_REPLICA * WRITE_BYTES) as f64;
 
 pub(super) struct Disks {
     /// On this machine; not measured if there are hosts.
+    paths: Vec<PathBuf>,
+    /// Removes the paths when it is dropped.
     scratch: Vec<Scratch>,
     pub(super) hosts: Option<SharedHosts>,
     /// Why O_DIRECT cannot be measured, if so.
@@ -44,7 +48,8 @@ pub(super) struct Disks {
 impl Disks {
     pub(super) fn open(request: &Request) -> Result<Disks, SurveyError> {
         let Request { directories, executable, options, .. } = request;
-        let scratch = directories.iter().map(|it| Scratch::create(it)).collect::<Result<_, _>>()?;
+        let scratch: Vec<Scratch> =
+            directories.iter().map(|it| Scratch::create(it)).collect::<Result<_, _>>()?;
         let hosts = options.hosts.as_ref();
         let hosts =
             hosts.map(|file| SharedHosts::open(file, executable, REPLICAS as usize)).transpose()?;
@@ -52,28 +57,37 @@ impl Disks {
             Some(hosts) => hosts.no_direct()?,
             None => directories.iter().find_map(|it| Some(direct_io(it).err()?.to_string())),
         };
-        Ok(Disks {
-            scratch,
-            hosts,
-            no_direct,
+        let paths = scratch.iter().map(|it| it.path().to_owned()).collect();
+        Ok(Disks { scratch, hosts, no_direct, ..Disks::unopened(paths) })
+    }
+
+    /// Tells the devices and the free space of `paths` without creating anything there.
+    pub(super) fn unopened(paths: Vec<PathBuf>) -> Disks {
+        Disks {
+            paths,
+            scratch: Vec::new(),
+            hosts: None,
+            no_direct: None,
             written_bytes: 0.0,
             probe_bytes_max: PROBE_BYTES_MIN,
-        })
+        }
+    }
+
+    /// Gives each probe its share of the survey's cap on writes.
+    pub(super) fn limit_probes(&mut self, cap_bytes: f64) {
+        self.probe_bytes_max = (PROBE_SHARE * cap_bytes).max(PROBE_BYTES_MIN);
     }
 
     /// Brokers take the directories in turn.
     fn of_replicas(&self) -> impl Iterator<Item = &Path> {
-        self.scratch.iter().map(Scratch::path).cycle().take(REPLICAS as usize)
+        self.paths.iter().map(PathBuf::as_path).cycle().take(REPLICAS as usize)
     }
 
     /// Volumes on one drive count once.
     pub(super) fn device_count(&self) -> Result<usize, SurveyError> {
         let all: Vec<(&str, Directory)> = match &self.hosts {
             Some(hosts) => hosts.directories()?,
-            None => self
-                .of_replicas()
-                .map(|it| (kernel_id(), Directory::probe(it, false, false)))
-                .collect(),
+            None => self.of_replicas().map(|it| (kernel_id(), Directory::locate(it))).collect(),
         };
         let is_new = |at: &usize| {
             let (kernel, directory) = &all[*at];

@@ -1,10 +1,10 @@
 //! Sizes a survey to the machines that its brokers run on.
 
-use std::path::Path;
-
 use super::disks::Disks;
 use super::feasible::is_beyond;
 use super::{Options, SurveyError};
+use crate::config::units::{self, Scalar};
+use crate::config::workload::Load;
 use crate::environment::host_facts::HostFacts;
 use crate::survey::drive::{Drive, Sample};
 use crate::survey::plan::{Host, Plan, Sizes};
@@ -37,17 +37,36 @@ pub(super) fn probe(options: &Options, disks: &mut Disks) -> Result<(Host, Drive
             .probes
             .push(Sample { written_bytes: disks.written_bytes, bytes_per_s: disks.probe()? });
     }
-    let replicas = Vec::from_iter(&facts);
-    let host = Host {
-        cores: pooled(&replicas, |it| it.cores.into()) as u32,
+    Ok((describe(&facts, free_bytes, &drive, options), drive))
+}
+
+/// `facts` are those of each replica's host.
+pub(super) fn describe(
+    facts: &[HostFacts],
+    free_bytes: u64,
+    drive: &Drive,
+    options: &Options,
+) -> Host {
+    let replicas = Vec::from_iter(facts);
+    Host {
+        cores: pooled(&replicas, |it| it.topology.cores.len() as f64) as u32,
+        fast_cores: pooled(&replicas, |it| it.topology.fast_cores() as f64) as u32,
+        has_isolated: facts.iter().flat_map(|it| &it.topology.cores).any(|it| it.is_isolated),
         cpus: pooled(&replicas, |it| it.cpus),
         memory_bytes: pooled(&replicas, |it| it.memory_bytes as f64) as u64,
         free_bytes,
         disk_bytes_per_s: drive.fastest_bytes_per_s(),
-        syncs_per_s,
+        syncs_per_s: drive.syncs_per_s.unwrap_or(f64::INFINITY),
         round_trip: settings::duration(&options.settings, "zone_rtt").unwrap_or_default(),
-    };
-    Ok((host, drive))
+    }
+}
+
+/// What a run must write to a drive before it can count as steady.
+pub(super) fn cache_bytes(options: &Options, drive: &Drive) -> f64 {
+    let set = options.settings.get("device_cache_bytes");
+    let set = set.and_then(|text| units::size(&Scalar::Text(text.clone())).ok());
+    let capacity = drive.environment["filesystem"]["total_bytes"].as_u64().unwrap_or(u64::MAX);
+    set.unwrap_or(Load::device_cache_bytes().default).min(capacity / 3) as f64
 }
 
 /// What one machine would need for every broker to get as much as the one with the least has.
@@ -60,14 +79,14 @@ fn pooled(replicas: &[&HostFacts], of: fn(&HostFacts) -> f64) -> f64 {
 }
 
 /// `plan`, corrected for a driver that does not run on the brokers' machine.
-pub(super) fn beside_driver(mut plan: Plan, sizes: Sizes, directory: &Path, disks: &Disks) -> Plan {
+pub(super) fn beside_driver(mut plan: Plan, sizes: Sizes, disks: &Disks) -> Plan {
     let Some(hosts) = &disks.hosts else { return plan };
     // Each host pins its nodes without knowing of the others.
     plan.pin &= !hosts.overlap();
     if sizes.driver_threads.is_none() {
-        let driver = HostFacts::capture(directory);
+        let driver = HostFacts::size();
         // A producer thread takes two cores with its consumer.
-        let room = driver.cpus.min(driver.cores.into()) / 2.0;
+        let room = driver.cpus.min(driver.topology.cores.len() as f64) / 2.0;
         plan.driver_threads = plan.driver_threads.min(room as u8).max(1);
     }
     plan
@@ -76,6 +95,31 @@ pub(super) fn beside_driver(mut plan: Plan, sizes: Sizes, directory: &Path, disk
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::environment::cpu::examples::{graviton, isolated, laptop, server};
+    use crate::survey::budget::Budget;
+    use crate::survey::schedule::{Cost, Step};
+
+    #[test]
+    fn each_kind_of_machine_gets_its_shards_and_driver_threads() {
+        let probes = vec![Sample { written_bytes: 0.0, bytes_per_s: 1e9 }];
+        let drive = Drive { probes, ..Drive::default() };
+        let budget = Budget::new(Cost { seconds: 180.0, bytes: 250e9 }, &[Step::Throughput]);
+        for (name, topology, cpus, expected) in [
+            ("2 P + 8 E", laptop(2), 12.0, (1, 1, false)),
+            ("4 P + 8 E", laptop(4), 16.0, (1, 1, true)),
+            ("8 P + 8 E", laptop(8), 24.0, (2, 2, true)),
+            ("two sockets", server(64), 128.0, (14, 9, true)),
+            ("a quota", server(64), 4.0, (1, 1, false)),
+            ("Graviton", graviton(16), 16.0, (3, 2, true)),
+            ("beside isolated CPUs", isolated("0-1"), 2.0, (1, 1, false)),
+            ("on isolated CPUs", isolated("2-7"), 6.0, (1, 1, true)),
+        ] {
+            let facts = HostFacts { topology, cpus, memory_bytes: 1 << 37, ..HostFacts::default() };
+            let host = describe(&[facts], 1 << 40, &drive, &Options::default());
+            let plan = Plan::new(&host, &budget, Sizes::default(), 3);
+            assert_eq!((plan.shards, plan.driver_threads, plan.pin), expected, "{name}");
+        }
+    }
 
     #[test]
     fn the_smallest_share_of_a_broker_sets_the_size() {

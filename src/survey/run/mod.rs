@@ -4,6 +4,7 @@ mod cost;
 mod disks;
 pub(super) mod feasible;
 mod machines;
+pub(crate) mod preview;
 mod steps;
 
 use std::collections::BTreeMap;
@@ -17,9 +18,10 @@ use std::{io, thread};
 use self::disks::{Disks, PROBE_BYTES_MIN};
 use self::steps::{DELETION_SHARE, Steps};
 use super::budget::{self, Budget, VERDICT_S_MIN};
+use super::drive::Drive;
 use super::need::Need;
 use super::outage::Outage;
-use super::plan::{Plan, REPLICAS, Sizes, segment_mib};
+use super::plan::{Host, Plan, REPLICAS, Sizes};
 use super::schedule::{Cost, Schedule, Step};
 use super::stored::{Record, Survey};
 use super::summary::number;
@@ -41,8 +43,6 @@ const WRITE_BYTES_MAX: f64 = 250e9;
 const WATCH_INTERVAL: Duration = Duration::from_millis(20);
 /// For stopping the clusters and storing the results.
 const WIND_DOWN: Duration = Duration::from_millis(800);
-/// Of the cap on writes, for one probe.
-const PROBE_SHARE: f64 = 0.015;
 const FIRST_PROBES_BYTES: f64 = 8.0 * PROBE_BYTES_MIN;
 /// About so many probes watch the drive between the steps.
 const WATCHING_PROBES: f64 = 5.0;
@@ -94,6 +94,8 @@ pub(crate) enum SurveyError {
     Wear(f64, f64),
     #[error("--max-write: {} MB is too little; the least is about {} MB for the first probes alone", number(.0 / 1e6), number(1.1 * FIRST_PROBES_BYTES / 1e6))]
     ProbeWear(f64),
+    #[error("{}: must be an existing directory", .0.display())]
+    NoDirectory(PathBuf),
     #[error("cannot write to the data directories")]
     Probe(#[source] io::Error),
     #[error("cannot delete {}", .0.display())]
@@ -123,19 +125,42 @@ pub(crate) fn run(
     say: &dyn Fn(&str),
 ) -> Result<Outcome, SurveyError> {
     let (started, started_at) = (Instant::now(), time::rfc3339(SystemTime::now()));
-    let Request { budget, options, .. } = request;
+    let options = &request.options;
     let mut disks = Disks::open(request)?;
-    let modes = modes(options.need.as_ref(), &disks)?;
+    // A mode that is missing is refused before the probes write.
+    modes(options.need.as_ref(), &disks)?;
     let devices = disks.device_count()?;
-    let bytes = options.write_bytes_max.map_or(WRITE_BYTES_MAX * devices as f64, |it| it as f64);
-    if bytes < FIRST_PROBES_BYTES {
-        return Err(SurveyError::ProbeWear(bytes));
-    }
-    disks.probe_bytes_max = (PROBE_SHARE * bytes).max(PROBE_BYTES_MIN);
+    disks.limit_probes(write_cap(options, devices)?);
     let (host, drive) = machines::probe(options, &mut disks)?;
-    let plan = Plan::new(&host, *budget, options.sizes);
-    let plan = machines::beside_driver(plan, options.sizes, &request.directories[0], &disks);
+    let steps = plan(request, disks, (&host, drive), devices, started_at)?;
+    let mut runner = Runner { request, interrupt, say, started, steps };
+    let measured = runner.prepare()?.map_or(Ok(()), |schedule| runner.measure(schedule));
+    let error = measured.and(runner.steps.delete()).err();
+    let notes = &mut runner.steps.record.notes;
+    notes.extend(error.iter().map(|it| format!("ended early: {}", with_sources(it))));
+    if interrupt.load(Ordering::Relaxed) {
+        notes.push("interrupted: only finished rounds are included".to_owned());
+    }
+    let (survey, workloads) = runner.steps.finish();
+    Ok(Outcome { survey, workloads, error })
+}
+
+/// Sizes the steps to a machine with so many `devices`.
+fn plan<'a>(
+    request: &'a Request,
+    disks: Disks,
+    (host, drive): (&Host, Drive),
+    devices: usize,
+    started_at: String,
+) -> Result<Steps<'a>, SurveyError> {
+    let options = &request.options;
+    let modes = modes(options.need.as_ref(), &disks)?;
+    let total = Cost { seconds: request.budget.as_secs_f64(), bytes: write_cap(options, devices)? };
+    let mut budget = Budget::new(total, &request.steps);
     let earlier = request.earlier.as_ref().map(|(_, record)| record);
+    let shards = earlier.map(|it| it.plan.shards).or(options.sizes.shards);
+    let sizes = Sizes { shards, ..options.sizes };
+    let plan = machines::beside_driver(Plan::new(host, &budget, sizes, modes.len()), sizes, &disks);
     let loads = earlier.map_or(plan, |it| it.plan);
     let no_direct = disks
         .no_direct
@@ -151,30 +176,26 @@ pub(crate) fn run(
         outage: Some(Outage::new(&loads, options.outage, host.round_trip)),
         modes: modes.iter().map(|mode| (*mode).to_owned()).collect(),
         drive,
-        ..Record::new(started_at, budget.as_secs_f64(), plan)
+        ..Record::new(started_at, total.seconds, plan)
     };
-    let budget = Budget::new(Cost { seconds: budget.as_secs_f64(), bytes }, &request.steps);
-    let peak = host.peak(loads.shards);
-    let peak_s =
-        budget.run_s(Step::Throughput, modes.len(), f64::from(REPLICAS) * peak).unwrap_or(1.0);
-    record.plan.segment_mib = segment_mib(peak * peak_s / f64::from(record.partitions())).max(2);
+    let peak = host.peak(plan.shards);
+    if options.write_bytes_max.is_none() {
+        let cache_bytes = devices as f64 * machines::cache_bytes(options, &record.drive);
+        budget.allow_steady_state(cache_bytes, f64::from(REPLICAS) * peak);
+    }
     if let Some(earlier) = earlier {
         // The sizes of slices would not suit unbroken runs.
         let speeds = record.drive.bytes_per_s().zip(earlier.drive.bytes_per_s());
         record.plan = record.plan.with_loads_of(loads, speeds.map(|(own, other)| own / other));
     }
     let site = Site { modes, free_bytes: host.free_bytes, run_s: VERDICT_S_MIN };
-    let steps = Steps::new(request, disks, site, record, budget, peak);
-    let mut runner = Runner { request, interrupt, say, started, steps };
-    let measured = runner.prepare()?.map_or(Ok(()), |schedule| runner.measure(schedule));
-    let error = measured.and(runner.steps.delete()).err();
-    let notes = &mut runner.steps.record.notes;
-    notes.extend(error.iter().map(|it| format!("ended early: {}", with_sources(it))));
-    if interrupt.load(Ordering::Relaxed) {
-        notes.push("interrupted: only finished rounds are included".to_owned());
-    }
-    let (survey, workloads) = runner.steps.finish();
-    Ok(Outcome { survey, workloads, error })
+    Ok(Steps::new(request, disks, site, record, budget, peak))
+}
+
+/// The most that may be written, before a steady state raises the default.
+fn write_cap(options: &Options, devices: usize) -> Result<f64, SurveyError> {
+    let bytes = options.write_bytes_max.map_or(WRITE_BYTES_MAX * devices as f64, |it| it as f64);
+    if bytes < FIRST_PROBES_BYTES { Err(SurveyError::ProbeWear(bytes)) } else { Ok(bytes) }
 }
 
 /// The usual modes that these disks have, and those that the need names.
@@ -196,7 +217,7 @@ impl Runner<'_> {
     /// Checks that every step fits the disks and the cap on writes, and announces the survey. `None`
     /// if its verdict is known already.
     fn prepare(&mut self) -> Result<Option<Schedule>, SurveyError> {
-        let Request { steps, budget, options, .. } = self.request;
+        let options = &self.request.options;
         let total = self.steps.budget.total;
         self.steps.budget.steps.iter().try_for_each(|step| self.steps.parse(*step))?;
         if let Some((need, run_s)) = options.need.as_ref().zip(self.steps.run_s(Step::Need)) {
@@ -211,15 +232,9 @@ impl Runner<'_> {
             }
         }
         let singles = self.planned(&[&Step::FIRST[..], &Step::LAST].concat());
-        let reserved = self.reserved(&singles);
-        let probe_bytes = self.steps.probe_cost().bytes;
-        let allowed = Cost {
-            seconds: (total.seconds - reserved.seconds).max(1.0),
-            bytes: self.steps.bytes_left() - reserved.bytes - WATCHING_PROBES * probe_bytes,
-        };
-        let has_rates = self.steps.record.plan.half_per_s.is_some();
-        let mut schedule = Schedule::new(steps, has_rates, allowed, |step| self.steps.guess(step));
+        let (mut schedule, allowed) = self.schedule(&singles);
         let all = Vec::from_iter(singles.iter().copied().chain(schedule.steps()));
+        self.steps.check_locked_memory(&all)?;
         for &step in &all {
             match self.steps.check(step) {
                 // A verdict does not depend on the rounds.
@@ -237,18 +252,38 @@ impl Runner<'_> {
                 (2.0 * schedule.least_bytes()).max(total.bytes - allowed.bytes),
             ));
         }
-        let expected = self.expected_bytes(&schedule);
-        let largest = all.iter().map(|step| self.steps.occupied_bytes(*step)).fold(0.0, f64::max);
-        let occupied = largest + schedule.round_bytes() + WATCHING_PROBES * probe_bytes;
-        (self.say)(&format!(
-            "This takes {} and writes about {} GB (--max-write: {} GB), of which up to {} GB are on \
-             the disk at once. Ctrl-C ends it early.",
-            show_duration(*budget),
-            number(expected / 1e9),
-            number(total.bytes / 1e9),
-            number(occupied.min(expected) / 1e9),
-        ));
+        (self.say)(&format!("{} Ctrl-C ends it early.", self.cost(&schedule, &all)));
         Ok(Some(schedule))
+    }
+
+    /// The rounds, and what the steps that run once leave for them.
+    fn schedule(&self, singles: &[Step]) -> (Schedule, Cost) {
+        let (steps, total) = (&self.request.steps, self.steps.budget.total);
+        let reserved = self.reserved(singles);
+        let probe_bytes = self.steps.probe_cost().bytes;
+        let allowed = Cost {
+            seconds: (total.seconds - reserved.seconds).max(1.0),
+            bytes: self.steps.bytes_left() - reserved.bytes - WATCHING_PROBES * probe_bytes,
+        };
+        let has_rates = self.steps.record.plan.half_per_s.is_some();
+        let schedule = Schedule::new(steps, has_rates, allowed, |step| self.steps.guess(step));
+        (schedule, allowed)
+    }
+
+    /// States the time, the wear and the space that `all` steps take.
+    fn cost(&self, schedule: &Schedule, all: &[Step]) -> String {
+        let expected = self.expected_bytes(schedule);
+        let largest = all.iter().map(|step| self.steps.occupied_bytes(*step)).fold(0.0, f64::max);
+        let probes = WATCHING_PROBES * self.steps.probe_cost().bytes;
+        let occupied = largest + schedule.round_bytes() + probes;
+        format!(
+            "This takes {} and writes about {} GB (--max-write: {} GB), of which up to {} GB are on \
+             the disk at once.",
+            show_duration(self.request.budget),
+            number(expected / 1e9),
+            number(self.steps.budget.total.bytes / 1e9),
+            number(occupied.min(expected) / 1e9),
+        )
     }
 
     /// Those of the steps that run once that the budget has room for.
@@ -353,6 +388,11 @@ impl Runner<'_> {
                     schedule.record(step, Cost { seconds: started.elapsed().as_secs_f64(), bytes });
                 }
             }
+        }
+        let missed = Vec::from_iter(schedule.missed().map(Step::label)).join(", ");
+        let is_plain = self.request.options.need.is_none();
+        if is_plain && !missed.is_empty() && !self.interrupt.load(Ordering::Relaxed) {
+            self.steps.record.notes.push(format!("--budget left no room for {missed}"));
         }
         if schedule.is_short_of_bytes() {
             self.steps.record.notes.push("--max-write left some figures fewer rounds".to_owned());

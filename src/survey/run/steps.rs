@@ -10,10 +10,14 @@ use super::{Request, SurveyError, cost};
 use crate::config::cells::Cell;
 use crate::config::workload::Workload;
 use crate::environment::bare_writer::BareLoad;
+use crate::environment::cpu::topology::{Confinement, Topology};
+use crate::environment::{UringUnavailable, uring_available};
 use crate::results::measured::Measured;
 use crate::results::observed::keeps_up;
+use crate::scenario::run::RunError;
 use crate::scenario::session::Session;
-use crate::scenario::subject::LaunchOptions;
+use crate::scenario::subject::{LaunchOptions, UnfitError, broker_rings};
+use crate::statistics::median::median;
 use crate::survey::budget::Budget;
 use crate::survey::drive::{self, SLOW_SAMPLES, Sample};
 use crate::survey::need::Need;
@@ -24,11 +28,13 @@ use crate::survey::search::Ladder;
 use crate::survey::slices::{Slice, disturbance};
 use crate::survey::stored::{Record, Survey};
 use crate::survey::workloads::{ALL_MODES, Part, Site};
-use crate::types::median::median;
+use crate::types::cold::ColdSort;
 use crate::types::{Acks, DurabilityMode};
 
 /// Until a deletion has been timed: how long it takes, as a share of the time spent writing.
 pub(super) const DELETION_SHARE: f64 = 0.08;
+/// Even a file system that discards as it deletes frees this much.
+const DELETED_BYTES_PER_S: f64 = 500e6;
 /// Summarising and storing one repeat of a cell.
 const REPEAT_STORED_IN: Duration = Duration::from_millis(2);
 
@@ -151,6 +157,26 @@ impl<'a> Steps<'a> {
         self.parts(step, &site).into_iter().try_for_each(check)
     }
 
+    /// Checks that the rings of all clusters that stand at once in one of `steps` can be set up.
+    pub(super) fn check_locked_memory(&self, steps: &[Step]) -> Result<(), SurveyError> {
+        let of_step = |step: &Step| {
+            let workloads = self.workloads(*step, &self.site);
+            let (kept, passing): (Vec<_>, Vec<_>) =
+                workloads.iter().partition(|(part, _)| part.method(0.0).keeps_clusters);
+            let kept: usize = kept.iter().map(|(_, it)| it.blocks().len() * broker_rings(it)).sum();
+            kept + passing.iter().map(|(_, it)| broker_rings(it)).max().unwrap_or(0)
+        };
+        let brokers = steps.iter().map(of_step).max().filter(|_| self.disks.hosts.is_none());
+        let driver = 2 * usize::from(self.record.plan.driver_threads);
+        match uring_available(brokers.unwrap_or(0) + driver) {
+            Err(short @ UringUnavailable::LockedMemory { .. }) => {
+                Err(RunError::from(UnfitError::from(short)).into())
+            }
+            // Whether io_uring is needed at all is checked with each workload.
+            _ => Ok(()),
+        }
+    }
+
     pub(super) fn guess(&self, step: Step) -> Cost {
         let peak = self.peak_bytes_per_s();
         let of_part = |(part, workload): (Part, Workload)| {
@@ -237,7 +263,12 @@ impl<'a> Steps<'a> {
 
     /// For deleting the data and storing the results.
     pub(super) fn closing_time(&self) -> Duration {
-        let deleting = self.deleted_at.elapsed().mul_f64(self.deletion_share);
+        let mut deleting = self.deleted_at.elapsed().mul_f64(self.deletion_share);
+        // Retention has deleted most of what an unbroken run wrote. Asking other hosts takes too long.
+        if self.disks.hosts.is_none() {
+            let occupied = self.site.free_bytes.saturating_sub(self.disks.free_bytes());
+            deleting = deleting.min(Duration::from_secs_f64(occupied as f64 / DELETED_BYTES_PER_S));
+        }
         deleting + REPEAT_STORED_IN * self.measured().count() as u32
     }
 
@@ -277,12 +308,21 @@ impl<'a> Steps<'a> {
             }
             for cell in bare_cells(part, &workload) {
                 if repeat.is_multiple_of(BARE_EVERY) && !stop.load(Ordering::Relaxed) {
+                    let _confined = self.avoid_efficiency_cores()?;
                     let slice = self.disks.write_bare(&bare_load(&workload, &cell))?;
                     self.record.bare.entry(part.name().to_owned()).or_default().push(slice);
                 }
             }
         }
         Ok(true)
+    }
+
+    /// Gives the bare writer the kind of core that pinned brokers have.
+    fn avoid_efficiency_cores(&self) -> Result<Option<Confinement>, RunError> {
+        if !self.record.plan.pin {
+            return Ok(None);
+        }
+        Confinement::to(&Topology::capture().cpus(|it| !it.is_slow)).map_err(RunError::Thread)
     }
 
     /// Measures what the disks alone do in each mode, for one round of the throughput workloads.
@@ -414,7 +454,7 @@ impl<'a> Steps<'a> {
 fn slowed_after_bytes(open: &Open, repeat: usize) -> Option<f64> {
     let runs = open.session.cells().filter_map(|(cell, done)| Some((cell, done.get(repeat)?)));
     let mut runs = Vec::from_iter(runs);
-    runs.sort_by_key(|(_, run)| run.measured_from_ns);
+    runs.cold_sort_by_key(|(_, run)| run.measured_from_ns);
     let mut total = 0.0;
     runs.into_iter().find_map(|(cell, run)| {
         total += cost::written_bytes(&open.workload, cell.durability, run);

@@ -2,14 +2,14 @@
 
 use super::{labelled, untested};
 use crate::report::document::{Block, Table};
+use crate::statistics::median::median;
 use crate::survey::limit::Limit;
 use crate::survey::questions::durability::{ALL, LOADS, Series};
 use crate::survey::questions::throughput::Peak;
-use crate::survey::questions::{drive, mode_label, rate_text, scale, tails};
+use crate::survey::questions::{drive, isr, mode_label, rate_text, scale, tails};
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Entry, Summary, number};
 use crate::survey::workloads::{MANY_PARTITIONS, MODES, Part, ZONE_RTT_MS};
-use crate::types::median::median;
 
 /// Each column's heading, and the table that has its figures.
 const FIGURES: [(&str, &str); 4] =
@@ -19,9 +19,8 @@ pub(super) fn findings(survey: &Survey, summary: &Summary) -> Vec<Block> {
     let slowdown = drive::slowdown(&survey.record);
     let headlines = [cost(survey, summary), slowdown.or_else(|| capacity(survey, summary))];
     let runs = Vec::from_iter(tails::runs(survey).into_iter().map(|(_, cell)| cell));
-    let rejoin = summary.entry("rejoin_ms", "page cache", "acks=1 visible").and_then(Entry::short);
-    let outage =
-        rejoin.map(|ms| format!("writes and reads resume {ms} ms after a follower has caught up"));
+    let outage = isr::sentences(&|id| summary.table(id), |it| Some(it.short()? + " ms"));
+    let outage = (!outage.is_empty()).then(|| outage.join(".\n"));
     vec![
         Block::group(headlines.into_iter().flatten().map(Block::Headline).collect()),
         table(survey, summary).into(),

@@ -9,10 +9,11 @@ use crate::survey::questions::verdict::{rebuild_text, sentence};
 use crate::survey::questions::{drive, mode_label};
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Entry, ModeVerdict, Summary, UnbrokenRun, Verdict, number};
+use crate::types::cold::ColdSort;
 
 pub(super) fn findings(survey: &Survey, summary: &Summary, verdict: &Verdict) -> Vec<Block> {
     let mut modes = Vec::from_iter(&verdict.modes);
-    modes.sort_by_key(|it| {
+    modes.cold_sort_by_key(|it| {
         (!verdict.need.is_decided_by(&it.durability), it.outcome != verdict.outcome)
     });
     let deciding = modes.first().copied().filter(|it| verdict.need.is_decided_by(&it.durability));
@@ -99,8 +100,8 @@ fn crossed(run: &UnbrokenRun) -> String {
     format!(
         "{} GB; {:.0} rolls, {:.0} deletions a log{}",
         number(run.written_bytes / 1e9),
-        run.rolls_per_log,
-        run.deletions_per_log,
+        run.rolls_per_log.floor(),
+        run.deletions_per_log.floor(),
         if run.has_scaled_segments { &scaled } else { "" },
     )
 }

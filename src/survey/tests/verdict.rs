@@ -168,6 +168,21 @@ fn the_bounds_of_the_late_share_are_seldom_wrong() {
 }
 
 #[test]
+fn the_range_of_a_p90_is_narrow_and_holds_the_next_runs() {
+    let (mut random, mut survey) = (ChaCha8Rng::seed_from_u64(1), verdict("fsync", 0, 1));
+    let cell = &mut survey.results[0].cells[0];
+    let runs = Vec::from_iter((0..101).map(|_| {
+        fill(cell, &[(); 9].map(|()| random.random_range(180..=260)));
+        let p90 = Tail::of(cell).and_then(|it| it.predicted(0.9, 260.0)).expect("a p90");
+        (p90.median, p90.range.expect("a range"))
+    }));
+    let pairs = runs.iter().zip(&runs[1..]);
+    let inside = pairs.filter(|((_, (low, high)), (next, _))| (low..=high).contains(&next)).count();
+    let narrow = runs.iter().filter(|(_, (low, high))| *high <= 2.0 * low).count();
+    assert!(inside >= 85 && narrow >= 85, "{inside} inside, {narrow} narrow");
+}
+
+#[test]
 fn a_backlog_that_grows_fails_and_a_stall_at_the_end_does_not() {
     let behind = |records: fn(u64) -> u64| {
         let mut survey = verdict("fsync", 0, 1);

@@ -17,9 +17,9 @@ pub(in crate::system) fn enclosed(script: &str) -> String {
     marked(&format!("{script} && echo {END}"))
 }
 
-/// Whether the last of the arguments of `ssh` is a [`marked`] script.
+/// Whether the last of the arguments of `ssh` runs a [`marked`] script.
 pub(super) fn is_marked(arguments: &[OsString]) -> bool {
-    arguments.last().is_some_and(|script| script.to_string_lossy().starts_with(&marked("")))
+    arguments.last().is_some_and(|script| script.to_string_lossy().contains(&marked("")))
 }
 
 /// The host, if `arguments` are those of an `ssh` that runs a [`marked`] script.

@@ -17,7 +17,7 @@ const LINES_MAX: usize = 12;
 /// process that it started.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// See the module.
+/// The end of a child's standard error.
 #[derive(Debug)]
 pub(super) struct LastWords {
     shared: Arc<Shared>,

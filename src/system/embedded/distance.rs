@@ -12,7 +12,7 @@ use super::Plan;
 use crate::config::defaults::CONTROLLER_NODE_ID;
 use crate::config::workload::{Site, Zones};
 use crate::faults::relay::{End, Relay};
-use crate::measure::delay::{Delay, Holds, Installed, Link, Route};
+use crate::measure::delay::{Delay, Holds, Installed, Link, OTHER_BUCKETS, Route, Setting};
 use crate::types::BrokerId;
 
 #[derive(Debug)]
@@ -77,13 +77,22 @@ impl Distance {
 
     fn delay(&self, one: Site, other: Site) -> Delay {
         let round_trip = self.zones.round_trip(one, other, self.zone_rtt);
-        Delay { round_trip, jitter: self.zones.jitter() }
+        let setting = match self.zones.has_controller_rtt(one, other) {
+            true => Setting::ControllerRtt,
+            false => Setting::ZoneRtt,
+        };
+        Delay { round_trip, jitter: self.zones.jitter(), setting }
     }
 
     fn routes(&self, from: Site, controllers: &[SocketAddr]) -> Vec<Route> {
         let brokers = (1..).map(BrokerId).map(Site::Broker).zip(&self.brokers);
         let peers = brokers.chain((0..).map(Site::Controller).zip(controllers));
         let routes = peers.map(|(to, &address)| Route { address, delay: self.delay(from, to) });
-        routes.filter(|route| !route.delay.round_trip.is_zero()).collect()
+        let buckets = matches!(from, Site::Broker(_)).then(|| {
+            let (round_trip, jitter) = (self.zone_rtt, self.zones.jitter());
+            let delay = Delay { round_trip, jitter, setting: Setting::ZoneRtt };
+            Route { address: OTHER_BUCKETS, delay }
+        });
+        routes.chain(buckets).filter(|route| !route.delay.round_trip.is_zero()).collect()
     }
 }

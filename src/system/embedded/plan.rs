@@ -24,7 +24,7 @@ pub struct Plan<'a> {
     pub folder: PathBuf,
     /// As the workload says.
     pub settings: &'a Settings,
-    /// Event loop of the brokers.
+    /// Event loop of the brokers. `Uring` means `epoll` if that is the first engine of `settings`.
     pub engine: EngineKind,
     /// Durability mode of the brokers.
     pub durability: DurabilityMode,

@@ -124,7 +124,8 @@ impl Login {
     fn arguments(&self, script: &str) -> Vec<OsString> {
         let own = self.ssh_config.iter().flat_map(|file| ["-F".into(), file.into()]);
         let options = OPTIONS.iter().flat_map(|option| ["-o", option]).map(OsString::from);
-        let last = ["-T", &self.host.ssh, script].map(OsString::from);
+        let command = under_sh(script);
+        let last = ["-T", &self.host.ssh, &command].map(OsString::from);
         own.chain(options).chain(last).collect()
     }
 
@@ -177,9 +178,35 @@ pub(super) fn quoted(path: &Path) -> String {
     format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"))
 }
 
+/// A command that makes any login shell hand `script` to `sh`. Within single quotes fish interprets
+/// a backslash and csh an exclamation mark, so both are escaped outside them.
+fn under_sh(script: &str) -> String {
+    let mut command = "exec sh -c '".to_owned();
+    for character in script.chars() {
+        match character {
+            '\'' | '\\' | '!' => command.extend(['\'', '\\', character, '\'']),
+            _ => command.push(character),
+        }
+    }
+    command + "'"
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_installed_login_shell_passes_a_script_on_unchanged() {
+        let name = r#"it's a \\ "disk" !1 $HOME `id` {a,b} * \"#;
+        let script = format!("for d in {}; do printf %s \"$d\"; done", quoted(Path::new(name)));
+        let command = under_sh(&banner::enclosed(&script));
+        for shell in ["sh", "bash", "zsh", "fish", "tcsh"] {
+            match Command::new(shell).args(["-c", &command]).output() {
+                Ok(it) => assert_eq!(banner::strip(&it.stdout), Some(name.as_bytes()), "{shell}"),
+                Err(error) => assert_ne!(shell, "sh", "{error}"),
+            }
+        }
+    }
 
     #[test]
     fn a_program_that_does_not_start_is_explained() {

@@ -88,6 +88,16 @@ mod prelude {
     pub(super) use crate::wire::writer::Writer;
 }
 
+/// Ties the body of a request to the body of its response.
+pub(crate) trait TypedRequest {
+    type Response;
+
+    fn into_request(self) -> Request;
+
+    /// Returns `None` if `response` belongs to another API.
+    fn response_body(response: Response) -> Option<Self::Response>;
+}
+
 macro_rules! apis {
     ($($(#[$doc:meta])* $name:ident in $file:ident $(, forwarded $request:ident)?;)*) => {
         /// An API of the Kafka protocol that this product speaks.
@@ -187,6 +197,18 @@ macro_rules! apis {
                 }
             }
         }
+
+        $(impl TypedRequest for $file::Request {
+            type Response = $file::Response;
+
+            fn into_request(self) -> Request {
+                Request::$name(self)
+            }
+
+            fn response_body(response: Response) -> Option<Self::Response> {
+                if let Response::$name(body) = response { Some(body) } else { None }
+            }
+        })*
 
         /// A request of `api` with as much in it as the version carries.
         #[cfg(test)]

@@ -174,7 +174,10 @@ fn the_choices_and_defaults_are_the_reader_s() {
             let has_group = table == "group" || is_varied;
             // A group's heartbeats are tried beside a longer session.
             let is_beside = (table, key.as_str()) == ("group", "heartbeat_interval");
-            if !CLASHING.contains(&key.as_str()) && !is_beside {
+            if key == "engine" {
+                // Naming the default engine rules out the fallback to epoll.
+                assert_eq!(spelled_out, default.clone().on_engine(default.matrix.engines[0]));
+            } else if !CLASHING.contains(&key.as_str()) && !is_beside {
                 let default = if has_group { &with_group } else { &default };
                 assert_eq!(spelled_out, *default, "{table}.{key}");
             }

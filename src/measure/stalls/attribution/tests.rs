@@ -152,6 +152,33 @@ fn coincidence_is_no_cause() {
 }
 
 #[test]
+fn stolen_time_is_charged_to_writes_only_if_it_comes_with_them_in_other_stalls_too() {
+    use Fact::*;
+    let burst = [Queued(LEADER), Stolen, DriveBusy, Writes, SEAL];
+    for (facts, busy_in_stalls, busy_between, cause) in [
+        (&burst[..], 1, 0, Cause::RollFlush),
+        (&burst[..4], 1, 0, Cause::WriteBack),
+        (&burst[..2], 1, 0, Cause::CpuStolen),
+        (&burst[..], 0, 0, Cause::CpuStolen),
+        (&burst[..], 1, 1, Cause::CpuStolen),
+    ] {
+        let mut all = samples(facts);
+        let mut later = all[all.len() - 1].clone();
+        for step in 0..30 {
+            later.is_baseline = step % 10 == 0;
+            later.at_ns += 10 * MS;
+            later.stolen_ns = later.stolen_ns.map(|ns| ns + 10 * MS);
+            for drives in later.processes.iter_mut().flat_map(|it| &mut it.drives) {
+                drives.in_flight = if later.is_baseline { busy_between } else { busy_in_stalls };
+            }
+            all.push(later.clone());
+        }
+        let found = attribute(&episode(Some(Stage::Send), 98), Acks::All, &all);
+        assert_eq!(found.cause, cause, "{facts:?} {busy_in_stalls} {busy_between}");
+    }
+}
+
+#[test]
 fn followers_do_not_delay_acks_1() {
     let samples = samples(&[Fact::Stopped(FOLLOWER)]);
     let cause = |acks| attribute(&episode(None, 98), acks, &samples).cause;

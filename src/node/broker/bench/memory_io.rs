@@ -12,11 +12,11 @@ use crate::types::MonotonicTime;
 
 pub(super) struct MemoryIo {
     pub(super) now: MonotonicTime,
-    /// For the shard's next batch.
+    /// The events for the shard's next batch.
     pub(super) events: Vec<Event>,
     /// What the shard has sent.
     pub(super) frames: Vec<(ConnectionId, BytesMut)>,
-    /// Connections that it has asked for, and that are not up yet.
+    /// Connections that the shard has requested and that are not established yet.
     pub(super) connecting: Vec<ConnectionId>,
     /// Both ends of a connection share its id, so each broker counts from a number of its own.
     last_id: u64,
@@ -37,7 +37,7 @@ impl MemoryIo {
         })
     }
 
-    /// A frame of these pieces, from a reused buffer.
+    /// Concatenates the pieces into a frame, reusing one buffer.
     pub(super) fn frame(&mut self, head: &[u8], payload: &[Bytes]) -> BytesMut {
         self.buffer.extend_from_slice(head);
         payload.iter().for_each(|piece| self.buffer.extend_from_slice(piece));

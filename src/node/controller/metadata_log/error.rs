@@ -1,4 +1,4 @@
-//! Why the metadata log cannot be used. Every one of them ends the process.
+//! Errors of the metadata log, all of which are fatal.
 
 use std::io;
 use std::path::PathBuf;
@@ -11,14 +11,14 @@ use crate::wire::MetadataRecordError;
 /// Why the metadata log cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum MetadataLogError {
-    /// The file system refused.
+    /// A file system operation failed.
     #[error("{}: {op}: {source}", path.display())]
     Io {
-        /// What was tried.
+        /// The operation.
         op: &'static str,
-        /// On which file or directory.
+        /// The file or directory.
         path: PathBuf,
-        /// The system's reason.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// Another process has the log open.
@@ -27,8 +27,8 @@ pub enum MetadataLogError {
         /// The lock file.
         path: PathBuf,
     },
-    /// A batch is damaged, and a whole one follows it or its checksum is right: this is no interrupted
-    /// write, and cutting here would drop committed records.
+    /// A batch is corrupt, but a valid batch follows it or its checksum matches. It is not a torn
+    /// write, so truncating could drop committed records.
     #[error("{}: batch at byte {position} is damaged, and not by an interrupted write: {source}", path.display())]
     Damaged {
         /// The file.
@@ -38,8 +38,8 @@ pub enum MetadataLogError {
         /// What is wrong with it.
         source: BatchError,
     },
-    /// A batch is whole, but not the one that belongs here.
-    #[error("{}: batch at byte {position} begins at offset {found}, {expected} belongs there", path.display())]
+    /// A valid batch has an unexpected base offset.
+    #[error("{}: batch at byte {position} begins at offset {found}, expected {expected}", path.display())]
     Gap {
         /// The file.
         path: PathBuf,
@@ -51,7 +51,7 @@ pub enum MetadataLogError {
         expected: Offset,
     },
     /// A file of the log is missing, or the snapshot that it continues.
-    #[error("{}: begins with entry {found}, {expected} belongs there: a file is missing", path.display())]
+    #[error("{}: begins with entry {found}, expected {expected}: a file is missing", path.display())]
     Missing {
         /// The file after the gap.
         path: PathBuf,
@@ -60,35 +60,36 @@ pub enum MetadataLogError {
         /// Index after the last entry before it.
         expected: u64,
     },
-    /// The only voter has voted, which it does after its first entry is durable, and has none.
+    /// The log of a single voter is empty although it has voted, which it does only after its first
+    /// entry is durable.
     #[error(
         "{}: the metadata log is empty, but its controller has led before: the file was emptied or \
          lost; restore it, or begin a new cluster in empty data directories",
         path.display()
     )]
     Emptied {
-        /// The file that takes the next entry.
+        /// The active segment.
         path: PathBuf,
     },
-    /// A batch is whole, but a record in it is none of ours.
+    /// A valid batch contains a record that cannot be decoded.
     #[error("{}: record at offset {offset}: {source}", path.display())]
     Record {
         /// The file.
         path: PathBuf,
-        /// Which record.
+        /// The record's offset.
         offset: Offset,
         /// What is wrong with it.
         source: MetadataRecordError,
     },
-    /// A control record, a snapshot's header or the vote is none of ours.
-    #[error("{}: {what} makes no sense", path.display())]
+    /// A control record, a snapshot header or the vote cannot be decoded.
+    #[error("{}: {what} cannot be decoded", path.display())]
     Foreign {
         /// The file.
         path: PathBuf,
-        /// Which part.
+        /// The part that is invalid.
         what: &'static str,
     },
-    /// A record does not fit the ones before it.
+    /// A record is inconsistent with the preceding metadata.
     #[error("{}: {source}", path.display())]
     Misfit {
         /// The file.

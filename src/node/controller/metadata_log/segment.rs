@@ -36,7 +36,7 @@ impl Segment {
         Ok(Segment { path, file, first_index })
     }
 
-    /// First indexes of the files in `directory`, in order. Other files are none of ours.
+    /// The first index of each segment in `directory`, in order. Other files are ignored.
     pub(super) fn list(directory: &Path) -> Result<Vec<u64>, MetadataLogError> {
         let mut indexes = Vec::new();
         for entry in at(directory, "read directory", fs::read_dir(directory))? {
@@ -50,8 +50,8 @@ impl Segment {
         Ok(indexes)
     }
 
-    /// Every whole batch, and the bytes of an interrupted write behind the last one, which only
-    /// the last file of a log may have.
+    /// Returns the valid batches and the length of any torn write after them. Only the last segment
+    /// may have one.
     pub(super) fn scan(&self, is_last: bool) -> Result<(Vec<Found>, u64), MetadataLogError> {
         let mut bytes = Vec::new();
         self.io("read", (&self.file).read_to_end(&mut bytes))?;
@@ -96,7 +96,7 @@ impl Segment {
     }
 }
 
-/// Names what was tried on which path.
+/// Adds the operation and the path to an I/O error.
 pub(in crate::node::controller) fn at<T>(
     path: &Path,
     op: &'static str,
@@ -119,9 +119,9 @@ fn whole_batch(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     Ok(header)
 }
 
-/// What is written at once ends the file, so nothing whole is behind an interrupted write of one
-/// batch. Of several batches a file system may have kept the second and lost the first: that cannot
-/// be told from damage to committed records, so it is not cut off either.
+/// Whether a valid batch starts anywhere in `bytes`. None can follow a torn write of one batch. A
+/// torn write of several may keep a later batch, but that looks like corruption of committed
+/// records, so it is not truncated either.
 fn holds_whole_batch(bytes: &[u8]) -> bool {
     (0..bytes.len()).any(|at| whole_batch(&bytes[at..]).is_ok())
 }

@@ -1,4 +1,4 @@
-//! Elections that nobody wins.
+//! Breaks split votes.
 
 use std::time::Duration;
 
@@ -9,18 +9,18 @@ use rand::RngExt;
 use super::quorum::Quorum;
 use super::{Node, NodeId};
 
-/// Has a candidate without a majority stand again after a time drawn anew. openraft draws a voter's
-/// election timeout once, at its start, and looks at it by a steady tick: two candidates that split
-/// one vote would split those after it too.
+/// Restarts an undecided election after a fresh random delay. openraft draws each voter's timeout
+/// only once and checks it on a fixed tick, so two candidates that split one vote would keep
+/// splitting.
 ///
-/// One whose log is shorter than another's is left to openraft, which holds it back. It cannot win,
-/// and a voter with a longer log does not take over its term: standing often, it would stay ahead of
-/// the only one who can.
-pub(super) async fn stand_again(quorum: Quorum, election_timeout: Duration) {
+/// A candidate with a shorter log is left to openraft's backoff. It cannot win, and voters with
+/// longer logs do not adopt its term, so frequent retries would keep its term ahead of the only
+/// possible winner.
+pub(super) async fn retry_split_elections(quorum: Quorum, election_timeout: Duration) {
     let mut role = quorum.raft.server_metrics();
     loop {
         let stood = role.wait_for(|role| role.state == ServerState::Candidate).await;
-        // An error is a stopped Raft.
+        // An error means that Raft has stopped.
         let Ok(term) = stood.map(|role| role.vote.leader_id.term) else { return };
         // Long enough for the votes to come back, and over before openraft's own timer.
         let pause = election_timeout.mul_f64(rand::rng().random_range(0.5..1.0));
@@ -53,8 +53,8 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(60);
 
-    /// One of three voters, the others at `others`. openraft's own timer is off, as it might as well
-    /// be where two candidates keep in step.
+    /// Starts one of three voters, with its peers at `others`. openraft's own timer is off, since
+    /// it does not help when candidates are in lockstep.
     async fn candidate(others: SocketAddr) -> (tempfile::TempDir, Quorum) {
         let dir = tempfile::tempdir().unwrap();
         let voters = [100, 101, 102].map(|id| (BrokerId(id), others));
@@ -95,7 +95,8 @@ mod tests {
             tokio::task::spawn_local(decline(listener));
             let (_dir, quorum) = candidate(address).await;
             let at_rest = async {
-                // It would stand once a second or more often. A busy machine may be late to decline.
+                // Without the backoff it would retry at least once a second. Allow for late
+                // rejections on a busy machine.
                 let long = Duration::from_secs(3);
                 while tokio::time::timeout(long, later_term(&quorum)).await.is_ok() {}
             };
@@ -105,7 +106,7 @@ mod tests {
         .unwrap();
     }
 
-    /// Voters with a long log, asked for their votes.
+    /// Acts as voters with longer logs, which reject every vote request.
     async fn decline(listener: TcpListener) {
         while let Ok((mut stream, _)) = listener.accept().await {
             tokio::task::spawn_local(async move {

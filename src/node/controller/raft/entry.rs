@@ -1,10 +1,9 @@
-//! Raft entries to record batches and back.
+//! Converts between Raft entries and record batches.
 //!
-//! A batch of metadata records was decided by an active controller against the end of its log, under
-//! its epoch, and carries both. The leader's own log takes it only if both still hold; otherwise the
-//! entry becomes a blank one. So no entry of any voter's log was decided against anything but the
-//! records before it, and its offsets follow from the log alone: nothing is applied twice or skipped
-//! when a leader is deposed with writes under way and elected again.
+//! A batch carries the log end offset and the epoch at which the controller built it. The leader
+//! appends it only if both still match, and otherwise appends a blank entry. Every entry is
+//! therefore based on exactly the records before it, and nothing is applied twice or skipped when a
+//! leader with writes in flight is deposed and re-elected.
 
 use bytes::Bytes;
 use openraft::{EntryPayload, Membership};
@@ -15,7 +14,7 @@ use crate::node::controller::metadata_log::{EntryId, LogEntry, MetadataLogError}
 use crate::record::{BatchBuilder, parse_batch, records, stamp};
 use crate::types::{LeaderEpoch, Offset};
 
-/// Types of control records, in Kafka's key format (version, type); Kafka's own end far below.
+/// Control record types, in Kafka's key format (version, type) and far above Kafka's own.
 const BLANK: i16 = 1000;
 const MEMBERSHIP: i16 = 1001;
 pub(super) const SNAPSHOT_HEADER: i16 = 1002;
@@ -54,8 +53,8 @@ pub(super) fn from_log(found: &LogEntry) -> Option<Entry> {
     Some(Entry { log_id: log_id(found.id), payload })
 }
 
-/// As [`from_log`], for a log that this process has read or written itself.
-pub(super) fn understood(found: &LogEntry) -> Result<Entry, MetadataLogError> {
+/// As [`from_log`], but an unknown control record is an error.
+pub(super) fn decode_entry(found: &LogEntry) -> Result<Entry, MetadataLogError> {
     let foreign = || MetadataLogError::Foreign {
         path: format!("entry {}", found.id.index).into(),
         what: "control record",

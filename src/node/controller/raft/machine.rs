@@ -1,4 +1,4 @@
-//! The state machine: committed entries become cluster metadata, cluster metadata becomes snapshots.
+//! Raft's state machine: applies committed entries to the cluster metadata, and builds snapshots.
 
 use std::io::Cursor;
 use std::rc::Rc;
@@ -21,7 +21,6 @@ use crate::protocol::metadata::ClusterMetadata;
 
 type Stored<T> = Result<T, StorageError<NodeId>>;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct StateMachine(pub(super) Rc<Voter>);
 
@@ -78,7 +77,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok((state.last, state.membership.clone()))
     }
 
-    /// Syncs first: see `store`.
+    /// Syncs the log before applying, for the reason given in `store`.
     async fn apply<I>(&mut self, entries: I) -> Stored<Vec<()>>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
@@ -124,7 +123,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-/// The state as of one entry, on its way to a file.
+/// A copy of the state at one entry, from which a snapshot is built.
 #[derive(Debug)]
 pub(super) struct Builder {
     voter: Rc<Voter>,
@@ -134,7 +133,7 @@ pub(super) struct Builder {
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for Builder {
-    /// Off the controller's thread: the file is large and its sync slow.
+    /// Writes the snapshot on another thread, because the file is large and its sync is slow.
     async fn build_snapshot(&mut self) -> Stored<RaftSnapshot> {
         let (metadata, last) = (std::mem::take(&mut self.metadata), self.last);
         let membership = self.membership.clone();
@@ -142,7 +141,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         let (done, built) = oneshot::channel();
         let build = move || {
             let built = Snapshot::of(&metadata, last, membership);
-            // A voter that ends meanwhile takes no snapshot.
+            // The receiver is gone if the voter has stopped meanwhile.
             let _ = done.send(snapshot::store(&directory, &built).map(|()| built));
         };
         let path = &self.voter.directory;

@@ -1,5 +1,5 @@
-//! What voters say to each other, on the controller's own port: a Kafka frame whose api key Kafka
-//! does not use, with a postcard body, one answer per request.
+//! Raft messages between voters. They share the controller's port, as Kafka frames with a private
+//! API key and a postcard body. Each request has one response.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use openraft::error::{InstallSnapshotError, RaftError};
@@ -12,17 +12,17 @@ use serde::{Deserialize, Serialize};
 use super::quorum::QuorumView;
 use super::{NodeId, TypeConfig};
 
-/// The api key of all of them; Kafka's end far below.
+/// The API key of all Raft messages, far above Kafka's own.
 const API_KEY: i16 = 30_966;
-/// Changes with anything in this file.
+/// Increase this whenever a message in this file changes.
 const VERSION: i16 = 0;
 
-/// A request, and to whom: a voter that took over another's port must notice.
+/// A request with its intended recipient, so that a voter on a reused port can reject it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Envelope {
     /// CRC-32C of the cluster id.
     pub(super) cluster: u32,
-    /// Its node id; `None` is whoever listens there.
+    /// The recipient's node id; `None` accepts any voter.
     pub(super) to: Option<NodeId>,
     pub(super) call: Call,
 }
@@ -55,7 +55,7 @@ pub(super) enum Reply {
     View(QuorumView),
 }
 
-/// Whether a frame is one of ours.
+/// Whether `frame` is a Raft message rather than a Kafka request.
 pub(in crate::node::controller) fn is_raft_frame(frame: &[u8]) -> bool {
     frame.starts_with(&API_KEY.to_be_bytes())
 }
@@ -68,7 +68,7 @@ pub(super) fn encode_call(envelope: &Envelope) -> Result<Bytes, postcard::Error>
     Ok(frame.freeze())
 }
 
-/// `None` if the frame makes no sense.
+/// Returns `None` for a malformed frame or another version.
 pub(super) fn parse_call(frame: &[u8]) -> Option<Envelope> {
     let body = frame.strip_prefix(&API_KEY.to_be_bytes())?.strip_prefix(&VERSION.to_be_bytes())?;
     postcard::from_bytes(body).ok()

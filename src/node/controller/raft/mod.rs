@@ -1,12 +1,11 @@
 //! The metadata log, replicated among one or three voters by openraft.
 //!
-//! In reading order: `voter` (what one holds), `entry` (Raft entries as record batches), `store`
-//! (log and vote), `machine`, `snapshot` and `replay` (what is committed), `message`, `network`
-//! (between voters), `quorum` (start, propose, watch), `candidate` (elections that nobody wins).
+//! Reading order: `voter` (shared state), `entry` (Raft entries as record batches), `store` (log
+//! and vote), `machine`, `snapshot` and `replay` (committed state), `message` and `network` (RPCs),
+//! `quorum` (start, propose, watch), `timers` and `candidate` (elections).
 //!
-//! One leader per term (plain Raft), so that a term is a leader epoch. Everything runs on the
-//! controller's one thread, disk writes included: a hand-over to another thread would cost more
-//! than what could go on meanwhile.
+//! Each term has at most one leader, so a term is a leader epoch. Everything, including disk
+//! writes, runs on the controller's thread: a handoff would cost more than the concurrency gains.
 
 mod candidate;
 mod entry;
@@ -17,6 +16,7 @@ mod quorum;
 mod replay;
 mod snapshot;
 mod store;
+mod timers;
 mod versions;
 mod view_of;
 mod vote;
@@ -37,13 +37,13 @@ pub(super) use self::voter::{Applied, Voter};
 use std::io::Cursor;
 
 openraft::declare_raft_types!(
-    /// Metadata batches in, nothing out: who waits for an entry waits for its offset.
+    /// Entries are metadata batches and have no result: callers wait for an offset instead.
     pub(super) TypeConfig:
         D = MetadataBatch,
         R = (),
         NodeId = u64,
         Node = openraft::EmptyNode,
-        Responder = quorum::Unheard,
+        Responder = quorum::NoResponder,
 );
 
 type NodeId = u64;

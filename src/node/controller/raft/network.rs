@@ -1,5 +1,5 @@
-//! Calls to other voters. One connection per caller and target, one call at a time; a call that was
-//! given up takes its connection with it, because its answer may still come.
+//! RPCs to other voters. Each caller has one connection and one call in flight. A cancelled call
+//! closes its connection, because its response may still arrive.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -20,7 +20,7 @@ use openraft::raft::{
 use tokio::net::TcpStream;
 
 use super::message::{Call, Envelope, Reply, encode_call, parse_reply};
-use super::voter::{Heard, Voter};
+use super::voter::{LastAck, Voter};
 use super::{LogId, Node, NodeId, TypeConfig, Vote};
 use crate::measure::clock;
 use crate::node::controller::connection::{read_frame, write_frame};
@@ -32,12 +32,11 @@ const RECONNECT_BACKOFF: Duration = Duration::from_millis(100);
 type Called<T, E = openraft::error::Infallible> =
     Result<T, RPCError<NodeId, Node, RaftError<NodeId, E>>>;
 
-/// Makes a caller per target.
 #[derive(Clone, Debug)]
 pub(super) struct Network {
     pub(super) voter: Rc<Voter>,
     pub(super) cluster: u32,
-    /// From the configuration, not from the log: a voter may move.
+    /// Taken from the configuration rather than the log, because a voter's address may change.
     pub(super) addresses: Rc<BTreeMap<NodeId, SocketAddr>>,
     /// How long a voter may go without hearing from the leader: half a heartbeat.
     pub(super) quiet_for: Duration,
@@ -54,12 +53,12 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             address: self.addresses.get(&target).copied(),
             connection: None,
             quiet_for: self.quiet_for,
-            agreed: None,
+            accepted: None,
         }
     }
 }
 
-/// Calls one voter.
+/// The RPC client for one voter.
 #[derive(Debug)]
 pub(super) struct Caller {
     voter: Rc<Voter>,
@@ -68,16 +67,15 @@ pub(super) struct Caller {
     address: Option<SocketAddr>,
     connection: Option<Connection>,
     quiet_for: Duration,
-    /// What the target last said yes to.
-    agreed: Option<Agreed>,
+    /// The last append that the target accepted.
+    accepted: Option<AcceptedAppend>,
 }
 
-/// An append that was taken.
 #[derive(Debug)]
-struct Agreed {
+struct AcceptedAppend {
     answered: MonotonicTime,
     vote: Vote,
-    /// Up to here the target's log is this one's.
+    /// The target's log matches this voter's up to this entry.
     matching: Option<LogId>,
 }
 
@@ -110,13 +108,13 @@ impl Caller {
         Ok(reply)
     }
 
-    /// Whether the target said yes a moment ago to all that `request` claims but its commit.
-    fn agreed_just_now(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
+    /// Whether `request` adds only a new commit index to what the target has just accepted.
+    fn adds_only_commit(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         request.entries.is_empty()
-            && self.agreed.as_ref().is_some_and(|agreed| {
-                agreed.vote == request.vote
-                    && agreed.matching == request.prev_log_id
-                    && clock::now().since(agreed.answered) < self.quiet_for
+            && self.accepted.as_ref().is_some_and(|accepted| {
+                accepted.vote == request.vote
+                    && accepted.matching == request.prev_log_id
+                    && clock::now().since(accepted.answered) < self.quiet_for
             })
     }
 
@@ -141,32 +139,32 @@ impl RaftNetwork<TypeConfig> for Caller {
     ) -> Called<AppendEntriesResponse<NodeId>> {
         let committed_end = request.leader_commit.map_or(0, |committed| committed.index + 1);
         if committed_end > self.voter.log.borrow().durable_end() {
-            // Nobody may believe in a commit that a crash of this voter could take back.
+            // Sync before announcing a commit, so that a crash of this voter cannot undo it.
             self.voter.flush().map_err(|error| {
                 let told = network_error(&error);
                 self.voter.fail(error);
                 told
             })?;
         }
-        if self.agreed_just_now(&request) {
-            // The news is a commit, after every entry. It goes with the next entry or heartbeat;
-            // alone it would keep this connection, and the follower, from that next entry.
+        if self.adds_only_commit(&request) {
+            // Skip a request that only advances the commit index. The next entry or heartbeat
+            // carries it, and sending it alone would delay that entry.
             return Ok(AppendEntriesResponse::Success);
         }
         let vote = request.vote;
         let matching = request.entries.last().map_or(request.prev_log_id, |last| Some(last.log_id));
         let sent = clock::now();
-        self.agreed = None;
+        self.accepted = None;
         match self.call(Call::Append(request)).await? {
             Reply::Append(result) => {
                 if matches!(result, Ok(AppendEntriesResponse::Success)) {
-                    self.agreed = Some(Agreed { answered: clock::now(), vote, matching });
-                    let heard = Heard { sent, term: vote.leader_id.term };
+                    self.accepted = Some(AcceptedAppend { answered: clock::now(), vote, matching });
+                    let heard = LastAck { sent, term: vote.leader_id.term };
                     self.voter.heard.borrow_mut().insert(self.target, heard);
                 }
                 self.remote(result)
             }
-            _ => Err(wrong_answer()),
+            _ => Err(unexpected_reply()),
         }
     }
 
@@ -177,7 +175,7 @@ impl RaftNetwork<TypeConfig> for Caller {
     ) -> Called<InstallSnapshotResponse<NodeId>, InstallSnapshotError> {
         match self.call(Call::Snapshot(request)).await? {
             Reply::Snapshot(result) => self.remote(result),
-            _ => Err(wrong_answer()),
+            _ => Err(unexpected_reply()),
         }
     }
 
@@ -194,7 +192,7 @@ impl RaftNetwork<TypeConfig> for Caller {
                 }
                 self.remote(result)
             }
-            _ => Err(wrong_answer()),
+            _ => Err(unexpected_reply()),
         }
     }
 
@@ -207,6 +205,6 @@ fn network_error<E: Error>(error: &(impl Error + 'static)) -> RPCError<NodeId, N
     RPCError::Network(NetworkError::new(error))
 }
 
-fn wrong_answer<E: Error>() -> RPCError<NodeId, Node, E> {
+fn unexpected_reply<E: Error>() -> RPCError<NodeId, Node, E> {
     network_error(&io::Error::from(io::ErrorKind::InvalidData))
 }

@@ -1,4 +1,4 @@
-//! This voter among the others: its start, its proposals, what it can tell about the quorum.
+//! Starts this voter, proposes entries and reports the state of the quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -12,29 +12,28 @@ use openraft::raft::responder::Responder;
 use openraft::{Config, ServerState, SnapshotPolicy};
 use tokio::sync::watch;
 
-use super::candidate::stand_again;
+use super::candidate::retry_split_elections;
 use super::machine::StateMachine;
 use super::message::{Call, Envelope, Reply, encode_reply, parse_call};
 use super::network::Network;
 use super::store::LogStore;
-use super::voter::{Applied, Heard, Voter};
+use super::timers::{self, Timing};
+use super::voter::{Applied, LastAck, Voter};
 use super::{MetadataBatch, Node, NodeId, Raft, TypeConfig, entry};
 use crate::config::node::ControllerConfig;
 use crate::measure::{clock, delay};
 use crate::node::controller::metadata_log::{MetadataLogError, Recovery};
 use crate::node::controller::metrics::Now;
 use crate::protocol::metadata::ClusterMetadata;
+use crate::types::cold::ColdCollect;
 use crate::types::{BrokerId, LeaderEpoch};
 
-/// Heartbeats within the shortest election timeout.
-const HEARTBEATS_PER_TIMEOUT: u32 = 5;
-/// Election timeouts in a leader's lease.
-const LEASE_TIMEOUTS: u32 = 2;
-/// A snapshot's chunk, well below what a request may measure.
+/// The snapshot chunk size, well below the request size limit.
 const SNAPSHOT_CHUNK_BYTES: u64 = 256 << 10;
 /// Longest wait for a voter to take a chunk of a snapshot; the last one is written and synced.
 const SNAPSHOT_CHUNK_TIMEOUT_MS: u64 = 30_000;
-/// Turns that others get before the leader's sync holds the thread: entries go out first.
+/// How often the leader yields before its blocking sync, so that entries are sent to followers
+/// first.
 const TURNS_BEFORE_FLUSH: usize = 3;
 
 /// Why a voter cannot take part.
@@ -48,23 +47,24 @@ pub enum QuorumError {
     Raft(String),
 }
 
-/// A voter as the one asked sees it.
+/// One voter's state, as the queried voter knows it.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct VoterView {
     /// Its `node.id`.
     pub node_id: i32,
     /// Where it listens.
     pub address: SocketAddr,
-    /// Offset after the last record it is known to have; `None` if the one asked does not lead.
+    /// The voter's known log end offset; `None` unless the queried voter is the leader.
     pub log_end: Option<i64>,
-    /// Milliseconds since it last took what a leader sent; `None` if it has not, or leads itself.
+    /// Milliseconds since the voter last accepted an append; `None` if it never has or is the
+    /// leader.
     pub heard_ms_ago: Option<u64>,
 }
 
 /// The quorum as one voter sees it; DescribeQuorum's contents.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct QuorumView {
-    /// Who was asked.
+    /// The queried voter.
     pub node_id: i32,
     /// The active controller, if it knows one.
     pub leader: Option<i32>,
@@ -74,38 +74,39 @@ pub struct QuorumView {
     pub log_end: i64,
     /// Offset after the last committed record it applied; the high watermark if it leads.
     pub committed: i64,
-    /// First offset that is not in the snapshot only.
+    /// The first offset that has not been purged from the log.
     pub log_start: i64,
     /// All voters.
     pub voters: Vec<VoterView>,
 }
 
-/// Nobody waits for an entry by name: answers wait for offsets.
+/// Discards Raft's per-entry results, since responses wait for offsets instead.
 #[derive(Debug)]
-pub(in crate::node::controller) struct Unheard;
+pub(in crate::node::controller) struct NoResponder;
 
-impl Responder<TypeConfig> for Unheard {
+impl Responder<TypeConfig> for NoResponder {
     type Receiver = ();
 
-    fn from_app_data(batch: MetadataBatch) -> (MetadataBatch, Unheard, ()) {
-        (batch, Unheard, ())
+    fn from_app_data(batch: MetadataBatch) -> (MetadataBatch, NoResponder, ()) {
+        (batch, NoResponder, ())
     }
 
     fn send(self, _: openraft::raft::ClientWriteResult<TypeConfig>) {}
 }
 
-/// This voter, running.
+/// A handle to the running voter.
 #[derive(Clone)]
 pub(in crate::node::controller) struct Quorum {
     pub(super) raft: Raft,
     pub(in crate::node::controller) voter: Rc<Voter>,
     addresses: Rc<BTreeMap<NodeId, SocketAddr>>,
     cluster: u32,
-    /// openraft's leader lease: for so long after it heard of a leader, a voter votes for no other.
+    /// openraft's leader lease: after hearing from a leader, a voter rejects other candidates for
+    /// this long.
     lease: Duration,
 }
 
-/// Wakes whoever follows this voter's part in the quorum.
+/// Notifies of commits and role changes.
 pub(in crate::node::controller) struct Watch {
     applied: watch::Receiver<Applied>,
     role: watch::Receiver<RaftServerMetrics<NodeId, Node>>,
@@ -114,7 +115,7 @@ pub(in crate::node::controller) struct Watch {
 impl Watch {
     /// Waits for committed records, another role, or a failure.
     pub(in crate::node::controller) async fn changed(&mut self) {
-        // A closed channel is a stopped Raft, which `Quorum::check` reports.
+        // A closed channel means that Raft has stopped, which `Quorum::check` reports.
         tokio::select! {
             _ = self.applied.changed() => {}
             _ = self.role.changed() => {}
@@ -123,8 +124,8 @@ impl Watch {
 }
 
 impl Quorum {
-    /// Opens what the last process left and takes part. The first start of the voter with the
-    /// lowest id names the voters; the others do so only if it does not show up.
+    /// Opens the stored state and joins the quorum. On the first start, the voter with the lowest
+    /// id initialises the membership; the others do so only if it fails to appear.
     pub(in crate::node::controller) async fn start(
         config: &ControllerConfig,
     ) -> Result<(Quorum, Recovery), QuorumError> {
@@ -135,29 +136,35 @@ impl Quorum {
         }
         let voter = Rc::new(voter);
         let mut addresses: BTreeMap<_, _> =
-            config.voters.iter().map(|&(id, address)| (node_id(id), address)).collect();
+            config.voters.iter().map(|&(id, address)| (node_id(id), address)).cold_collect();
         addresses.entry(node).or_insert(config.listen);
         let addresses = Rc::new(addresses);
         let cluster = crate::types::crc::crc32c(config.cluster_id.as_bytes());
+        let timing = Timing::new(config.election_timeout);
         let network = Network {
             voter: voter.clone(),
             cluster,
             addresses: addresses.clone(),
-            quiet_for: config.election_timeout / HEARTBEATS_PER_TIMEOUT / 2,
+            quiet_for: timing.heartbeat_interval() / 2,
         };
         let started = Raft::new(
             node,
-            Arc::new(raft_config(config)?),
+            Arc::new(raft_config(config, timing)?),
             network,
             LogStore(voter.clone()),
             StateMachine(voter.clone()),
         );
         let raft = started.await.map_err(|error| voter.reason(error))?;
-        let lease = LEASE_TIMEOUTS * config.election_timeout;
+        let lease = timing.lease();
         let quorum = Quorum { raft, voter, addresses, cluster, lease };
         if quorum.addresses.len() > 1 {
-            tokio::task::spawn_local(flush_in_turn(quorum.voter.clone()));
-            tokio::task::spawn_local(stand_again(quorum.clone(), config.election_timeout));
+            tokio::task::spawn_local(flush_after_sending(quorum.voter.clone()));
+            tokio::task::spawn_local(timers::send_heartbeats(quorum.raft.clone(), timing));
+            tokio::task::spawn_local(timers::watch_leader(quorum.raft.clone(), timing));
+            tokio::task::spawn_local(retry_split_elections(
+                quorum.clone(),
+                config.election_timeout,
+            ));
         }
         quorum.join(config.election_timeout).await?;
         Ok((quorum, recovery))
@@ -167,7 +174,7 @@ impl Quorum {
         let stopped = |error| self.voter.reason(error);
         if self.raft.is_initialized().await.map_err(stopped)? {
             if self.addresses.len() == 1 {
-                // Nobody else can win: no reason to wait for the election timer.
+                // A single voter need not wait for the election timer.
                 self.raft.trigger().elect().await.map_err(stopped)?;
             }
             return Ok(());
@@ -179,7 +186,7 @@ impl Quorum {
                 tokio::time::sleep(2 * election_timeout).await;
             }
             let voters: BTreeSet<NodeId> = quorum.addresses.keys().copied().collect();
-            // Refused if another voter has named them meanwhile, and then they are the same.
+            // This fails harmlessly if another voter has already initialised the same membership.
             let _ = quorum.raft.initialize(voters).await;
         };
         if is_first {
@@ -190,14 +197,14 @@ impl Quorum {
         Ok(())
     }
 
-    /// Wakes on every change from now on.
+    /// Subscribes to all later changes.
     pub(in crate::node::controller) fn watch(&self) -> Watch {
         Watch { applied: self.voter.applied.subscribe(), role: self.raft.server_metrics() }
     }
 
-    /// The term that this voter leads, if no other voter can lead a later one by now: a majority
-    /// took an append that was sent within the lease, and votes for nobody else until the lease is
-    /// over.
+    /// The term that this voter leads, while its lease is valid. A majority accepted an append
+    /// within the lease and will not vote for another until it expires, so no later leader can
+    /// exist.
     pub(in crate::node::controller) fn leads(&self) -> Option<LeaderEpoch> {
         let role = self.raft.server_metrics();
         let role = role.borrow();
@@ -206,7 +213,7 @@ impl Quorum {
         leads.then(|| entry::epoch(term))
     }
 
-    /// Whether this voter is all there is.
+    /// Whether this is the only voter.
     pub(in crate::node::controller) fn is_alone(&self) -> bool {
         self.addresses.len() == 1
     }
@@ -218,31 +225,30 @@ impl Quorum {
         (role.current_leader.map(broker_id), entry::epoch(role.vote.leader_id.term))
     }
 
-    /// Where that leader listens, unless it is this voter.
+    /// The leader's address, unless this voter is the leader.
     pub(in crate::node::controller) fn other_leader(&self) -> Option<SocketAddr> {
         let leader = self.leader().0.map(node_id).filter(|&leader| leader != self.voter.node);
         leader.and_then(|leader| self.addresses.get(&leader).copied())
     }
 
-    /// The committed metadata, if it is all there is: every entry of this voter's log is applied,
-    /// proposals on their way into it included.
+    /// The committed metadata, or `None` while any entry or queued proposal is not yet applied.
     pub(in crate::node::controller) async fn settled(&self) -> Option<ClusterMetadata> {
-        // Goes through the same queue as proposals.
+        // This call is queued behind all earlier proposals, so it acts as a barrier.
         self.raft.with_raft_state(|_| ()).await.ok()?;
         let (log, state) = (self.voter.log.borrow(), self.voter.state.borrow());
         let applied = state.last.map(|last| last.index + 1);
         (applied == Some(log.next_index())).then(|| state.metadata.clone())
     }
 
-    /// Hands a batch to the log. It is committed once [`Voter::applied`] reaches its end, or never,
-    /// if this voter leads no longer.
+    /// Proposes a batch. It is committed once [`Voter::applied`] reaches its end, and may be lost
+    /// if this voter is deposed.
     pub(in crate::node::controller) async fn propose(&self, batch: Bytes) {
-        // An error is a stopped Raft, which `check` reports.
+        // An error means that Raft has stopped, which `check` reports.
         let _ = self.raft.client_write_ff(MetadataBatch(batch)).await;
     }
 
     /// # Errors
-    /// What stopped this voter.
+    /// Returns the error that stopped this voter, if any.
     pub(in crate::node::controller) fn check(&self) -> Result<(), QuorumError> {
         if let Some(error) = self.voter.take_failure() {
             return Err(error.into());
@@ -255,18 +261,18 @@ impl Quorum {
 
     /// Ends the voter's tasks.
     pub(in crate::node::controller) async fn stop(&self) {
-        // It ends either way.
+        // Raft stops even if this returns an error.
         let _ = self.raft.shutdown().await;
     }
 
-    /// Answers another voter; `None` closes its connection.
-    pub(in crate::node::controller) async fn answer(&self, frame: &[u8]) -> Option<Bytes> {
+    /// Handles another voter's RPC. `None` means that the connection must be closed.
+    pub(in crate::node::controller) async fn respond(&self, frame: &[u8]) -> Option<Bytes> {
         let Envelope { cluster, to, call } = parse_call(frame)?;
         if cluster != self.cluster || to.is_some_and(|to| to != self.voter.node) {
             return None;
         }
-        // An emulated distance is waited for here, in both directions: a leader's own sync would
-        // keep it from sending on time.
+        // The receiver applies the emulated delay of both directions, because the leader's sync
+        // would keep it from sending on time.
         let caller = call.caller().and_then(|caller| self.addresses.get(&caller).copied());
         if let Some(caller) = caller {
             delay::cross(caller).await.ok()?;
@@ -295,7 +301,7 @@ impl Quorum {
         };
         let (now, heard) = (clock::now(), self.voter.heard.borrow());
         let since =
-            |heard: &Heard| now.since(heard.sent).as_millis().try_into().unwrap_or(u64::MAX);
+            |heard: &LastAck| now.since(heard.sent).as_millis().try_into().unwrap_or(u64::MAX);
         let voters = self.addresses.iter().map(|(&id, &address)| VoterView {
             node_id: broker_id(id).0,
             address,
@@ -313,7 +319,7 @@ impl Quorum {
         }
     }
 
-    /// The figures of this voter.
+    /// Renders this voter's metrics.
     ///
     /// # Errors
     /// As [`super::super::metrics::Metrics::render`].
@@ -334,7 +340,7 @@ impl Quorum {
         })
     }
 
-    /// The snapshot's records, for readers that begin at offset 0 of a log that does not.
+    /// The snapshot's records, for a fetch at offset 0 of a purged log.
     pub(in crate::node::controller) fn snapshot_records(&self) -> Bytes {
         let snapshot = self.voter.snapshot.borrow();
         snapshot.as_ref().map_or_else(Bytes::new, |snapshot| snapshot.records())
@@ -343,14 +349,14 @@ impl Quorum {
     fn holds_lease(&self, term: u64) -> bool {
         let now = clock::now();
         let heard = self.voter.heard.borrow();
-        let lasts = |heard: &&Heard| heard.term == term && now.since(heard.sent) < self.lease;
-        // This voter and so many others are a majority.
+        let lasts = |heard: &&LastAck| heard.term == term && now.since(heard.sent) < self.lease;
+        // Together with this voter, these form a majority.
         heard.values().filter(lasts).count() >= self.addresses.len() / 2
     }
 }
 
 impl Voter {
-    /// The cause on disk, if there is one, rather than what Raft made of it.
+    /// Prefers the underlying storage error to Raft's description of it.
     fn reason(&self, error: impl std::fmt::Display) -> QuorumError {
         match self.take_failure() {
             Some(error) => error.into(),
@@ -359,8 +365,8 @@ impl Voter {
     }
 }
 
-/// Syncs what a leader pushed, after the entries are on their way to the other voters.
-async fn flush_in_turn(voter: Rc<Voter>) {
+/// Syncs the leader's new entries after they have been sent to the other voters.
+async fn flush_after_sending(voter: Rc<Voter>) {
     loop {
         voter.flush_wanted.notified().await;
         for _ in 0..TURNS_BEFORE_FLUSH {
@@ -372,21 +378,16 @@ async fn flush_in_turn(voter: Rc<Voter>) {
     }
 }
 
-fn raft_config(config: &ControllerConfig) -> Result<Config, QuorumError> {
-    let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+fn raft_config(config: &ControllerConfig, timing: Timing) -> Result<Config, QuorumError> {
     let config = Config {
         cluster_name: config.cluster_id.clone(),
-        heartbeat_interval: millis(config.election_timeout / HEARTBEATS_PER_TIMEOUT).max(1),
-        election_timeout_min: millis(config.election_timeout),
-        // The leader lease too.
-        election_timeout_max: millis(LEASE_TIMEOUTS * config.election_timeout),
         install_snapshot_timeout: SNAPSHOT_CHUNK_TIMEOUT_MS,
         snapshot_max_chunk_size: SNAPSHOT_CHUNK_BYTES,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_interval_entries),
-        // Brokers and voters that lag by less read on in the log.
+        // Brokers and voters that lag by fewer entries need no snapshot.
         max_in_snapshot_log_to_keep: config.snapshot_interval_entries / 2,
         replication_lag_threshold: 2 * config.snapshot_interval_entries,
-        ..Config::default()
+        ..timing.config()
     };
     config.validate().map_err(|error| QuorumError::Raft(error.to_string()))
 }

@@ -1,4 +1,4 @@
-//! Bytes to records to cluster metadata.
+//! Rebuilds the cluster metadata from encoded batches.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -15,13 +15,14 @@ use crate::record::{BatchError, HEADER_BYTES, batches, check_crc, declared_bytes
 use crate::types::Offset;
 use crate::wire::decode_metadata_record;
 
-/// Records that go to the applying thread at once: their memory is used again and again.
+/// Records are passed to the applying thread in chunks of this size, so that their memory is
+/// reused.
 const CHUNK_RECORDS: usize = 256;
-/// Chunks under way: whichever thread is faster waits.
+/// The most chunks in flight before the faster thread waits.
 const CHUNKS: usize = 16;
 
-/// What a snapshot's records add up to, from whole batches in a row. A second thread decodes what
-/// this one applies: each half of the work mostly waits for fresh memory.
+/// Rebuilds the metadata from a snapshot's batches. A second thread decodes while this one applies,
+/// since both mostly wait for page faults.
 pub(super) fn restore(
     pieces: impl Iterator<Item = Bytes> + Send,
     path: &Path,
@@ -50,7 +51,7 @@ pub(super) fn restore_while_reading(
         let reader = at(path, "read", reader)?;
         let mut copies = BytesMut::new();
         let pieces = pieces.into_iter().map(move |piece: &[u8]| {
-            // The same memory for all of them: each is gone before the next one comes.
+            // The buffer is reused, since each piece is dropped before the next one is copied.
             copies.extend_from_slice(piece);
             copies.split().freeze()
         });
@@ -68,24 +69,24 @@ fn read_batches<'a>(
     while !rest.is_empty() {
         let head_bytes = HEADER_BYTES.min(rest.len());
         file.read_exact(&mut rest[..head_bytes])?;
-        // What is no batch, whoever decodes it says so.
+        // Invalid data is passed on, and the decoder reports it.
         let size = batch_bytes(&rest[..head_bytes]).unwrap_or(rest.len()).min(rest.len());
         let (batch, after) = rest.split_at_mut(size);
         file.read_exact(&mut batch[head_bytes..])?;
-        // Nobody listens any more once a batch made no sense: that is the error then.
+        // The receiver is gone if decoding has failed, and that error is reported instead.
         let _ = read.send(batch);
         rest = after;
     }
     Ok(())
 }
 
-/// Size of the batch that begins with `head`, by what that claims.
+/// The batch size that the header `head` declares.
 fn batch_bytes(head: &[u8]) -> Option<usize> {
     let claimed = (head.len() == HEADER_BYTES).then(|| declared_bytes(head))?;
     usize::try_from(claimed).ok().filter(|&size| size >= HEADER_BYTES)
 }
 
-/// A panic of the other thread is this one's too.
+/// Joins the thread and propagates its panic.
 fn join<T>(other: thread::ScopedJoinHandle<'_, T>) -> T {
     other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
@@ -104,7 +105,7 @@ fn decode(
             chunk.push((offset, record));
             if chunk.len() == CHUNK_RECORDS {
                 let full = std::mem::replace(&mut chunk, Chunk::with_capacity(CHUNK_RECORDS));
-                // Nobody listens any more once a record did not fit: that is the error then.
+                // The receiver is gone if applying has failed, and that error is reported instead.
                 let _ = decoded.send(full);
             }
             Ok(())
@@ -115,7 +116,7 @@ fn decode(
     Ok(())
 }
 
-/// Gives every record of some data batches to `apply`; control batches are skipped.
+/// Calls `apply` with every record in `bytes`, skipping control batches.
 pub(super) fn for_each_record(
     bytes: &Bytes,
     path: &Path,
@@ -130,7 +131,7 @@ fn misfit(path: &Path, source: ApplyError) -> MetadataLogError {
     MetadataLogError::Misfit { path: path.to_owned(), source }
 }
 
-/// `start` is where `bytes` begin, `position` where a damaged batch does.
+/// `start` is the file position of `bytes`, for error messages.
 fn for_each(
     bytes: &Bytes,
     start: u64,

@@ -26,7 +26,6 @@ pub(super) const EXTENSION: &str = "checkpoint";
 /// A batch is closed once it is this large.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// What the header says.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Header {
     last: LogId,
@@ -47,7 +46,7 @@ pub(super) struct Snapshot {
 }
 
 impl Snapshot {
-    /// The state `metadata`, which all entries up to `last` add up to.
+    /// Encodes `metadata`, the state after applying all entries up to `last`.
     pub(super) fn of(
         metadata: &ClusterMetadata,
         last: LogId,
@@ -79,7 +78,6 @@ impl Snapshot {
         Ok(Snapshot { last, membership, end_offset: Offset(end_offset), bytes, records_at })
     }
 
-    /// The state.
     pub(super) fn metadata(&self, path: &Path) -> Result<ClusterMetadata, MetadataLogError> {
         restore(std::iter::once(self.records()), path)
     }
@@ -89,12 +87,12 @@ impl Snapshot {
         self.bytes.slice(self.records_at..)
     }
 
-    /// What it covers.
+    /// The last entry and the end offset that the snapshot covers.
     pub(super) fn point(&self) -> SnapshotPoint {
         SnapshotPoint { last: entry_id(&self.last), end_offset: self.end_offset }
     }
 
-    /// As Raft describes it.
+    /// The snapshot's metadata for openraft.
     pub(super) fn meta(&self) -> SnapshotMeta {
         SnapshotMeta {
             last_log_id: Some(self.last),
@@ -103,7 +101,8 @@ impl Snapshot {
         }
     }
 
-    /// Kafka's name, with the index: it tells snapshots apart whose last entries were control ones.
+    /// Kafka's file name plus the entry index, which distinguishes snapshots that differ only in
+    /// control entries.
     fn file_stem(&self) -> String {
         let SnapshotPoint { last, end_offset } = self.point();
         format!("{:020}-{:010}-{:020}", end_offset.0, last.epoch.0, last.index)
@@ -119,7 +118,7 @@ pub(super) fn load(
     let size_bytes = at(&path, "read", file.metadata())?.len();
     let mut bytes = vec![0; usize::try_from(size_bytes).unwrap_or(usize::MAX)];
     let restored = restore_while_reading(&file, &mut bytes, &path);
-    // A header that makes no sense is the better reason.
+    // Report an invalid header in preference to an error in the records.
     let snapshot = Snapshot::parse(Bytes::from(bytes), &path)?;
     Ok(Some((snapshot, restored?)))
 }
@@ -142,7 +141,7 @@ pub(super) fn store(directory: &Path, snapshot: &Snapshot) -> Result<(), Metadat
     Ok(())
 }
 
-/// Snapshots in order. Names are of one length, so their order is that of offset, epoch, index.
+/// The snapshot files, oldest first. Their fixed-width names sort by offset, epoch and index.
 fn files(directory: &Path) -> Result<Vec<PathBuf>, MetadataLogError> {
     let mut paths = Vec::new();
     for entry in at(directory, "read directory", fs::read_dir(directory))? {
@@ -155,8 +154,8 @@ fn files(directory: &Path) -> Result<Vec<PathBuf>, MetadataLogError> {
     Ok(paths)
 }
 
-/// Puts a snapshot of `metadata` into a controller's new data directory, as if its only voter, `node`,
-/// had come that far by itself. Gives the file.
+/// Writes a snapshot of `metadata` into a new data directory for the single voter `node`. Returns
+/// the file's path.
 ///
 /// # Errors
 /// [`MetadataLogError::Io`].

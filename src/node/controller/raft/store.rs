@@ -1,11 +1,9 @@
 //! The log and the vote as Raft stores them.
 //!
-//! A follower's entries are synced before it says so. The leader of a term says at once that it has
-//! an entry, so that sending it to others and syncing it here go on at the same time, and makes up
-//! for it in two places: nothing is applied here (so nobody is answered), and no other voter hears
-//! that it is committed, before it is synced here. To everybody else it is as if the leader's sync
-//! had come first. A leader that restarts has to be elected again (see `vote`), so an entry that it
-//! sent and lost is never mistaken for the one that takes its place.
+//! A follower syncs entries before it acknowledges them. The leader reports them as stored at once,
+//! so that replication and its own sync overlap. To stay safe, it syncs before it applies an entry
+//! and before it announces the entry's commit. A restarted leader must be re-elected (see `vote`),
+//! so an entry that it sent and then lost cannot be confused with its replacement.
 
 use std::fmt::Debug;
 use std::ops::{Bound, Range, RangeBounds};
@@ -14,14 +12,13 @@ use std::rc::Rc;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader, StorageError};
 
-use super::entry::{log_id, to_batch, understood};
+use super::entry::{decode_entry, log_id, to_batch};
 use super::voter::Voter;
 use super::{Entry, LogId, NodeId, TypeConfig, Vote};
 use crate::node::controller::metadata_log::MetadataLogError;
 
 type Stored<T> = Result<T, StorageError<NodeId>>;
 
-/// See the module.
 #[derive(Clone, Debug)]
 pub(super) struct LogStore(pub(super) Rc<Voter>);
 
@@ -40,17 +37,18 @@ impl RaftLogReader<TypeConfig> for LogStore {
         range: RB,
     ) -> Stored<Vec<Entry>> {
         let log = self.0.log.borrow();
-        let entries = log.kept(indexes(&range, log.next_index())).map(understood);
+        let entries = log.kept(indexes(&range, log.next_index())).map(decode_entry);
         entries.collect::<Result<_, _>>().map_err(|error| self.0.failed(error))
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Stored<Vec<Entry>> {
         let log = self.0.log.borrow();
         if log.purged().is_some_and(|purged| start <= purged.index) {
-            // Purged since it was asked for: what is left would not follow what the other has.
+            // The entries were purged after the request, and later ones would leave a gap at the
+            // follower.
             return Ok(Vec::new());
         }
-        let entries = log.entries(start..end).map(understood);
+        let entries = log.entries(start..end).map(decode_entry);
         entries.collect::<Result<_, _>>().map_err(|error| self.0.failed(error))
     }
 }
@@ -103,8 +101,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.0.log.borrow_mut().truncate(from.index).map_err(|error| self.0.failed(error))
     }
 
-    /// Waits until a snapshot covers what is to be dropped: one that another voter sent is installed
-    /// meanwhile, and a crash in between must find either the entries or the snapshot.
+    /// Waits until a snapshot covers the entries before purging them. A received snapshot may still
+    /// be installing, and a crash must leave either the entries or the snapshot.
     async fn purge(&mut self, upto: LogId) -> Stored<()> {
         let mut snapshotted = self.0.snapshotted.subscribe();
         let covered = |index: &Option<u64>| index.is_some_and(|index| index >= upto.index);

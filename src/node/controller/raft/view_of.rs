@@ -1,4 +1,4 @@
-//! A single voter's own view, which DescribeQuorum, told by the leader, does not show.
+//! Queries one voter's own state. DescribeQuorum shows only the leader's.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -8,8 +8,7 @@ use super::message::{Call, Envelope, Reply, encode_call, parse_reply};
 use super::quorum::QuorumView;
 use crate::types::crc;
 
-/// What the voter at `address` knows of the quorum, led by it or not; every wait ends after
-/// `timeout`.
+/// The quorum according to the voter at `address`. `timeout` applies to each step.
 pub(in crate::node::controller) fn view_of(
     address: SocketAddr,
     cluster_id: &str,

@@ -1,4 +1,4 @@
-//! The vote of this voter, in the file where Kafka keeps its own: written aside, synced, renamed.
+//! Stores this voter's vote under Kafka's file name, replacing the file atomically.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -59,9 +59,9 @@ impl VoteFile {
         Ok(VoteFile { directory: directory.to_owned(), stored })
     }
 
-    /// The vote, never as one that a majority is known to have granted: a leader that restarts must
-    /// be elected again, because the end of its log, sent to others before it was synced here, may
-    /// be gone, and the same term must not name different entries.
+    /// The stored vote, always as uncommitted, so that a restarted leader must be re-elected. It
+    /// may have lost entries that it sent before syncing them, and must not write different ones in
+    /// the same term.
     pub(super) fn read(&self) -> Option<Vote> {
         self.stored
     }
@@ -87,8 +87,7 @@ impl VoteFile {
         Ok(())
     }
 
-    /// Whether this voter is the one and only leader of a term: it voted for itself there, and has
-    /// not voted since.
+    /// Whether this voter's latest vote is for itself in `term`.
     pub(super) fn is_own_term(&self, node: NodeId, term: u64) -> bool {
         self.stored.is_some_and(|vote| {
             vote.leader_id.term == term && vote.leader_id.voted_for == Some(node)

@@ -1,4 +1,4 @@
-//! What one voter holds, shared by everything that runs on the controller's one thread.
+//! The state of one voter, shared by all tasks on the controller's thread.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -20,22 +20,21 @@ use crate::types::{LeaderEpoch, MonotonicTime, Offset};
 /// How far committed entries are applied here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::node::controller) struct Applied {
-    /// Term of the last one.
+    /// The term of the last applied entry.
     pub(in crate::node::controller) epoch: LeaderEpoch,
     /// Offset after the last record.
     pub(in crate::node::controller) end_offset: Offset,
 }
 
-/// The last append that another voter took from this one.
+/// The last append that another voter accepted from this one.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Heard {
-    /// When it was sent: whoever took it, took it later.
+pub(super) struct LastAck {
+    /// The send time, which is a safe lower bound for when it was accepted.
     pub(super) sent: MonotonicTime,
     /// This voter's term then.
     pub(super) term: u64,
 }
 
-/// The state machine's state.
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) metadata: ClusterMetadata,
@@ -43,7 +42,6 @@ pub(super) struct State {
     pub(super) membership: StoredMembership,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(in crate::node::controller) struct Voter {
     pub(super) node: NodeId,
@@ -53,14 +51,14 @@ pub(in crate::node::controller) struct Voter {
     pub(super) state: RefCell<State>,
     /// The latest durable snapshot.
     pub(super) snapshot: RefCell<Option<Rc<Snapshot>>>,
-    /// Index of the last entry in it; changes let a purge go on.
+    /// The last index in the snapshot. Purges wait for it to advance.
     pub(super) snapshotted: watch::Sender<Option<u64>>,
     pub(in crate::node::controller) applied: watch::Sender<Applied>,
-    /// By other voter: what this one's lease as a leader rests on.
-    pub(super) heard: RefCell<BTreeMap<NodeId, Heard>>,
-    /// The last term in which it stood and another voter had a longer log.
+    /// Each follower's latest acknowledgement, on which the leader's lease is based.
+    pub(super) heard: RefCell<BTreeMap<NodeId, LastAck>>,
+    /// The last term in which this voter was a candidate and saw a longer log.
     pub(super) behind_in_term: Cell<Option<u64>>,
-    /// Something was pushed that others wait for.
+    /// Notified when new entries need a sync.
     pub(super) flush_wanted: Notify,
     pub(in crate::node::controller) metrics: Metrics,
     failure: RefCell<Option<MetadataLogError>>,
@@ -103,7 +101,7 @@ impl Voter {
         Ok((voter, recovery))
     }
 
-    /// For a voter without others: nobody could elect it, and nobody holds its entries.
+    /// Fails if a single voter's log was lost: it could neither be elected nor recover its entries.
     pub(super) fn check_not_emptied(&self) -> Result<(), MetadataLogError> {
         let log = self.log.borrow();
         if self.vote.borrow().read().is_some() && log.last().is_none() {
@@ -117,7 +115,7 @@ impl Voter {
         self.log.borrow_mut().flush()
     }
 
-    /// A newer snapshot is durable.
+    /// Adopts a durable snapshot if it is newer than the current one.
     pub(super) fn snapshotted(&self, snapshot: Snapshot) {
         let index = snapshot.last.index;
         if self.snapshotted.borrow().is_none_or(|before| before < index) {
@@ -129,16 +127,15 @@ impl Voter {
     /// Remembers the first failure: the process ends with it.
     pub(super) fn fail(&self, error: MetadataLogError) {
         self.failure.borrow_mut().get_or_insert(error);
-        // Whoever waits for progress must look up.
+        // Wake the tasks that wait for commits, so that they see the failure.
         self.applied.send_modify(|_| ());
     }
 
-    /// What went wrong, once.
     pub(in crate::node::controller) fn take_failure(&self) -> Option<MetadataLogError> {
         self.failure.borrow_mut().take()
     }
 
-    /// As Raft wants to hear of it; Raft stops.
+    /// Records `error` and converts it for Raft, which then stops.
     pub(super) fn failed(&self, error: MetadataLogError) -> StorageError<NodeId> {
         let told = storage_error(&error);
         self.fail(error);

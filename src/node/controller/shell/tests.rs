@@ -20,11 +20,11 @@ fn register(machine: &mut Machine) -> oneshot::Receiver<Response> {
         previous_epoch: None,
         damaged: vec![],
     };
-    machine.ask(Ask::new(Request::RegisterBroker(registration), answer));
+    machine.on_request(QueuedRequest::new(Request::RegisterBroker(registration), answer));
     answered
 }
 
-/// A deposed controller may see its successor's records where its own were to be.
+/// A deposed controller may see its successor's records at the offsets of its own proposals.
 #[test]
 fn records_of_another_leader_answer_nobody() {
     let dir = tempfile::tempdir().unwrap();

@@ -66,7 +66,7 @@ pub(super) fn alter_partition(
     )
 }
 
-/// Registers brokers 1 to 3 and has them unfenced. Gives their epochs.
+/// Registers and unfences brokers 1 to 3. Returns their epochs.
 pub(super) fn three_brokers(client: &mut Client) -> Vec<(i32, i64)> {
     let mut brokers = Vec::new();
     for broker in 1..=3 {
@@ -104,7 +104,7 @@ fn brokers_register_a_topic_is_created_its_isr_changes_and_a_restart_keeps_it_al
     let isr: Vec<i32> = partition.isr.iter().map(|member| member.0).collect();
     assert_eq!(isr, [1, 2]);
 
-    // Persisted before the reply: what is in the file now already has it.
+    // The change must be on disk before the response is sent.
     let mut persisted = ClusterMetadata::default();
     apply(&mut persisted, &log_file(&dir));
     let id = TopicPartition { topic, partition: PartitionId(0) };
@@ -244,7 +244,7 @@ fn requests_within_the_linger_share_an_append() {
     }
     let batch_count = batches(&log_file(&dir)).count();
     let requests: Vec<Request> = ["a", "b"].map(|name| create_topic(name, 1, &[])).into();
-    // Unfenced first, or there is nobody to hold the topics.
+    // Unfence the broker first, so that it can host the topics.
     let epoch = clients[0].metadata().broker(BrokerId(1)).unwrap().epoch.0;
     assert_eq!(clients[0].heartbeat(1, epoch, 1000), (true, false));
     for (client, request) in clients.iter_mut().zip(&requests) {
@@ -253,7 +253,7 @@ fn requests_within_the_linger_share_an_append() {
     for (client, request) in clients.iter_mut().zip(&requests) {
         assert_eq!(created(client.receive(7, request)).0, ErrorCode::None);
     }
-    // One for the heartbeat, one for both topics.
+    // One batch for the heartbeat and one for both topics.
     assert_eq!(batches(&log_file(&dir)).count(), batch_count + 2);
     let Response::AllocateProducerIds(answer) = clients[0].ask(0, request) else { panic!() };
     assert_eq!(ErrorCode::from_code(answer.error_code), ErrorCode::StaleBrokerEpoch);

@@ -143,7 +143,7 @@ fn a_missing_batch_is_noticed() {
     let ends = ends(&bytes);
     fs::write(file(dir.path(), 0), [&bytes[..ends[0]], &bytes[ends[1]..]].concat()).unwrap();
     let error = open(dir.path()).unwrap_err().to_string();
-    assert!(error.ends_with("begins at offset 3, 1 belongs there"), "{error}");
+    assert!(error.ends_with("begins at offset 3, expected 1"), "{error}");
 }
 
 #[test]
@@ -210,7 +210,7 @@ fn a_snapshot_beyond_the_log_takes_its_place() {
     drop(log);
     let error = open(dir.path()).unwrap_err();
     assert!(
-        error.to_string().ends_with("begins with entry 8, 0 belongs there: a file is missing"),
+        error.to_string().ends_with("begins with entry 8, expected 0: a file is missing"),
         "{error}"
     );
 }

@@ -21,7 +21,7 @@ use crate::wire::{ElectLeadersRequest, ElectLeadersTopic, Request, Response};
 
 /// The topic of these tests; it has one partition.
 pub(super) const TOPIC: &str = "topic";
-/// "Everything", for a heartbeat.
+/// The metadata offset of a broker that is fully caught up.
 const ALL_APPLIED: i64 = i64::MAX - 1;
 
 pub(super) fn string(text: &str) -> StrBytes {

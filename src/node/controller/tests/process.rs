@@ -76,7 +76,7 @@ impl Process {
         self.thread.join().unwrap().unwrap();
     }
 
-    /// Ends it where it stands, as SIGKILL does: nothing is flushed, nobody is told.
+    /// Stops the controller as SIGKILL would, without flushing or notifying peers.
     pub(super) fn crash(self) {
         self.crash.send(()).unwrap();
         self.thread.join().unwrap().unwrap();
@@ -91,7 +91,7 @@ impl Client {
     pub(super) fn connect(address: SocketAddr) -> Client {
         let stream = TcpStream::connect(address).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
-        // A frame leaves in two writes: the second must not wait for the first one's acknowledgement.
+        // A frame takes two writes, so Nagle's algorithm would delay the second.
         stream.set_nodelay(true).unwrap();
         Client { stream, next: 0 }
     }
@@ -152,7 +152,7 @@ impl Client {
         }
     }
 
-    /// Gives (caught up, fenced).
+    /// Returns whether the broker is caught up, and whether it is fenced.
     pub(super) fn heartbeat(&mut self, broker: i32, epoch: i64, applied: i64) -> (bool, bool) {
         let request = BrokerHeartbeatRequest::default()
             .with_broker_id(broker.into())

@@ -51,7 +51,7 @@ fn a_killed_active_controller_is_replaced_and_no_change_is_lost_or_made_twice() 
             epoch += 1;
         }
         let before = client.metadata();
-        // One more is on its way when the controller is killed.
+        // Another change is in flight when the controller is killed.
         client.send(3, &change(topic, epoch, &brokers));
         trio.crash(active);
 
@@ -59,7 +59,7 @@ fn a_killed_active_controller_is_replaced_and_no_change_is_lost_or_made_twice() 
         let found = partition_epoch(&mut client, topic);
         assert!((epoch..=epoch + 1).contains(&found), "{found} after {epoch} acknowledged ones");
         if found == epoch {
-            // Same offsets, same everything: the new leader's log is the old one's.
+            // The new leader must have exactly the old leader's log.
             assert_eq!(client.metadata(), before);
         } else {
             let again = altered(client.ask(3, change(topic, epoch, &brokers)));
@@ -105,7 +105,7 @@ fn a_leader_without_a_majority_commits_nothing_and_gives_up() {
     let stale = trio.active();
     trio.connect(stale).register(7, 7).unwrap();
     trio.isolate(stale, true);
-    // It still believes it leads; what it decides now is in its log only.
+    // The isolated voter still believes that it leads, but its entries cannot be replicated.
     let mut stranded = trio.connect(stale);
     assert_eq!(stranded.register(9, 9), Err(ErrorCode::NotController));
     let active = trio.active_but(Some(stale));
@@ -151,7 +151,7 @@ fn a_quiet_quorum_keeps_its_leader() {
     let trio = Trio::start(NO_SNAPSHOT);
     let active = trio.active();
     let term = trio.view(active).term;
-    // A long poll that nothing answers spans several times the patience for a silent majority.
+    // An idle long poll must survive for longer than the leader's lease.
     let mut client = trio.connect(active);
     let end = client.metadata().end_offset();
     let answer = client.fetch(end, 3_000, None);
@@ -159,7 +159,7 @@ fn a_quiet_quorum_keeps_its_leader() {
     assert_eq!(trio.view(active).term, term);
 }
 
-/// What the files of an only voter can have become, and what it says of it.
+/// Each kind of damage to a single voter's files must produce an error.
 #[test]
 fn a_damaged_file_of_an_only_voter_is_told_and_not_waited_for() {
     let log = format!("{:020}.log", 0);
@@ -174,8 +174,8 @@ fn a_damaged_file_of_an_only_voter_is_told_and_not_waited_for() {
     for (name, damage, says) in [
         (&*log, empty, "the metadata log is empty"),
         (&*log, directory, ""),
-        (VOTE, empty, "the vote makes no sense"),
-        (VOTE, no_text, "the vote makes no sense"),
+        (VOTE, empty, "the vote cannot be decoded"),
+        (VOTE, no_text, "the vote cannot be decoded"),
         (VOTE, directory, ""),
     ] {
         let dir = tempfile::tempdir().unwrap();

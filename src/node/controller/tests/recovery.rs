@@ -18,7 +18,7 @@ use crate::wire::{
     parse_request,
 };
 
-/// What a broker answers.
+/// The log state that a broker reports.
 #[derive(Clone, Copy)]
 struct Log {
     broker_epoch: i64,
@@ -54,7 +54,7 @@ impl Broker {
         change(&mut self.log.lock().unwrap());
     }
 
-    /// A new process; whether it knows what it held before is its word.
+    /// Registers a new process. `previous_epoch` says whether its last shutdown was clean.
     fn register(&self, client: &mut Client, incarnation: u8, previous_epoch: i64) -> i64 {
         let request = registration(self.id, incarnation)
             .with_listeners(listener(self.port))
@@ -93,8 +93,8 @@ fn serve(mut stream: TcpStream, log: &Mutex<Log>) -> std::io::Result<()> {
     }
 }
 
-/// Three brokers, a topic of theirs, and then every process gone without a trace of a clean end:
-/// ISR and ELR are empty, all three are last known members, all are fenced.
+/// Creates a topic on three brokers and restarts them all uncleanly. The ISR and ELR end up empty,
+/// and all three are fenced last known members.
 fn lose_everybody(client: &mut Client, brokers: &[Broker], strategy: &str) -> (TopicId, Vec<i64>) {
     let mut epochs = Vec::new();
     for broker in brokers {
@@ -157,7 +157,8 @@ fn balanced_recovery_elects_the_best_log_and_survives_a_controller_restart() {
     for (broker, (written, end)) in brokers.iter().zip([(0, 50), (1, 20), (1, 30)]) {
         broker.set(|log| (log.written, log.end, log.leader_epoch) = (written, end, leader_epoch));
     }
-    // Two answer of an older state: the recovery has to wait for them, across a restart.
+    // Two brokers respond with stale epochs, so the recovery must wait for them, even across a
+    // restart.
     brokers[0].set(|log| log.broker_epoch -= 1);
     brokers[2].set(|log| log.leader_epoch -= 1);
     unfence_all(&mut client, &brokers, &epochs);

@@ -35,7 +35,7 @@ fn a_lone_voter_purges_its_log_and_restarts_from_the_snapshot() {
     });
     let before = client.metadata();
     assert_eq!(before.brokers().count(), usize::try_from(brokers).unwrap());
-    // Some records have been in the log only before the snapshot: nobody can go on from there.
+    // An offset inside the snapshot cannot be fetched.
     let answer = client.fetch(Offset(1), 0, None);
     assert_eq!(answer.error, ErrorCode::OffsetOutOfRange);
     process.stop();

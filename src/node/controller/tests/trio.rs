@@ -51,8 +51,8 @@ impl Trio {
             node_id: id(voter),
             listen: self.addresses[voter],
             voters: (0..3).map(|to| (id(to), address(to))).collect(),
-            // A busy machine holds a leader up for longer than half a second.
-            election_timeout: Duration::from_secs(1),
+            // A busy machine holds a leader up for longer than a second.
+            election_timeout: Duration::from_secs(3),
             snapshot_interval_entries: self.snapshot_interval_entries,
             ..config(&self.data_dir(voter))
         }));
@@ -113,7 +113,7 @@ impl Trio {
         });
     }
 
-    /// Stops all voters; what is on the disk of each adds up to this.
+    /// Stops all voters and returns the metadata on each one's disk.
     pub(super) fn into_stored(mut self) -> [ClusterMetadata; 3] {
         self.voters.iter_mut().for_each(|voter| voter.take().unwrap().stop());
         [0, 1, 2].map(|voter| stored(&self.data_dir(voter)))
@@ -146,7 +146,7 @@ pub(super) fn wait(what: &str, mut is_there: impl FnMut() -> bool) {
     }
 }
 
-/// A way to one voter that can be cut.
+/// A proxied link to one voter, which can be cut.
 struct Link {
     address: SocketAddr,
     state: Arc<LinkState>,

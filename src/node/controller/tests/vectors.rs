@@ -1,6 +1,5 @@
-//! The conformance scenarios whose start a cluster can be brought to, through real requests to a
-//! running controller: brokers register, a topic is created, its ISR changes, then the events.
-//! Epochs are compared by how far they moved, because a real start has its own.
+//! Runs the conformance vectors against a real controller, where requests can reach their initial
+//! state. Epochs are compared by their increase, since the real initial values differ.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +13,7 @@ use crate::types::{BrokerId, Compat, ErrorCode, TopicId};
 
 const SHARED: &str = include_str!("../../../../fixtures/vectors/kip966.json");
 const OWN: &str = include_str!("../../../../fixtures/vectors/kip966-own.json");
-/// Fewer would mean that the way to their starts broke.
+/// If fewer vectors run, setting up their initial state has broken.
 const RUN_MIN: usize = 40;
 /// Added to an epoch that a scenario wants to be wrong.
 const WRONG: i64 = 1_000_000;
@@ -43,7 +42,7 @@ fn scenarios_hold_through_real_requests() {
 struct Cluster {
     client: Client,
     topic: TopicId,
-    /// Of registered brokers.
+    /// The epoch of each registered broker.
     epochs: BTreeMap<i32, i64>,
     incarnations: u8,
     start: PartitionRegistration,
@@ -89,7 +88,7 @@ fn scenario(vector: &Value, compat: Compat) -> Option<Result<(), String>> {
     outcome
 }
 
-/// Starts with a leader in an ISR of live brokers, and without memories of earlier ones.
+/// Whether the initial state has a leader, an ISR of live brokers and no earlier history.
 fn is_reachable(given: &Value) -> bool {
     let plain = ["adding", "removing", "recovery", "metadataVersion", "lastKnownLivenessCheck"];
     let isr = ids(&given["isr"]);

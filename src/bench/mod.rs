@@ -1,0 +1,6 @@
+//! Benchmarks of single components: the controller, the driver, the log writer and the journal.
+
+pub mod controller;
+pub(crate) mod driver;
+pub mod floor;
+pub(crate) mod journal;

@@ -1,0 +1,158 @@
+//! `ackmark survey`: what this machine does, on one screen and one page.
+
+mod flags;
+
+use std::path::PathBuf;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime};
+
+use clap::Args;
+
+use self::flags::{NeedFlags, TuningFlags};
+use super::exit::{Exit, Failure};
+use super::{print, run, say, signals};
+use crate::config::hosts::HostFile;
+use crate::config::units::{duration_from_str, show_duration};
+use crate::results::schema::RunResult;
+use crate::results::{folder, time};
+use crate::scenario::reason::with_sources;
+use crate::survey::need;
+use crate::survey::run::{BUDGETS, Options, Outcome, Request, SurveyError};
+use crate::survey::schedule::Step;
+use crate::survey::stored::{self, Record};
+use crate::survey::{self, questions, screen};
+
+/// Start here: measure what durability and replication cost on this machine, and what limits it
+#[derive(Debug, Args)]
+pub struct SurveyArguments {
+    /// Directories on the disks to measure. The three brokers take them in turn; a fourth is the
+    /// controller's. Everything written there is deleted
+    #[arg(value_name = "DIR", required_unless_present = "hosts", num_args = 1..=4)]
+    directories: Vec<PathBuf>,
+    /// Run the nodes over ssh on the hosts in this file and measure their disks instead of DIR; the
+    /// load generator stays here
+    #[arg(long, value_name = "HOSTS.toml")]
+    hosts: Option<PathBuf>,
+    /// Total time, 10s to 2h. From 10m on, many partitions and steady state are included
+    #[arg(long, value_name = "TIME", default_value = "3m", value_parser = budget)]
+    budget: Duration,
+    /// Directory for the page (OUT/survey/TIME) and the results (OUT/WORKLOAD/TIME)
+    #[arg(long, value_name = "OUT", default_value = "results")]
+    out: PathBuf,
+    /// Use the latency loads of an earlier survey, so that the results can be compared
+    #[arg(long, value_name = "SURVEY")]
+    rates_from: Option<PathBuf>,
+    /// Spend the budget on these measurements only, separated by commas
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', ignore_case = true)]
+    only: Vec<Step>,
+    /// Print the plan without writing anything: CPUs per role, sizes, bytes and time
+    #[arg(long, conflicts_with = "hosts")]
+    dry_run: bool,
+    #[command(flatten)]
+    need: NeedFlags,
+    #[command(flatten)]
+    tuning: TuningFlags,
+}
+
+fn budget(text: &str) -> Result<Duration, String> {
+    let budget = duration_from_str(text)?;
+    BUDGETS.contains(&budget).then_some(budget).ok_or_else(|| "must be 10s to 2h".to_owned())
+}
+
+/// `ackmark survey`
+pub fn run(arguments: &SurveyArguments) -> Result<Exit, Failure> {
+    let interrupt = signals::stop_flag()?;
+    let request = request(arguments)?;
+    if arguments.dry_run {
+        print(&survey::run::preview::preview(&request).map_err(failure)?)?;
+        return Ok(Exit::Done);
+    }
+    folder::prepare(&arguments.out, stored::NAME).map_err(|error| Failure::usage(&error))?;
+    let time = time::folder_name(SystemTime::now());
+    let Outcome { mut survey, workloads, error } =
+        survey::run::run(&request, &interrupt, &say).map_err(failure)?;
+    let is_interrupted = interrupt.load(Ordering::Relaxed);
+    if survey.is_empty() {
+        return Err(error.map_or_else(|| nothing_measured(request.budget, is_interrupted), failure));
+    }
+    let summary = questions::answer(&survey);
+    say("");
+    let printed = print(&screen::render(&survey, &summary));
+    let saved = survey.save(&arguments.out, &time, &summary, &workloads);
+    let is_saved = saved.is_ok();
+    let saved = saved.or_else(|error| {
+        say(&format!("ackmark: {}", with_sources(&error)));
+        survey.save(&std::env::temp_dir().join("ackmark-results"), &time, &summary, &workloads)
+    });
+    let page = saved.map_err(|error| Failure::failed(&error))?.join(stored::PAGE_FILE);
+    say(&format!("Details: {}", page.display()));
+    printed?;
+    let violations: Vec<String> = survey.results.iter().flat_map(RunResult::violations).collect();
+    violations.iter().for_each(|sentence| say(&format!("data is wrong: {sentence}")));
+    let verdict = summary.verdict.map(|it| it.outcome);
+    match error {
+        _ if !violations.is_empty() => Ok(Exit::DataWrong),
+        _ if is_interrupted => Ok(Exit::Interrupted),
+        Some(error) => Err(Failure::failed(&error)),
+        None if !is_saved => Ok(Exit::Invalid),
+        // Records that fail under the needed load are part of the verdict.
+        None if verdict == Some(need::Outcome::Fails) => Ok(Exit::Short),
+        None if verdict == Some(need::Outcome::Inconclusive) => Ok(Exit::Inconclusive),
+        None if verdict.is_some() || survey.results.iter().all(RunResult::is_valid) => {
+            Ok(Exit::Done)
+        }
+        None => Ok(Exit::Invalid),
+    }
+}
+
+fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
+    let SurveyArguments { directories, budget, rates_from, only, need, tuning, .. } = arguments;
+    let earlier = rates_from.as_ref().map(|path| Record::load(path).map(|it| (path.clone(), it)));
+    let options = tuning.options(need.need()?);
+    let hosts = arguments.hosts.as_deref().map(HostFile::from_file).transpose();
+    let hosts = hosts.map_err(|error| Failure::usage(&error))?;
+    if hosts.is_some() && !directories.is_empty() {
+        say("DIR is not measured: with --hosts, the disks are those under `data` in its file.");
+    }
+    let mut steps = Step::within(*budget);
+    // The distance between hosts is real, and one that the user sets is in every figure.
+    let has_distance = hosts.is_some() || options.settings.contains_key("zone_rtt");
+    steps.retain(|step| !has_distance || *step != Step::Distance);
+    Ok(Request {
+        directories: match hosts {
+            Some(_) => vec![directories.first().cloned().unwrap_or_else(std::env::temp_dir)],
+            None => directories.clone(),
+        },
+        budget: *budget,
+        steps: match (&options.need, only.is_empty()) {
+            (Some(_), _) => Step::OF_NEED.into(),
+            (None, true) => steps,
+            (None, false) => only.clone(),
+        },
+        earlier: earlier.transpose().map_err(|error| Failure::usage(&error))?,
+        executable: run::executable()?,
+        options: Options { hosts, ..options },
+    })
+}
+
+fn nothing_measured(budget: Duration, is_interrupted: bool) -> Failure {
+    if is_interrupted {
+        let message = "interrupted before the first measurement ended".to_owned();
+        return Failure { exit: Exit::Interrupted, message };
+    }
+    let budget = show_duration(budget);
+    Failure::invalid(format!("--budget {budget}: too small for one measurement on this machine"))
+}
+
+fn failure(error: SurveyError) -> Failure {
+    match error {
+        SurveyError::Run(error) => run::failure(error),
+        SurveyError::Directory(_)
+        | SurveyError::NoDirectory(_)
+        | SurveyError::Workload(_)
+        | SurveyError::NoDirect(..)
+        | SurveyError::ProbeWear(_)
+        | SurveyError::Wear(..) => Failure::usage(&error),
+        SurveyError::Probe(_) | SurveyError::Delete(..) => Failure::failed(&error),
+    }
+}

@@ -1,0 +1,79 @@
+//! The engines of a workload. `Matrix::engines` holds their [`Engine::kind`]s, and the later
+//! settings hold the engines themselves in the same order.
+
+use super::Workload;
+use crate::config::cells::Cell;
+use crate::types::{Engine, EngineKind};
+
+impl Workload {
+    /// The same cells on one engine: `--engine`.
+    pub fn on_engine(mut self, engine: EngineKind) -> Workload {
+        self.set_engines(&[Engine::of(engine, None)]);
+        self
+    }
+
+    pub(crate) fn set_engines(&mut self, engines: &[Engine]) {
+        self.matrix.engines = engines.iter().map(|it| it.kind()).collect();
+        self.cluster.set_engines(engines);
+    }
+
+    /// Whether the engine was chosen, as opposed to left to what the brokers' hosts allow.
+    pub(crate) fn names_engine(&self) -> bool {
+        !self.cluster.later_settings().engines.is_empty()
+            || self.matrix.engines != [EngineKind::Uring]
+    }
+
+    pub(crate) fn engines(&self) -> impl Iterator<Item = Engine> {
+        let kinds = self.matrix.engines.iter().enumerate();
+        kinds.map(|(position, kind)| self.cluster.engine_at(position, *kind))
+    }
+
+    pub(crate) fn engine_of(&self, cell: &Cell) -> Engine {
+        let groups = self.group.as_ref().map_or(1, |it| it.varied.groups(it.group).len());
+        let (systems, engines) = (self.matrix.systems.len(), self.matrix.engines.len());
+        // Only the system varies more slowly than the engine.
+        let cells_each = groups * self.matrix.cell_count() / (systems * engines);
+        self.cluster.engine_at(cell.index / cells_each % engines, cell.engine)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    fn read(keys: &str) -> Result<Workload, String> {
+        Workload::from_text(Path::new("w"), &format!("name = 'w'\n{keys}"))
+            .map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn each_engine_has_a_cluster_of_its_own() {
+        for other in ["acks = [1, 'all']", "policy = ['eager', 'coop-deferred']\n[group]"] {
+            let workload =
+                read(&format!("[matrix]\nengine = ['epoll', 'uring', 'glommio']\n{other}"))
+                    .unwrap();
+            let engines = |cells: &[Cell]| {
+                Vec::from_iter(cells.iter().map(|it| workload.engine_of(it).name()))
+            };
+            let blocks = Vec::from_iter(workload.blocks().iter().map(|it| engines(&it.cells)));
+            assert_eq!(blocks, [["epoll"; 2], ["uring"; 2], ["glommio"; 2]]);
+        }
+        assert!(
+            read("matrix.engine = ['epoll', 'epoll']").unwrap_err().ends_with("is listed twice")
+        );
+    }
+
+    #[test]
+    fn the_default_engine_can_be_named_and_a_program_s_choice_wins() {
+        assert!(!read("").unwrap().names_engine());
+        assert!(read("").unwrap().on_engine(EngineKind::Uring).names_engine());
+        assert!(read("cluster.engine = 'uring'").unwrap().names_engine());
+        let mut workload = read("cluster.engine = 'epoll'").unwrap();
+        assert!(workload.engines().eq([Engine::Epoll]));
+        assert!(workload.clone().on_engine(EngineKind::Uring).engines().eq([Engine::Uring]));
+        workload.matrix.engines = vec![EngineKind::Glommio];
+        assert!(workload.engines().eq([Engine::Glommio]));
+    }
+}

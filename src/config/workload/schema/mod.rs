@@ -1,0 +1,100 @@
+//! The JSON Schema of a workload file, so that editors complete and check it while it is written.
+//!
+//! Holds no rule of its own: it is the tables that the reader reads by, and the tests below hold
+//! its keys and bounds to what [`super::raw`] accepts. What two keys must be to each other is
+//! beyond a schema; the reader says that.
+
+use serde_json::{Map, Value, json};
+
+use crate::experiment::values::{Values, time, time_above_zero, with};
+use crate::experiment::{self, keys};
+
+use super::fault::WORDS;
+use super::{GroupEventKind, MemberRole};
+
+/// The schema, as draft 7: the latest that all TOML editors know.
+pub fn json_schema() -> Value {
+    let described = |schema: Value, about: &str| with(schema, [("description", about.into())]);
+    let name = json!({
+        "type": "string",
+        "pattern": "^[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}$",
+    });
+    let faults_about = "Faults to inject during each cell's measured part.";
+    let group_events_about = "Membership changes of the consumer group.";
+    let mut properties = Map::from_iter([
+        ("name".to_owned(), described(name, "Names the result folder.")),
+        ("fault".to_owned(), described(faults(), faults_about)),
+        ("group_event".to_owned(), described(group_events(), group_events_about)),
+    ]);
+    for table in experiment::tables() {
+        properties.insert(table.name.to_owned(), described(keys::schema(table.rows), table.about));
+    }
+    json!({
+        "$schema": "http://json-schema.org/draft-07/schema#",
+        "title": "ackmark workload",
+        "description": "A cluster, a load, and a matrix of what is varied.",
+        "type": "object",
+        "required": ["name"],
+        "additionalProperties": false,
+        "properties": properties,
+    })
+}
+
+/// None of a fault's keys has a default.
+fn faults() -> Value {
+    let kinds = WORDS.map(|(name, _)| name);
+    let target = "A node: broker-1, leader, follower, any-broker, controller-100, \
+                  active-controller, standby-controller, group-coordinator; for kill, pause and stop \
+                  also group-leader and group-member. For cut and delay a link: \"A -> B\" or \
+                  \"A <-> B\", where one may be all; for cut-heartbeats one from a broker to a \
+                  controller.";
+    let to = "The topic's min.insync.replicas meanwhile, for min-isr, 1 to the replication factor; \
+              the cluster's eligible.leader.replicas.version, for elr-level, from 0.";
+    let above_zero = || time_above_zero().schema();
+    let keys = [
+        ("kind", "The kind of fault.", json!({ "type": "string", "enum": kinds })),
+        ("target", target, json!({ "type": "string" })),
+        ("at", "First occurrence, from the start of the measured part.", time().schema()),
+        ("every", "The interval between occurrences; longer than for.", above_zero()),
+        ("for", "The duration; by default until the load ends.", above_zero()),
+        ("by", "The added latency, for delay, slow-sync and bucket-slow.", above_zero()),
+        ("to", to, json!({ "type": "integer", "minimum": 0, "maximum": 64 })),
+    ];
+    several(keys.into(), &["kind", "target", "at"])
+}
+
+fn group_events() -> Value {
+    let kinds = GroupEventKind::ALL.map(|(name, _)| name);
+    let roles = MemberRole::ALL.map(|(name, _)| name);
+    let keys = [
+        ("kind", "The kind of membership change.", json!({ "type": "string", "enum": kinds })),
+        ("target", "The member; not for join and rolling events.", json!({ "enum": roles })),
+        (
+            "count",
+            "The number of members.",
+            json!({ "type": "integer", "minimum": 1, "maximum": 1000 }),
+        ),
+        ("at", "First occurrence, from the start of the measured part.", time().schema()),
+        ("every", "The interval between members; by default none.", time().schema()),
+        ("for", "How long each is away or paused.", time_above_zero().schema()),
+    ];
+    several(keys.into(), &["kind", "at"])
+}
+
+/// The schema of tables of which there may be several.
+fn several(keys: Vec<(&str, &str, Value)>, required: &[&str]) -> Value {
+    let describe = |(key, meaning, schema): (&str, &str, Value)| {
+        (key.to_owned(), with(schema, [("description", meaning.into())]))
+    };
+    let properties: Map<String, Value> = keys.into_iter().map(describe).collect();
+    let table = json!({
+        "type": "object",
+        "additionalProperties": false,
+        "properties": properties,
+        "required": required,
+    });
+    json!({ "type": "array", "items": table })
+}
+
+#[cfg(test)]
+mod tests;

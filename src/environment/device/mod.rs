@@ -1,0 +1,308 @@
+//! The block device behind a directory: what it is, how the kernel drives it, what it was sent.
+
+mod stack;
+pub(super) mod telemetry;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use self::stack::{Sysfs, file_name, members, whole_device};
+use super::filesystem::{MOUNTS, device_number};
+use super::text::{self, chosen};
+
+const WRITE_THROUGH: &str = "write through";
+const PARAVIRTUAL_DRIVERS: [&str; 6] =
+    ["virtio_blk", "virtio_scsi", "xen_blkfront", "vbd", "hv_storvsc", "vmw_pvscsi"];
+/// Disks behind an emulated SCSI or SATA adapter, which has the driver of a real one.
+const EMULATED_MODELS: [&str; 4] =
+    ["QEMU HARDDISK", "VBOX HARDDISK", "Virtual disk", "VMware Virtual S"];
+
+/// Facts about a block device from /sys; `None` means not told.
+///
+/// Driver, model and firmware of a mapped, RAID or multipath device are those of the drives at the
+/// bottom of its stack, separated by commas where they differ.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeviceFacts {
+    /// Kernel name of the whole device, such as `nvme0n1`.
+    pub name: String,
+    /// Kernel name of the partition the file system is on, if it is one.
+    pub partition: Option<String>,
+    /// Kernel driver, such as `nvme` or `virtio_blk`.
+    pub driver: Option<String>,
+    /// Model, as the device says.
+    pub model: Option<String>,
+    /// Firmware revision, as the device says.
+    pub firmware: Option<String>,
+    /// Devices below a mapped or RAID device.
+    pub below: Vec<String>,
+    /// What the kernel calls rotational. Virtual disks say `true` whatever is below them.
+    pub rotational: Option<bool>,
+    /// I/O scheduler in force.
+    pub scheduler: Option<String>,
+    /// `write back` (a volatile cache, flushed on demand) or `write through` (flushes are dropped).
+    pub write_cache: Option<String>,
+    /// Whether a single write can force itself to the medium.
+    pub force_unit_access: Option<bool>,
+    /// Smallest addressable unit.
+    pub logical_block_bytes: Option<u64>,
+    /// Smallest unit written without a read first.
+    pub physical_block_bytes: Option<u64>,
+    /// Largest write that power loss cannot tear, by the device's word; 0 if it gives none.
+    pub atomic_write_bytes_max: Option<u64>,
+    /// Requests the queue takes.
+    pub request_count_max: Option<u64>,
+    /// Largest request.
+    pub request_kibibytes_max: Option<u64>,
+    /// Latency target of write-back throttling in microseconds; 0 is off.
+    pub writeback_throttle_us: Option<u64>,
+    /// Request merging: 0 all, 1 simple, 2 none.
+    pub no_merges: Option<u64>,
+    /// Where completions run: 0 anywhere, 1 the submitter's group, 2 its CPU.
+    pub completion_affinity: Option<u64>,
+    /// Whether completions are polled for.
+    pub polled: Option<bool>,
+}
+
+impl DeviceFacts {
+    /// The device under `directory`; `None` if its file system has none of its own (memory, overlay,
+    /// network) or /sys does not know it.
+    pub fn capture(directory: &Path) -> Option<DeviceFacts> {
+        let node = device_node(directory)?;
+        Some(DeviceFacts::from_node(Sysfs::mounted(), &node))
+    }
+
+    fn from_node(sysfs: Sysfs<'_>, node: &Path) -> DeviceFacts {
+        let (whole, partition) = whole_device(node);
+        let queue = |name: &str| text::read(whole.join("queue").join(name));
+        let number = |name: &str| queue(name).and_then(|value| value.parse().ok());
+        let flag = |name: &str| text::read_flag(whole.join("queue").join(name));
+        let drives = sysfs.drives(&whole).unwrap_or_default();
+        DeviceFacts {
+            name: file_name(&whole),
+            partition,
+            driver: distinct(&drives, driver),
+            model: distinct(&drives, |drive| text::read(drive.join("device/model"))),
+            firmware: distinct(&drives, |drive| text::read(drive.join("device/firmware_rev"))),
+            below: members(&whole),
+            rotational: flag("rotational"),
+            scheduler: queue("scheduler").and_then(|text| chosen(&text).map(str::to_owned)),
+            write_cache: queue("write_cache"),
+            force_unit_access: flag("fua"),
+            logical_block_bytes: number("logical_block_size"),
+            physical_block_bytes: number("physical_block_size"),
+            atomic_write_bytes_max: number("atomic_write_unit_max_bytes"),
+            request_count_max: number("nr_requests"),
+            request_kibibytes_max: number("max_sectors_kb"),
+            writeback_throttle_us: number("wbt_lat_usec"),
+            no_merges: number("nomerges"),
+            completion_affinity: number("rq_affinity"),
+            polled: flag("io_poll"),
+        }
+    }
+
+    /// The same facts as a JSON object.
+    pub fn to_json(&self) -> Value {
+        json!({
+            "name": self.name,
+            "partition": text::json(self.partition.clone()),
+            "driver": text::json(self.driver.clone()),
+            "model": text::json(self.model.clone()),
+            "firmware": text::json(self.firmware.clone()),
+            "below": self.below,
+            "rotational": text::json(self.rotational),
+            "scheduler": text::json(self.scheduler.clone()),
+            "write_cache": text::json(self.write_cache.clone()),
+            "force_unit_access": text::json(self.force_unit_access),
+            "logical_block_bytes": text::json(self.logical_block_bytes),
+            "physical_block_bytes": text::json(self.physical_block_bytes),
+            "atomic_write_bytes_max": text::json(self.atomic_write_bytes_max),
+            "request_count_max": text::json(self.request_count_max),
+            "request_kibibytes_max": text::json(self.request_kibibytes_max),
+            "writeback_throttle_us": text::json(self.writeback_throttle_us),
+            "no_merges": text::json(self.no_merges),
+            "completion_affinity": text::json(self.completion_affinity),
+            "polled": text::json(self.polled),
+        })
+    }
+
+    /// Whether the kernel sends this device no flushes because it claims to have no volatile cache.
+    pub fn drops_flushes(&self) -> bool {
+        self.effective_write_cache().as_deref() == Some(WRITE_THROUGH)
+    }
+
+    /// The cache mode that decides whether flushes reach a drive. md always says `write back`, but
+    /// the kernel drops the flushes that it passes to `write through` members.
+    pub(super) fn effective_write_cache(&self) -> Option<String> {
+        self.write_cache_in(Sysfs::mounted())
+    }
+
+    fn write_cache_in(&self, sysfs: Sysfs<'_>) -> Option<String> {
+        let stacked = sysfs.by_name(&self.name).filter(|_| !self.below.is_empty());
+        let drives = stacked.and_then(|whole| sysfs.drives(&whole)).unwrap_or_default();
+        distinct(&drives, |drive| text::read(drive.join("queue/write_cache")))
+            .filter(|mode| mode == WRITE_THROUGH)
+            .or_else(|| self.write_cache.clone())
+    }
+
+    /// Whether a hypervisor or another layer of software stands for the medium.
+    pub fn is_virtual(&self) -> bool {
+        self.is_virtual_in(Sysfs::mounted())
+    }
+
+    fn is_virtual_in(&self, sysfs: Sysfs<'_>) -> bool {
+        let software = ["loop", "zram", "nbd", "rbd", "ram"];
+        let lists = |fact: &Option<String>, known: &[&str]| {
+            fact.iter().flat_map(|all| all.split(", ")).any(|it| known.contains(&it))
+        };
+        let scsi = sysfs.by_name(&self.name).filter(|_| lists(&self.driver, &["sd"]));
+        let drives = scsi.and_then(|whole| sysfs.drives(&whole)).unwrap_or_default();
+        let mut names = self.below.iter().chain([&self.name]);
+        lists(&self.driver, &PARAVIRTUAL_DRIVERS)
+            || lists(&self.model, &EMULATED_MODELS)
+            || drives.iter().any(|drive| has_paravirtual_adapter(drive))
+            || names.any(|name| software.iter().any(|prefix| name.starts_with(prefix)))
+    }
+
+    /// Whether it is an NVMe namespace, or is built of nothing else.
+    pub fn is_nvme(&self) -> bool {
+        self.name.starts_with("nvme") || self.driver.as_deref() == Some("nvme")
+    }
+}
+
+/// What a device was sent since boot (/sys/block/NAME/stat).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DeviceCounters {
+    /// Writes completed.
+    pub writes: u64,
+    /// Bytes written.
+    pub written_bytes: u64,
+    /// Time all writes together took.
+    pub write_time: Duration,
+    /// Flushes completed; `None` on kernels before 5.5.
+    pub flushes: Option<u64>,
+    /// Time all flushes together took.
+    pub flush_time: Option<Duration>,
+}
+
+impl DeviceCounters {
+    /// Reads the counters of the whole device under `directory`; `None` as for
+    /// [`DeviceFacts::capture`].
+    pub fn sample(directory: &Path) -> Option<DeviceCounters> {
+        DeviceCounters::from_node(Sysfs::mounted(), &device_node(directory)?)
+    }
+
+    /// Writes are counted at the top of a stack, so that mirroring does not multiply them. Only
+    /// the drives at its bottom count flushes.
+    fn from_node(sysfs: Sysfs<'_>, node: &Path) -> Option<DeviceCounters> {
+        let (whole, _) = whole_device(node);
+        let drives = sysfs.drives(&whole).and_then(DeviceCounters::total);
+        Some(DeviceCounters {
+            flushes: drives.and_then(|drives| drives.flushes),
+            flush_time: drives.and_then(|drives| drives.flush_time),
+            ..DeviceCounters::total(sysfs.paths(&whole))?
+        })
+    }
+
+    /// Flushes are unknown if one of the devices keeps no statistics.
+    fn total(devices: impl IntoIterator<Item = PathBuf>) -> Option<DeviceCounters> {
+        let read = |device: PathBuf| {
+            let counters = DeviceCounters::parse(&text::read(device.join("stat"))?)?;
+            let counts = text::read_flag(device.join("queue/iostats")) != Some(false);
+            Some(DeviceCounters { flushes: counters.flushes.filter(|_| counts), ..counters })
+        };
+        let all: Vec<DeviceCounters> = devices.into_iter().map(read).collect::<Option<_>>()?;
+        Some(DeviceCounters {
+            writes: all.iter().map(|one| one.writes).sum(),
+            written_bytes: all.iter().map(|one| one.written_bytes).sum(),
+            write_time: all.iter().map(|one| one.write_time).sum(),
+            flushes: all.iter().map(|one| one.flushes).sum(),
+            flush_time: all.iter().map(|one| one.flush_time).sum(),
+        })
+    }
+
+    /// Fields as in the kernel's `block/stat.rst`: 5 writes, 7 sectors of 512 bytes, 8
+    /// milliseconds; 16 flushes, 17 milliseconds.
+    pub(super) fn parse(stat: &str) -> Option<DeviceCounters> {
+        let fields: Vec<u64> =
+            stat.split_whitespace().map(str::parse).collect::<Result<_, _>>().ok()?;
+        let at = |index: usize| fields.get(index).copied();
+        Some(DeviceCounters {
+            writes: at(4)?,
+            written_bytes: at(6)? * 512,
+            write_time: Duration::from_millis(at(7)?),
+            flushes: at(15),
+            flush_time: at(16).map(Duration::from_millis),
+        })
+    }
+
+    /// What was sent between `earlier` and this sample.
+    pub fn since(&self, earlier: &DeviceCounters) -> DeviceCounters {
+        let both = |now: Option<u64>, then: Option<u64>| Some(now?.saturating_sub(then?));
+        DeviceCounters {
+            writes: self.writes.saturating_sub(earlier.writes),
+            written_bytes: self.written_bytes.saturating_sub(earlier.written_bytes),
+            write_time: self.write_time.saturating_sub(earlier.write_time),
+            flushes: both(self.flushes, earlier.flushes),
+            flush_time: self
+                .flush_time
+                .zip(earlier.flush_time)
+                .map(|(now, then)| now.saturating_sub(then)),
+        }
+    }
+
+    /// The same counters as a JSON object.
+    pub fn to_json(&self) -> Value {
+        let milliseconds = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        json!({
+            "writes": self.writes,
+            "written_bytes": self.written_bytes,
+            "write_time_ms": milliseconds(self.write_time),
+            "flushes": text::json(self.flushes),
+            "flush_time_ms": text::json(self.flush_time.map(milliseconds)),
+        })
+    }
+}
+
+/// The device's folder below /sys, with links resolved. Device numbers with major 0 are anonymous:
+/// the file system has no block device of its own.
+fn device_node(directory: &Path) -> Option<PathBuf> {
+    let (major, minor) = device_number(directory)?;
+    if major == 0 {
+        return device_by_mount(directory);
+    }
+    Sysfs::mounted().by_number(major, minor)
+}
+
+/// btrfs and others use anonymous numbers though the mount names a device.
+fn device_by_mount(directory: &Path) -> Option<PathBuf> {
+    let mounts = text::read(MOUNTS)?;
+    let mount = super::filesystem::mount_of(&mounts, &directory.canonicalize().ok()?)?;
+    Sysfs::mounted().by_source(&mount.source)
+}
+
+/// The different values of a fact among `drives`; `None` unless each has one.
+fn distinct(drives: &BTreeSet<PathBuf>, fact: impl Fn(&Path) -> Option<String>) -> Option<String> {
+    let values: BTreeSet<String> = drives.iter().map(|drive| fact(drive)).collect::<Option<_>>()?;
+    (!values.is_empty()).then(|| Vec::from_iter(values).join(", "))
+}
+
+/// An NVMe namespace's `device` is its controller, whose own `device` carries the driver. A fabrics
+/// controller has no such link.
+fn driver(drive: &Path) -> Option<String> {
+    let links = ["device/driver", "device/device/driver"];
+    match links.iter().find_map(|link| std::fs::read_link(drive.join(link)).ok()) {
+        Some(driver) => Some(file_name(&driver)),
+        None => file_name(drive).starts_with("nvme").then(|| "nvme".to_owned()),
+    }
+}
+
+/// The driver of every SCSI disk is `sd`. Its adapter is one of the devices above it.
+fn has_paravirtual_adapter(drive: &Path) -> bool {
+    let mut drivers = drive.ancestors().filter_map(|it| std::fs::read_link(it.join("driver")).ok());
+    drivers.any(|driver| PARAVIRTUAL_DRIVERS.contains(&file_name(&driver).as_str()))
+}

@@ -1,0 +1,133 @@
+//! The noise of a series of logarithms: its size at each run, and a second mode.
+//!
+//! Both are found from the differences between consecutive runs, of which a step changes only one.
+
+use std::f64::consts::SQRT_2;
+
+use super::changes::{SEGMENT_MIN, median};
+
+/// A normal distribution's standard deviation over its median absolute deviation.
+pub(super) const NORMAL_PER_MEDIAN_DEVIATION: f64 = 1.4826;
+/// The histograms' resolution.
+pub(super) const NOISE_MIN: f64 = 0.001;
+/// The sizes of noise that are tried. Each is the previous one times the square root of two.
+const SIZES: usize = 21;
+/// Costs are in squared standard deviations. A step or a spike costs at most this much.
+const OUTLIER_COST: f64 = 9.0;
+/// The cost of a change of the noise's size.
+const CHANGE_COST: f64 = 22.0;
+/// Fewest switches between two modes; fewer may be regressions and their fixes.
+const SWITCHES_MIN: usize = 8;
+/// The least gap between two modes, in standard deviations of a difference within one.
+const GAP_DEVIATIONS: f64 = 4.0;
+/// A stay in the rarer mode is a level if it is this many times as long as the median stay.
+const STAY_FACTOR: f64 = 10.0;
+
+/// The standard deviation at each run. `logs` has at least two values.
+pub(super) fn deviations(logs: &[f64]) -> Vec<f64> {
+    let distances = distances(logs);
+    let misfits = Vec::from_iter(distances.iter().map(|distance| misfits(*distance)));
+    let path = cheapest_path(distances.len(), SIZES, &|at, from, to| {
+        misfits[at][to] + if from == to { 0.0 } else { CHANGE_COST }
+    });
+    let mut between = Vec::new();
+    for period in path[1..].chunk_by(|a, b| a == b) {
+        let (start, end) = (between.len(), between.len() + period.len());
+        between.resize(end, typical(&logs[start..=end]).max(NOISE_MIN));
+    }
+    let of_run =
+        |run: usize| f64::max(between[run.saturating_sub(1)], between[run.min(between.len() - 1)]);
+    (0..logs.len()).map(of_run).collect()
+}
+
+/// Twice the negative log-likelihood of a difference under each size of noise.
+fn misfits(distance: f64) -> [f64; SIZES] {
+    // Equal values come from rounding as often as from a quiet machine.
+    if distance == 0.0 {
+        return [0.0; SIZES];
+    }
+    std::array::from_fn(|index| {
+        let size = NOISE_MIN * SQRT_2.powi(index as i32);
+        let as_outlier = OUTLIER_COST + 2.0 * distance.max(size).ln();
+        as_outlier.min((distance / size).powi(2) + 2.0 * size.ln())
+    })
+}
+
+/// The standard deviation of all of `logs`, whatever their steps and spikes.
+pub(super) fn typical(logs: &[f64]) -> f64 {
+    deviation(&distances(logs)) / SQRT_2
+}
+
+/// If the series keeps switching between two modes, moves the rarer one onto the other.
+pub(super) fn in_one_mode(logs: &[f64]) -> Option<Vec<f64>> {
+    let (gap, within) = gap_between_modes(logs)?;
+    let modes = cheapest_path(logs.len() - 1, 2, &|at, from, to| {
+        let unexplained = logs[at + 1] - logs[at] - gap * (to as f64 - from as f64);
+        (unexplained / within).powi(2).min(2.0 * OUTLIER_COST) + from.abs_diff(to) as f64
+    });
+    let stays = Vec::from_iter(modes.chunk_by(|a, b| a == b));
+    let brief = stays.iter().filter(|stay| stay.len() < SEGMENT_MIN).count();
+    if stays.len() <= SWITCHES_MIN || brief < 2 {
+        return None;
+    }
+    let [low, high] = [0, 1].map(|mode| {
+        let own = stays.iter().filter(|stay| stay[0] == mode);
+        median(&Vec::from_iter(own.map(|stay| stay.len() as f64)))
+    });
+    let (rarer, shift) = if high <= low { (1, -gap) } else { (0, gap) };
+    let shifts = stays.iter().flat_map(|stay| {
+        let is_noise = stay[0] == rarer && stay.len() as f64 <= STAY_FACTOR * low.min(high);
+        std::iter::repeat_n(if is_noise { shift } else { 0.0 }, stay.len())
+    });
+    Some(logs.iter().zip(shifts).map(|(log, shift)| log + shift).collect())
+}
+
+/// The common size of the large differences, if they have one, and the deviation of the others.
+fn gap_between_modes(logs: &[f64]) -> Option<(f64, f64)> {
+    let in_order = distances(logs);
+    let mut distances = in_order.clone();
+    distances.sort_unstable_by(f64::total_cmp);
+    let split = |gap: f64| distances.split_at(distances.partition_point(|it| *it < gap / 2.0));
+    let first_guess = *distances.iter().rev().nth(SWITCHES_MIN - 1)?;
+    let gap = (0..3).fold(first_guess, |gap, _| median(split(gap).1));
+    let (small, large) = split(gap);
+    // In a noisy period of a quiet series, the differences beside the large ones are not small.
+    let mixed = in_order.windows(2).filter(|pair| (pair[0] < gap / 2.0) != (pair[1] < gap / 2.0));
+    let beside = Vec::from_iter(mixed.map(|pair| pair[0].min(pair[1])));
+    let within = deviation(small).max(deviation(&beside)).max(NOISE_MIN);
+    let spread = deviation(&Vec::from_iter(large.iter().map(|it| (it - gap).abs())));
+    (gap > GAP_DEVIATIONS * within.max(spread) && spread < 3.0 * within).then_some((gap, within))
+}
+
+fn distances(logs: &[f64]) -> Vec<f64> {
+    logs.windows(2).map(|pair| (pair[1] - pair[0]).abs()).collect()
+}
+
+fn deviation(distances: &[f64]) -> f64 {
+    NORMAL_PER_MEDIAN_DEVIATION * median(distances)
+}
+
+/// Viterbi's algorithm: the `moves + 1` states with the lowest sum of `cost(move, from, to)`.
+fn cheapest_path(
+    moves: usize,
+    states: usize,
+    cost: &dyn Fn(usize, usize, usize) -> f64,
+) -> Vec<usize> {
+    let cheapest = |total: &dyn Fn(usize) -> f64| {
+        let totals = (0..states).map(|state| (total(state), state));
+        totals.min_by(|a, b| a.0.total_cmp(&b.0)).unwrap_or_default()
+    };
+    // After each move and for each state: the lowest total, and the state before.
+    let mut best = vec![vec![(0.0, 0); states]];
+    for at in 0..moves {
+        let next = Vec::from_iter(
+            (0..states).map(|to| cheapest(&|from| best[at][from].0 + cost(at, from, to))),
+        );
+        best.push(next);
+    }
+    let mut path = vec![cheapest(&|state| best[moves][state].0).1; moves + 1];
+    for at in (0..moves).rev() {
+        path[at] = best[at + 1][path[at + 1]].1;
+    }
+    path
+}

@@ -1,0 +1,98 @@
+//! When producers or consumers were held up, from their own timestamps.
+
+use std::ops::Range;
+
+use super::{HoldUp, TIMELINE_STEPS};
+
+/// A record is late if it takes this much longer than twice the usual latency.
+const MARGIN_NS: u64 = 10_000_000;
+
+/// For each batch, from the due time of its oldest record until it arrived or was given up.
+pub(super) struct Waits {
+    /// By their starts.
+    all: Vec<Range<u64>>,
+    /// The unbroken periods in which late records were waiting, in order.
+    periods: Vec<Range<u64>>,
+    threshold_ns: u64,
+    longest_ns: u64,
+}
+
+pub(super) fn length(span: &Range<u64>) -> u64 {
+    span.end.saturating_sub(span.start)
+}
+
+fn decile(mut values: Vec<u64>, tenths: usize) -> Option<u64> {
+    let index = values.len().checked_sub(1)? * tenths / 10;
+    Some(*values.select_nth_unstable(index).1)
+}
+
+impl Waits {
+    /// The usual latency is the p90 of what `arrived` within one of the `calm` periods, which are
+    /// in order. `None` if nothing arrived.
+    pub(super) fn new(
+        arrived: Vec<Range<u64>>,
+        given_up: &[Range<u64>],
+        calm: &[Range<u64>],
+        fault_ns: u64,
+    ) -> Option<Waits> {
+        let is_calm = |wait: &&Range<u64>| {
+            let period = calm.get(calm.partition_point(|period| period.end < wait.end));
+            period.is_some_and(|period| period.start <= wait.start)
+        };
+        let calm_ns = decile(arrived.iter().filter(is_calm).map(length).collect(), 9);
+        // Records may take longer than a calm period lasts.
+        let usual_ns = calm_ns.max(decile(arrived.iter().map(length).collect(), 1))?;
+        // An overloaded cluster must show as never recovering, not as unaffected by its faults.
+        let threshold_ns = MARGIN_NS + (2 * usual_ns).min(fault_ns / 2);
+        let mut all = arrived;
+        all.extend_from_slice(given_up);
+        all.sort_unstable_by_key(|wait| wait.start);
+        let mut periods: Vec<Range<u64>> = Vec::new();
+        for wait in all.iter().filter(|wait| length(wait) > threshold_ns) {
+            match periods.last_mut() {
+                Some(last) if wait.start <= last.end => last.end = last.end.max(wait.end),
+                _ => periods.push(wait.clone()),
+            }
+        }
+        let longest_ns = all.iter().map(length).max()?;
+        Some(Waits { all, periods, threshold_ns, longest_ns })
+    }
+
+    /// The longest period that overlaps `outage`, from the outage's start and until `limit_ns`.
+    pub(super) fn held(&self, outage: &Range<u64>, limit_ns: u64) -> Option<Range<u64>> {
+        let first = self.periods.partition_point(|period| period.end <= outage.start);
+        let periods = self.periods[first..].iter().take_while(|period| period.start < outage.end);
+        periods.map(|it| it.start.max(outage.start)..it.end.min(limit_ns)).max_by_key(length)
+    }
+
+    /// The figures of an `outage` whose first fault ended at `return_ns`.
+    pub(super) fn hold_up(&self, outage: &Range<u64>, return_ns: u64, limit_ns: u64) -> HoldUp {
+        let held = self.held(outage, limit_ns).unwrap_or(0..0);
+        let waits = self.during(outage.start..outage.end.max(held.end));
+        HoldUp {
+            held_ns: length(&held),
+            after_return_ns: length(&(held.start.max(return_ns)..held.end)),
+            worst_ns: waits.map(length).max().unwrap_or(0),
+            threshold_ns: self.threshold_ns,
+            timeline_us: Vec::new(),
+        }
+    }
+
+    /// [`HoldUp::timeline_us`], until `limit_ns` and for at most twice the length of `fault`.
+    pub(super) fn timeline_us(&self, fault: &Range<u64>, limit_ns: u64) -> Vec<u64> {
+        let step_ns = length(fault) / TIMELINE_STEPS;
+        let ends = (1..=2 * TIMELINE_STEPS).map(|step| fault.start + step * step_ns);
+        let oldest_us = |end: u64| {
+            let ages = self.during(end - step_ns..end).map(|it| it.start..it.end.min(end));
+            ages.map(|age| length(&age) / 1_000).max().unwrap_or(0)
+        };
+        ends.take_while(|end| *end <= limit_ns).map(oldest_us).collect()
+    }
+
+    fn during(&self, span: Range<u64>) -> impl Iterator<Item = &Range<u64>> {
+        let Range { start, end } = span;
+        let first = self.all.partition_point(|wait| wait.start + self.longest_ns < start);
+        let begun = self.all[first..].iter().take_while(move |wait| wait.start < end);
+        begun.filter(move |wait| wait.end > start)
+    }
+}

@@ -1,0 +1,254 @@
+//! Starts, reuses and stops the cluster of a block.
+
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fs, thread};
+
+use super::deployment::Deployment;
+use crate::config::cells::Block;
+use crate::config::workload::{Fault, GroupExperiment, Workload};
+use crate::environment::{drop_cached, write_back};
+use crate::measure::clocks::ClockHistory;
+use crate::results::clocks::Link;
+use crate::scenario::load::{BlockRun, Run, slices};
+use crate::scenario::observe::isr_events::IsrEvents;
+use crate::scenario::observe::links;
+use crate::scenario::plan::cell;
+use crate::scenario::plan::space;
+use crate::scenario::plan::subject::{LaunchOptions, UnfitError};
+use crate::scenario::run::RunError;
+use crate::system::System;
+use crate::system::embedded::{Cluster, Plan};
+use crate::system::hosts::{Hosts, prefix};
+use crate::system::layout::mirrored;
+use crate::system::monitor::agent::HostRequest;
+use crate::types::SystemKind;
+
+/// Extra space on a loop disk for file system metadata and the segments that recovery creates.
+const LOOP_DISK_SPARE_BYTES: u64 = 256 << 20;
+/// A virtual disk may stall for up to 0.3 s, twice in the four seconds after a discard.
+const PAUSE_AFTER_DELETION: Duration = Duration::from_secs(5);
+
+/// A running cluster, and what it was used for.
+pub(crate) struct RunningCluster {
+    system: System,
+    block: Block,
+    repeats: RangeInclusive<usize>,
+    folder: PathBuf,
+    events_files: Vec<PathBuf>,
+    /// Holds the cluster's port reservations on remote hosts.
+    hosts: Option<Hosts>,
+    clock_history: ClockHistory,
+}
+
+impl<'a> Run<'a> {
+    /// Starts or reuses the cluster of `block`, calls `load`, and then stops or keeps the cluster.
+    pub(crate) fn with_cluster(
+        &mut self,
+        block: &Block,
+        index: usize,
+        repeat: usize,
+        load: impl FnOnce(&mut BlockRun<'_, '_>) -> Result<(), RunError>,
+    ) -> Result<(), RunError> {
+        let (launch, folder) = match self.deployment {
+            Deployment::External(external) => {
+                let system = System::External(external.clone());
+                return load(&mut BlockRun::new(self, system, repeat, false));
+            }
+            Deployment::Managed { launch, folder, .. } => (launch, folder),
+        };
+        let name = format!("repeat-{repeat}-block-{index}");
+        self.progress
+            .note(&format!("starting {name} ({})", describe(&self.settings.workload, block)));
+        let plan = self.plan(launch, folder.join(name), block);
+        // A lack of space is reported later, before the cell that needs it.
+        let _ = self.make_room(2 * self.settings.workload.planned_bytes());
+        let (mut standing, is_warm) = match self.take_standing(block) {
+            Some(standing) => (standing, true),
+            None => self.start(&plan, block, repeat)?,
+        };
+        standing.repeats = *standing.repeats.start()..=repeat;
+        let _confined = standing.system.seen().map(Cluster::confine_driver).transpose()?;
+        let (between, clock_history) = (self.between(&standing)?, standing.clock_history.clone());
+        let mut cells = BlockRun {
+            between,
+            clock_history,
+            ..BlockRun::new(self, standing.system, repeat, is_warm)
+        };
+        let outcome = load(&mut cells);
+        standing.system = cells.system;
+        let (folder, is_reused) = (standing.folder.clone(), self.is_reused(block, repeat));
+        match (standing.system, &mut self.slices) {
+            (system, Some(slices)) if outcome.is_ok() && slices.method.keeps_clusters => {
+                slices.standing.push(RunningCluster { system, ..standing });
+            }
+            (System::Embedded(cluster), _) if outcome.is_ok() && is_reused => {
+                self.rest.put(cluster);
+                return Ok(());
+            }
+            (system, _) => self.stop_cluster(RunningCluster { system, ..standing }),
+        }
+        // Free the page cache so that the next block reuses the same memory: a virtual machine is
+        // slow to touch new pages.
+        if let Some(hosts) = plan.hosts {
+            let prefix = prefix(&folder);
+            hosts.each::<()>(&match outcome {
+                Ok(()) => HostRequest::DropCached { prefix },
+                Err(_) => HostRequest::Remove { prefix },
+            });
+        }
+        if outcome.is_ok() {
+            let more = plan.settings.more_data_dirs.iter().map(|it| mirrored(&folder, it));
+            for folder in more.chain([folder.clone()]) {
+                let _ = write_back(&folder).and_then(|()| drop_cached(&folder));
+                if self.slices.is_none() {
+                    self.stopped_folders.push(folder);
+                }
+            }
+        }
+        outcome
+    }
+
+    /// The round trips between the hosts of a cluster.
+    fn between(&mut self, cluster: &RunningCluster) -> Result<Vec<Link>, RunError> {
+        let Some(hosts) = &cluster.hosts else { return Ok(Vec::new()) };
+        if let Some(known) = self.slices.as_ref().and_then(|it| it.between.clone()) {
+            return Ok(known);
+        }
+        let brokers = self.settings.workload.cluster.brokers;
+        let measured = links::between(hosts, cluster.system.bootstrap(), brokers)?;
+        if let Some(slices) = &mut self.slices {
+            slices.between = Some(measured.clone());
+        }
+        Ok(measured)
+    }
+
+    fn take_standing(&mut self, block: &Block) -> Option<RunningCluster> {
+        let standing = &mut self.slices.as_mut()?.standing;
+        let is_it =
+            |it: &RunningCluster| it.block.cells.iter().any(|it| it.index == block.cells[0].index);
+        Some(standing.swap_remove(standing.iter().position(is_it)?))
+    }
+
+    /// Starts a cluster, or resumes Kafka's from the previous round. Also returns whether it is
+    /// warm.
+    fn start(
+        &mut self,
+        plan: &Plan<'_>,
+        block: &Block,
+        repeat: usize,
+    ) -> Result<(RunningCluster, bool), RunError> {
+        let hosts = plan.hosts.map(|it| it.reserve(plan.settings, self.stop)).transpose()?;
+        let mut settings = plan.settings.clone();
+        settings.set_engines(&[self.settings.workload.engine_of(&block.cells[0])]);
+        let plan = &Plan { hosts: hosts.as_ref(), settings: &settings, ..plan.clone() };
+        let rested = match block.system {
+            SystemKind::Ackmark => None,
+            SystemKind::Kafka => self.rest.take()?,
+        };
+        let is_warm = rested.is_some();
+        let load = &self.settings.workload.load;
+        let drains = if load.backlog_bytes > 0 { load.backlog_subscriptions } else { 0 };
+        // A driver thread counts as two cores: its producer's and its consumer's.
+        let driver_threads =
+            load.threads + (load.subscriptions.saturating_sub(1) + drains).div_ceil(2);
+        let cluster = rested.map_or_else(|| Cluster::start_beside(plan, driver_threads), Ok)?;
+        let standing = RunningCluster {
+            folder: cluster.folder().to_owned(),
+            system: System::Embedded(cluster),
+            block: block.clone(),
+            repeats: repeat..=repeat,
+            events_files: Cluster::events_files(plan),
+            hosts: hosts.clone(),
+            clock_history: ClockHistory::default(),
+        };
+        Ok((standing, is_warm))
+    }
+
+    /// Stops a cluster and adds its ISR events to the measurements.
+    pub(crate) fn stop_cluster(&mut self, it: RunningCluster) {
+        let mut complaints = it.system.stop();
+        if let Some(hosts) = &it.hosts {
+            complaints
+                .extend(hosts.fetch_events(&it.folder, self.settings.workload.cluster.brokers));
+        }
+        let files = it.events_files.iter().map(PathBuf::as_path);
+        let mut events = IsrEvents::read(files, &self.measurements.clocks, &it.clock_history);
+        complaints.append(&mut events.complaints);
+        for cell in &it.block.cells {
+            let mut of_standing_topic = events.take(&slices::standing_topic(cell));
+            for repeat in it.repeats.clone() {
+                self.measurements.add_events(
+                    cell,
+                    repeat,
+                    &mut events.take(&cell::topic(cell, repeat)),
+                );
+                self.measurements.add_events(cell, repeat, &mut of_standing_topic);
+            }
+        }
+        let what = describe(&self.settings.workload, &it.block);
+        self.measurements
+            .warnings
+            .extend(complaints.iter().map(|complaint| format!("{what}: {complaint}")));
+    }
+
+    /// Makes room for `bytes`. Deleting files can stall the disk during the next cell, so the files
+    /// of stopped clusters stay until their space is needed or the run ends.
+    pub(crate) fn make_room(&mut self, bytes: u64) -> Result<(), UnfitError> {
+        let Deployment::Managed { launch, hosts, .. } = self.deployment else {
+            return Ok(());
+        };
+        let workload = &self.settings.workload;
+        if !self.stopped_folders.is_empty()
+            && space::require((launch, hosts), workload, bytes).is_err()
+        {
+            for folder in self.stopped_folders.drain(..) {
+                // If a removal fails, the space check below reports it.
+                let _ = hosts.map(|hosts| hosts.remove(&folder));
+                let _ = fs::remove_dir_all(folder);
+            }
+            self.measurements.devices.write_back();
+            thread::sleep(PAUSE_AFTER_DELETION);
+        }
+        Ok(space::require((launch, hosts), workload, bytes)?)
+    }
+
+    /// Whether the next round reuses this cluster. Only Kafka's is reused, and only without faults.
+    fn is_reused(&self, block: &Block, repeat: usize) -> bool {
+        let workload = &self.settings.workload;
+        let is_last = repeat + 1 == workload.load.repeats || self.is_stopped();
+        let is_reusable = workload.faults.is_empty() && !workload.varies("zone_rtt");
+        block.system == SystemKind::Kafka && is_reusable && !is_last
+    }
+
+    fn plan(&self, launch: &'a LaunchOptions, folder: PathBuf, block: &Block) -> Plan<'a> {
+        let workload = &self.settings.workload;
+        let loses_page_cache = workload.faults.iter().any(Fault::is_page_cache_loss);
+        let loop_disk_bytes = workload.planned_bytes() + LOOP_DISK_SPARE_BYTES;
+        Plan {
+            executable: &launch.executable,
+            folder,
+            settings: &workload.cluster,
+            engine: block.engine,
+            durability: block.durability,
+            variant: block.cluster,
+            relayed: workload.faults.iter().any(Fault::is_of_network),
+            fault_control: workload.faults.iter().any(|fault| fault.kind.is_ordered()),
+            reconciles: workload.group.as_ref().is_some_and(GroupExperiment::reconciles),
+            loop_disk_bytes: loses_page_cache.then_some(loop_disk_bytes),
+            metrics: launch.metrics,
+            kafka: launch.kafka.as_ref().filter(|_| block.system == SystemKind::Kafka),
+            hosts: self.deployment.hosts(),
+        }
+    }
+}
+
+fn describe(workload: &Workload, block: &Block) -> String {
+    match block.system {
+        SystemKind::Ackmark => {
+            format!("{}, {}", block.durability, workload.engine_of(&block.cells[0]).name())
+        }
+        SystemKind::Kafka => "Apache Kafka".to_owned(),
+    }
+}

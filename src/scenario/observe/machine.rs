@@ -1,0 +1,73 @@
+//! The devices, the stalls and the steady state of a cell, repeat by repeat.
+
+use std::time::Duration;
+
+use super::devices::recording::Recording;
+use crate::driver::Progress;
+use crate::driver::outcome::CellOutcome;
+use crate::measure::clock;
+use crate::measure::stalls::finder::Episodes;
+use crate::results::devices::{DeviceUse, TimeSeries};
+use crate::results::schema;
+use crate::results::stalls::Stall;
+use crate::results::steady::SteadyState;
+use crate::scenario::load::steady::Judge;
+use crate::types::MonotonicTime;
+
+/// The observers of the current repeat.
+pub(crate) struct Watch<'a> {
+    pub(crate) judge: Judge<'a>,
+    pub(crate) recording: Recording,
+    /// Set once the load has ended, unless nothing is acknowledged.
+    pub(crate) stalls: Option<(Episodes, Vec<Stall>)>,
+}
+
+/// The device use and steady state of a cell's completed repeats.
+#[derive(Clone, Default)]
+pub(crate) struct MachineUse {
+    devices: Vec<DeviceUse>,
+    timeline: Vec<TimeSeries>,
+    steady_state: Option<SteadyState>,
+}
+
+impl Watch<'_> {
+    /// The new warm-up and a note for the user, if the window was discarded.
+    pub(crate) fn observe(&mut self, now: &Progress<'_>) -> Option<(Duration, String)> {
+        let reasons = self.judge.observe(now, |ago| {
+            let then = clock::now().0.saturating_sub(ago.as_nanos() as u64);
+            self.recording.written(MonotonicTime(then))
+        })?;
+        let note = format!("not steady after {:.0} s: {reasons}", now.elapsed.as_secs_f64());
+        Some((self.judge.warmup, note))
+    }
+
+    pub(crate) fn finish(self, repeat: usize, outcome: &CellOutcome, cell: &mut MachineUse) {
+        let from = outcome.measured_from;
+        let until = from.plus(outcome.wall.min(self.judge.window));
+        let (devices, timeline) = self.recording.summary(repeat, &(from..until));
+        devices.into_iter().for_each(|device| device.add_to(&mut cell.devices));
+        cell.timeline.extend(timeline);
+        let written = [from, until].map(|at| self.recording.written(at));
+        let mut verdict = self.judge.verdict(repeat, outcome, written);
+        if let Some((window, (episodes, stalls))) = verdict.windows.first_mut().zip(self.stalls) {
+            window.stall_threshold_ns = Some(episodes.threshold_ns);
+            window.stall_count = Some(stalls.len() as u64 + episodes.dropped);
+            window.stalls = stalls;
+        }
+        verdict.add_to(&mut cell.steady_state);
+    }
+}
+
+impl MachineUse {
+    pub(crate) fn apply(&self, cell: &mut schema::Cell, until_steady: bool) {
+        for device in self.devices.iter().filter(|device| device.throttled == Some(true)) {
+            cell.warnings.push(format!("{} throttled or overheated", device.name));
+        }
+        if until_steady && self.steady_state.as_ref().is_some_and(|it| !it.reasons.is_empty()) {
+            cell.warnings.push("no steady state was reached: the figures are a burst".to_owned());
+        }
+        cell.devices.clone_from(&self.devices);
+        cell.timeline.clone_from(&self.timeline);
+        cell.steady_state.clone_from(&self.steady_state);
+    }
+}

@@ -1,0 +1,15 @@
+//! Samples hosts, devices and brokers before, during and after the load.
+
+pub(super) mod cpu_use;
+pub(super) mod devices;
+pub(super) mod evidence;
+pub mod floors;
+pub(crate) mod interference;
+pub(super) mod isr_events;
+pub(super) mod leader_watch;
+pub mod links;
+pub(super) mod machine;
+pub mod partitions;
+pub(super) mod rebuilds;
+pub(super) mod storage;
+pub(super) mod traffic;

@@ -1,0 +1,170 @@
+//! Measures how the brokers' and devices' storage counters grew during one repeat of a cell.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+use crate::client::storage::{StorageReports, storage_reports};
+use crate::config::cells::Cell;
+use crate::driver::outcome::CellOutcome;
+use crate::environment::{DeviceCounters, DeviceFacts, write_back};
+use crate::measure::clocks::set_back;
+use crate::measure::storage::StorageReport;
+use crate::measure::storage::stalls::StalledRead;
+use crate::results::storage::{Storage, StorageMark};
+use crate::types::MonotonicTime;
+
+use crate::scenario::load::BlockRun;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The longest assumed time between a broker reading a request and its response arriving.
+const RESPONSE_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// The counters at one time.
+pub(crate) struct StorageSample {
+    reports: StorageReports,
+    device_bytes: Option<u64>,
+}
+
+impl BlockRun<'_, '_> {
+    /// Samples the counters, including the storage events since `earlier`.
+    pub(crate) fn sample_storage(&self, earlier: Option<&StorageSample>) -> StorageSample {
+        let earlier = earlier.map(|sample| &sample.reports);
+        let reports =
+            storage_reports(&self.system.access(), self.system.bootstrap(), TIMEOUT, earlier);
+        let cluster = &self.run.settings.workload.cluster;
+        let others = cluster.more_data_dirs.iter().chain(&cluster.journal_directory);
+        let device_bytes = self
+            .run
+            .deployment
+            .data_dir()
+            .and_then(|it| device_bytes(it, others.map(AsRef::as_ref)));
+        StorageSample { reports, device_bytes }
+    }
+
+    /// Records what happened since `before`, and splits the brokers' stalls off the stages of
+    /// `outcome`. Does nothing where brokers do not report.
+    pub(crate) fn record_storage(
+        &mut self,
+        cell: &Cell,
+        before: &StorageSample,
+        outcome: &mut CellOutcome,
+    ) {
+        let after = self.sample_storage(Some(before));
+        let reports =
+            || before.reports.values().chain(after.reports.values()).map(|(_, report)| report);
+        if reports().next().is_none() {
+            return;
+        }
+        let mut reads = Vec::new();
+        let mut marks: BTreeMap<(u64, &str), u64> = BTreeMap::new();
+        let measured = outcome.measured_from..outcome.measured_from.plus(outcome.wall);
+        for (clock, report) in after.reports.values() {
+            let here = |ns| {
+                let at = MonotonicTime(ns);
+                set_back(at, self.clock_history.ahead_ns(*clock, at).unwrap_or(0))
+            };
+            for read in &report.stalled_reads {
+                // A read is identified by its exact time, which the driver converted with the
+                // offset in force when the response arrived.
+                let at = MonotonicTime(read.read_ns);
+                let offsets = self.clock_history.during(*clock, at, RESPONSE_TIME_MAX);
+                reads.extend(offsets.is_empty().then_some(*read));
+                reads.extend(offsets.iter().map(|it| {
+                    let [read_ns, from_ns, until_ns] = [read.read_ns, read.from_ns, read.until_ns]
+                        .map(|ns| set_back(MonotonicTime(ns), it.ahead_ns).0);
+                    StalledRead { read_ns, from_ns, until_ns }
+                }));
+            }
+            for (at_ns, kind) in
+                report.marks.iter().filter(|(at_ns, _)| measured.contains(&here(*at_ns)))
+            {
+                *marks
+                    .entry((here(*at_ns).since(measured.start).as_secs(), kind.as_str()))
+                    .or_default() += 1;
+            }
+        }
+        if reports().any(|report| report.is_truncated) {
+            self.run.measurements.warnings.push(format!(
+                "cell {} had more stalls or rolls than a broker keeps: the earliest are counted, \
+                 but missing from the timeline and from the stage event_loop_stall",
+                cell.index
+            ));
+        }
+        let distinct = |of: fn(&StorageReport) -> &str| {
+            Vec::from_iter(reports().map(of).collect::<BTreeSet<_>>()).join("+")
+        };
+        let repeat = self.repeat;
+        let mark = |((second, kind), count): ((u64, &str), u64)| StorageMark {
+            repeat,
+            second,
+            kind: kind.to_owned(),
+            count,
+        };
+        self.run.measurements.storage[cell.index].push(Storage {
+            log_layout: distinct(|report| &report.layout),
+            segment_preparation: distinct(|report| &report.preparation),
+            counts: counts(&before.reports, &after.reports),
+            device_bytes: after
+                .device_bytes
+                .zip(before.device_bytes)
+                .and_then(|(now, then)| now.checked_sub(then)),
+            stall_resolution_ns: outcome.stages.split_off_stalls(reads),
+            marks: marks.into_iter().map(mark).collect(),
+            ..Storage::default()
+        });
+    }
+}
+
+/// Flushes the directories and returns the total bytes written to their devices.
+fn device_bytes<'a>(data: &'a Path, others: impl Iterator<Item = &'a Path>) -> Option<u64> {
+    let mut by_device = BTreeMap::new();
+    for directory in [data].into_iter().chain(others) {
+        let name = DeviceFacts::capture(directory)?.name;
+        write_back(directory).ok()?;
+        by_device.insert(name, DeviceCounters::sample(directory)?.written_bytes);
+    }
+    Some(by_device.values().sum())
+}
+
+/// The increase of each counter over all brokers; empty if a broker restarted or is gone. A broker
+/// missing from `before` counts from zero.
+fn counts(before: &StorageReports, after: &StorageReports) -> BTreeMap<String, u64> {
+    let mut counts: BTreeMap<String, u64> = BTreeMap::new();
+    if before
+        .iter()
+        .any(|(id, (_, then))| after.get(id).is_none_or(|(_, now)| now.process != then.process))
+    {
+        return counts;
+    }
+    for (id, (_, now)) in after {
+        for (name, count) in &now.counts {
+            let then = before.get(id).and_then(|(_, then)| then.counts.get(name));
+            let sum = counts.entry(name.clone()).or_default();
+            *sum = sum.saturating_add(count.saturating_sub(then.copied().unwrap_or(0)));
+        }
+    }
+    counts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::{BrokerId, ClockId};
+
+    #[test]
+    fn counts_are_differences_and_a_restart_leaves_none() {
+        let broker = |id, process, syncs| {
+            let counts = [("syncs".to_owned(), syncs)].into();
+            (
+                BrokerId(id),
+                (ClockId(1), StorageReport { process, counts, ..StorageReport::default() }),
+            )
+        };
+        let before = [broker(1, 7, 100)].into();
+        assert_eq!(counts(&before, &[broker(1, 7, 130), broker(2, 8, 5)].into())["syncs"], 35);
+        assert!(counts(&before, &[broker(1, 9, 130)].into()).is_empty());
+        assert!(counts(&before, &[broker(2, 8, 5)].into()).is_empty());
+    }
+}

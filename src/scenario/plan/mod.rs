@@ -1,0 +1,6 @@
+//! Checks that a workload can run, and turns its cells into driver specifications.
+
+pub mod cell;
+pub(super) mod engines;
+pub(super) mod space;
+pub mod subject;

@@ -1,0 +1,93 @@
+//! `survey --dry-run`: the plan for this machine, made without writing anything.
+
+use std::sync::atomic::AtomicBool;
+use std::time::Instant;
+
+use serde_json::json;
+
+use super::disks::Disks;
+use super::{Request, Runner, SurveyError, machines, plan, write_cap};
+use crate::environment::cpu::placement::Placement;
+use crate::environment::cpu::topology::Core;
+use crate::environment::host_facts::HostFacts;
+use crate::environment::monitor::Directory;
+use crate::report::document::{self, Block};
+use crate::survey::drive::{Drive, Sample};
+use crate::survey::plan::{Plan, REPLICAS};
+use crate::survey::schedule::Step;
+use crate::survey::summary::number;
+
+/// Stands in for the probes of each drive, unless an earlier survey is named.
+const ASSUMED_BYTES_PER_S: f64 = 2e9;
+
+pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
+    let Request { directories, options, .. } = request;
+    if let Some(missing) = directories.iter().find(|it| !it.is_dir()) {
+        return Err(SurveyError::NoDirectory(missing.clone()));
+    }
+    let mut disks = Disks::unopened(directories.clone());
+    let devices = disks.device_count()?;
+    disks.limit_probes(write_cap(options, devices)?);
+    let (facts, (drive, assumption)) = ([HostFacts::size()], assumed_drive(request, devices));
+    let host = machines::describe(&facts, disks.free_bytes(), &drive, options);
+    let steps = plan(request, disks, (&host, drive), devices, String::new())?;
+    steps.budget.steps.iter().try_for_each(|step| steps.parse(*step))?;
+
+    let (plan, topology) = (steps.record.plan, &facts[0].topology);
+    let is_pinned = options.settings.get("pin").map_or(plan.pin, |it| it == "true");
+    let sizes = [
+        ("usable cores", format!("{} ({} CPUs)", host.cores, host.cpus)),
+        ("drives", format!("{devices} ({} GB free)", number(host.free_bytes as f64 / 1e9))),
+        ("shards per broker", plan.shards.to_string()),
+        ("driver threads", plan.driver_threads.to_string()),
+        ("partitions", steps.record.partitions().to_string()),
+        ("segments", format!("up to {} MiB at full speed", plan.segment_mib)),
+    ];
+    let sizes = Block::Labelled(sizes.map(|(name, value)| (name.to_owned(), value)).into());
+
+    let interrupt = &AtomicBool::new(false);
+    let runner = Runner { request, interrupt, say: &|_| {}, started: Instant::now(), steps };
+    let (first, last) = (runner.planned(&Step::FIRST), runner.planned(&Step::LAST));
+    let (schedule, _) = runner.schedule(&[&first[..], &last[..]].concat());
+    let all = [first, schedule.steps().collect(), last].concat();
+    let cost = |step: &Step| {
+        let cost = schedule.expected(*step).unwrap_or_else(|| runner.steps.guess(*step));
+        format!("{}: {:.0} s, {} GB", step.label(), cost.seconds, number(cost.bytes / 1e9))
+    };
+    let blocks = [
+        Block::section("Sizes", vec![sizes]),
+        Block::section("CPUs", vec![roles(&plan, is_pinned, &topology.cores)]),
+        Block::section("Measurements", vec![Block::List(all.iter().map(cost).collect())]),
+        Block::paragraph(format!("{} {assumption}", runner.cost(&schedule, &all))),
+        Block::Warnings(topology.warnings(is_pinned)),
+    ];
+    Ok(document::text(&blocks, document::WIDTH))
+}
+
+/// The drive that the plan is made for, and a sentence that says so.
+fn assumed_drive(request: &Request, devices: usize) -> (Drive, String) {
+    let sharing = (REPLICAS as usize).div_ceil(devices) as f64;
+    let earlier = request.earlier.as_ref().and_then(|(_, record)| record.disk_speed());
+    let bytes_per_s = earlier.unwrap_or(ASSUMED_BYTES_PER_S / sharing);
+    let total_bytes = Directory::locate(&request.directories[0]).total_bytes;
+    let drive = Drive {
+        environment: json!({ "filesystem": { "total_bytes": total_bytes } }),
+        probes: vec![Sample { written_bytes: 0.0, bytes_per_s }],
+        ..Drive::default()
+    };
+    let sentence = format!(
+        "Nothing was written or probed: this assumes that a drive has O_DIRECT and writes {} MB/s{}.",
+        number(sharing * bytes_per_s / 1e6),
+        if earlier.is_some() { ", as in the earlier survey" } else { "" },
+    );
+    (drive, sentence)
+}
+
+fn roles(plan: &Plan, is_pinned: bool, cores: &[Core]) -> Block {
+    if !is_pinned {
+        return Block::paragraph("Not pinned: brokers, controller and driver share all CPUs.");
+    }
+    let shards = plan.shards.into();
+    let placement = Placement::plan(cores, REPLICAS as usize, shards, plan.driver_threads.into());
+    Block::Labelled(placement.roles(cores, shards))
+}

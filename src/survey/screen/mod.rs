@@ -1,0 +1,88 @@
+//! A survey on one screen, and the details that `ackmark report` prints below it.
+
+mod plain;
+mod verdict;
+
+use super::questions::{cautions, drive, isr, tails};
+use super::stored::Survey;
+use super::summary::{Summary, Table};
+use crate::report::document::{self, Block};
+use crate::report::stalls;
+
+const WIDTH: usize = 80;
+/// The command adds a line that names the page.
+const LINES_MAX: usize = 24;
+pub(super) const DETAILS_WIDTH: usize = 100;
+const STALL_ROWS: usize = 10;
+
+/// The findings, with which the page begins too.
+pub(super) fn findings(survey: &Survey, summary: &Summary) -> Vec<Block> {
+    match &summary.verdict {
+        Some(verdict) => verdict::findings(survey, summary, verdict),
+        None => plain::findings(survey, summary),
+    }
+}
+
+/// The findings, and as many cautions as fit below them.
+pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
+    let findings = document::text(&findings(survey, summary), WIDTH);
+    let top = document::hanging("", &drive::heading(survey), WIDTH) + &findings;
+    let cautions = cautions::urgent(survey);
+    let with_cautions = |count: usize| {
+        let mut shown = cautions[..count].to_vec();
+        let more = cautions.len() - count;
+        shown.extend((more > 0).then(|| format!("{more} more on the page")));
+        top.clone() + &document::text(&[Block::Warnings(shown)], WIDTH)
+    };
+    let mut screens = (1..=cautions.len()).rev().map(with_cautions);
+    screens.find(|it| it.lines().count() <= LINES_MAX).unwrap_or_else(|| with_cautions(0))
+}
+
+/// Every answer with its tables and method.
+pub(super) fn sections(summary: &Summary) -> impl Iterator<Item = Block> {
+    summary.sections.iter().map(|section| {
+        let tables = |is_main| section.tables.iter().filter(move |it| it.is_main == is_main);
+        let mut body = Vec::from_iter(section.answers.iter().map(Block::paragraph));
+        let tables = tables(true).chain(tables(false));
+        body.extend(tables.filter(|it| !isr::is_superseded(section, it)).map(Table::block));
+        body.push(Block::note(&section.method));
+        Block::section(section.question, body)
+    })
+}
+
+pub(super) fn worst_stalls(survey: &Survey) -> Option<Block> {
+    let runs = tails::runs(survey);
+    let runs = Vec::from_iter(runs.iter().map(|(label, cell)| (label.as_str(), *cell)));
+    stalls::table(&runs, STALL_ROWS).map(Block::from)
+}
+
+/// What [`render`] leaves out.
+pub(crate) fn details(survey: &Survey, summary: &Summary) -> String {
+    let heading = [&summary.host, &summary.setup, &summary.uncertainty];
+    let mut blocks = vec![Block::group(heading.map(Block::note).into())];
+    blocks.extend(sections(summary));
+    blocks.push(Block::section("Stalls", Vec::from_iter(worst_stalls(survey))));
+    blocks.push(Block::Warnings(summary.cautions.clone()));
+    document::text(&blocks, DETAILS_WIDTH)
+}
+
+/// The sentences that there are, each beside its label.
+fn labelled(items: Vec<(&str, Option<String>)>) -> Block {
+    let item = |(label, text): (&str, Option<String>)| Some((label.to_owned(), text? + "."));
+    Block::Labelled(items.into_iter().filter_map(item).collect())
+}
+
+/// What a drive that kept its speed may still do.
+fn untested(survey: &Survey) -> Option<String> {
+    let record = &survey.record;
+    let bytes = record
+        .drive
+        .probes
+        .last()
+        .filter(|_| !record.drive.is_memory && record.drive.slowdown().is_none())?
+        .written_bytes;
+    Some(format!(
+        "an SLC cache or burst credits that last beyond {} GB",
+        super::summary::number(bytes / 1e9)
+    ))
+}

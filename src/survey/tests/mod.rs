@@ -1,0 +1,590 @@
+mod drive;
+mod releases;
+mod verdict;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use rand_distr::StandardNormal;
+use serde_json::json;
+
+use super::budget::Budget;
+use super::compare::compare;
+use super::estimate::Estimate;
+use super::limit::{Evidence, Limit};
+use super::need::Need;
+use super::plan::{Host, Plan, Sizes};
+use super::schedule::{Cost, LARGE_BUDGET, Schedule, Step};
+use super::slices::kept;
+use super::stored::{Method, Record, Survey};
+use super::workloads::{MODES, Part, Site};
+use super::{page, questions, screen};
+use crate::config::workload::Workload;
+use crate::results::folder;
+use crate::results::schema::{Cell, ErrorCount, Repeat};
+
+const BUDGET: Duration = Duration::from_secs(180);
+
+fn plan(host: &Host, budget: Duration) -> Plan {
+    sized(host, budget, Sizes::default())
+}
+
+fn sized(host: &Host, budget: Duration, sizes: Sizes) -> Plan {
+    let total = Cost { seconds: budget.as_secs_f64(), bytes: 250e9 };
+    Plan::new(host, &Budget::new(total, &Step::within(budget)), sizes, MODES.len())
+}
+
+fn host(cores: u32, disk_bytes_per_s: f64) -> Host {
+    Host {
+        cores,
+        fast_cores: cores,
+        has_isolated: false,
+        cpus: cores.into(),
+        memory_bytes: 256 << 30,
+        free_bytes: 1 << 40,
+        disk_bytes_per_s,
+        syncs_per_s: 5_000.0,
+        round_trip: Duration::ZERO,
+    }
+}
+
+#[test]
+fn the_plan_follows_cores_quota_memory_disk_and_flags() {
+    let size = |plan: Plan| (plan.shards, plan.driver_threads, plan.pin);
+    let large = host(64, 3e9);
+    assert_eq!(size(plan(&host(2, 2e8), BUDGET)), (1, 1, false));
+    assert_eq!(size(plan(&host(32, 7e9), BUDGET)), (7, 4, true));
+    assert_eq!(size(plan(&large, BUDGET)), (14, 9, true));
+    assert_eq!(size(plan(&Host { cpus: 12.0, ..large }, BUDGET)), (2, 1, false));
+    assert_eq!(size(plan(&Host { memory_bytes: 4 << 30, ..large }, BUDGET)), (2, 2, true));
+    let chosen = Sizes { shards: Some(30), driver_threads: Some(2), partitions: None };
+    assert_eq!(size(sized(&large, BUDGET, chosen)), (30, 2, false));
+    assert_eq!(plan(&host(64, 8e9), BUDGET).page_cache_per_s, None);
+    assert_eq!(plan(&host(64, 1e8), BUDGET).page_cache_per_s, Some(140_000));
+    assert_eq!(plan(&Host { free_bytes: 1 << 30, ..large }, LARGE_BUDGET).cell_ms, 300);
+    assert_eq!([1e3, 6e7, 2e9].map(super::plan::segment_mib), [1, 8, 64]);
+    let light_rate = |cores| {
+        let plan = Plan { half_per_s: Some(80_000), ..plan(&host(cores, 2e8), BUDGET) };
+        plan.light_rate()
+    };
+    assert_eq!([1, 2, 4, 64].map(light_rate), [500, 1_000, 2_000, 2_000]);
+}
+
+#[test]
+fn every_plan_gives_valid_workloads_and_keeps_its_first_rates() {
+    for (cores, disk, budget_s) in [(1, 1e3, 10), (8, 2e8, 180), (24, 1e7, 600), (192, 1e10, 7_200)]
+    {
+        let mut plan = plan(&host(cores, disk), Duration::from_secs(budget_s));
+        plan.calibrate(disk);
+        let first = plan;
+        plan.calibrate(12_345.0);
+        assert_eq!(plan, first);
+        let site = Site { modes: MODES.into(), free_bytes: 1 << 36, run_s: budget_s as f64 / 2.0 };
+        let settings = [
+            ("commit_delay", "5ms"),
+            ("arrival", "poisson"),
+            ("log_layout", "journal"),
+            ("zone_rtt", "2ms"),
+            ("segment_preparation", "zero-fill"),
+        ];
+        let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let usual = Record { settings, ..Record::new(String::new(), budget_s as f64, plan) };
+        let need = Need { partitions: Some(500), record_bytes: 512 << 10, ..verdict::need(5.0) };
+        let needed = Record { need: Some(need), ..usual.clone() };
+        let usual_steps = [
+            Step::within(LARGE_BUDGET),
+            vec![Step::IsrControls, Step::LightTails, Step::HalfTails],
+        ]
+        .concat();
+        for (record, steps) in [(usual, usual_steps), (needed, Step::OF_NEED.into())] {
+            for part in steps.into_iter().flat_map(Step::parts) {
+                let text = part.toml(&record, &site, 3);
+                let workload = Workload::from_text(Path::new("survey"), &text);
+                let workload = workload.unwrap_or_else(|error| panic!("{error}\n{text}"));
+                assert_eq!((workload.cluster.replication_factor, workload.cluster.min_isr), (3, 2));
+                assert_eq!(workload.matrix.commit_delays, [Duration::from_millis(5)]);
+                assert_ne!(text.contains("poisson"), text.contains("mode = \"max\""), "{text}");
+                let is_unbroken = part.method(1.0).cutoff.is_some() || *part == Part::Steady;
+                assert_eq!(workload.cluster.retention_bytes.is_some(), is_unbroken, "{text}");
+                let is_light = matches!(
+                    part,
+                    Part::Light
+                        | Part::LightTails
+                        | Part::Gate
+                        | Part::NoGate
+                        | Part::NoWait
+                        | Part::OneFollower
+                        | Part::Distant
+                        | Part::DistantGate
+                );
+                let shards = if is_light { 1 } else { plan.shards.into() };
+                assert_eq!(workload.matrix.shards, [shards], "{text}");
+            }
+        }
+    }
+}
+
+#[test]
+fn light_load_leaves_a_drive_with_slow_syncs_mostly_idle() {
+    for syncs_per_s in [60.0, 200.0, 900.0] {
+        let plan = plan(&Host { syncs_per_s, ..host(8, 2e8) }, BUDGET);
+        let rate = f64::from(plan.light_rate());
+        assert!(rate <= syncs_per_s / 3.0 && rate > syncs_per_s / 7.0, "{plan:?}");
+        assert!(rate * f64::from(plan.light_slice_ms()) / 1e3 > 20.0, "{plan:?}");
+    }
+}
+
+#[test]
+fn the_loads_of_a_slow_drive_do_not_cap_a_fast_one() {
+    let slow = Plan { half_per_s: Some(4_000), ..plan(&host(2, 1e7), BUDGET) };
+    let tied = plan(&host(2, 1e9), BUDGET).with_loads_of(slow, Some(100.0));
+    assert_eq!(
+        (tied.half_per_s, tied.page_cache_per_s, tied.slow_disk),
+        (Some(4_000), None, false)
+    );
+    assert_eq!(plan(&host(2, 1.1e7), BUDGET).with_loads_of(slow, Some(1.1)), slow);
+}
+
+#[test]
+fn the_deciding_runs_get_most_of_the_time_unless_writes_are_capped() {
+    let run_s = |bytes, modes| {
+        Budget::new(Cost { seconds: 180.0, bytes }, &Step::OF_NEED).run_s(Step::Need, modes, 1e8)
+    };
+    assert_eq!([run_s(1e12, 1), run_s(1e12, 2), run_s(5e9, 1)], [120.0, 60.0, 38.0].map(Some));
+}
+
+#[test]
+fn the_default_cap_grows_for_a_steady_state_that_the_time_can_reach() {
+    let usual = Budget::new(Cost { seconds: 600.0, bytes: 250e9 }, &Step::within(LARGE_BUDGET));
+    let [slow, fast] = [1e9, 7e9].map(|bytes_per_s| {
+        let mut budget = usual.clone();
+        budget.allow_steady_state(344e9, bytes_per_s);
+        budget
+    });
+    assert_eq!(slow.total, usual.total);
+    assert!(fast.run_s(Step::Steady, 1, 7e9).unwrap() / 2.0 * 7e9 > 344e9);
+    assert_eq!(fast.run_s(Step::HalfTails, 6, 1e9), usual.run_s(Step::HalfTails, 6, 1e9));
+}
+
+/// Repeats of each step, and what they cost together.
+fn scheduled(allowed: Cost, cost: impl Fn(Step) -> Cost) -> (BTreeMap<Step, u32>, Cost) {
+    let mut schedule = Schedule::new(&Step::within(BUDGET), false, allowed, &cost);
+    let (mut spent, mut counts) = (Cost::default(), BTreeMap::<Step, u32>::new());
+    while let Some((_, step)) =
+        schedule.next(Duration::from_secs_f64(allowed.seconds - spent.seconds))
+    {
+        spent = spent.plus(cost(step));
+        schedule.record(step, cost(step));
+        *counts.entry(step).or_default() += 1;
+    }
+    (counts, spent)
+}
+
+#[test]
+fn rounds_fill_the_budget_and_a_larger_one_gives_more_of_every_step() {
+    for seconds in [1.0, 2.5, 7.0] {
+        let run = |budget_s| {
+            scheduled(Cost { seconds: budget_s, bytes: 1e12 }, |_| Cost { seconds, bytes: 1.0 })
+        };
+        let [(short, spent), (long, _)] = [180.0, 420.0].map(run);
+        assert!(180.0 - spent.seconds < seconds);
+        assert_eq!(short.len(), 7, "{short:?}");
+        assert!(short[&Step::Light].abs_diff(short[&Step::Half]) <= 2, "{short:?}");
+        assert!(short.iter().all(|(step, count)| long[step] > *count), "{short:?} {long:?}");
+    }
+}
+
+#[test]
+fn a_cap_on_writes_takes_rounds_from_the_steps_that_write_most() {
+    let cost = |step| Cost { seconds: 2.0, bytes: if step == Step::Half { 100.0 } else { 1.0 } };
+    let [(free, _), (capped, spent)] =
+        [1e12, 700.0].map(|bytes| scheduled(Cost { seconds: 180.0, bytes }, cost));
+    assert!(spent.bytes <= 700.0 && spent.seconds > 178.0, "{spent:?}");
+    assert_eq!(capped[&Step::Half], 6);
+    assert!(capped[&Step::Light] > free[&Step::Light], "{capped:?}");
+}
+
+#[test]
+fn throughput_is_measured_first_unless_the_rates_are_known() {
+    let first = |step, has_rates| {
+        let cost = |_| Cost { seconds: 1.0, bytes: 1.0 };
+        Schedule::new(&[step], has_rates, Cost { seconds: 180.0, bytes: 1e9 }, cost).next(BUDGET)
+    };
+    assert_eq!(first(Step::Isr, false), Some((1, Step::Throughput)));
+    assert_eq!(first(Step::Isr, true), Some((1, Step::Isr)));
+    assert_eq!(first(Step::Steady, false), None);
+}
+
+#[test]
+fn disturbed_slices_are_set_aside_unless_too_few_would_be_left() {
+    let keep = |stolen: &[f64], is_flat_out| {
+        let seen = Vec::from_iter(stolen.iter().map(|it| json!({"steal_percent": it})));
+        Vec::from_iter(kept(seen.iter(), is_flat_out).into_iter().map(u8::from))
+    };
+    assert_eq!(keep(&[0.0, 40.0, 9.0, 2.0, 11.0], false), [1, 0, 1, 1, 0]);
+    assert_eq!(keep(&[20.0, 40.0, 30.0, 2.0, 50.0], false), [1, 0, 1, 1, 0]);
+    assert_eq!(keep(&[20.0, 40.0], false), [1, 1]);
+    assert_eq!(keep(&[0.0, 40.0, 9.0, 2.0], true), [1; 4]);
+}
+
+#[test]
+fn the_range_holds_the_next_surveys_median() {
+    let mut random = ChaCha8Rng::seed_from_u64(1);
+    for (rounds, stall_chance) in [(3, 0.0), (5, 0.0), (6, 0.15), (20, 0.15)] {
+        let mut survey = || {
+            let round = |_| {
+                let stall = if random.random_bool(stall_chance) { 30.0 } else { 1.0 };
+                Some(stall * (0.2 * random.sample::<f64, _>(StandardNormal)).exp())
+            };
+            Estimate::of(&(0..rounds).map(round).collect::<Vec<_>>()).expect("values")
+        };
+        let holds = |_: &u32| {
+            let (low, high) = survey().range.expect("enough rounds");
+            (low..=high).contains(&survey().median)
+        };
+        let held = (0..1_000).filter(holds).count();
+        assert!(held >= 900, "{held} of 1000 with {rounds} rounds");
+    }
+}
+
+#[test]
+fn few_rounds_give_no_range_and_more_narrow_it() {
+    assert_eq!(Estimate::of(&[Some(1.0), Some(1.1)]).expect("values").range, None);
+    assert_eq!(Estimate::of(&[Some(1.0), None, None]), None);
+    let stalled = Estimate::of(&[1.0, 1.02, 0.98, 1.01, 300.0].map(Some)).expect("values");
+    assert!(stalled.range.is_some_and(|(low, high)| low > 0.9 && high > 299.0), "{stalled:?}");
+    let span = |values: &[f64], rounds| {
+        let rounds = Vec::from_iter(values.iter().copied().map(Some).cycle().take(rounds));
+        Estimate::of(&rounds)
+            .and_then(|it| it.range)
+            .map(|(low, high)| high / low)
+            .expect("a range")
+    };
+    let stalled = [1.0, 1.2, 0.9, 300.0, 1.1];
+    assert!(span(&stalled, 80) < span(&stalled, 20) && span(&stalled, 20) < 1.6);
+    let drifting = [0.9, 0.9, 1.0, 1.0, 1.1, 1.1, 1.2, 1.2];
+    assert!(span(&drifting, 8) > span(&[0.9, 1.2, 1.0, 1.1], 8));
+}
+
+#[test]
+fn the_limit_follows_the_evidence() {
+    for (is_synced, shares, limit) in [
+        (true, [0.95, 0.1, 0.1, 0.05, 0.01, 0.99], Limit::Disk),
+        (true, [0.30, 0.3, 0.2, 0.20, 0.10, 0.90], Limit::Syncs),
+        (true, [0.20, 0.9, 0.1, 0.08, 0.02, 0.70], Limit::BrokerCpu),
+        (true, [0.20, 0.2, 0.9, 0.08, 0.02, 0.90], Limit::Driver),
+        (true, [0.50, 0.7, 0.9, 0.65, 0.25, 0.70], Limit::BrokerCpu),
+        (true, [0.30, 0.3, 0.2, 0.20, 0.10, 0.20], Limit::Unclear),
+        (false, [1.0, 0.9, 0.5, 0.70, 0.20, 0.30], Limit::BrokerCpu),
+        (false, [0.3, 0.3, 0.2, 0.20, 0.10, 0.90], Limit::Unclear),
+    ] {
+        let [of_disk, broker_thread, driver_thread, broker_cpus, driver_cpus, syncing] =
+            shares.map(Some);
+        let evidence = Evidence {
+            is_synced,
+            is_memory: false,
+            is_apart: false,
+            of_disk,
+            writing_back: None,
+            broker_thread,
+            driver_thread,
+            broker_cpus,
+            driver_cpus,
+            syncing,
+            in_transit: None,
+        };
+        assert_eq!(evidence.limit(), limit, "{evidence:?}");
+    }
+    let behind =
+        Evidence { writing_back: Some(0.4), broker_thread: Some(0.9), ..Evidence::default() };
+    assert_eq!(behind.limit(), Limit::WriteBack);
+    assert_eq!(Evidence { is_memory: true, ..behind }.limit(), Limit::BrokerCpu);
+    let starved = Evidence { broker_thread: Some(0.1), driver_thread: Some(1.0), ..behind };
+    assert_eq!(starved.limit(), Limit::Driver);
+    assert_eq!(Evidence::default().limit(), Limit::Unclear);
+    let halves = Evidence { broker_cpus: Some(0.5), driver_cpus: Some(0.4), ..Evidence::default() };
+    assert_eq!(halves.limit(), Limit::BrokerCpu);
+    assert_eq!(Evidence { is_apart: true, ..halves }.limit(), Limit::Unclear);
+}
+
+/// Two rounds of page-cache and direct-dsync, each with acks 1 and all, as the result of `part`.
+fn survey(part: Part, change: impl FnOnce(&mut Vec<Cell>)) -> Survey {
+    let mut result = folder::load(Path::new("fixtures/results/v1/paced.json")).expect("a result");
+    result.workload.name = part.name().to_owned();
+    change(&mut result.cells);
+    let record = Record {
+        disk_bytes_per_s: vec![2e8; 2],
+        notes: vec!["<script>".to_owned()],
+        ..Record::new(result.started_at.clone(), 180.0, plan(&host(2, 2e8), BUDGET))
+    };
+    Survey { record, results: vec![result] }
+}
+
+fn screen_of(survey: &Survey) -> String {
+    let screen = screen::render(survey, &questions::answer(survey));
+    assert!(screen.lines().count() < 25 && screen.lines().all(|line| line.len() <= 80), "{screen}");
+    screen
+}
+
+/// On the screen or in the details below it.
+fn assert_says(survey: &Survey, phrases: &[&str]) {
+    let screen = screen_of(survey) + &screen::details(survey, &questions::answer(survey));
+    let words = screen.split_whitespace().collect::<Vec<_>>().join(" ");
+    for phrase in phrases {
+        assert!(words.contains(phrase), "{phrase}\n{screen}");
+    }
+}
+
+#[test]
+fn a_stored_survey_gives_the_same_answers_and_says_what_is_missing() {
+    let out = tempfile::tempdir().expect("a folder");
+    let mut survey = survey(Part::Light, |_| {});
+    let summary = questions::answer(&survey);
+    let saved = survey.save(out.path(), "t", &summary, &[]).expect("room");
+    let loaded = Survey::load(&saved).expect("a survey");
+    assert_eq!(screen_of(&loaded), screen_of(&survey));
+    assert_says(
+        &loaded,
+        &["p50 is 2.6x (?) with O_DIRECT", "too small to tell", "cost? Not measured"],
+    );
+    assert!(!page::render(&loaded, &summary).contains("<script>"));
+}
+
+fn peak(part: Part, cell: usize, per_s: f64) -> Survey {
+    survey(part, |cells| {
+        *cells = vec![cells[cell].clone()];
+        cells[0].repeats.iter_mut().for_each(|repeat| repeat.achieved_per_s = per_s);
+    })
+}
+
+#[test]
+fn a_throughput_that_lacked_cpu_time_has_a_caution() {
+    for (key, word) in [("steal_percent", "stolen"), ("cgroup_throttled_us", "throttled")] {
+        let mut survey = peak(Part::PeakSynced, 3, 2e4);
+        for level in [0, 5_000] {
+            let repeats = &mut survey.results[0].cells[0].repeats;
+            repeats.iter_mut().for_each(|it| it.contamination = json!({key: level}));
+            assert_eq!(screen_of(&survey).contains(word), level > 0, "{key}");
+        }
+    }
+}
+
+#[test]
+fn a_quota_on_the_driver_alone_is_not_blamed_on_the_brokers() {
+    let mut survey = peak(Part::PeakSynced, 3, 2e4);
+    let result = &mut survey.results[0];
+    result.environment = json!({"effective_cpus": 0.04, "cpu": {"allowed_count": 2}});
+    let nodes = json!([
+        {"name": "broker-1", "process": {"measured_cpus": 0.1, "busiest_thread_runnable": 0.1}},
+        {"name": "driver", "process": {"measured_cpus": 0.04, "busiest_thread_runnable": 1.0}},
+    ]);
+    for repeat in &mut result.cells[0].repeats {
+        repeat.nodes = serde_json::from_value(nodes.clone()).expect("nodes");
+    }
+    assert_says(&survey, &["driver in 2 of 2"]);
+}
+
+#[test]
+fn the_page_caches_throughput_includes_its_write_back() {
+    let mut survey = peak(Part::PeakCached, 1, 1e6);
+    assert_says(&survey, &["does not include its write-back", "page cache 1024 (?)"]);
+    survey.record.write_back_s = vec![3.0 * survey.results[0].cells[0].repeats[0].measured_s; 2];
+    assert_says(
+        &survey,
+        &["takes 1024 MB/s", "256 (?) 128 (?) disk write-back in 2 of 2", "burst credits"],
+    );
+}
+
+/// Twelve slices of each cell; `change` gets the number of each.
+fn sliced(change: impl Fn(usize, &mut Repeat)) -> Survey {
+    sliced_into(12, change)
+}
+
+fn sliced_into(count: usize, change: impl Fn(usize, &mut Repeat)) -> Survey {
+    survey(Part::Light, |cells| {
+        for cell in cells {
+            cell.repeats = vec![cell.repeats[0].clone(); count];
+            for (index, repeat) in cell.repeats.iter_mut().enumerate() {
+                repeat.contamination = json!({});
+                change(index, repeat);
+            }
+        }
+    })
+}
+
+fn slow_down(repeat: &mut Repeat, factor: u64) {
+    repeat.acknowledged.percentiles_ns.values_mut().for_each(|ns| *ns *= factor);
+}
+
+#[test]
+fn the_screen_names_what_disturbed_and_leaves_those_slices_out() {
+    let calm = screen_of(&sliced(|_, _| {}));
+    let mut survey = sliced(|index, repeat| {
+        if index >= 5 {
+            slow_down(repeat, 50);
+            repeat.contamination = json!({"other_cpu_percent": 90, "other_cpu_process": "make"});
+        }
+    });
+    survey.results[0].cells[1].warnings.push("nvme0n1 throttled or overheated".to_owned());
+    assert_says(
+        &survey,
+        &["28 of 48 slices were set aside", "in 28 (mostly `make`)", "overheated"],
+    );
+    let figures = |screen: &str| screen.split("\n!").next().map(str::to_owned);
+    let screen = screen_of(&survey);
+    assert!(screen.contains("`make`") && screen.contains("overheated"), "{screen}");
+    assert_eq!(figures(&screen), figures(&calm));
+}
+
+#[test]
+fn a_range_wider_than_three_stands_in_place_of_its_figure_and_is_not_drawn() {
+    let survey = sliced(|index, repeat| slow_down(repeat, 1 << index));
+    let summary = questions::answer(&survey);
+    let entry = summary.entry("p50_ms", "O_DIRECT", "light, acks=all").expect("a figure");
+    let (low, high) = entry.estimate().and_then(|it| it.range).expect("a range");
+    let [low, high] = [low, high].map(super::summary::number);
+    assert!(screen_of(&survey).contains(&format!(" {low}+")));
+    assert_says(&survey, &[&format!(" {low}-{high}")]);
+    assert!(page::pictures::by_load(&[("", &survey)]).is_none());
+}
+
+#[test]
+fn slices_give_no_tail() {
+    let summary = questions::answer(&sliced(|_, _| {}));
+    let entry = summary.entry("latency_ms", "O_DIRECT, acks=all", "light, p99");
+    assert!(entry.is_some_and(|it| it.is_missing()));
+}
+
+#[test]
+fn cautions_that_do_not_fit_the_screen_are_counted() {
+    let mut survey = sliced(|_, _| {});
+    survey.record.notes = vec!["a note".to_owned(); 30];
+    assert!(screen_of(&survey).ends_with("more on the page\n"));
+}
+
+#[test]
+fn drift_widens_latencies_but_not_ratios() {
+    // The same slices, alternating or in two halves.
+    let spans = |is_slow: fn(usize) -> bool| {
+        let survey = sliced_into(40, |index, it| slow_down(it, 10 + 2 * u64::from(is_slow(index))));
+        let summary = questions::answer(&survey);
+        ["p50_ms", "p50_ratio"].map(|id| {
+            let table = summary.sections[0].tables.iter().find(|it| it.id == id).expect("a table");
+            let figure = table.rows.last().and_then(|row| row.entries[0].estimate());
+            figure.and_then(|it| it.range).map(|(low, high)| high / low).expect("a range")
+        })
+    };
+    let [latency, ratio] = spans(|index| index % 2 == 0);
+    assert!(latency < ratio && ratio < 1.2, "{latency} {ratio}");
+    let [latency, ratio] = spans(|index| index >= 20);
+    assert!(latency > 1.4 && ratio < 1.4, "{latency} {ratio}");
+}
+
+#[test]
+fn two_surveys_are_compared_figure_by_figure() {
+    let [mut base, mut new] = [1, 2].map(|factor| sliced(|_, repeat| slow_down(repeat, factor)));
+    (base.record.method, new.record.method) = (Method::Slices, Method::Slices);
+    let text = compare(&base, &new, 0.03).text();
+    let line = |start| text.lines().find(|line| line.starts_with(start)).expect("a line");
+    assert!(line("O_DIRECT, acks=all: light, p50").ends_with("2.0x HIGHER"), "{text}");
+    assert!(line("O_DIRECT, acks=all: light, p99").ends_with("1.0x"), "{text}");
+    assert!(line("unsynced").ends_with("600 MB/s"), "{text}");
+
+    new.results[0].cells.iter_mut().for_each(|cell| cell.factors.rate_per_s = Some(77));
+    let comparison = compare(&base, &new, 0.03);
+    for text in [comparison.text(), comparison.page(&base, &new)] {
+        assert!(text.contains("unequal loads") && !text.contains("HIGHER"), "{text}");
+    }
+}
+
+/// Makes `cell` one round with two outages, in each of which the watermark stalls for `stall_ms`.
+fn with_outages(mut cell: Cell, gate: &str, stall_ms: u64) -> Cell {
+    cell.factors.hwm_gate = gate.to_owned();
+    cell.factors.durability = cell.factors.durability.replace("direct-dsync", "fsync");
+    let event = |kind: &str, reason: &str, since_ns: u64| {
+        json!({"repeat": 0, "topic": "t", "partition": 0, "broker": 1, "leader_epoch": 0,
+            "event": kind, "reason": reason, "records": 1, "held_record_ns": 1,
+            "since_ns": since_ns, "until_ns": since_ns + stall_ms * 1_000_000})
+    };
+    let at = |ms: u64| (1 << 33) + (stall_ms + ms) * 1_000_000;
+    let events = [
+        json!({"repeat": 0, "topic": "t", "partition": 0, "broker": 1, "leader_epoch": 0,
+            "event": "change", "change": "expand", "members": [2], "isr_before": 1, "isr_after": 2,
+            "min_isr": 2, "detected_ns": at(0), "submitted_ns": at(0), "sent_ns": at(1),
+            "settled_ns": at(3), "outcome": "committed", "high_watermark_moved_ns": at(4)}),
+        event("stall", "lagging_member", 0),
+        event("stall", "new_leader", 1 << 31),
+        event("stall", "under_min_isr", 1 << 32),
+        event("stall", "lagging_member", 1 << 33),
+        event("under_min_isr", "", 1 << 33),
+    ];
+    let isr = json!({"intervals": [], "partitions": [], "stalls": [], "events": events,
+        "left_out_events": 0, "lost_events": 0});
+    cell.isr = serde_json::from_value(isr).expect("events");
+    cell.repeats.truncate(1);
+    let repeat = &mut cell.repeats[0];
+    let pause = json!({"at_us": 0, "kind": "pause", "what": ""});
+    repeat.events = vec![serde_json::from_value(pause).expect("an event"); 4];
+    repeat.measured_from_ns = Some(1 << 30);
+    repeat
+        .errors
+        .insert("NOT_ENOUGH_REPLICAS".to_owned(), ErrorCount { batches: 74, records: 148 });
+    cell
+}
+
+#[test]
+fn figures_across_zones_are_labelled_as_emulated() {
+    let mut both = survey(Part::Distant, |_| {});
+    let gate = survey(Part::DistantGate, |cells| {
+        *cells = vec![with_outages(cells[0].clone(), "kip966", 200)]
+    });
+    both.results.extend(gate.results);
+    let line = "With 1 ms between zones (emulated), acks=all's p50 at light load is 2.6x (?) with \
+        O_DIRECT; the controller's commit takes 3.0 ms (?).";
+    assert_says(&both, &[line]);
+}
+
+#[test]
+fn the_gates_headline_does_not_depend_on_the_outage() {
+    for stall_ms in [210, 420] {
+        let survey = survey(Part::Gate, |cells| {
+            let both = |it: Cell| {
+                [with_outages(it.clone(), "kip966", stall_ms), with_outages(it, "legacy", 90)]
+            };
+            *cells = cells.drain(..).flat_map(both).collect();
+        });
+        assert_says(
+            &survey,
+            &["resume 4.0 ms (?) after one catches up", "fsync 4.0 (?) 3.0 (?) 3.0"],
+        );
+        let details = screen::details(&survey, &questions::answer(&survey));
+        let details = details.split_whitespace().collect::<Vec<_>>().join(" ");
+        for phrase in [&format!("fsync, KIP-966 {stall_ms} (?)"), "37 (?) fsync, no wait n/a"] {
+            assert!(details.contains(phrase), "{phrase}\n{details}");
+        }
+    }
+}
+
+#[test]
+fn one_follower_costs_the_lag_limit_and_the_controller() {
+    use crate::results::outages::{Causes, ONE_FOLLOWER, Outage};
+    use crate::results::steady::{SteadyState, SteadyWindow};
+
+    let survey = survey(Part::OneFollower, |cells| {
+        let causes = Some(Causes { queue_ns: 200_000, commit_ns: 1_100_000, ..Causes::default() });
+        let outage =
+            Outage { event: ONE_FOLLOWER.into(), recovered: true, causes, ..Outage::default() };
+        for cell in cells.iter_mut() {
+            cell.repeats.truncate(1);
+            let window = SteadyWindow { outages: vec![outage.clone()], ..SteadyWindow::default() };
+            cell.steady_state = Some(SteadyState::new(window, &[], Vec::new()));
+        }
+    });
+    let summary = questions::answer(&survey);
+    let screen = screen::render(&survey, &summary);
+    assert!(screen.contains("acks=all waits out the lag limit, plus 1.3 ms.\n"), "{screen}");
+    assert!(!screen::details(&survey, &summary).contains("From the fetch with which"));
+}

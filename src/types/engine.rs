@@ -1,0 +1,39 @@
+//! Every engine. [`EngineKind`] is released as an exhaustive enum and cannot gain a variant.
+
+use super::EngineKind;
+
+/// Which event loop hosts a shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Engine {
+    Uring,
+    Glommio,
+    Epoll,
+}
+
+impl Engine {
+    /// In the order of the variants.
+    pub(crate) const ALL: [(&'static str, Engine); 3] =
+        [("uring", Engine::Uring), ("glommio", Engine::Glommio), ("epoll", Engine::Epoll)];
+
+    pub(crate) fn name(self) -> &'static str {
+        Engine::ALL[self as usize].0
+    }
+
+    /// What the released fields hold: `epoll` counts as `uring`, whose event loop it shares.
+    pub(crate) fn kind(self) -> EngineKind {
+        match self {
+            Engine::Uring | Engine::Epoll => EngineKind::Uring,
+            Engine::Glommio => EngineKind::Glommio,
+        }
+    }
+
+    /// The engine that was `named`, unless a program has since set the released field to another
+    /// `kind`.
+    pub(crate) fn of(kind: EngineKind, named: Option<Engine>) -> Engine {
+        match (kind, named) {
+            (EngineKind::Glommio, _) => Engine::Glommio,
+            (EngineKind::Uring, Some(Engine::Epoll)) => Engine::Epoll,
+            (EngineKind::Uring, _) => Engine::Uring,
+        }
+    }
+}
