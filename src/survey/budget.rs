@@ -34,8 +34,10 @@ pub(super) struct Budget {
     pub(super) total: Cost,
     /// Those asked for, and the unbroken runs that give their tails.
     pub(super) steps: Vec<Step>,
-    /// The part of the total that was added for the steady state alone.
+    /// The part of the total that is set aside for the steady state alone.
     steady_extra_bytes: f64,
+    /// The cap on writes that would reach steady state, if the present one cannot.
+    pub(super) cap_for_steady_state: Option<f64>,
 }
 
 pub(super) fn warm_up_s(run_s: f64) -> f64 {
@@ -68,17 +70,27 @@ impl Budget {
         let mut steps = asked.to_vec();
         steps.extend(has_half.then_some(Step::HalfTails));
         steps.extend((asked.contains(&Step::Light) && has_time).then_some(Step::LightTails));
-        Budget { total, steps, steady_extra_bytes: 0.0 }
+        Budget { total, steps, steady_extra_bytes: 0.0, cap_for_steady_state: None }
     }
 
-    /// Raises the cap on writes so that the steady state outlasts caches of `cache_bytes`, unless
-    /// its time would not suffice for that at `bytes_per_s`.
-    pub(super) fn allow_steady_state(&mut self, cache_bytes: f64, bytes_per_s: f64) {
+    /// Gives the steady state what the cap allows beyond `default_bytes`, until it outlasts caches of
+    /// `cache_bytes`. Does nothing if its time would not suffice for that at `bytes_per_s`.
+    pub(super) fn favour_steady_state(
+        &mut self,
+        default_bytes: f64,
+        cache_bytes: f64,
+        bytes_per_s: f64,
+    ) {
         let needed = STEADY_CACHE_FILLS * cache_bytes;
-        if self.has(Step::Steady) && self.steady_s() * bytes_per_s >= needed {
-            self.steady_extra_bytes = (needed - self.bytes(Step::Steady)).max(0.0);
-            self.total.bytes += self.steady_extra_bytes;
+        let (own, total) = (self.bytes(Step::Steady), self.total.bytes);
+        if !self.has(Step::Steady) || self.steady_s() * bytes_per_s < needed || own >= needed {
+            return;
         }
+        let share = own / total;
+        let spare = (total - default_bytes).max(0.0);
+        self.steady_extra_bytes = ((needed - own) / (1.0 - share)).min(spare);
+        let sufficient = (needed + (1.0 - share) * default_bytes).min(needed / share);
+        self.cap_for_steady_state = (sufficient > total).then_some(sufficient);
     }
 
     fn steady_s(&self) -> f64 {

@@ -53,7 +53,7 @@ pub(super) struct NeedFlags {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Sizes and limits")]
 pub(super) struct TuningFlags {
-    /// The most that all replicas together may write [default: 250GB for each device, more for steady state]
+    /// The most that all replicas together may write [default: 250GB for each device]
     #[arg(long, value_name = "SIZE", value_parser = size)]
     max_write: Option<u64>,
     /// Event loops of each broker, except at light load [default: by the cores]

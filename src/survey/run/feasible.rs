@@ -39,7 +39,7 @@ pub(in crate::survey) fn foregone(
     };
     let advice = match budget::verdict_s(budget_s, need.durability.len()) < least_s {
         true => format!("--budget {}", budget::for_verdict(need, least_s)?),
-        false => format!("--max-write {}GB", (write_bytes_max * least_s / run_s / 1e9).ceil()),
+        false => super::max_write(write_bytes_max * least_s / run_s),
     };
     Some(Finding::inconclusive(reason).advising(advice))
 }

@@ -179,10 +179,13 @@ fn plan<'a>(
         ..Record::new(started_at, total.seconds, plan)
     };
     let peak = host.peak(plan.shards);
-    if options.write_bytes_max.is_none() {
-        let cache_bytes = devices as f64 * machines::cache_bytes(options, &record.drive);
-        budget.allow_steady_state(cache_bytes, f64::from(REPLICAS) * peak);
-    }
+    let [default_bytes, cache_bytes] =
+        [WRITE_BYTES_MAX, machines::cache_bytes(options, &record.drive)]
+            .map(|it| it * devices as f64);
+    budget.favour_steady_state(default_bytes, cache_bytes, f64::from(REPLICAS) * peak);
+    record.notes.extend(
+        budget.cap_for_steady_state.map(|it| format!("steady state needs {}", max_write(it))),
+    );
     if let Some(earlier) = earlier {
         // The sizes of slices would not suit unbroken runs.
         let speeds = record.drive.bytes_per_s().zip(earlier.drive.bytes_per_s());
@@ -192,7 +195,10 @@ fn plan<'a>(
     Ok(Steps::new(request, disks, site, record, budget, peak))
 }
 
-/// The most that may be written, before a steady state raises the default.
+fn max_write(bytes: f64) -> String {
+    format!("--max-write {}GB", (bytes / 1e9).ceil())
+}
+
 fn write_cap(options: &Options, devices: usize) -> Result<f64, SurveyError> {
     let bytes = options.write_bytes_max.map_or(WRITE_BYTES_MAX * devices as f64, |it| it as f64);
     if bytes < FIRST_PROBES_BYTES { Err(SurveyError::ProbeWear(bytes)) } else { Ok(bytes) }
@@ -276,9 +282,12 @@ impl Runner<'_> {
         let largest = all.iter().map(|step| self.steps.occupied_bytes(*step)).fold(0.0, f64::max);
         let probes = WATCHING_PROBES * self.steps.probe_cost().bytes;
         let occupied = largest + schedule.round_bytes() + probes;
+        let steady = self.steps.budget.cap_for_steady_state.map_or(String::new(), |bytes| {
+            format!(" To outlast the drive's cache, steady state needs {}.", max_write(bytes))
+        });
         format!(
             "This takes {} and writes about {} GB (--max-write: {} GB), of which up to {} GB are on \
-             the disk at once.",
+             the disk at once.{steady}",
             show_duration(self.request.budget),
             number(expected / 1e9),
             number(self.steps.budget.total.bytes / 1e9),

@@ -157,16 +157,19 @@ fn the_deciding_runs_get_most_of_the_time_unless_writes_are_capped() {
 }
 
 #[test]
-fn the_default_cap_grows_for_a_steady_state_that_the_time_can_reach() {
-    let usual = Budget::new(Cost { seconds: 600.0, bytes: 250e9 }, &Step::within(LARGE_BUDGET));
-    let [slow, fast] = [1e9, 7e9].map(|bytes_per_s| {
-        let mut budget = usual.clone();
-        budget.allow_steady_state(344e9, bytes_per_s);
+fn a_cap_below_the_steady_state_is_kept_and_one_that_reaches_it_is_named() {
+    let budget = |bytes, bytes_per_s| {
+        let mut budget = Budget::new(Cost { seconds: 600.0, bytes }, &Step::within(LARGE_BUDGET));
+        budget.favour_steady_state(250e9, 344e9, bytes_per_s);
+        assert_eq!(budget.total.bytes, bytes);
         budget
-    });
-    assert_eq!(slow.total, usual.total);
-    assert!(fast.run_s(Step::Steady, 1, 7e9).unwrap() / 2.0 * 7e9 > 344e9);
-    assert_eq!(fast.run_s(Step::HalfTails, 6, 1e9), usual.run_s(Step::HalfTails, 6, 1e9));
+    };
+    assert_eq!(budget(250e9, 1e9).cap_for_steady_state, None, "no cap would help in that time");
+    let usual = budget(250e9, 7e9);
+    let raised = budget(usual.cap_for_steady_state.unwrap().ceil() + 1.0, 7e9);
+    assert_eq!(raised.cap_for_steady_state, None);
+    assert!(raised.run_s(Step::Steady, 1, 7e9).unwrap() / 2.0 * 7e9 > 344e9);
+    assert_eq!(raised.run_s(Step::HalfTails, 6, 1e9), usual.run_s(Step::HalfTails, 6, 1e9));
 }
 
 /// Repeats of each step, and what they cost together.
