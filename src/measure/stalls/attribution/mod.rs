@@ -70,7 +70,10 @@ pub(crate) fn attribute(episode: &Episode, acks: Acks, samples: &[Sample]) -> At
             findings.extend(found.or_else(|| is_own_sync.then(|| suspect.asynchronous_io())?));
         }
     }
-    let best = findings.into_iter().max_by_key(|it| (it.seen_ns, Reverse(it.cause)));
+    // A thread that is runnable in every sample may still have served the record between them. A
+    // stopped one cannot have.
+    let rank = |it: &Finding| (it.cause == Cause::BrokerStopped, it.seen_ns, Reverse(it.cause));
+    let best = findings.into_iter().max_by_key(rank);
     let leader = hold.leader.filter(|_| place == Place::Leader && !may_be_driver);
     let (cause, broker, kernel_wait) = match best {
         Some(best) => (best.cause, best.broker.or(leader), best.kernel_wait),

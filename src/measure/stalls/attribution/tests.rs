@@ -11,7 +11,8 @@ const FOLLOWER: usize = 2;
 enum Fact {
     Stopped(usize),
     AlwaysStopped(usize),
-    BrieflyStopped(usize),
+    /// For the first so many milliseconds.
+    StoppedFor(usize, u64),
     Blocked(usize, Role, &'static str),
     Running(usize),
     Queued(usize),
@@ -39,8 +40,8 @@ fn sample(at_ms: u64, facts: &[Fact]) -> Option<Sample> {
         match *fact {
             Fact::Stopped(who) => threads[who][0].state = during(State::Stopped),
             Fact::AlwaysStopped(who) => threads[who][0].state = State::Stopped,
-            Fact::BrieflyStopped(_) if passed_ms > 30 => {}
-            Fact::BrieflyStopped(who) => threads[who][0].state = during(State::Stopped),
+            Fact::StoppedFor(_, ms) if passed_ms > ms => {}
+            Fact::StoppedFor(who, _) => threads[who][0].state = during(State::Stopped),
             Fact::Blocked(who, role, wait) => {
                 threads[who][role as usize].state = during(State::Blocked(wait.into()));
             }
@@ -138,7 +139,8 @@ fn coincidence_is_no_cause() {
         (FetchWait, &[Stolen, Throttled, Limit], Cause::Unknown, None),
         (FetchWait, &[DriveBusy, Writes, SEAL, Discards(500)], Cause::Unknown, None),
         (FetchWait, &[AlwaysStopped(FOLLOWER)], Cause::Unknown, None),
-        (FetchWait, &[BrieflyStopped(FOLLOWER)], Cause::Unknown, None),
+        (FetchWait, &[StoppedFor(FOLLOWER, 30)], Cause::Unknown, None),
+        (FetchWait, &[StoppedFor(FOLLOWER, 70), Queued(LEADER)], Cause::BrokerStopped, Some(2)),
         (FetchWait, &[Running(DRIVER)], Cause::Unknown, None),
         (FetchWait, &[SamplerLate], Cause::Unknown, None),
         (Send, &[Stopped(FOLLOWER)], Cause::Unknown, Some(1)),
