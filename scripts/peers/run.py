@@ -104,7 +104,7 @@ def main():
     parser.add_argument("--clients", default="target/peers")
     parser.add_argument("--patience", type=int, default=90)
     parser.add_argument("--only-ackmark", action="store_true",
-                        help="skip Kafka, whose outcomes only fill a column of the page")
+                        help="try no clients on Kafka, where they only fill a column of the page")
     parser.add_argument("--check", nargs=2)
     arguments = parser.parse_args()
     if arguments.check:
@@ -125,13 +125,14 @@ def main():
     with tempfile.TemporaryDirectory(dir=arguments.data, prefix="ackmark-peers-") as data:
         own = [arguments.ackmark, "cluster", f"{data}/own", "--port", "0"]
         peer = [arguments.ackmark, "peer", "--data", data, "--kafka", arguments.kafka]
-        for name, command in [("ackmark", own), ("kafka", peer)][:1 if arguments.only_ackmark else 2]:
+        for name, command in [("ackmark", own), ("kafka", peer)]:
             cluster, bootstrap, words = start(command)
             places = [arguments.kafka, arguments.ackmark, arguments.clients]
             system = System(name, bootstrap, data, *map(os.path.abspath, places))
             try:
                 create(arguments.ackmark, system)
-                outcomes.append(try_all(system, arguments.patience))
+                if name == "ackmark" or not arguments.only_ackmark:
+                    outcomes.append(try_all(system, arguments.patience))
             finally:
                 stop(cluster)
     kafka = words.split(";")[0]
