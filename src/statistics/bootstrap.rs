@@ -86,6 +86,22 @@ pub fn paired_ratio(
     single(blocks, &|picks| Some(new(picks)? / base(picks)?), seed)
 }
 
+/// The interval in which another run's figure lies with [`CONFIDENCE`]. `figure` is told how often
+/// each block was drawn.
+pub(crate) fn prediction_interval(blocks: usize, figure: &dyn Fn(&[u64]) -> f64) -> (f64, f64) {
+    const DRAWS: usize = 400;
+    let mut random = ChaCha8Rng::seed_from_u64(blocks as u64);
+    let draw = |_| {
+        // Half as many blocks have twice the variance: that of this run and of the other.
+        let mut counts = vec![0; blocks];
+        (0..blocks.div_ceil(2)).for_each(|_| counts[random.random_range(0..blocks)] += 1);
+        figure(&counts)
+    };
+    let mut draws = Vec::from_iter((0..DRAWS).map(draw));
+    draws.sort_by(f64::total_cmp);
+    (draws[DRAWS / 40], draws[DRAWS - 1 - DRAWS / 40])
+}
+
 /// The figure of each block by itself.
 pub(crate) fn singles(blocks: usize, figure: Figure<'_>) -> Vec<f64> {
     (0..blocks).filter_map(|block| figure(&[block])).collect()

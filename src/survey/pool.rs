@@ -3,14 +3,11 @@
 //! A tail comes from a few stalls, and a stall falls into one slice. So the range is found by
 //! resampling whole slices.
 
-use rand::{RngExt, SeedableRng};
-use rand_chacha::ChaCha8Rng;
-
 use super::estimate::{Estimate, ROUNDS_MIN};
 use super::slices::Slice;
 use crate::measure::histogram::LatencyHistogram;
+use crate::statistics::bootstrap;
 
-const RESAMPLES: usize = 400;
 /// A percentile needs so many batches beyond it.
 const BEYOND_MIN: f64 = 10.0;
 /// Stands for a record that was never acknowledged: the driver waits at least so long for one.
@@ -85,16 +82,8 @@ impl Pool {
     pub(super) fn estimate(&self, quantile: f64) -> Option<Estimate> {
         let median = self.quantile_ms(quantile).filter(|_| self.supports(quantile))?;
         let rounds = self.totals.len();
-        let mut random = ChaCha8Rng::seed_from_u64(rounds as u64);
-        let mut resample = |_| {
-            // Half as many slices have twice the variance: that of this survey and of the other.
-            let mut weights = vec![0; rounds];
-            (0..rounds.div_ceil(2)).for_each(|_| weights[random.random_range(0..rounds)] += 1);
-            self.weighted_ms(quantile, &weights).unwrap_or(median)
-        };
-        let mut all = Vec::from_iter((0..RESAMPLES).map(&mut resample));
-        all.sort_by(f64::total_cmp);
-        let (low, high) = (all[RESAMPLES / 40], all[RESAMPLES - 1 - RESAMPLES / 40]);
+        let figure = |weights: &[u64]| self.weighted_ms(quantile, weights).unwrap_or(median);
+        let (low, high) = bootstrap::prediction_interval(rounds, &figure);
         let range = (rounds >= ROUNDS_MIN).then_some((low.min(median), high.max(median)));
         Some(Estimate { median, range, rounds })
     }

@@ -18,7 +18,7 @@ use crate::record::BatchBuilder;
 use crate::system::embedded::Cluster;
 use crate::system::member::Member;
 use crate::types::{Acks, BrokerId, ErrorCode, MonotonicTime, PartitionId, SystemKind};
-use crate::wire::{ProducePartition, ProduceRequest, ProduceTopic, Request, Response, millis};
+use crate::wire::{ProducePartition, ProduceRequest, ProduceTopic, millis};
 
 const TIMEOUT: Duration = Duration::from_millis(500);
 const PRODUCE_VERSION: i16 = 9;
@@ -113,7 +113,7 @@ fn recreate_topic(cluster: &mut Cluster, id: BrokerId, loaded: &str) -> Injected
         let names = vec![TopicName(topic.clone().into())];
         let delete = DeleteTopicsRequest::default().with_topic_names(names);
         // If the deletion fails, the creation below reports an error.
-        client.ask(DELETE_TOPICS_VERSION, &Request::DeleteTopics(delete))?;
+        client.request_in(DELETE_TOPICS_VERSION, delete)?;
         create(&mut client, &topic, &replicas)
     });
     Ok(match recreated {
@@ -142,14 +142,15 @@ fn produce(leader: SocketAddr, topic: &str) -> bool {
     batch.start(0);
     batch.push(0, None, b"to be deleted");
     let partitions = vec![ProducePartition { partition: PartitionId(0), records: batch.finish() }];
-    let request = Request::Produce(ProduceRequest {
+    let request = ProduceRequest {
         transactional_id: None,
         acks: Acks::All.to_wire(),
         timeout_ms: millis(TIMEOUT),
         topics: vec![ProduceTopic { name: topic.to_owned().into(), partitions }],
         wants_stamps: false,
-    });
-    let response = connect(leader).and_then(|mut client| client.ask(PRODUCE_VERSION, &request));
-    let Ok(Response::Produce(response)) = response else { return false };
+    };
+    let response =
+        connect(leader).and_then(|mut client| client.request_in(PRODUCE_VERSION, request));
+    let Ok(response) = response else { return false };
     response.topics.iter().flat_map(|topic| &topic.partitions).any(|it| it.error == ErrorCode::None)
 }
