@@ -16,7 +16,7 @@ use super::cluster::Cluster;
 use super::zones::Zones;
 use crate::experiment::keys::{key, keys};
 use crate::experiment::units::{Scalar, show_duration};
-use crate::experiment::values::{Values, time, words};
+use crate::experiment::values::{Values, count, time, words};
 use crate::types::{Engine, EngineKind};
 
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
@@ -37,6 +37,9 @@ keys! {
         /// remote-wal: local.retention.ms of the cells' topics. Comprehensive republishing into
         /// another zone's bucket skips older segments; nothing is deleted.
         local_retention: Option<Duration> = key(None, super::storage::TimeLimit);
+        /// Above 1, a leader streams records to a pipelined follower without waiting for its next
+        /// fetch, with up to this many times replica_fetch_bytes_max in flight. Not for remote-wal.
+        fetch_depth: usize = key(1, count(1..=1_024));
     }
     besides {
         /// The engines that `cluster.engine` or `matrix.engine` names; empty if neither is set.
