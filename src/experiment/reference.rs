@@ -26,13 +26,28 @@ pub fn filled(page: &str, tables: &[TableRows]) -> String {
     filled
 }
 
+/// Neighbouring keys of the matrix that vary the keys of one other table share a line.
 fn markdown(rows: &[Row]) -> String {
-    let line = |row: &Row| {
-        let Row { name, default_shown, allowed, meaning, .. } = row;
-        format!("| `{name}` | {default_shown} | {allowed} | {meaning} |\n")
+    let line = |rows: &[Row]| {
+        let names = Vec::from_iter(rows.iter().map(|row| row.name)).join("`, `");
+        let Row { default_shown, allowed, meaning, .. } = &rows[0];
+        match varied_table(&rows[0]) {
+            Some(table) => {
+                format!("| `{names}` | from `[{table}]` | as there | Values to compare. |\n")
+            }
+            None => format!("| `{names}` | {default_shown} | {allowed} | {meaning} |\n"),
+        }
     };
+    let lines =
+        rows.chunk_by(|a, b| varied_table(a).is_some() && varied_table(a) == varied_table(b));
     let head = "| key | default | allowed | meaning |\n|---|---|---|---|\n";
-    [head.to_owned()].into_iter().chain(rows.iter().map(line)).collect()
+    [head.to_owned()].into_iter().chain(lines.map(line)).collect()
+}
+
+/// The table that describes the key of the same name, if `row` only refers to that.
+fn varied_table(row: &Row) -> Option<&'static str> {
+    let key = row.meaning.trim().strip_prefix("Values of ")?.strip_suffix(" to compare.")?;
+    key.strip_suffix(row.name)?.strip_suffix('.')
 }
 
 #[cfg(test)]

@@ -92,8 +92,9 @@ fn every_key_is_in_the_reference() {
             .split_once(&format!("## `{table}`"))
             .unwrap_or_else(|| panic!("no section on {table}"));
         let section = section.split("\n## ").next().unwrap_or_default();
+        let names = String::from_iter(section.lines().filter_map(|row| row.split('|').nth(1)));
         for key in keys.trim().split(", ") {
-            assert!(section.contains(&format!("| `{key}` |")), "{table} {key} is not described");
+            assert!(names.contains(&format!("`{key}`")), "{table} {key} is not described");
         }
     }
 }
