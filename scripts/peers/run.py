@@ -76,7 +76,8 @@ def passed_before():
             rows = [[part.strip() for part in line.split("|")] for line in page]
     except FileNotFoundError:
         return set()
-    return {(row[1], row[2]) for row in rows if len(row) == 6 and row[3] == "yes"}
+    return {(row[1], feature) for row in rows if len(row) == 6 and row[3] == "yes"
+            for feature in row[2].split("; ")}
 
 
 def versions():
@@ -89,11 +90,14 @@ def versions():
 
 
 def page(outcomes, kafka):
-    rows = "".join(f"| {client} | {feature} | {own} | {other} |\n"
-                   for (client, feature, _), own, other in zip(CHECKS, *outcomes))
+    alike = {}
+    for (client, feature, _), own, other in zip(CHECKS, *outcomes):
+        alike.setdefault((client, own, other), []).append(feature)
+    rows = "".join(f"| {client} | {'; '.join(features)} | {own} | {other} |\n"
+                   for (client, own, other), features in alike.items())
     return (f"# Clients that work\n\nWritten by `UPDATE_EXPECT=1 make test-peers`, which tries each "
             f"on three brokers of ackmark and on three of {kafka}: {versions()}; Kafka's tools are "
-            f"its own release's.\n\n| client | feature | ackmark | Kafka |\n|---|---|---|---|\n{rows}")
+            f"its own release's.\n\n| client | features | ackmark | Kafka |\n|---|---|---|---|\n{rows}")
 
 
 def main():
