@@ -1,5 +1,15 @@
 #!/usr/bin/env python3
-"""Has a release's binary write the fixtures that tests/suite/releases.rs opens. Needs kcat."""
+"""Has a release's binary write the fixtures that tests/suite/releases.rs opens. Needs kcat.
+
+To record a release, run this at its commit, then add it to RELEASES and WITH_STORAGE in that test:
+
+    make build compat
+    release=$(git rev-parse --short=7 HEAD)
+    out=fixtures/releases/$release
+    scripts/compat/record_release.py target/release/ackmark "$release"
+    scripts/compat/interface.py target/release/ackmark --list > "$out/interface.txt"
+    scripts/compat/rust_api.py target/doc/ackmark.json --list | gzip > "$out/rust-api.txt.gz"
+"""
 
 import argparse
 import gzip
@@ -172,7 +182,9 @@ def pack(folder: Path, out: Path) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("binary", type=Path)
     parser.add_argument("release", help="its abbreviated commit")
     arguments = parser.parse_args()

@@ -6,7 +6,7 @@
 //! Embedded protocols are encoded by `wire`; brokers, logs and requests are modelled. A new
 //! coordinator reads every committed append, and possibly some that were in flight.
 //!
-//! Source of the properties: spec/rebalancing.md 11.
+//! Source of the properties: spec/rebalancing.md 4.3 and 6.3.
 
 mod coordinator;
 mod host;

@@ -1,0 +1,32 @@
+name: ci
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: true
+
+env:
+  # Clippy's lints and rustdoc's JSON change between versions.
+  RUSTUP_TOOLCHAIN: 1.95.0
+
+jobs:
+  test:
+    # Not in a container, whose seccomp profile would deny io_uring.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+      # The runner's disk is mounted with nobarrier, under which results doubt every sync.
+      - run: sudo mount -o remount,barrier /
+      # Tests that mount loop devices or create namespaces skip without root, and a skip fails.
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/run
