@@ -37,7 +37,7 @@ MISSING = "No result is published yet.\n"
 TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
     "default": ("baselines/*/default baselines/default", rows.durability_modes),
     "engines": ("experiments/engines", rows.engines),
-    "scale": ("experiments/scale", rows.latency),
+    "gate": ("experiments/isr-events-1-followers", rows.gate),
     "zone-rtt": ("experiments/zone-rtt*", rows.distances),
     "last-replica-standing": ("experiments/last-replica-standing-*", rows.last_replica_standing),
     "unclean-recovery": ("experiments/unclean-recovery-*", rows.unclean_recovery),
@@ -51,7 +51,7 @@ TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
 }
 COMPARISONS = ["latency", "throughput"]
 # The output folders of each table of storage figures.
-STORAGE = {"loaded-partitions": "storage/*-partitions", "amplification": "storage/amplification"}
+STORAGE = {"loaded-partitions": "storage/*-partitions"}
 # Commands whose output is shown as printed.
 VERBATIM = ["survey", "request"]
 EVENTS = "isr-events"

@@ -17,7 +17,6 @@ REPEATS_MIN = 5
 LATENCIES: dict[str, Json] = {
     "default": {},
     "engines": {"rate": ["2k/s"]},
-    "experiments/scale": {},
     "experiments/failover": {"acks": ["all"]},
     "experiments/failover-elr": {},
     "experiments/group-policies": {
@@ -36,7 +35,12 @@ EVENTS: dict[str, Json] = {
     "experiments/isr-events-4-distance": {"durability": ["fsync"]},
     "vs-kafka/followers": {},
 }
-DISTANCES = "experiments/zone-rtt*"
+DISTANCES = (
+    "experiments/zone-rtt",
+    "experiments/zone-rtt-controller",
+    "experiments/zone-rtt-controller-3-voters",
+    "experiments/zone-rtt-pipeline*",
+)
 # These count records, bytes or partitions, and keep the repeats of their files.
 COUNTS = (
     "experiments/last-replica-standing-*",
@@ -46,8 +50,9 @@ COUNTS = (
     "experiments/remote-wal-republish",
 )
 # The rows of `make bench-storage`, with their minutes.
-STORAGE_ROWS = {"amplification": 5, "journal-partitions": 8, "cached-partitions": 4}
+STORAGE_ROWS = {"journal-partitions": 8, "cached-partitions": 4}
 OTHER_STORAGE_ROWS = {
+    "amplification": 5,
     "rolls": 18,
     "default": 2,
     "flat-out": 40,
@@ -134,7 +139,7 @@ def steps() -> list[Step]:
             for name, matrix in LATENCIES.items()
         ),
         *(workload_step(WORKLOADS / f"{name}.toml", matrix) for name, matrix in EVENTS.items()),
-        *(workload_step(file, repeats_min=REPEATS_MIN) for file in files(DISTANCES)),
+        *(workload_step(file, repeats_min=REPEATS_MIN) for file in files(*DISTANCES)),
         *storage_steps(STORAGE_ROWS),
     ]
 

@@ -128,7 +128,7 @@ class Results(unittest.TestCase):
 
     def test_an_edited_figure_is_a_difference(self) -> None:
         page = self.folder / "page.md"
-        page.write_text("text\n<!-- scale -->\n<!-- end -->\n")
+        page.write_text("text\n<!-- s3 -->\n<!-- end -->\n")
         page.write_text(doc_tables.regenerated(page, PUBLISHED))
         self.assertEqual(doc_tables.differences(page, PUBLISHED), "")
         page.write_text(re.sub(r" [mu]s \|", "7 years |", page.read_text(), count=1))
