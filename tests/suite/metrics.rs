@@ -123,7 +123,7 @@ fn every_family_is_there_and_documented() {
     let cluster = start();
     cluster.run(&measured(Acks::All));
     let documented = include_str!("../../docs/metrics.md");
-    let documented: Vec<&str> = documented.lines().filter_map(documented_family).collect();
+    let documented: Vec<&str> = documented.lines().flat_map(documented_families).collect();
     let scrapes = [cluster.controller_metrics(0), cluster.broker_metrics(1)];
     let mut told: Vec<&str> = scrapes.iter().flat_map(Metrics::families).collect();
     let mut documented = documented;
@@ -133,10 +133,9 @@ fn every_family_is_there_and_documented() {
     assert_eq!(cluster.broker_metrics(3).families(), scrapes[1].families());
 }
 
-/// The name in the first cell of a table's row.
-fn documented_family(line: &str) -> Option<&str> {
-    let name = line.strip_prefix("| `")?;
-    name.split('`').next().filter(|name| name.contains('_'))
+/// The names in the first cell of a table's row.
+fn documented_families(line: &str) -> impl Iterator<Item = &str> {
+    line.split('|').nth(1).unwrap_or_default().split('`').filter(|name| name.contains('_'))
 }
 
 #[test]
