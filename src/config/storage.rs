@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 
 use crate::experiment::keys::Read;
 use crate::experiment::replication::cluster::Cluster;
+use crate::experiment::replication::later_settings::LaterSettings;
 use crate::experiment::units::Scalar;
 use crate::experiment::values::Values;
-use crate::types::{DurabilityMode, Engine, LogLayout, Preparation};
+use crate::types::{DurabilityMode, Engine, GroupCommit, LogLayout, Preparation, WriteBack};
 
 /// Layout, segment preparation and journal of a broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +21,8 @@ pub struct StorageConfig {
     pub journal_directory: Option<PathBuf>,
     /// Size of each shard's journal.
     pub journal_bytes: u64,
+    pub(crate) group_commit: GroupCommit,
+    pub(crate) write_back: WriteBack,
     /// `uring` or `epoll`, if the broker was given one of them. It is here because `BrokerConfig`
     /// cannot gain a field; use that type's methods.
     pub(crate) named_engine: Option<Engine>,
@@ -35,6 +38,8 @@ impl Default for StorageConfig {
             preparation: None,
             journal_directory: None,
             journal_bytes: Cluster::journal_bytes().default,
+            group_commit: LaterSettings::group_commit().default,
+            write_back: LaterSettings::write_back().default,
             named_engine: None,
             stripe_brokers: Cluster::brokers().default,
         }
@@ -43,8 +48,15 @@ impl Default for StorageConfig {
 
 impl StorageConfig {
     /// Its keys in a broker's `[log]` table.
-    pub(super) const KEYS: [&str; 5] =
-        ["layout", "segment_preparation", "journal_directory", "journal_bytes", "stripe_brokers"];
+    pub(super) const KEYS: [&str; 7] = [
+        "layout",
+        "segment_preparation",
+        "journal_directory",
+        "journal_bytes",
+        "group_commit",
+        "write_back",
+        "stripe_brokers",
+    ];
 
     /// What a workload sets. The journal directory is the parent of all brokers' directories.
     pub(crate) fn of(cluster: &Cluster, layout: LogLayout) -> StorageConfig {
@@ -53,6 +65,8 @@ impl StorageConfig {
             preparation: cluster.segment_preparation,
             journal_directory: cluster.journal_directory.clone(),
             journal_bytes: cluster.journal_bytes,
+            group_commit: cluster.later_settings().group_commit,
+            write_back: cluster.later_settings().write_back,
             named_engine: None,
             stripe_brokers: cluster.brokers,
         }
@@ -66,6 +80,8 @@ impl StorageConfig {
             preparation: reader.one("segment_preparation", &Cluster::segment_preparation())?,
             journal_directory: directory.map(|directory| folder.join(directory)),
             journal_bytes: reader.one("journal_bytes", &Cluster::journal_bytes())?,
+            group_commit: reader.one("group_commit", &LaterSettings::group_commit())?,
+            write_back: reader.one("write_back", &LaterSettings::write_back())?,
             named_engine: None,
             stripe_brokers: reader.one("stripe_brokers", &Cluster::brokers())?,
         })
@@ -77,6 +93,8 @@ impl StorageConfig {
             ("layout", Cluster::log_layout().values.write(&self.layout)),
             ("segment_preparation", Cluster::segment_preparation().values.write(&self.preparation)),
             ("journal_bytes", Cluster::journal_bytes().values.write(&self.journal_bytes)),
+            ("group_commit", LaterSettings::group_commit().values.write(&self.group_commit)),
+            ("write_back", LaterSettings::write_back().values.write(&self.write_back)),
             ("stripe_brokers", Cluster::brokers().values.write(&self.stripe_brokers)),
         ]
     }
@@ -86,9 +104,7 @@ impl StorageConfig {
     pub fn segment_preparation(&self, mode: DurabilityMode) -> Preparation {
         match self.layout.under(mode) {
             LogLayout::Journal => Preparation::Growing,
-            LogLayout::Segments => {
-                self.preparation.unwrap_or(Preparation::default_for(mode)).under(mode)
-            }
+            LogLayout::Segments => self.preparation.unwrap_or(Preparation::default_for(mode)),
         }
     }
 }

@@ -60,7 +60,8 @@ impl SyncPath {
 
     /// Why `mode` cannot be said to survive power loss, although its writes are synced: at least
     /// `needed` syncs had to reach the device one after the other, and `sent` is what it was sent
-    /// meanwhile. `None` if nothing speaks against it.
+    /// meanwhile. `None` if nothing speaks against it. Under `direct-dsync` its writes are taken
+    /// for FUA writes, so the caller must leave out those that were no overwrites.
     pub fn doubt(
         &self,
         mode: DurabilityMode,

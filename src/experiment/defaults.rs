@@ -32,7 +32,7 @@ pub const QUICK_SHARES: usize = 4;
 pub fn commit_routes(durability: DurabilityMode) -> &'static [CommitRoute] {
     use CommitRoute::{Async, AsyncDsync, BlockingHelper, Inline, LinkedFsync};
     match durability {
-        DurabilityMode::PageCache => &[Inline],
+        DurabilityMode::PageCache => &[Inline, BlockingHelper],
         DurabilityMode::PageCacheFlush(_) | DurabilityMode::Fsync => {
             &[BlockingHelper, LinkedFsync, Inline]
         }

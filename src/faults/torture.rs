@@ -142,7 +142,7 @@ impl Round {
 
 /// The layouts and preparations that differ under `mode`. Behind a journal, segments always grow.
 fn storages(mode: DurabilityMode) -> Vec<(LogLayout, Preparation)> {
-    let preparations = Preparation::ALL.into_iter().filter(|(_, it)| it.under(mode) == *it);
+    let preparations = Preparation::ALL.into_iter();
     let journal = (LogLayout::Journal, Preparation::Growing);
     let journal = Some(journal).filter(|(layout, _)| layout.under(mode) == *layout);
     preparations.map(|(_, it)| (LogLayout::Segments, it)).chain(journal).collect()
@@ -233,7 +233,7 @@ mod tests {
         assert_eq!(kinds.len(), 14, "{kinds:?}");
         assert_eq!(levels, [0, 1].into(), "from the default of 2");
         assert_eq!(ways.len(), 48, "{ways:?}");
-        assert_eq!(storages.len(), 2 * 3 + 4 + 3 * 5, "{storages:?}");
+        assert_eq!(storages.len(), 2 * 4 + 4 * 5, "{storages:?}");
         assert!((1..24).contains(&lossy_count), "of 24 unsynced rounds: {lossy_count}");
     }
 

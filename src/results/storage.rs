@@ -21,10 +21,14 @@ pub struct Storage {
     pub log_layout: String,
     /// `zero-fill`, `fallocate`, `growing` or `recycle`.
     pub segment_preparation: String,
+    /// What commit groups did in the measured part: `overwrite` if all went over written blocks,
+    /// `allocating` if none did, else `mixed`. Only an overwrite can be a single FUA write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub write_path: Option<String>,
     /// `syncs`, `records`, `payload_bytes`, `padding_bytes`, `journal_bytes`, `zero_fill_bytes`,
     /// `rolls`, `checkpoints`, `deletions`, `segment_waits`, `journal_waits`, `republished_bytes`,
-    /// `republish_ns`, `event_loop_stalls` and `event_loop_stall_ns`. Empty if a broker restarted or
-    /// was gone at the end.
+    /// `republish_ns`, `overwrites`, `allocating_writes`, `event_loop_stalls` and
+    /// `event_loop_stall_ns`. Empty if a broker restarted or was gone at the end.
     pub counts: BTreeMap<String, u64>,
     /// Absent without syncs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -33,6 +37,9 @@ pub struct Storage {
     /// write-back. Absent where the devices are not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device_bytes: Option<u64>,
+    /// Cache flushes of the same devices. A FUA write needs none, and concurrent syncs share one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub device_flushes: Option<u64>,
     /// Device bytes beyond those in `counts`: file system metadata, rewritten pages, other processes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other_bytes: Option<u64>,
@@ -66,6 +73,17 @@ impl Storage {
         self.counts.get(counter.name()).copied()
     }
 
+    /// Names the write path from the counts. `has_allocated` leaves out the warm-up.
+    pub(crate) fn observed_write_path(&self, has_allocated: bool) -> Option<String> {
+        let path = match (self.count(Counter::Overwrites)? > 0, has_allocated) {
+            (true, false) => "overwrite",
+            (true, true) => "mixed",
+            (false, true) => "allocating",
+            (false, false) => return None,
+        };
+        Some(path.to_owned())
+    }
+
     /// The sum of a cell's `repeats`, with the ratios; `sent` gives the encoded size of a record.
     pub(crate) fn merged(repeats: &[Storage], sent: &Counts) -> Option<Storage> {
         let (first, rest) = repeats.split_first()?;
@@ -77,6 +95,9 @@ impl Storage {
                 true
             });
             all.device_bytes = all.device_bytes.zip(repeat.device_bytes).map(|(a, b)| a + b);
+            all.device_flushes = all.device_flushes.zip(repeat.device_flushes).map(|(a, b)| a + b);
+            let paths = all.write_path.take().zip(repeat.write_path.as_ref());
+            all.write_path = paths.map(|(a, b)| if a == *b { a } else { "mixed".to_owned() });
             all.stall_resolution_ns = all.stall_resolution_ns.max(repeat.stall_resolution_ns);
             all.marks.extend_from_slice(&repeat.marks);
         }
@@ -98,6 +119,24 @@ impl Storage {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_write_path_is_one_of_overwrites_only_if_every_repeat_had_no_other_write() {
+        let path = |repeats: &[(u64, bool)]| {
+            let repeat = |&(overwrites, has_allocated): &(u64, bool)| {
+                let counts = [("overwrites".to_owned(), overwrites)].into();
+                let storage = Storage { counts, ..Storage::default() };
+                Storage { write_path: storage.observed_write_path(has_allocated), ..storage }
+            };
+            let repeats = Vec::from_iter(repeats.iter().map(repeat));
+            Storage::merged(&repeats, &Counts::default()).unwrap().write_path
+        };
+        assert_eq!(path(&[(9, false), (1, false)]).unwrap(), "overwrite");
+        assert_eq!(path(&[(0, true)]).unwrap(), "allocating");
+        assert_eq!(path(&[(9, true)]).unwrap(), "mixed");
+        assert_eq!(path(&[(9, false), (0, true)]).unwrap(), "mixed");
+        assert_eq!(path(&[(0, false)]), None);
+    }
 
     #[test]
     fn repeats_add_up_unless_one_has_no_counts() {

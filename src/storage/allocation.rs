@@ -19,6 +19,9 @@ use crate::types::Preparation;
 /// near that of a small one (spec/io.md section 2, "Group commit").
 pub(super) const PIECE_BYTES: usize = 1 << 20;
 
+/// The most that [`SegmentSpec::zero_rest`] writes: two batches of the default maximum size.
+const ZEROED_REST_BYTES_MAX: u64 = 2 << 20;
+
 /// How the segment files of a log are made.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SegmentSpec {
@@ -30,8 +33,11 @@ pub(super) struct SegmentSpec {
     /// a sync carries no size change.
     pub(super) keeps_size: bool,
     /// The `direct` mode leaves its appends in the device's cache. Any sync flushes all of that and
-    /// holds up the appends meanwhile, so its rolls do not sync.
+    /// holds up the appends meanwhile, so its rolls do not sync. Nor do those of a `page-cache` log
+    /// that leaves write-back to the kernel.
     pub(super) defers_syncs: bool,
+    /// Whether write-back follows the appends closely, so that a seal has little left to sync.
+    pub(super) paces_write_back: bool,
     /// Set if expired segments are reused, which only a shard's logs do.
     pub(super) trailer_key: Option<Key>,
     pub(super) direct: bool,
@@ -138,6 +144,28 @@ impl SegmentSpec {
             self.allocate(file, self.allocation(position))?;
         }
         device::sync_all(file)
+    }
+
+    /// Writes zeros from byte `from` to the capacity if the file at `path` is nearly full, so that
+    /// all its blocks are written ones when it is recycled. Gives whether it did.
+    pub(super) fn zero_rest(&self, path: &Path, from: u64) -> Result<bool, StorageError> {
+        let is_small = |rest: &u64| *rest <= ZEROED_REST_BYTES_MAX.min(from / 2);
+        let Some(rest) = self.capacity_bytes.checked_sub(from).filter(is_small) else {
+            return Ok(false);
+        };
+        let file = device::open_segment(path, false, self.direct)?;
+        let written = file.write_all_at(&zeros(rest as usize, self.block_bytes), from);
+        // The topic's segments may have been larger when the file was last used.
+        let written = written.and_then(|()| match file.metadata()?.len() > self.capacity_bytes {
+            true => file.set_len(self.capacity_bytes),
+            false => Ok(()),
+        });
+        match written {
+            Err(error) if space::is_full(&error) => return Ok(false),
+            written => written.map_err(StorageError::io("fill the segment", path))?,
+        }
+        StorageCounters::global().add(Counter::ZeroFillBytes, rest);
+        Ok(true)
     }
 
     /// Frees what a rolled segment has beyond its last batch. Readers such as `kafka-dump-log` take

@@ -139,10 +139,10 @@ impl PartitionLog {
                 Done::Nothing => {}
                 Done::Confirmed(confirmed) => self.confirmed = confirmed,
                 Done::Unblocked => self.segments.background.barriers -= 1,
-                Done::Recycled(spare) => self.segments.spare = Some(spare),
+                Done::Recycled(spares) => self.segments.spares.extend(spares),
                 Done::Restarted => {
                     self.segments.background.barriers -= 1;
-                    self.segments.spare = None;
+                    self.segments.spares.clear();
                 }
                 Done::Located { segment, end_offset, end_position } => {
                     self.segments.background.barriers -= 1;

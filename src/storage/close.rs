@@ -92,7 +92,7 @@ impl PartitionLog {
             }
         }
         if is_closing {
-            files.remove_spare()?;
+            files.remove_spares()?;
         }
         checkpoint::store_epochs(self.directory(), &self.contents.epochs)?;
         producer_state::store(self.directory(), &self.contents.producers)?;

@@ -44,6 +44,11 @@ impl Commits {
         self.in_flight
     }
 
+    /// Where the last group ends, unless all are done.
+    pub(super) fn end_offset(&self) -> Option<Offset> {
+        self.groups.back().map(|group| group.end_offset)
+    }
+
     /// From now on a group counts only once none is in flight. The kernel reports a write-back error
     /// to just one of the syncs that overlap on a file, which may be that of a later group.
     pub(super) fn settle_together(&mut self) {

@@ -62,6 +62,7 @@ impl PartitionLog {
             active.end_position = place.position;
             active.issued_end = written_end.min(place.position);
             active.allocated_bytes = allocated_bytes;
+            active.recycled_bytes = 0;
         } else {
             active.sealing = Sealing::Locating(to);
             active.end_position = active.index.ceiling(to).unwrap_or(active.end_position);

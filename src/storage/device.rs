@@ -8,7 +8,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
-use rustix::fs::{Advice, AtFlags, OFlags, StatxAttributes, StatxFlags};
+use rustix::fs::{Advice, AtFlags, OFlags, SeekFrom, StatxAttributes, StatxFlags};
 
 use crate::engine::passes_page_cache;
 use crate::types::DurabilityMode;
@@ -57,6 +57,18 @@ pub(super) fn block_bytes(directory: &Path, mode: DurabilityMode) -> Result<usiz
         mode,
         reason,
     })
+}
+
+/// The unit of buffered writes to recycled files in `directory`. The kernel would have to read a
+/// block that is overwritten in part.
+pub(super) fn overwrite_block_bytes(directory: &Path) -> usize {
+    substitute::current()
+        .map_or_else(|| file_system_block_bytes(directory), |disk| disk.block_bytes())
+}
+
+/// Bytes of the file at `path` before its first hole or unwritten extent; 0 if that is unknown.
+pub(super) fn written_bytes(path: &Path) -> u64 {
+    File::open(path).map_or(0, |file| rustix::fs::seek(file, SeekFrom::Hole(0)).unwrap_or(0))
 }
 
 /// What O_DIRECT needs for files beside `trial`, a file that is made and removed again; or why it

@@ -19,7 +19,7 @@ pub(super) struct Plan {
     pub(super) mode: DurabilityMode,
     /// What a group that is to be synced needs.
     pub(super) sync: Sync,
-    /// Who makes the calls: of the sync in the buffered modes, of write and sync in the direct ones.
+    /// Who makes the calls, other than inline buffered writes.
     pub(super) route: Route,
 }
 

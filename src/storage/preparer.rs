@@ -39,6 +39,8 @@ pub(super) struct Prepared {
     /// Opened with O_DIRECT if the spec says so.
     pub(super) file: File,
     pub(super) allocated_bytes: u64,
+    /// Bytes from its start that an expired segment has left written.
+    pub(super) recycled_bytes: u64,
 }
 
 /// An unused name for a prepared file.
@@ -63,7 +65,7 @@ pub(super) fn prepare(
     if !spec.defers_syncs {
         device::sync_directory(directory)?;
     }
-    Ok(Prepared { path, file, allocated_bytes })
+    Ok(Prepared { path, file, allocated_bytes, recycled_bytes: 0 })
 }
 
 /// A segment file requested ahead of the roll.

@@ -51,6 +51,8 @@ pub(super) struct Segment {
     /// Byte after the last write issued, padding included.
     pub(super) issued_end: u64,
     pub(super) allocated_bytes: u64,
+    /// Writes below this byte overwrite the blocks of an expired segment.
+    pub(super) recycled_bytes: u64,
     /// Not lowered by truncation.
     pub(super) largest_timestamp_ms: i64,
 }
@@ -68,6 +70,7 @@ impl Segment {
             end_position: 0,
             issued_end: 0,
             allocated_bytes: 0,
+            recycled_bytes: 0,
             largest_timestamp_ms: -1,
         }
     }

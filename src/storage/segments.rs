@@ -24,6 +24,9 @@ use crate::types::{Offset, Preparation};
 /// Rolled segments that may wait for their seal, each with an open file, before writes wait too.
 const SEALS_QUEUED_MAX: usize = 32;
 
+/// Paced write-back starts whenever this much of a segment has been written.
+const WRITE_BACK_BYTES: u64 = 1 << 20;
+
 #[derive(Debug)]
 pub(super) struct Segments {
     pub(super) directory: PathBuf,
@@ -34,8 +37,8 @@ pub(super) struct Segments {
     preparer: Preparer,
     /// The next segment's file.
     pub(super) order: Option<Arc<Order>>,
-    /// Is used before `order`.
-    pub(super) spare: Option<Spare>,
+    /// They are used before `order`.
+    pub(super) spares: Vec<Spare>,
     /// Of rolled segments that are not completely written yet.
     pub(super) seals: VecDeque<Seal>,
     seals_queued: usize,
@@ -65,7 +68,7 @@ impl Segments {
             background,
             preparer,
             order: None,
-            spare: None,
+            spares: Vec::new(),
             seals: VecDeque::new(),
             seals_queued: 0,
             closing: Vec::new(),
@@ -125,6 +128,7 @@ impl Segments {
                 self.background.push(Task::Rename { from: prepared.path, segment: base_offset });
             }
             segment.allocated_bytes = prepared.allocated_bytes;
+            segment.recycled_bytes = prepared.recycled_bytes;
             segment.handle = Handle::Open(io.register_file(prepared.file.into(), direct));
         }
         self.list[at].open(io, direct).map(Some)
@@ -139,7 +143,7 @@ impl Segments {
             self.note_stall();
             return self.prepare_now().map(Some);
         }
-        if let Some(spare) = self.spare.take_if(|_| self.seals_queued < SEALS_QUEUED_MAX) {
+        if let Some(spare) = self.spares.pop_if(|_| self.seals_queued < SEALS_QUEUED_MAX) {
             return spare.open(self.spec).map(Some);
         }
         let previous_bytes = self.list[at.saturating_sub(1)].end_position;
@@ -183,7 +187,14 @@ impl Segments {
     pub(super) fn issued(&mut self, base_offset: Offset, end: u64) {
         let (at, spec) = (self.holding(base_offset), self.spec);
         let segment = &mut self.list[at];
-        segment.issued_end = end;
+        let start = std::mem::replace(&mut segment.issued_end, end);
+        let overwrites = end <= segment.recycled_bytes || spec.preparation == Preparation::ZeroFill;
+        StorageCounters::global().count_write(overwrites);
+        if spec.paces_write_back && start / WRITE_BACK_BYTES < end / WRITE_BACK_BYTES {
+            // It stays clear of this write, which could otherwise wait for its pages.
+            let bytes = start - start % WRITE_BACK_BYTES;
+            self.background.push(Task::WriteBack { segment: base_offset, bytes });
+        }
         if matches!(spec.preparation, Preparation::Fallocate | Preparation::Recycle)
             && segment.allocated_bytes < spec.capacity_bytes.min(end + end / 4)
         {
@@ -191,7 +202,7 @@ impl Segments {
             segment.allocated_bytes = bytes;
             self.background.push(Task::Allocate { segment: base_offset, bytes });
         }
-        if end >= spec.capacity_bytes / 2 && self.spare.is_none() {
+        if end >= spec.capacity_bytes / 2 && self.spares.is_empty() {
             let order = self.order(spec.capacity_bytes);
             if end >= spec.capacity_bytes / 4 * 3 {
                 order.hurry();
@@ -218,6 +229,16 @@ impl Segments {
         self.closing.extend(self.list.iter_mut().filter_map(Segment::take_file));
         self.close_unused(io);
         self.cancel_order();
+    }
+
+    /// The log begins to sync its appends. [`Task::SyncNames`] must follow, for the existing files.
+    pub(super) fn stop_deferring_syncs(&mut self) {
+        if std::mem::take(&mut self.spec.defers_syncs)
+            && let Some(order) = self.order.take_if(|order| order.is_pending())
+        {
+            // Its name would not be synced.
+            order.take();
+        }
     }
 
     fn cancel_order(&self) {
@@ -255,6 +276,7 @@ impl Segments {
             index: Arc::clone(&active.index),
             end_offset: contents.log_end_offset,
             end_position: active.end_position,
+            capacity_bytes: self.spec.capacity_bytes,
             largest_timestamp_ms: active.largest_timestamp_ms,
             epochs: contents.epochs.clone(),
             producers: contents.producers.clone(),

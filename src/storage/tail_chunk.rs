@@ -62,7 +62,7 @@ impl TailChunk {
             for batch in &self.batches[self.batches.len() - self.batches_after(start).count()..] {
                 digest.add(self.memory.bytes(batch.start as usize..batch.end()));
             }
-            // Chunks of the direct modes begin at block boundaries.
+            // Chunks of a log with trailers begin at block boundaries.
             let trailer_end = trailer::end_after(self.memory.filled() as u64) as usize;
             self.memory.pad_to(trailer_end - TRAILER_BYTES);
             self.memory.append(&digest.trailer(), |_| ());
@@ -113,7 +113,7 @@ pub(super) struct GroupBytes {
     pub(super) segment: Offset,
     /// Where it goes in the segment.
     pub(super) position: u64,
-    /// The batches and, in the direct modes, the padding.
+    /// The batches and any trailer and padding.
     pub(super) data: Bytes,
     /// Bytes of batches in `data`.
     pub(super) payload_bytes: usize,

@@ -13,10 +13,11 @@ use super::index::Index;
 use super::log_start::{self, LogStart};
 use super::queue::Executor;
 use super::reclaim::Reclaimer;
-use super::recycle::Spare;
+use super::recycle::{SPARES_MAX, Spare};
 use super::segment::{find_batch, index_path, remove_if_there, remove_segment, segment_path};
 use super::trailer::Trailers;
 use super::{StorageError, checkpoint, device, producer_state};
+use crate::engine::helper::start_write_back;
 use crate::measure::storage::{Counter, StorageCounters};
 use crate::record::Producers;
 use crate::types::{LeaderEpoch, Offset, TopicId};
@@ -44,6 +45,11 @@ pub(super) enum Task {
         segment: Offset,
         bytes: u64,
     },
+    /// Starts write-back of the first `bytes` of a segment.
+    WriteBack {
+        segment: Offset,
+        bytes: u64,
+    },
     /// Journal layout: writes batches to their segment, without a sync.
     Write {
         segment: Offset,
@@ -55,7 +61,7 @@ pub(super) enum Task {
     Sync {
         shared_device: Option<u64>,
     },
-    /// Makes the directory durable, for a log that begins to sync its appends.
+    /// Makes the directory and deferred seals durable, for a log that begins to sync its appends.
     SyncNames,
     Seal(Box<Seal>),
     Truncate(Box<Truncation>),
@@ -88,6 +94,8 @@ pub(super) struct Seal {
     pub(super) index: Arc<Index>,
     pub(super) end_offset: Offset,
     pub(super) end_position: u64,
+    /// The topic's segment size, which may have changed.
+    pub(super) capacity_bytes: u64,
     pub(super) largest_timestamp_ms: i64,
     /// As of `end_offset`.
     pub(super) epochs: Vec<(LeaderEpoch, Offset)>,
@@ -120,9 +128,9 @@ pub(super) enum Done {
         end_offset: Offset,
         end_position: u64,
     },
-    /// As `Unblocked`; the spare file is gone too.
+    /// As `Unblocked`; the spare files are gone too.
     Restarted,
-    Recycled(Spare),
+    Recycled(Vec<Spare>),
     Sealed(Offset),
     Written,
     Synced,
@@ -135,8 +143,8 @@ pub(super) struct LogFiles {
     directory: PathBuf,
     spec: SegmentSpec,
     reclaimer: Reclaimer,
-    /// Until it is named as a segment.
-    spare: Option<Spare>,
+    /// Each until it is named as a segment.
+    spares: Vec<Spare>,
     /// As stored.
     pub(super) recovery_point: Offset,
     /// The segment that [`Task::Write`] wrote last.
@@ -166,7 +174,7 @@ impl Executor for LogFiles {
             }
             Task::Rename { from, segment } => {
                 name_segment(&from, &self.path(segment))?;
-                self.spare.take_if(|spare| spare.path == from);
+                self.spares.retain(|spare| spare.path != from);
                 if std::mem::take(&mut self.lacks_first_segment) || !self.spec.defers_syncs {
                     self.sync_names()?;
                 }
@@ -178,12 +186,19 @@ impl Executor for LogFiles {
                 allocated.map_err(StorageError::io("reserve the segment", &path))?;
                 Ok(Done::Nothing)
             }
+            Task::WriteBack { segment, bytes } => {
+                // Only a hint: the seal syncs the segment and reports errors.
+                if let Ok(file) = open(&self.path(segment)) {
+                    start_write_back(&file, bytes);
+                }
+                Ok(Done::Nothing)
+            }
             Task::Write { segment, position, data } => {
                 self.write(segment, position, &data).map(|()| Done::Written)
             }
             Task::Sync { shared_device } => self.sync_written(shared_device).map(|()| Done::Synced),
             Task::Confirm(confirmed) => Ok(Done::Confirmed(confirmed)),
-            Task::SyncNames => self.sync_names().map(|()| Done::Unblocked),
+            Task::SyncNames => self.begin_syncing().map(|()| Done::Unblocked),
             Task::Seal(seal) => {
                 let segment = seal.segment;
                 self.deferred.push(*seal);
@@ -198,7 +213,7 @@ impl Executor for LogFiles {
                 self.unsynced_start = None;
                 self.recovery_point = Offset::ZERO;
                 if self.spec.recycles() {
-                    self.remove_spare()?;
+                    self.remove_spares()?;
                     self.sync_names()?;
                 }
                 log_start::restart(&self.directory, at)?;
@@ -229,7 +244,7 @@ impl LogFiles {
             directory,
             spec,
             reclaimer,
-            spare: None,
+            spares: Vec::new(),
             recovery_point,
             writing: None,
             deferred: Vec::new(),
@@ -252,6 +267,7 @@ impl LogFiles {
         spec: SegmentSpec,
         syncs_names: bool,
     ) -> Result<(), StorageError> {
+        self.spec.defers_syncs = spec.defers_syncs;
         let directory = &self.directory;
         fs::create_dir_all(directory).map_err(StorageError::io("make the directory", directory))?;
         let trailers = spec.trailer_key.map(|key| Trailers { key, from: Some(segment) });
@@ -278,6 +294,13 @@ impl LogFiles {
             device::sync_parent(&self.directory)?;
         }
         Ok(())
+    }
+
+    fn begin_syncing(&mut self) -> Result<(), StorageError> {
+        self.spec.defers_syncs = false;
+        self.seal_deferred()?;
+        self.sync_names()?;
+        self.unsynced_start.take().map_or(Ok(()), |start| log_start::store(&self.directory, start))
     }
 
     fn write(&mut self, segment: Offset, position: u64, data: &[u8]) -> Result<(), StorageError> {
@@ -323,9 +346,16 @@ impl LogFiles {
     /// The recovery point moves last: only over what is on the device.
     fn seal(&mut self, seal: &Seal) -> Result<(), StorageError> {
         let path = self.path(seal.segment);
+        // Either way no stale bytes remain, but a trim frees blocks that the file will need again.
+        let spec = SegmentSpec { capacity_bytes: seal.capacity_bytes, ..self.spec };
+        let is_zeroed = spec.recycles()
+            && !spec.defers_syncs
+            && spec.zero_rest(&path, spec.group_end(seal.end_position))?;
         let file = open(&path)?;
-        let trimmed = self.spec.trim(&file, seal.end_position);
-        trimmed.map_err(StorageError::io("trim the segment", &path))?;
+        if !is_zeroed {
+            let trimmed = spec.trim(&file, seal.end_position);
+            trimmed.map_err(StorageError::io("trim the segment", &path))?;
+        }
         sync(&file, &path)?;
         self.writing.take_if(|(open, _)| *open == seal.segment);
         let Seal { end_offset, end_position, largest_timestamp_ms, .. } = *seal;
@@ -415,32 +445,33 @@ impl LogFiles {
             None => self.store_start(start, unsealed)?,
         }
         self.lacks_first_segment |= start.first_segment.is_some_and(|it| !self.path(it).exists());
-        let mut done = Done::Nothing;
+        let known = self.spares.len();
         for &segment in expired {
-            match self.recycle(segment)? {
-                Some(spare) => done = Done::Recycled(spare),
-                None => self.reclaimer.remove(&self.path(segment))?,
-            }
+            self.retire(&self.path(segment))?;
             StorageCounters::global().mark(Counter::Deletions);
         }
-        Ok(done)
-    }
-
-    fn recycle(&mut self, segment: Offset) -> Result<Option<Spare>, StorageError> {
-        if !self.spec.recycles() || self.spare.is_some() {
-            return Ok(None);
-        }
-        self.spare = Spare::take(&self.path(segment), self.spec)?;
-        // Under its old name, recovery would remove the file with the appends that it gets next.
-        if self.spare.is_some() && self.unsynced_start.is_none() {
+        // Under its old name, recovery would remove a file with the appends that it gets next.
+        if self.spares.len() > known && self.unsynced_start.is_none() {
             self.sync_names()?;
         }
-        Ok(self.spare.clone())
+        Ok(Done::Recycled(self.spares[known..].to_vec()))
+    }
+
+    /// Keeps an expired segment as a spare file, or removes it.
+    fn retire(&mut self, path: &Path) -> Result<(), StorageError> {
+        if self.spec.recycles()
+            && self.spares.len() < SPARES_MAX
+            && let Some(spare) = Spare::take(path, self.spec)?
+        {
+            self.spares.push(spare);
+            return Ok(());
+        }
+        self.reclaimer.remove(path)
     }
 
     /// Durable once the directory is.
-    pub(super) fn remove_spare(&mut self) -> Result<(), StorageError> {
-        self.spare.take().map_or(Ok(()), |spare| remove_if_there(&spare.path))
+    pub(super) fn remove_spares(&mut self) -> Result<(), StorageError> {
+        self.spares.drain(..).try_for_each(|spare| remove_if_there(&spare.path))
     }
 }
 

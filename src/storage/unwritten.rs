@@ -46,7 +46,8 @@ impl PartitionLog {
             topic_id: self.topic_id,
             segment: segments.active().base_offset,
             spec: segments.spec,
-            syncs_names: self.journaled.is_none() && self.writes.reaches_device(),
+            syncs_names: self.journaled.is_none()
+                && (self.writes.reaches_device() || segments.spec.defers_syncs),
         };
         if segments.background.is_standalone() {
             segments.background.queue.drain().execute(task).inspect_err(|_| {

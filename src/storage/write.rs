@@ -1,9 +1,13 @@
 //! Commit groups out to the engine, completions back in.
 //!
-//! Buffered modes: the bytes go to the page cache by an inline pwrite (an asynchronous one always
+//! Buffered modes: by default an inline pwrite fills the page cache (an asynchronous one always
 //! costs a kernel worker, spec/io.md finding 3), then a sync goes by the configured route where the
 //! mode wants one. Direct modes: bytes and sync are one operation on the configured route.
 //! Whatever is appended while groups are in flight goes out as the next group.
+//!
+//! A write ends with its chunk of the tail, and so does a [`GroupCommit::Bounded`] group. A
+//! [`GroupCommit::Whole`] group has a write for each chunk that waits. Direct writes then overlap,
+//! and those of `fsync` share the sync of the last.
 
 use std::io;
 use std::time::Duration;
@@ -12,7 +16,7 @@ use bytes::Bytes;
 
 use crate::engine::{FileId, Io, OperationId, Route, Write};
 use crate::measure::storage::{Counter, StorageCounters};
-use crate::types::{DurabilityMode, Flush, MonotonicTime, Offset, Sync};
+use crate::types::{DurabilityMode, Flush, GroupCommit, MonotonicTime, Offset, Sync};
 
 use super::background::Gate;
 use super::commit::{Commits, Progress};
@@ -31,12 +35,16 @@ use crate::config::node::LogConfig;
 /// A buffered write that takes longer has been made to wait for writeback (spec/io.md section 4).
 const WRITEBACK_STALL: Duration = Duration::from_millis(1);
 
+/// Writes of a [`GroupCommit::Whole`] group at most.
+const GROUP_WRITES_MAX: usize = 16;
+
 /// The recent end of a log in memory, and its way to the disk.
 #[derive(Debug)]
 pub(super) struct Writes {
     plan: Plan,
     /// Commit groups in flight at most.
     pub(super) groups_max: usize,
+    pub(super) group_commit: GroupCommit,
     pub(super) tail: Tail,
     pub(super) commits: Commits,
     flushing: Flushing,
@@ -54,6 +62,7 @@ impl Writes {
         Writes {
             plan,
             groups_max,
+            group_commit: GroupCommit::Bounded,
             tail,
             commits: Commits::default(),
             flushing: Flushing::new(end, end),
@@ -145,44 +154,71 @@ impl Writes {
         while self.commits.in_flight() < self.groups_max
             && let Some(segment) = self.tail.unissued_segment()
             && let Some(file) = segments.file_to_write(engine.io, segment)?
-            && let Some(group) = self.tail.next_group()
         {
-            self.issue(engine, segments, file, group)?;
+            let is_whole = self.group_commit == GroupCommit::Whole && self.flush().is_none();
+            let mut writes_left = if is_whole { GROUP_WRITES_MAX } else { 1 };
+            while let Some(group) = self.tail.next_group() {
+                writes_left -= 1;
+                let is_last = writes_left == 0 || self.tail.unissued_segment() != Some(segment);
+                self.issue(engine, segments, file, group, is_last)?;
+                if is_last {
+                    break;
+                }
+            }
         }
         Ok(())
     }
 
+    /// Issues one write of a commit group.
     fn issue(
         &mut self,
         engine: &mut Engine<'_>,
         segments: &mut Segments,
         file: FileId,
         group: GroupBytes,
+        is_last: bool,
     ) -> Result<(), StorageError> {
         segments.issued(group.segment, group.position + group.data.len() as u64);
         self.count(&group);
         StorageCounters::global().add(Counter::Records, group.records);
-        let (end_offset, payload_bytes) = (group.end_offset, group.payload_bytes);
-        let waits_for = if self.plan.mode.is_direct() {
-            self.write_direct(engine, segments, file, group)?
+        // A write that shares a later sync makes nothing durable.
+        let shares_sync = !is_last && self.plan.mode == DurabilityMode::Fsync;
+        let (sync, end_offset) = match shares_sync {
+            true => (Sync::None, self.commits.end_offset().unwrap_or(self.durable_offset)),
+            false => (self.plan.sync, group.end_offset),
+        };
+        let payload_bytes = group.payload_bytes;
+        let waits_for = if self.writes_by_route() {
+            self.write_by_route(engine, segments, file, group, sync)?
         } else {
             self.sync_left_segment(engine, segments, group.segment)?;
             self.write_buffered(engine, segments, file, &group)?;
-            self.sync_buffered(engine, segments, file, end_offset)?
+            if shares_sync { None } else { self.sync_buffered(engine, segments, file, end_offset)? }
         };
         let progress = self.commits.push(waits_for, end_offset, payload_bytes);
         self.advance(progress);
         Ok(())
     }
 
-    fn write_direct(
+    /// Buffered writes leave the event loop only for a helper, which keeps their order.
+    fn writes_by_route(&self) -> bool {
+        let has_helper = self.plan.route == Route::Helper;
+        match self.plan.mode {
+            DurabilityMode::PageCache => has_helper,
+            DurabilityMode::Fsync => has_helper && self.group_commit == GroupCommit::Whole,
+            mode => mode.is_direct(),
+        }
+    }
+
+    fn write_by_route(
         &mut self,
         engine: &mut Engine<'_>,
         segments: &Segments,
         file: FileId,
         group: GroupBytes,
+        sync: Sync,
     ) -> Result<Option<OperationId>, StorageError> {
-        let (sync, route) = (self.plan.sync, self.plan.route);
+        let route = self.plan.route;
         if sync != Sync::None {
             self.count_sync();
         }
@@ -417,8 +453,11 @@ impl PartitionLog {
         }
         let was_unsynced = !self.writes.reaches_device();
         self.writes.plan = Plan::new(config);
-        if was_unsynced && self.writes.reaches_device() && self.has_files() {
-            self.segments.background.push_barrier(Gate::Open, Task::SyncNames);
+        if was_unsynced && self.writes.reaches_device() {
+            self.segments.stop_deferring_syncs();
+            if self.has_files() {
+                self.segments.background.push_barrier(Gate::Open, Task::SyncNames);
+            }
         }
         true
     }

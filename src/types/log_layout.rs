@@ -39,8 +39,7 @@ pub enum Preparation {
     Fallocate,
     /// Appends extend the file, as in Kafka by default.
     Growing,
-    /// As `Fallocate`, but the files of expired segments are overwritten instead of freed. Only
-    /// the direct modes can do that.
+    /// As `Fallocate`, but the files of expired segments are overwritten instead of freed.
     Recycle,
 }
 
@@ -66,15 +65,6 @@ impl Preparation {
             _ => Preparation::Growing,
         }
     }
-
-    /// The preparation that `mode` runs with. A buffered write to a recycled file would read the
-    /// page first.
-    pub(crate) fn under(self, mode: DurabilityMode) -> Preparation {
-        match self {
-            Preparation::Recycle if !mode.is_direct() => Preparation::Fallocate,
-            _ => self,
-        }
-    }
 }
 
 impl From<FilePreparation> for Preparation {
@@ -84,4 +74,37 @@ impl From<FilePreparation> for Preparation {
             FilePreparation::ZeroFilled => Preparation::ZeroFill,
         }
     }
+}
+
+/// How much of a log's backlog one commit group takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum GroupCommit {
+    /// One write, of about 1 MiB at most.
+    Bounded,
+    /// All of it, in several writes if need be.
+    Whole,
+}
+
+impl GroupCommit {
+    pub(crate) const ALL: [(&str, GroupCommit); 2] =
+        [("bounded", GroupCommit::Bounded), ("whole", GroupCommit::Whole)];
+}
+
+/// When a `page-cache` log has its pages written to the device.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum WriteBack {
+    /// A rolled segment is synced, as in Kafka.
+    AtRoll,
+    /// As `AtRoll`, but write-back follows the appends, so that the sync causes no burst.
+    Paced,
+    /// When the kernel decides: rolls and retention do not sync.
+    Kernel,
+}
+
+impl WriteBack {
+    pub(crate) const ALL: [(&str, WriteBack); 3] = [
+        ("at-roll", WriteBack::AtRoll),
+        ("paced", WriteBack::Paced),
+        ("kernel", WriteBack::Kernel),
+    ];
 }

@@ -40,6 +40,7 @@ pub use ids::{
     BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionId, ProducerEpoch,
     ProducerId, TopicId, TopicPartition,
 };
+pub(crate) use log_layout::{GroupCommit, WriteBack};
 pub use log_layout::{LogLayout, Preparation};
 pub use producer::{KnownProducer, LastBatches, SequencedBatch};
 pub use recovery::{Compat, UncleanRecovery};

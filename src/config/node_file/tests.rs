@@ -23,6 +23,8 @@ fn broker() -> BrokerConfig {
         segment_preparation = "zero-fill"
         journal_directory = "journal-1"
         journal_bytes = "4MiB"
+        group_commit = "whole"
+        write_back = "paced"
         stripe_brokers = 5
         [group]
         size_max = 7
@@ -48,6 +50,8 @@ fn a_broker_file_reads_back_as_it_was_written() {
         preparation: Some(Preparation::ZeroFill),
         journal_directory: Some("/run/journal-1".into()),
         journal_bytes: 4 << 20,
+        group_commit: crate::types::GroupCommit::Whole,
+        write_back: crate::types::WriteBack::Paced,
         named_engine: None,
         stripe_brokers: 5,
     };

@@ -1,7 +1,8 @@
 //! The blocking disk calls, and the one thread per shard that can make them in its place.
 
+use std::fs::File;
 use std::io;
-use std::os::fd::RawFd;
+use std::os::fd::{AsRawFd, RawFd};
 use std::thread::{self, JoinHandle};
 
 use crossbeam::channel::{Receiver, Sender, unbounded};
@@ -133,6 +134,15 @@ fn write_once(fd: RawFd, data: &[u8], position: libc::off_t, flags: i32) -> isiz
 fn data_sync(fd: RawFd) -> io::Result<()> {
     // SAFETY: fdatasync(2) takes no pointers.
     retried(|| unsafe { libc::fdatasync(fd) } as isize).map(drop)
+}
+
+/// Starts write-back of the first `bytes` of `file`, whose pages stay cached. It is only a hint.
+pub(crate) fn start_write_back(file: &File, bytes: u64) {
+    // A length of zero would mean the whole file.
+    if let Ok(length @ 1..) = i64::try_from(bytes) {
+        // SAFETY: sync_file_range(2) takes no pointers.
+        unsafe { libc::sync_file_range(file.as_raw_fd(), 0, length, libc::SYNC_FILE_RANGE_WRITE) };
+    }
 }
 
 /// Repeats `call` while signals interrupt it.

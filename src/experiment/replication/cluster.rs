@@ -137,7 +137,7 @@ keys! {
         /// journal per shard, with one sync for all partitions. The page-cache modes use no journal.
         log_layout: LogLayout = key(LogLayout::Segments, choice(&LogLayout::ALL));
         /// How a segment's space is allocated before appends reach it; zero-fill writes every byte
-        /// twice. Segments behind a journal always grow; recycle is fallocate in the buffered modes.
+        /// twice. Segments behind a journal always grow; recycle overwrites expired segments.
         segment_preparation: Option<Preparation> = key(None, choice(&PREPARATIONS));
         /// An existing directory, for example on another device, in which each broker gets a
         /// directory for its journals until the run ends. Relative to the working directory.

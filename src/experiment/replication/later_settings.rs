@@ -16,8 +16,8 @@ use super::cluster::Cluster;
 use super::zones::Zones;
 use crate::experiment::keys::{key, keys};
 use crate::experiment::units::{Scalar, show_duration};
-use crate::experiment::values::{Values, count, time, words};
-use crate::types::{Engine, EngineKind};
+use crate::experiment::values::{Values, choice, count, time, words};
+use crate::types::{Engine, EngineKind, GroupCommit, WriteBack};
 
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 
@@ -40,6 +40,12 @@ keys! {
         /// Above 1, a leader streams records to a pipelined follower without waiting for its next
         /// fetch, with up to this many times replica_fetch_bytes_max in flight. Not for remote-wal.
         fetch_depth: usize = key(1, count(1..=1_024));
+        /// A bounded commit group is one write of about 1 MiB at most. A whole one takes a
+        /// partition's backlog, and under fsync the helper thread also makes its writes.
+        group_commit: GroupCommit = key(GroupCommit::Bounded, choice(&GroupCommit::ALL));
+        /// When page-cache segments go to the device: with a sync at their roll, as in Kafka; paced
+        /// behind the appends before that sync; or when the kernel decides.
+        write_back: WriteBack = key(WriteBack::AtRoll, choice(&WriteBack::ALL));
     }
     besides {
         /// The engines that `cluster.engine` or `matrix.engine` names; empty if neither is set.

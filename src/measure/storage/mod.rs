@@ -48,12 +48,16 @@ counters! {
     Records = "records",
     /// Bytes of batches written to segments.
     PayloadBytes = "payload_bytes",
-    /// Bytes that align direct writes to segments with the block.
+    /// Bytes that align writes to segments with the block.
     PaddingBytes = "padding_bytes",
     /// Bytes written to journals, headers and padding included.
     JournalBytes = "journal_bytes",
     /// Zeros written to prepare segments.
     ZeroFillBytes = "zero_fill_bytes",
+    /// Writes of commit groups over written blocks: recycled, zero-filled or a journal's.
+    Overwrites = "overwrites",
+    /// Writes of commit groups that extend a file or fill reserved space.
+    AllocatingWrites = "allocating_writes",
     /// Segments rolled.
     Rolls = "rolls",
     /// Journal checkpoints completed.
@@ -84,6 +88,9 @@ pub(crate) struct StorageReport {
     pub(crate) preparation: String,
     /// By [`Counter::name`], since the process started.
     pub(crate) counts: BTreeMap<String, u64>,
+    /// When the last of [`Counter::AllocatingWrites`] was issued.
+    #[serde(default)]
+    pub(crate) last_allocation_ns: Option<u64>,
     pub(crate) marks: Vec<(u64, String)>,
     pub(crate) stalled_reads: Vec<StalledRead>,
     /// Whether marks or stalled reads of the requested period were dropped.
@@ -94,6 +101,7 @@ pub(crate) struct StorageReport {
 #[derive(Debug, Default)]
 pub(crate) struct StorageCounters {
     counts: [AtomicU64; Counter::ALL.len()],
+    last_allocation_ns: AtomicU64,
     marks: Mutex<VecDeque<(MonotonicTime, Counter)>>,
     stalled_reads: Mutex<VecDeque<StalledRead>>,
 }
@@ -107,6 +115,16 @@ impl StorageCounters {
 
     pub(crate) fn add(&self, counter: Counter, amount: u64) {
         self.counts[counter as usize].fetch_add(amount, Ordering::Relaxed);
+    }
+
+    /// Counts a write of a commit group.
+    pub(crate) fn count_write(&self, overwrites: bool) {
+        if overwrites {
+            self.add(Counter::Overwrites, 1);
+        } else {
+            self.add(Counter::AllocatingWrites, 1);
+            self.last_allocation_ns.store(clock::now().0, Ordering::Relaxed);
+        }
     }
 
     /// Counts a roll, checkpoint or deletion, and notes its time.
@@ -139,6 +157,8 @@ impl StorageCounters {
             layout: layout.name().to_owned(),
             preparation: preparation.name().to_owned(),
             counts: Counter::ALL.iter().map(count).collect(),
+            last_allocation_ns: Some(self.last_allocation_ns.load(Ordering::Relaxed))
+                .filter(|ns| *ns > 0),
             is_truncated: marks.len() == MARKS_MAX || stalled_reads.len() == STALLED_READS_MAX,
             marks: marks.iter().map(|(at, counter)| (at.0, counter.name().to_owned())).collect(),
             stalled_reads,

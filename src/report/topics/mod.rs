@@ -39,6 +39,7 @@ pub(super) fn details(result: &RunResult) -> Vec<Block> {
         notes::stages(result),
         stalls::section(result),
         storage::activity(result),
+        storage::write_path(result),
         storage::written(result),
         devices::directories(result),
         devices::section(result),

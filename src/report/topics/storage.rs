@@ -28,6 +28,25 @@ pub(super) fn activity(result: &RunResult) -> Block {
     Block::section("storage of all brokers, warm-up included", vec![table.into()])
 }
 
+pub(super) fn write_path(result: &RunResult) -> Block {
+    let mut table = Table::new(&["cell", "measured\npart"])
+        .numbers(&["over-\nwrites", "allocating\nwrites", "device flushes\nper sync"])
+        .with_note("Counts include the warm-up. Only an overwrite can be a single FUA write.");
+    for (name, storage) in cells(result).filter(|(_, storage)| storage.write_path.is_some()) {
+        let count = |counter| storage.count(counter).map(|count| numbers::count(count as f64));
+        let syncs = storage.count(Counter::Syncs).filter(|syncs| *syncs > 0);
+        let per_sync = storage.device_flushes.zip(syncs).map(|(a, b)| a as f64 / b as f64);
+        table.push([
+            Some(name),
+            storage.write_path.clone(),
+            count(Counter::Overwrites),
+            count(Counter::AllocatingWrites),
+            per_sync.map(numbers::significant),
+        ]);
+    }
+    Block::section("write path", vec![table.into()])
+}
+
 pub(super) fn written(result: &RunResult) -> Block {
     let mut table = Table::new(&["cell"])
         .numbers(&["payload", "padding", "journal", "zero-fill", "other", "device"])

@@ -284,9 +284,9 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let unnamed = (zones.home(), controllers);
         let sent = sample(&self.run.deployment).zip(before).map(|(now, then)| now.since(&then));
         let needed = cell::flushes_needed(workload, planned, &outcome.counts);
-        let surroundings = CellObservations {
+        let mut surroundings = CellObservations {
             nodes: self.system.seen().map(|it| self.nodes(it, &used)).unwrap_or_default(),
-            power_loss_doubt: recording.power_loss_doubt(workload, planned, needed),
+            power_loss_doubt: None,
             device: sent.map_or_else(|| "unknown".into(), |sent| sent.to_json()),
             contamination,
             events,
@@ -296,7 +296,9 @@ impl<'a, 'b> BlockRun<'a, 'b> {
             links: links::seen(&offsets, &self.between),
             traffic: exchanged.map_or_else(Vec::new, |(then, now)| flows(&then, &now, unnamed)),
         };
-        self.record_storage(planned, &storage, &mut outcome);
+        let overwrites = self.record_storage(planned, &storage, &mut outcome);
+        surroundings.power_loss_doubt =
+            recording.power_loss_doubt(workload, planned, needed, overwrites);
         if let Some(watch) = watch {
             watch.finish(repeat, &outcome, &mut self.run.measurements.machine[planned.index]);
         }

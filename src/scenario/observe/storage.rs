@@ -11,7 +11,7 @@ use crate::environment::{DeviceCounters, DeviceFacts, write_back};
 use crate::measure::clocks::set_back;
 use crate::measure::storage::StorageReport;
 use crate::measure::storage::stalls::StalledRead;
-use crate::results::storage::{Storage, StorageMark};
+use crate::results::storage::{Counter, Storage, StorageMark};
 use crate::types::MonotonicTime;
 
 use crate::scenario::load::BlockRun;
@@ -25,6 +25,7 @@ const RESPONSE_TIME_MAX: Duration = Duration::from_secs(5);
 pub(crate) struct StorageSample {
     reports: StorageReports,
     device_bytes: Option<u64>,
+    device_flushes: Option<u64>,
 }
 
 impl BlockRun<'_, '_> {
@@ -35,28 +36,29 @@ impl BlockRun<'_, '_> {
             storage_reports(&self.system.access(), self.system.bootstrap(), TIMEOUT, earlier);
         let cluster = &self.run.settings.workload.cluster;
         let others = cluster.more_data_dirs.iter().chain(&cluster.journal_directory);
-        let device_bytes = self
+        let devices = self
             .run
             .deployment
             .data_dir()
-            .and_then(|it| device_bytes(it, others.map(AsRef::as_ref)));
-        StorageSample { reports, device_bytes }
+            .and_then(|it| device_counters(it, others.map(AsRef::as_ref)));
+        let device_bytes = devices.as_ref().map(|all| all.iter().map(|it| it.written_bytes).sum());
+        let device_flushes = devices.and_then(|all| all.iter().map(|it| it.flushes).sum());
+        StorageSample { reports, device_bytes, device_flushes }
     }
 
     /// Records what happened since `before`, and splits the brokers' stalls off the stages of
-    /// `outcome`. Does nothing where brokers do not report.
+    /// `outcome`. Does nothing where brokers do not report. Returns their overwrites, if known.
     pub(crate) fn record_storage(
         &mut self,
         cell: &Cell,
         before: &StorageSample,
         outcome: &mut CellOutcome,
-    ) {
+    ) -> Option<u64> {
         let after = self.sample_storage(Some(before));
         let reports =
             || before.reports.values().chain(after.reports.values()).map(|(_, report)| report);
-        if reports().next().is_none() {
-            return;
-        }
+        reports().next()?;
+        let mut has_allocated = false;
         let mut reads = Vec::new();
         let mut marks: BTreeMap<(u64, &str), u64> = BTreeMap::new();
         let measured = outcome.measured_from..outcome.measured_from.plus(outcome.wall);
@@ -65,6 +67,7 @@ impl BlockRun<'_, '_> {
                 let at = MonotonicTime(ns);
                 set_back(at, self.clock_history.ahead_ns(*clock, at).unwrap_or(0))
             };
+            has_allocated |= report.last_allocation_ns.is_some_and(|ns| here(ns) >= measured.start);
             for read in &report.stalled_reads {
                 // A read is identified by its exact time, which the driver converted with the
                 // offset in force when the response arrived.
@@ -102,30 +105,36 @@ impl BlockRun<'_, '_> {
             kind: kind.to_owned(),
             count,
         };
-        self.run.measurements.storage[cell.index].push(Storage {
+        let increase = |now: Option<u64>, then: Option<u64>| now?.checked_sub(then?);
+        let mut storage = Storage {
             log_layout: distinct(|report| &report.layout),
             segment_preparation: distinct(|report| &report.preparation),
             counts: counts(&before.reports, &after.reports),
-            device_bytes: after
-                .device_bytes
-                .zip(before.device_bytes)
-                .and_then(|(now, then)| now.checked_sub(then)),
+            device_bytes: increase(after.device_bytes, before.device_bytes),
+            device_flushes: increase(after.device_flushes, before.device_flushes),
             stall_resolution_ns: outcome.stages.split_off_stalls(reads),
             marks: marks.into_iter().map(mark).collect(),
             ..Storage::default()
-        });
+        };
+        storage.write_path = storage.observed_write_path(has_allocated);
+        let overwrites = storage.count(Counter::Overwrites);
+        self.run.measurements.storage[cell.index].push(storage);
+        overwrites
     }
 }
 
-/// Flushes the directories and returns the total bytes written to their devices.
-fn device_bytes<'a>(data: &'a Path, others: impl Iterator<Item = &'a Path>) -> Option<u64> {
+/// Flushes the directories and returns the counters of their devices.
+fn device_counters<'a>(
+    data: &'a Path,
+    others: impl Iterator<Item = &'a Path>,
+) -> Option<Vec<DeviceCounters>> {
     let mut by_device = BTreeMap::new();
     for directory in [data].into_iter().chain(others) {
         let name = DeviceFacts::capture(directory)?.name;
         write_back(directory).ok()?;
-        by_device.insert(name, DeviceCounters::sample(directory)?.written_bytes);
+        by_device.insert(name, DeviceCounters::sample(directory)?);
     }
-    Some(by_device.values().sum())
+    Some(by_device.into_values().collect())
 }
 
 /// The increase of each counter over all brokers; empty if a broker restarted or is gone. A broker

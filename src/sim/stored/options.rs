@@ -11,7 +11,7 @@ use crate::sim::faults::Fault;
 use crate::sim::options::Options;
 use crate::sim::random::Random;
 use crate::sim::retention::Limits;
-use crate::types::{DurabilityMode, Flush, LogLayout, Preparation};
+use crate::types::{DurabilityMode, Flush, GroupCommit, LogLayout, Preparation, WriteBack};
 
 const MS: fn(u64) -> Duration = Duration::from_millis;
 
@@ -79,10 +79,15 @@ impl StorageRun {
             broker.storage.layout = LogLayout::Segments;
         }
         let any = random.pick(&Preparation::ALL).1;
-        broker.storage.preparation = random.pick(&[None, Some(any)]);
+        broker.storage.preparation = random.pick(&[None, Some(any), Some(Preparation::Recycle)]);
+        broker.storage.group_commit = random.pick(&GroupCommit::ALL).1;
+        broker.storage.write_back = random.pick(&WriteBack::ALL).1;
         broker.storage.journal_bytes = random.pick(&[48 << 10, 128 << 10]);
         if has_stale_values || has_empty_replica {
             (broker.storage.layout, broker.storage.preparation) = (LogLayout::Segments, None);
+        } else if broker.storage.group_commit == GroupCommit::Whole && random.chance(200) {
+            // A group has several writes where a segment spans chunks of memory.
+            broker.log.segment_bytes = 80 << 10;
         }
 
         let recycles = broker.storage.segment_preparation(durability) == Preparation::Recycle;

@@ -235,6 +235,7 @@ impl Journal {
             };
             self.submitted = Mark { sequence: sequence + 1, position: position + padded as u64 };
             self.in_flight.push_back(Submitted { buffer, end: self.submitted, is_done: false });
+            counters.count_write(true);
             counters.add(Counter::JournalBytes, padded as u64);
             counters.add(Counter::Syncs, u64::from(self.plan.sync != Sync::None));
             match submit(io, self.preparer.faults(), write) {

@@ -30,7 +30,7 @@ use super::{PartitionLog, Preparer, Recovery, StorageError, device, validate};
 use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
 use crate::engine::{Io, OperationId};
-use crate::types::{DurabilityMode, MonotonicTime, Offset, Preparation, TopicPartition};
+use crate::types::{DurabilityMode, MonotonicTime, Offset, Preparation, TopicPartition, WriteBack};
 
 /// What fallocate reserves for a log's first records.
 const FIRST_ALLOCATION_BYTES: u64 = 1 << 20;
@@ -176,6 +176,7 @@ impl ShardStorage {
         };
         if let Some(deletions) = self.deletions.as_mut().filter(|it| it.contains(directory)) {
             let mut log = options.without_files();
+            log.writes.group_commit = self.config.group_commit;
             log.segments.background.awaits_directory = true;
             if deletions.await_directory(directory, id) {
                 // A checkpoint may have passed the deletion, and the new log's entries must not be
@@ -186,6 +187,7 @@ impl ShardStorage {
             return Ok((log, Recovery::of_nothing()));
         }
         let (mut log, recovery) = options.open()?;
+        log.writes.group_commit = self.config.group_commit;
         if log.has_files() && log.journaled.is_none() {
             // Here the limit on open files costs one partition; at a write it would end the broker.
             log.segments.active_mut().open(io, spec.direct)?;
@@ -199,20 +201,25 @@ impl ShardStorage {
         config: &LogConfig,
     ) -> Result<SegmentSpec, StorageError> {
         let mode = config.durability;
+        let preparation = self.config.segment_preparation(mode);
+        let recycles = preparation == Preparation::Recycle;
+        let parent = directory.parent().unwrap_or(directory);
         let block_bytes = match self.started.direct_block_bytes {
+            _ if !mode.is_direct() && recycles => device::overwrite_block_bytes(parent),
             _ if !mode.is_direct() => 1,
             Some(known) => known,
             None => {
-                let checked = device::block_bytes(directory.parent().unwrap_or(directory), mode)?;
+                let checked = device::block_bytes(parent, mode)?;
                 *self.started.direct_block_bytes.insert(checked)
             }
         };
-        let spec = segment_spec(config, self.config.segment_preparation(mode), block_bytes);
+        let write_back = (mode == DurabilityMode::PageCache).then_some(self.config.write_back);
         Ok(SegmentSpec {
             allocation_bytes_min: FIRST_ALLOCATION_BYTES,
-            defers_syncs: mode == DurabilityMode::Direct,
-            trailer_key: (spec.preparation == Preparation::Recycle).then(Key::random),
-            ..spec
+            defers_syncs: mode == DurabilityMode::Direct || write_back == Some(WriteBack::Kernel),
+            paces_write_back: write_back == Some(WriteBack::Paced),
+            trailer_key: recycles.then(Key::random),
+            ..segment_spec(config, preparation, block_bytes)
         })
     }
 

@@ -174,11 +174,14 @@ impl Drive {
     pub(super) fn write_partly(&self, file: &File, write: &Write) {
         let mut random = self.0.random.borrow_mut();
         let share = [0.0, 0.5, 1.0][random.random_range(0..3)];
-        // Only direct writes are asynchronous with data, so they begin at a sector.
-        for (index, sector) in write.data.chunks(SECTOR_BYTES).enumerate() {
+        let (mut position, mut rest) = (write.position as usize, &write.data[..]);
+        while !rest.is_empty() {
+            let (sector, after) =
+                rest.split_at(rest.len().min(SECTOR_BYTES - position % SECTOR_BYTES));
             if random.random_bool(share) && self.has_space(file, write) {
-                must(file.write_all_at(sector, write.position + (index * SECTOR_BYTES) as u64));
+                must(file.write_all_at(sector, position as u64));
             }
+            (position, rest) = (position + sector.len(), after);
         }
     }
 

@@ -20,7 +20,14 @@ pub(crate) struct Transfer(u64);
 #[derive(Debug)]
 enum Pending {
     Write(Rc<File>, Write),
-    Read { operation: OperationId, file: Option<Rc<File>>, position: u64, length: usize },
+    /// A write that was made, and whose completion is still to come.
+    Written(OperationId, io::Result<()>),
+    Read {
+        operation: OperationId,
+        file: Option<Rc<File>>,
+        position: u64,
+        length: usize,
+    },
 }
 
 #[derive(Debug)]
@@ -36,7 +43,7 @@ pub(crate) struct OpenFiles {
     files: BTreeMap<FileId, (Rc<File>, bool)>,
     pending: BTreeMap<Transfer, Pending>,
     next_number: u64,
-    /// Direct writes over the first batch of an earlier segment.
+    /// Writes over the first batch of an earlier segment.
     pub(crate) recycled_count: u64,
 }
 
@@ -61,6 +68,8 @@ impl OpenFiles {
         let (file, direct) = self.files[&write.file].clone();
         if direct && !write.data.is_empty() {
             self.check_alignment(write.position, write.data.len());
+        }
+        if !write.data.is_empty() {
             let is_used = |bytes: BytesMut| bytes.iter().any(|byte| *byte != 0);
             self.recycled_count += u64::from(write.position == 0 && is_used(read(&file, 0, 64)));
         }
@@ -87,7 +96,9 @@ impl OpenFiles {
     /// Executes a transfer, unless that was done before.
     pub(crate) fn complete(&mut self, transfer: Transfer) -> Option<Completion> {
         Some(match self.pending.remove(&transfer)? {
+            Pending::Written(operation, result) => Completion::Written(operation, result),
             Pending::Write(file, write) => {
+                self.execute_earlier(transfer, &write);
                 Completion::Written(write.operation, self.drive.write(&file, &write))
             }
             Pending::Read { operation, file, position, length } => {
@@ -95,6 +106,18 @@ impl OpenFiles {
                 Completion::Read(operation, file.map(|file| read(&file, position, length)))
             }
         })
+    }
+
+    /// A helper makes the writes to one file in order, and a sync covers those before it.
+    fn execute_earlier(&mut self, transfer: Transfer, later: &Write) {
+        for (_, pending) in self.pending.range_mut(..transfer) {
+            if let Pending::Write(file, write) = &*pending
+                && (write.file, write.route, later.route)
+                    == (later.file, Route::Helper, Route::Helper)
+            {
+                *pending = Pending::Written(write.operation, self.drive.write(file, write));
+            }
+        }
     }
 
     /// The process has ended: writes in flight were made in whole, in part or not at all.

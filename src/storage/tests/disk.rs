@@ -47,9 +47,13 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    /// Executes the pending write at `at` and gives its completion.
+    /// Executes the pending write at `at` and gives its completion. A helper keeps the order of
+    /// a file's writes, so an earlier one that needs this one's sync is executed instead.
     pub(super) fn complete(&mut self, at: usize) -> (OperationId, io::Result<()>) {
-        let write = self.pending.remove(at);
+        let earlier = (self.pending[at].file, Route::Helper, Sync::None);
+        let first =
+            self.pending[..at].iter().position(|it| (it.file, it.route, it.sync) == earlier);
+        let write = self.pending.remove(first.unwrap_or(at));
         (write.operation, self.execute(&write))
     }
 

@@ -18,3 +18,4 @@ mod rig;
 mod segments;
 mod shard;
 mod stored;
+mod write_paths;

@@ -11,9 +11,11 @@ use rand_chacha::ChaCha8Rng;
 use super::bench::directory;
 use super::power::{self, Image};
 use super::rig::{Rig, Settings};
+use crate::config::defaults::commit_routes;
 use crate::record::parse_batch;
 use crate::types::{
-    DurabilityMode, KnownProducer, LeaderEpoch, LogLayout, Offset, Preparation, ProducerId, TopicId,
+    DurabilityMode, GroupCommit, KnownProducer, LeaderEpoch, LogLayout, Offset, Preparation,
+    ProducerId, TopicId, WriteBack,
 };
 
 /// A log as it was between two truncations, restarts or deletions. Batches have two records.
@@ -58,6 +60,8 @@ enum Variant {
     Plain,
     SharesSyncs,
     Recycles,
+    /// Whole groups on any route, in recycled files or not, and no sync at a page-cache roll.
+    Fast,
 }
 
 impl History {
@@ -68,10 +72,16 @@ impl History {
         let fresh = [Preparation::ZeroFill, Preparation::Fallocate, Preparation::Growing];
         settings.storage.preparation = Some(match self.variant {
             Variant::Recycles => Preparation::Recycle,
+            Variant::Fast if random.random_ratio(2, 3) => Preparation::Recycle,
             _ => *fresh.choose(random).unwrap(),
         });
         settings.log.commit_pipeline_depth = random.random_range(1..4);
         settings.shards = random.random_range(1..3);
+        if self.variant == Variant::Fast {
+            settings.storage.group_commit = GroupCommit::Whole;
+            settings.storage.write_back = WriteBack::Kernel;
+            settings.log.commit_route = *commit_routes(mode)[..2].choose(random).unwrap();
+        }
         settings
     }
 
@@ -270,8 +280,15 @@ fn checkpoints_that_share_syncs_keep_what_was_acknowledged() {
 
 #[test]
 fn recycled_segments_revive_nothing_and_keep_what_was_acknowledged() {
-    for mode in [DurabilityMode::Direct, DurabilityMode::DirectDsync] {
+    for mode in [DurabilityMode::Fsync, DurabilityMode::Direct, DurabilityMode::DirectDsync] {
         run_histories(mode, LogLayout::Segments, seeds(), Variant::Recycles);
+    }
+}
+
+#[test]
+fn the_fast_write_paths_keep_the_promise_of_their_mode() {
+    for mode in [DurabilityMode::PageCache, DurabilityMode::Fsync] {
+        run_histories(mode, LogLayout::Segments, seeds(), Variant::Fast);
     }
 }
 

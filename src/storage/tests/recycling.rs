@@ -15,7 +15,12 @@ use crate::storage::segment::{list_names, segment_path};
 use crate::storage::{StoredBatches, distrust};
 use crate::types::{DurabilityMode, LeaderEpoch, LogLayout, Offset, Preparation};
 
-const MODES: [DurabilityMode; 2] = [DurabilityMode::Direct, DurabilityMode::DirectDsync];
+const MODES: [DurabilityMode; 4] = [
+    DurabilityMode::PageCache,
+    DurabilityMode::Fsync,
+    DurabilityMode::Direct,
+    DurabilityMode::DirectDsync,
+];
 
 fn start(mode: DurabilityMode) -> Option<(TempDir, Settings, Rig)> {
     let root = directory(mode)?;
@@ -71,6 +76,39 @@ fn a_log_under_retention_keeps_writing_the_same_files() {
         rig.close();
         assert!(prepared_files(&directory).len() <= 1, "the spare file is removed");
     }
+}
+
+/// Two segments expire at every second roll, and early ones end a block short of later ones.
+#[test]
+fn every_write_is_an_overwrite_once_files_recycle() {
+    for (_root, settings, mut rig) in MODES.into_iter().filter_map(start) {
+        for segment in 0..12 {
+            for _ in 0..if segment < 6 { 2 } else { 3 } {
+                commit(&mut rig, &[3500]);
+                let active = rig.replicas[0].log.segments.active();
+                let overwrites = active.issued_end <= active.recycled_bytes;
+                assert_eq!(overwrites, segment >= 3, "{}: {segment}", settings.log.durability);
+            }
+            let log = &mut rig.replicas[0].log;
+            if segment % 2 == 0 {
+                log.advance_log_start(&mut rig.disk, log.segments.active().base_offset).unwrap();
+            }
+            log.roll();
+            rig.settle();
+        }
+    }
+}
+
+#[test]
+fn a_sealed_segment_keeps_its_blocks_and_none_of_its_stale_bytes() {
+    let (_root, _, mut rig) = start(DurabilityMode::Fsync).unwrap();
+    commit(&mut rig, &[3500; 3]);
+    expire_all(&mut rig);
+    commit(&mut rig, &[3500; 2]);
+    let path = active_segment(&rig);
+    assert_eq!(fs::read(&path).unwrap()[9000], 7, "the file is recycled");
+    commit(&mut rig, &[5000]);
+    assert!(fs::read(&path).unwrap()[8192..] == [0; 4096]);
 }
 
 #[test]

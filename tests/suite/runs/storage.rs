@@ -26,6 +26,8 @@ fn each_cell_reports_the_layout_it_ran_with_and_what_was_written() {
     for (cell, layout) in ended.result().cells.iter().zip(["segments", "journal"]) {
         let storage = cell.storage.as_ref().expect("brokers report");
         assert_eq!(storage.log_layout, layout);
+        let path = if layout == "journal" { "overwrite" } else { "allocating" };
+        assert_eq!(storage.write_path.as_deref(), Some(path));
         assert_eq!(count(cell, "records"), 3 * cell.counts.acknowledged_records, "{storage:?}");
         let replicated = 3 * cell.counts.sent_batch_bytes;
         if layout == "journal" {
