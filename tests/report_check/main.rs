@@ -47,7 +47,7 @@ fn large() -> Written {
 }
 
 fn real() -> Written {
-    let baseline = Path::new("results/published/baselines/epyc-2cpu-virtio-ext4/default");
+    let baseline = Path::new("fixtures/releases/be93aa37/results/default");
     written(folder::load(baseline).unwrap())
 }
 

@@ -334,6 +334,25 @@ fn results_and_histories_of_every_release_are_read() {
     }
 }
 
+#[test]
+fn released_results_of_each_kind_of_experiment_are_read_whole() {
+    for (name, part) in [
+        ("default", "/stage_bands"),
+        ("failover-elr", "/repeats/0/failovers"),
+        ("group-policies", "/repeats/0/group/partitions"),
+        ("s3", "/traffic"),
+        ("throughput", "/repeats/0/nodes"),
+        ("unclean-recovery-manual", "/repeats/0/events"),
+        ("zone-rtt-controller", "/isr/events"),
+    ] {
+        let result = folder::load(&fixture("be93aa37", "results").join(name)).unwrap();
+        let cell = serde_json::to_value(&result.cells[0]).unwrap();
+        let entries = cell.pointer(part).and_then(Value::as_array);
+        assert!(entries.is_some_and(|it| !it.is_empty()), "{name}: {part}");
+        assert!(ackmark::report::terminal::render(&result).contains(name), "{name}");
+    }
+}
+
 /// Release 1722c1f counted latencies by batch, so its series is not continued.
 #[test]
 fn a_new_run_continues_a_released_history_series() {
