@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import fua
 import guest
 import machine
 
@@ -21,6 +22,8 @@ LAYOUTS = {
     "md-write-through": ["through-a", "through-b"],
     "btrfs-on-dm": ["btrfs"],
     "slowdown": ["slowdown"],
+    "fua": ["fua"],
+    "no-fua": ["fua"],
     "4k": ["4k"],
     "plain": ["plain"],
 }
@@ -52,6 +55,9 @@ def layout_failures(run: Path) -> Iterator[str]:
     result, log = load(run), " ".join((run / "log").read_text().split())
     if run.name == "slowdown":
         yield from slowdown_failures(result["cells"][0])
+        return
+    if run.name in fua.EXPECTED:
+        yield from fua.failures(run, result["cells"][0])
         return
     device = result["environment"]["device"]
     if device == "unknown":

@@ -91,6 +91,26 @@ run_sampled() {
     wait $run
 }
 
+# Traces io_uring's writes and all block requests. `no-fua` is the same load without the preset.
+run_traced() {
+    ext4 "$(drive fua)" || return
+    cp /fua.toml /tmp/traced.toml
+    [ "$1" = fua ] || sed -i '/^preset/d; /^warmup/d' /tmp/traced.toml
+    tracing=/sys/kernel/tracing
+    [ -f $tracing/trace ] || mount -t tracefs tracefs $tracing || return
+    echo 8192 >$tracing/buffer_size_kb
+    : >$tracing/trace
+    for event in "$tracing"/events/io_uring/io_uring_submit_* \
+        $tracing/events/io_uring/io_uring_complete $tracing/events/block/block_rq_issue; do
+        echo 1 >"$event/enable" || return
+    done
+    ackmark run /tmp/traced.toml --no-floors --data /data --out "/out/$1"
+    status=$?
+    echo 0 >$tracing/events/enable
+    cat $tracing/trace >"/out/$1/trace"
+    return $status
+}
+
 # The block devices in the format of fixtures/sysfs.
 list_sysfs() (
     cd /sys || exit
@@ -115,6 +135,8 @@ for layout in $(echo "${LAYOUTS:?}" | tr , ' '); do
         run_machine
     elif [ "$layout" = leaders ] || [ "$layout" = replicas ]; then
         run_sampled "$layout"
+    elif [ "$layout" = fua ] || [ "$layout" = no-fua ]; then
+        run_traced "$layout"
     else
         workload=/$layout.toml
         [ -f "$workload" ] || workload=/workload.toml
