@@ -298,7 +298,7 @@ test-peers: build kafka
 test-drive: build
 	for version in 2.7.2 3.9.1 4.4.0; do ACKMARK=$(ACKMARK) scripts/drive_check.sh $$version || exit; done
 
-# check device detection on emulated NVMe under real kernels; needs Debian and qemu-system-x86
+# check device detection and FUA writes on emulated NVMe under real kernels; needs Debian and qemu-system-x86
 test-nvme: build
 	python3 -B scripts/nvme/check.py $(ACKMARK) $(KERNELS) --parts $(PARTS)
 
