@@ -9,6 +9,7 @@ use clap::Args;
 use crate::client::access::Access;
 use crate::client::blocking::Client;
 use crate::client::run_topics::RunTopics;
+use crate::config::workload::Preset;
 use crate::results::{folder, time};
 use crate::scenario::run::{self, RunError, Settings};
 use crate::scenario::subject::{self, Subject};
@@ -84,6 +85,12 @@ pub fn run(arguments: &DriveArguments) -> Result<Exit, Failure> {
     check_resolvable(&servers)?;
     folder::prepare(&arguments.out, &workload.name).map_err(|error| Failure::usage(&error))?;
     subject::check_external(&workload, &servers).map_err(|error| Failure::usage(&error))?;
+    if workload.cluster.presets() != [Preset::Default] {
+        return Err(Failure::unusable(format!(
+            "preset: must be \"default\", since the cluster at {servers} was started elsewhere; \
+             a preset needs `ackmark run`"
+        )));
+    }
     if workload.has_distance() {
         return Err(Failure::unusable(format!(
             "zone_rtt and controller_rtt: must be 0, since the cluster at {servers} was started \

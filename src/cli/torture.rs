@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use crossbeam::channel::unbounded;
 
-use crate::config::workload::Workload;
+use crate::config::workload::{PRESET, Preset, Workload};
 use crate::config::{defaults, units};
 use crate::faults::loop_disk;
 use crate::faults::torture::Round;
@@ -59,29 +59,43 @@ pub struct TortureArguments {
     /// retention.bytes of the topic, such as 1MiB; segments are then 1 MiB, so that some expire
     #[arg(long, value_name = "SIZE", value_parser = retention_bytes)]
     retention_bytes: Option<u64>,
+    /// cluster.preset of every round. Under fast, rounds do not vary its keys, and every other one
+    /// has a retention limit, so that segments are recycled
+    #[arg(long, value_name = "NAME", default_value = "default", value_parser = preset)]
+    preset: Preset,
 }
 
 fn retention_bytes(text: &str) -> Result<u64, String> {
     units::size_in(1 << 20..=1 << 40)(&units::Scalar::Text(text.to_owned()))
 }
 
+fn preset(text: &str) -> Result<Preset, String> {
+    units::choice(&Preset::ALL)(&units::Scalar::Text(text.to_owned()))
+}
+
 impl TortureArguments {
-    /// The workload file of `round` with the storage options.
+    /// The workload file of `round` with the preset and the storage options.
     fn workload(&self, round: &Round) -> String {
         let mut keys = Vec::new();
         if let Some(layout) = &self.log_layout {
             keys.extend([("log_layout", layout.clone()), ("journal_bytes", "4MiB".to_owned())]);
         }
-        if let Some(bytes) = self.retention_bytes {
+        let has_preset = self.preset != Preset::Default;
+        keys.extend(has_preset.then(|| (PRESET, self.preset.name().to_owned())));
+        // The six modes take turns, so the alternation shifts with each pass over them.
+        let recycles = has_preset && (round.number + round.number / 6).is_multiple_of(2);
+        if let Some(bytes) = self.retention_bytes.or(recycles.then_some(1 << 20)) {
             keys.extend([
                 ("retention_bytes", units::show_size(bytes)),
                 ("segment_bytes", "1MiB".to_owned()),
                 ("message_bytes_max", "64KiB".to_owned()),
             ]);
         }
+        let mut replaced = self.preset.keys();
+        replaced.extend(keys.iter().map(|(key, _)| *key));
         let mut text = String::new();
         for line in round.workload().lines() {
-            if !keys.iter().any(|(key, _)| line.starts_with(*key)) {
+            if line.split_once(" = ").is_none_or(|(key, _)| !replaced.contains(&key)) {
                 text.extend([line, "\n"]);
             }
             if line == "[cluster]" {
@@ -260,4 +274,32 @@ fn line(check: &Check) -> String {
         check.unknown_kept + check.unknown_lost,
         check.unknown_kept,
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Command, FromArgMatches};
+
+    use super::*;
+
+    #[test]
+    fn no_round_overrides_the_preset() {
+        let command = TortureArguments::augment_args(Command::new("torture"));
+        let matches = command.get_matches_from(["torture", "--preset", "fast"]);
+        let arguments = TortureArguments::from_arg_matches(&matches).unwrap();
+        for number in 0..12 {
+            let round = Round {
+                seed: 1,
+                number,
+                length: ROUND,
+                can_lose_page_cache: true,
+                partitions: 3,
+                shards: 1,
+            };
+            let text = arguments.workload(&round);
+            let cluster = Workload::from_text(Path::new("torture"), &text).unwrap().cluster;
+            assert_eq!(cluster.presets(), [Preset::Fast]);
+            assert!(cluster.later_settings().preset_overrides.is_empty(), "{text}");
+        }
+    }
 }

@@ -115,8 +115,12 @@ fn compared(result: &RunResult, seed: u64) -> Vec<Compared> {
 
 /// Kafka's cell with the same other factors as `own`.
 fn twin<'a>(result: &'a RunResult, own: &Cell) -> Option<&'a Cell> {
-    let factors = Factors { system: "kafka".to_owned(), ..own.factors.clone() };
-    result.cells.iter().find(|cell| cell.factors == factors)
+    let factors = Factors { system: "kafka".to_owned(), ..own.factors.without_preset_choices() };
+    result.cells.iter().find(|cell| {
+        // A preset, which `group` holds, and its commit route are not applied to Kafka.
+        let Factors { group, commit_route, .. } = cell.factors.clone();
+        cell.factors == Factors { group, commit_route, ..factors.clone() }
+    })
 }
 
 fn rows_of(result: &RunResult, own: &Cell, kafka: &Cell, seed: u64) -> Vec<Compared> {

@@ -35,11 +35,12 @@ pub struct Round {
 }
 
 impl Workload {
-    /// Every cell, in the order of the matrix's keys, the last varying fastest.
+    /// Every cell, in the order of the matrix's keys, the last varying fastest and the preset
+    /// most slowly.
     pub fn cells(&self) -> Vec<Cell> {
         let plain = (0..self.matrix.cell_count()).map(|index| self.matrix.cell(index));
         let Some(GroupExperiment { group, varied, .. }) = &self.group else {
-            return plain.collect();
+            return self.with_presets(plain.collect());
         };
         let groups = varied.groups(*group);
         let with_groups = plain.flat_map(|cell| {
@@ -50,7 +51,7 @@ impl Workload {
         });
         let numbered =
             with_groups.map(|(at, cell)| Cell { index: cell.index * groups.len() + at, ..cell });
-        numbered.collect()
+        self.with_presets(numbered.collect())
     }
 
     /// The running order.
@@ -74,8 +75,9 @@ impl Workload {
                 b.system == SystemKind::Kafka && a.cluster.zone_rtt == b.cluster.zone_rtt
             }
             SystemKind::Ackmark => {
-                let started_with =
-                    |c: &Cell| (c.system, self.engine_of(c), c.durability, c.cluster);
+                let started_with = |c: &Cell| {
+                    (c.system, self.preset_of(c), self.engine_of(c), c.durability, c.cluster)
+                };
                 started_with(a) == started_with(b)
             }
         };

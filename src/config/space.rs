@@ -73,7 +73,7 @@ impl Workload {
         if cell.system == SystemKind::Kafka {
             return (LogLayout::Segments, Preparation::Growing);
         }
-        let storage = StorageConfig::of(&self.cluster, cell.cluster.log_layout);
+        let storage = StorageConfig::of(&self.cluster_of(cell), cell.cluster.log_layout);
         (storage.layout.under(cell.durability), storage.segment_preparation(cell.durability))
     }
 

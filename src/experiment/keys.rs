@@ -185,6 +185,26 @@ macro_rules! keys {
                 })
             }
 
+            /// Sets the key `name` if it has its default and allows `written`. Returns whether it did.
+            #[allow(dead_code, reason = "only some tables have presets")]
+            pub(crate) fn replace_default(
+                &mut self,
+                name: &str,
+                written: &$crate::experiment::units::Scalar,
+            ) -> bool {
+                use $crate::experiment::values::Values as _;
+                $(
+                    if name == $crate::experiment::keys::name_of!($field $($name)?)
+                        && self.$field == $Table::$field().default
+                        && let Ok(value) = $Table::$field().values.read(written)
+                    {
+                        self.$field = value;
+                        return true;
+                    }
+                )*
+                false
+            }
+
             /// Every key as a file has it.
             pub fn written(&self) -> Vec<(&'static str, $crate::experiment::units::Scalar)> {
                 use $crate::experiment::values::Values as _;

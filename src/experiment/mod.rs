@@ -37,7 +37,7 @@ pub trait Kind {
 
 /// The factors of all kinds, in the order in which a cell's name has them.
 pub fn factors() -> impl Iterator<Item = &'static Factor<Factors>> {
-    Replication::FACTORS.iter().chain(Rebalance::FACTORS)
+    Replication::FACTORS.iter().chain(replication::later_factors::FACTORS).chain(Rebalance::FACTORS)
 }
 
 /// The tables of all kinds; what several have rows of is one table.

@@ -7,6 +7,7 @@ use serde_json::Value;
 use crate::compare::comparable::{differences, machine};
 use crate::experiment::factor::Factor;
 use crate::experiment::replication::factors::FACTORS;
+use crate::experiment::replication::later_factors;
 use crate::experiment::units;
 use crate::results::schema::{Cell, Factors, Repeat, RunResult, Status};
 
@@ -151,7 +152,8 @@ fn name(key: &Factors, groups: &[(Factors, Group)]) -> String {
         ["acks", "durability"].contains(&factor.key)
             || groups.iter().any(|(other, _)| (factor.value)(other) != value)
     };
-    let words = FACTORS.iter().filter(is_told).filter_map(|factor| factor.name(key));
+    let factors = FACTORS.iter().chain(later_factors::FACTORS);
+    let words = factors.filter(is_told).filter_map(|factor| factor.name(key));
     words.collect::<Vec<_>>().join(" ")
 }
 

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use crate::config::cells::Cell as Planned;
 use crate::config::units::{show_duration, show_size};
 use crate::config::workload::{
-    Cluster, Fault, GroupEvent, GroupExperiment, Load, Matrix, Mode, Pacing, Workload,
+    Cluster, Fault, GroupEvent, GroupExperiment, Load, Matrix, Mode, PRESET, Pacing, Preset,
+    Workload,
 };
 use crate::experiment::keys::{Described, Table};
 use crate::experiment::rebalance::varied::Varied;
@@ -42,8 +43,32 @@ pub fn workload(workload: &Workload) -> schema::Workload {
         offsets_topic: group.map(|_| cluster.offsets_topic.described()).unwrap_or_default(),
         group_event: events.iter().map(|one| object(group_event(one))).collect(),
     };
+    add_presets(workload, &mut described);
     migration::add_deprecated_fields(&mut described);
     described
+}
+
+/// Replaces the defaults that no cell ran with. Where cells differ in a key of `[cluster]`, the
+/// default stays, and each cell's observation of `preset` has its own value.
+fn add_presets(workload: &Workload, described: &mut schema::Workload) {
+    let (cluster, presets) = (&workload.cluster, workload.cluster.presets());
+    described.cluster.remove(PRESET);
+    described.matrix.insert(PRESET.to_owned(), presets.iter().map(|it| it.name()).collect());
+    let keys = presets.iter().flat_map(|preset| preset.keys());
+    for key in keys.filter(|key| !cluster.later_settings().preset_overrides.contains(key)) {
+        let mut values = Vec::new();
+        for block in workload.blocks() {
+            let own = workload.cluster_of(&block.cells[0]);
+            let value = described_cluster(&own).remove(key).or_else(|| own.described().remove(key));
+            let unseen = value.filter(|value| !values.contains(value));
+            values.extend(unseen);
+        }
+        if let Some(list) = described.matrix.get_mut(key) {
+            *list = values.into();
+        } else if let [only] = &values[..] {
+            described.cluster.insert(key.to_owned(), only.clone());
+        }
+    }
 }
 
 fn fault(fault: &Fault) -> Value {
@@ -133,8 +158,12 @@ pub(super) fn mode_name(workload: &Workload, cell: &Planned) -> String {
     let factors = factors(workload, cell);
     // A host can impose `epoll`, so histories and exports must show it unasked.
     let is_epoll = factors.engine == Engine::Epoll.name() && cell.system == SystemKind::Ackmark;
-    let is_said =
-        |key: &str| ALWAYS.contains(&key) || workload.varies(key) || (key == "engine" && is_epoll);
+    let is_said = |key: &str| match key {
+        "engine" if is_epoll => true,
+        // The default is never named, so its series continues when a matrix adds another preset.
+        PRESET => workload.preset_of(cell) != Preset::Default,
+        _ => ALWAYS.contains(&key) || workload.varies(key),
+    };
     let said = experiment::factors().filter(|factor| is_said(factor.key));
     said.filter_map(|factor| factor.name(&factors)).collect::<Vec<_>>().join(" ")
 }
@@ -145,7 +174,9 @@ const ALWAYS: [&str; 2] = ["acks", "durability"];
 /// All factors of a cell, by name.
 pub(super) fn factors(workload: &Workload, cell: &Planned) -> schema::Factors {
     let engine = workload.engine_of(cell).name().to_owned();
-    schema::Factors { engine, ..schema::Factors::of(cell, workload.cluster.commit_route) }
+    let cluster = workload.cluster_of(cell);
+    schema::Factors { engine, ..schema::Factors::of(cell, cluster.commit_route) }
+        .with_preset(workload.preset_of(cell), &cluster.later_settings().preset_overrides)
 }
 
 #[cfg(test)]
@@ -154,6 +185,27 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+
+    #[test]
+    fn a_preset_labels_its_own_cells_and_leaves_the_others_as_they_were() {
+        let last = |keys: &str| {
+            let text = format!("name = 'n'\nmatrix.durability = 'fsync'\n{keys}");
+            let read = Workload::from_text(Path::new("n.toml"), &text).unwrap();
+            let cell = read.cells().pop().unwrap();
+            (cell_name(&read, &cell), factors(&read, &cell), workload(&read).cluster)
+        };
+        assert_eq!(last("matrix.preset = ['fast', 'default']"), last(""));
+        assert_eq!(json!(last("").1).get("preset"), None);
+        let (name, fast, cluster) = last("cluster.preset = 'fast'");
+        assert_eq!(name, "acks=all fsync preset=fast");
+        assert_ne!(cluster["segment_preparation"], "by-mode");
+        assert_eq!(fast.without_preset_choices().fetch_pipeline, "classic");
+        let overridden = last("cluster = { preset = 'fast', segment_preparation = 'by-mode' }").1;
+        assert_ne!(overridden, fast);
+        let stored = json!(overridden);
+        assert_eq!((&stored["preset"], stored.get("group")), (&json!("fast"), None));
+        assert_eq!(serde_json::from_value::<schema::Factors>(stored).unwrap(), overridden);
+    }
 
     /// Names are what `compare`, `gate` and a history find a cell again by.
     #[test]

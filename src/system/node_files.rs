@@ -55,7 +55,7 @@ pub(super) struct Doors {
 }
 
 pub(super) fn broker_config(plan: &Plan<'_>, id: BrokerId, doors: &Doors) -> BrokerConfig {
-    let settings = plan.settings;
+    let settings = &plan.settings.with_preset(plan.settings.presets()[0], plan.durability);
     BrokerConfig {
         node_id: id,
         cluster_id: cluster_id(plan),

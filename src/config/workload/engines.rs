@@ -31,7 +31,7 @@ impl Workload {
     pub(crate) fn engine_of(&self, cell: &Cell) -> Engine {
         let groups = self.group.as_ref().map_or(1, |it| it.varied.groups(it.group).len());
         let (systems, engines) = (self.matrix.systems.len(), self.matrix.engines.len());
-        // Only the system varies more slowly than the engine.
+        // Within a preset, only the system varies more slowly than the engine.
         let cells_each = groups * self.matrix.cell_count() / (systems * engines);
         self.cluster.engine_at(cell.index / cells_each % engines, cell.engine)
     }

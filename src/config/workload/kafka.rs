@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use crate::config::units::{show_duration, show_size};
 use crate::experiment::factor::{Factor, Level};
-use crate::experiment::replication::factors::{FACTORS, Factors};
+use crate::experiment::replication::factors::Factors;
 use crate::types::{DurabilityMode, SystemKind};
 
-use super::{Cluster, FaultKind, Load, Workload};
+use super::{Cluster, FaultKind, Load, PRESET, Workload};
 
 /// The default of `max.in.flight.requests.per.connection`.
 const IN_FLIGHT: usize = 5;
@@ -90,7 +90,7 @@ impl Workload {
 /// names. The rules and settings that a matrix varies are this product's own.
 fn is_own(factor: &Factor<Factors>) -> bool {
     let is_setting = matches!(factor.level, Level::Topic | Level::Cluster);
-    (is_setting && factor.key != "zone_rtt") || factor.key == "engine"
+    (is_setting && factor.key != "zone_rtt") || ["engine", PRESET].contains(&factor.key)
 }
 
 /// Why `workload` cannot run on Kafka's nodes, if it is to and cannot.
@@ -109,8 +109,8 @@ pub(super) fn problem(workload: &Workload) -> Option<String> {
     if let Some(mode) = matrix.durabilities.iter().find(|mode| !is_known(mode)) {
         return Some(format!("kafka has page-cache and fsync only, not durability {mode}"));
     }
-    let mut own = FACTORS.iter().filter(|factor| is_own(factor));
-    if let Some(Factor { key, .. }) = own.find(|factor| matrix.varies(factor.key)) {
+    let mut own = crate::experiment::factors().filter(|factor| is_own(factor));
+    if let Some(Factor { key, .. }) = own.find(|factor| workload.varies(factor.key)) {
         return Some(format!("kafka does not know matrix.{key}, which lists several values"));
     }
     if cluster.controllers != 1 {

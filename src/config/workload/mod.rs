@@ -13,6 +13,7 @@ mod kafka;
 mod limits;
 mod omb;
 pub(crate) mod overrides;
+mod presets;
 mod raw;
 mod schema;
 pub(crate) mod shipped;
@@ -29,6 +30,7 @@ pub use crate::experiment::replication::load::{
     Arrival, ConsumerThread, LingerScope, Load, Mode, Pacing, Partitioner, Retry,
 };
 pub use crate::experiment::replication::matrix::Matrix;
+pub(crate) use crate::experiment::replication::preset::{PRESET, Preset};
 pub(crate) use crate::experiment::replication::zones::{Site, Zones};
 pub use fault::{Fault, FaultKind};
 pub use group::GroupExperiment;
@@ -120,7 +122,7 @@ impl Workload {
     /// Whether cells differ in what `matrix.name` lists.
     pub fn varies(&self, name: &str) -> bool {
         let of_group = self.group.as_ref().is_some_and(|group| group.varied.varies(name));
-        of_group || self.matrix.varies(name)
+        of_group || self.matrix.varies(name) || (name == PRESET && self.cluster.presets().len() > 1)
     }
 
     /// The same cells, slowed down on purpose: `--inject-slowdown`.

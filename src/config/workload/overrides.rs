@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use toml::{Table, Value};
 
-use super::Matrix;
+use super::{Matrix, PRESET};
 use crate::experiment;
 use crate::experiment::keys::Table as _;
 use crate::experiment::rebalance::varied::Varied;
@@ -89,7 +89,7 @@ impl Override {
 
 /// The tables in which `key` means the same as in the matrix.
 fn tables_sharing(key: &str) -> &'static [&'static str] {
-    if Matrix::KEYS.contains(&key) {
+    if Matrix::KEYS.contains(&key) || key == PRESET {
         &["matrix", "cluster", "load"]
     } else if Varied::KEYS.contains(&key) {
         &["matrix", "group"]

@@ -14,7 +14,7 @@ use crate::experiment::keys::{ReadLists, Table, key};
 use crate::experiment::rebalance::group::{Group, OffsetsTopic};
 use crate::experiment::rebalance::varied::Varied;
 use crate::experiment::replication::election::ElectionConfig;
-use crate::experiment::replication::later_settings::LaterSettings;
+use crate::experiment::replication::later_settings::{LaterMatrix, LaterSettings};
 use crate::experiment::replication::load::FlushTable;
 use crate::experiment::replication::matrix::RECORD_BYTES_MIN;
 use crate::experiment::values::choice;
@@ -23,7 +23,7 @@ use crate::types::{Acks, DurabilityMode, Engine, Replication, UncleanRecovery};
 use super::fault::{self, RawFault};
 use super::group::{self, GroupExperiment, RawGroup, RawGroupEvent};
 use super::kafka;
-use super::{Cluster, CommitRouteChoice, Load, Matrix, Mode, Pacing, Retry, Workload};
+use super::{Cluster, CommitRouteChoice, Load, Matrix, Mode, PRESET, Pacing, Retry, Workload};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -62,7 +62,8 @@ struct Varying;
 
 impl Known for Varying {
     fn keys() -> Vec<String> {
-        Matrix::KEYS.iter().chain(Varied::KEYS).map(|&key| key.to_owned()).collect()
+        let keys = Matrix::KEYS.iter().chain(LaterMatrix::KEYS).chain(Varied::KEYS);
+        keys.map(|&key| key.to_owned()).collect()
     }
 }
 
@@ -348,6 +349,11 @@ fn matrix(
     let reader =
         MatrixReader { lists: &raw.matrix.within::<Matrix>("").without("engine"), ..reader };
     let mut matrix = Matrix { flush, engines, ..Matrix::read(&reader)? };
+    let later = &raw.matrix.within::<LaterMatrix>("");
+    let reader = MatrixReader { source, lists: later, elsewhere: reader.elsewhere };
+    let is_set =
+        |key: &str| raw.cluster.get(key).is_some() || lists.iter().any(|(name, _)| name == key);
+    cluster.set_presets(&reader.several(PRESET, &LaterSettings::preset())?, is_set);
     if raw.matrix.get("isr_expand").is_none() {
         matrix.isr_expands = vec![defaults::isr_expand(&cluster.election)];
     }

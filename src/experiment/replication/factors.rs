@@ -85,8 +85,9 @@ pub struct Factors {
     /// How a commit group reached the disk.
     pub commit_route: String,
     /// What the cell's consumer group was told of what can be varied, by the keys of `[group]`;
-    /// empty without one.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    /// empty without one. It also holds [`Factors::preset`], if there is one.
+    #[serde(flatten, with = "super::later_factors")]
+    #[schemars(with = "super::later_factors::Stored")]
     pub group: BTreeMap<String, String>,
     /// The layout that was configured, `segments` or `journal`; absent for `segments`. The cell's
     /// `storage` has the layout that was used.

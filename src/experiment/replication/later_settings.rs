@@ -13,8 +13,9 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::cluster::Cluster;
+use super::preset::{PRESET, Preset};
 use super::zones::Zones;
-use crate::experiment::keys::{key, keys};
+use crate::experiment::keys::{Row, Table, key, keys};
 use crate::experiment::units::{Scalar, show_duration};
 use crate::experiment::values::{Values, choice, count, time, words};
 use crate::types::{Engine, EngineKind, GroupCommit, WriteBack};
@@ -25,6 +26,9 @@ keys! {
     /// The keys of `[cluster]` that are not fields of [`Cluster`].
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LaterSettings in "cluster" {
+        /// default behaves as Kafka does. fast selects the fastest settings with the same guarantees
+        /// for each durability mode; keys that the workload sets override it.
+        preset: Preset = key(Preset::Default, choice(&Preset::ALL));
         /// Round-trip time added between zones. Without zones, each broker is its own zone.
         zone_rtt: Duration = key(Duration::ZERO, RoundTrip);
         /// Each emulated round trip varies by up to this much, either way; at most zone_rtt.
@@ -50,6 +54,22 @@ keys! {
     besides {
         /// The engines that `cluster.engine` or `matrix.engine` names; empty if neither is set.
         engines: Vec<Engine> = Vec::new();
+        /// What `matrix.preset` lists, if that is more than one.
+        presets: Vec<Preset> = Vec::new();
+        /// The presets' keys that the workload sets itself.
+        preset_overrides: Vec<&'static str> = Vec::new();
+    }
+}
+
+/// The keys of `[matrix]` that are not fields of [`Matrix`](super::matrix::Matrix).
+pub(crate) struct LaterMatrix;
+
+impl Table for LaterMatrix {
+    const NAME: &'static str = "matrix";
+    const KEYS: &'static [&'static str] = &[PRESET];
+
+    fn rows() -> Vec<Row> {
+        vec![Row::several(PRESET, "Values of cluster.preset to compare.", &LaterSettings::preset())]
     }
 }
 

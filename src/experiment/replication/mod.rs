@@ -7,9 +7,11 @@ pub mod cluster;
 pub mod election;
 pub mod factors;
 mod kafka;
+pub(crate) mod later_factors;
 pub(crate) mod later_settings;
 pub mod load;
 pub mod matrix;
+pub(crate) mod preset;
 mod storage;
 pub mod zones;
 
@@ -19,7 +21,7 @@ use crate::experiment::factor::Factor;
 use cluster::Cluster;
 use election::ElectionConfig;
 use factors::Factors;
-use later_settings::LaterSettings;
+use later_settings::{LaterMatrix, LaterSettings};
 use load::{FlushTable, Load};
 use matrix::Matrix;
 
@@ -32,6 +34,7 @@ impl Kind for Replication {
 
     fn tables() -> Vec<TableRows> {
         let mut varied = Matrix::rows();
+        varied.extend(LaterMatrix::rows());
         let cluster = Vec::from_iter(Cluster::rows().into_iter().chain(LaterSettings::rows()));
         for row in varied.iter_mut().filter(|row| cluster.iter().any(|it| it.name == row.name)) {
             row.default_shown = format!("`{}.{}`", Cluster::NAME, row.name);

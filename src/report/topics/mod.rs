@@ -23,6 +23,7 @@ use crate::results::schema::{Cell, RunResult};
 /// The topics that follow the [`overview`]. Those that do not apply to `result` are empty.
 pub(super) fn details(result: &RunResult) -> Vec<Block> {
     vec![
+        notes::preset(result),
         notes::observed(result),
         notes::steady_state(result),
         sweeps::section(result),

@@ -28,6 +28,13 @@ const FLOOR_SYMBOLS: [(&str, &str); 8] = [
     ("Z", "emulated round trip between zones"),
 ];
 
+pub(super) fn preset(result: &RunResult) -> Block {
+    let line = |cell: &Cell| {
+        cell.observation("preset").map(|preset| format!("{} ({})", preset.asked, preset.detail))
+    };
+    listing("preset", merged(result, &line), "")
+}
+
 /// Sockets, CPU placement, use of the store and distance, where a cell asks for more than the default.
 pub(super) fn observed(result: &RunResult) -> Block {
     let line = |cell: &Cell| {

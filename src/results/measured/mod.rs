@@ -174,7 +174,7 @@ pub fn compare_to_page_cache(cells: &mut [schema::Cell]) {
     let twin = |factors: &schema::Factors| schema::Factors {
         durability: "page-cache".to_owned(),
         commit_route: String::new(),
-        ..factors.clone()
+        ..factors.without_preset_choices()
     };
     let base: Vec<(schema::Factors, Option<u64>)> = cells
         .iter()

@@ -2,7 +2,7 @@
 
 use super::{Context, Observation, Verdict, cluster, distance, load};
 use crate::config::units::show_duration;
-use crate::config::workload::{LingerScope, Workload};
+use crate::config::workload::{LingerScope, PRESET, Preset, Workload};
 use crate::experiment;
 use crate::results::schema::Factors;
 
@@ -16,6 +16,8 @@ pub(super) enum Source {
     Measured(fn(&Context<'_>) -> Observation),
     /// Not observed, for this reason.
     Reason(&'static str),
+    /// It stands for other settings, which are listed.
+    Preset,
 }
 
 /// What must happen in a cell for a factor to have any effect.
@@ -41,6 +43,7 @@ pub(super) const RULES: &[Rule] = &[
     Rule("durability", Source::Measured(cluster::durability), Needs::Nothing),
     Rule("system", Source::Measured(cluster::system), Needs::Nothing),
     Rule("engine", Source::Brokers, Needs::Nothing),
+    Rule(PRESET, Source::Preset, Needs::Nothing),
     Rule("log_layout", Source::Measured(cluster::log_layout), Needs::Nothing),
     Rule("zone_rtt", Source::Measured(distance::round_trip), Needs::Nothing),
     Rule("controller_rtt", Source::Measured(distance::round_trip), Needs::Nothing),
@@ -108,6 +111,7 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
     let rate = factors.rate_per_s.map_or("unpaced".to_owned(), |rate| format!("{rate}/s"));
     let of_factors = experiment::factors().map(|factor| match factor.key {
         "rate" => (factor.key, rate.clone()),
+        PRESET => (PRESET, factors.preset().unwrap_or_default().to_owned()),
         key => (key, (factor.value)(factors)),
     });
     let cluster = &workload.cluster;
@@ -147,6 +151,16 @@ fn linger_scope(workload: &Workload, factors: &Factors) -> Option<&'static str> 
     name.filter(|_| matters).map(|(name, _)| *name)
 }
 
+/// What the cell's preset set, as `key=value`.
+fn preset_settings(context: &Context<'_>) -> Option<String> {
+    let Context { workload, cell, asked, .. } = *context;
+    let (_, preset) = Preset::ALL.into_iter().find(|(name, _)| *name == asked)?;
+    let mode =
+        workload.matrix.durabilities.iter().find(|it| it.name() == cell.factors.durability)?;
+    let changed = workload.cluster.clone().apply_preset(preset, *mode);
+    Some(Vec::from_iter(changed.iter().map(|(key, value)| format!("{key}={value}"))).join(", "))
+}
+
 impl Rule {
     pub(super) fn apply(self, context: &Context<'_>) -> Observation {
         let Rule(key, source, needs) = self;
@@ -158,6 +172,7 @@ impl Rule {
             Source::Topic(setting) => cluster::topic_setting(context, setting),
             Source::Measured(observe) => observe(context),
             Source::Reason(reason) => context.unobserved(reason),
+            Source::Preset => context.unobserved(preset_settings(context).unwrap_or_default()),
         };
         match needs.missing(context) {
             Some(missing) if context.workload.varies(key) && !found.is_marked() => Observation {

@@ -7,7 +7,7 @@ use std::{fs, thread};
 
 use super::deployment::Deployment;
 use crate::config::cells::Block;
-use crate::config::workload::{Fault, GroupExperiment, Workload};
+use crate::config::workload::{Fault, GroupExperiment, Preset, Workload};
 use crate::environment::{drop_cached, write_back};
 use crate::measure::clocks::ClockHistory;
 use crate::results::clocks::Link;
@@ -140,7 +140,7 @@ impl<'a> Run<'a> {
         repeat: usize,
     ) -> Result<(RunningCluster, bool), RunError> {
         let hosts = plan.hosts.map(|it| it.reserve(plan.settings, self.stop)).transpose()?;
-        let mut settings = plan.settings.clone();
+        let mut settings = self.settings.workload.cluster_of(&block.cells[0]);
         settings.set_engines(&[self.settings.workload.engine_of(&block.cells[0])]);
         let plan = &Plan { hosts: hosts.as_ref(), settings: &settings, ..plan.clone() };
         let rested = match block.system {
@@ -247,7 +247,11 @@ impl<'a> Run<'a> {
 fn describe(workload: &Workload, block: &Block) -> String {
     match block.system {
         SystemKind::Ackmark => {
-            format!("{}, {}", block.durability, workload.engine_of(&block.cells[0]).name())
+            let engine = workload.engine_of(&block.cells[0]).name();
+            match workload.preset_of(&block.cells[0]) {
+                Preset::Default => format!("{}, {engine}", block.durability),
+                preset => format!("{}, {engine}, preset {}", block.durability, preset.name()),
+            }
         }
         SystemKind::Kafka => "Apache Kafka".to_owned(),
     }

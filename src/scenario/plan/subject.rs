@@ -220,6 +220,7 @@ pub fn check_external(workload: &Workload, bootstrap: &str) -> Result<(), UnfitE
     let bootstrap = || bootstrap.to_owned();
     for (key, count) in [
         ("system", matrix.systems.len()),
+        ("preset", workload.cluster.presets().len()),
         ("engine", matrix.engines.len()),
         ("durability", matrix.durabilities.len()),
         ("fetch_pipeline", matrix.fetch_pipelines.len()),

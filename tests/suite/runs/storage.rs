@@ -45,3 +45,22 @@ fn each_cell_reports_the_layout_it_ran_with_and_what_was_written() {
         assert!(stalls.is_some_and(|stage| stage.latency.count > 0), "{:?}", cell.stages);
     }
 }
+
+#[test]
+fn the_brokers_of_each_cell_run_with_its_preset() {
+    let ended = Run::of(
+        "name = 't'\n[load]\nwarmup = '0s'\nduration = '300ms'\nrepeats = 1\n\
+         [matrix]\npreset = ['default', 'fast']\ndurability = ['fsync']\nrate = ['200/s']\n",
+    )
+    .after("measuring the floor again", |_| {});
+    assert_eq!(ended.status, Some(0), "{}", ended.errors);
+    assert!(ended.output.contains("fetch_pipeline=pipelined"), "{}", ended.output);
+    let result = ended.result();
+    let reported = result.cells.iter().map(|cell| {
+        let pipeline = cell.observation("fetch_pipeline").and_then(|it| it.observed.as_deref());
+        let preparation = &cell.storage.as_ref().expect("brokers report").segment_preparation;
+        (cell.factors.preset(), pipeline, preparation == "fallocate")
+    });
+    let expected = [(None, Some("classic"), true), (Some("fast"), Some("pipelined"), false)];
+    assert_eq!(Vec::from_iter(reported), expected);
+}

@@ -59,7 +59,9 @@ impl Files {
         match (cell.system, workload.storage_method(cell)) {
             (_, (LogLayout::Journal, _)) => Files::Journal,
             (SystemKind::Kafka, (_, preparation)) => Files::Segments(Some(preparation)),
-            (SystemKind::Ackmark, _) => Files::Segments(workload.cluster.segment_preparation),
+            (SystemKind::Ackmark, _) => {
+                Files::Segments(workload.cluster_of(cell).segment_preparation)
+            }
         }
     }
 

@@ -1,0 +1,111 @@
+//! The presets of a workload. `Matrix` and `Cell` cannot gain a field, so the whole matrix is
+//! repeated for each preset, and a cell's index tells which one it has.
+
+use super::{Cluster, Preset, Workload};
+use crate::config::cells::Cell;
+use crate::types::SystemKind;
+
+impl Workload {
+    /// Kafka's cells have none but the default.
+    pub(crate) fn preset_of(&self, cell: &Cell) -> Preset {
+        match self.cluster.presets() {
+            _ if cell.system == SystemKind::Kafka => Preset::Default,
+            [only] => *only,
+            several => {
+                let groups = self.group.as_ref().map_or(1, |it| it.varied.groups(it.group).len());
+                several[cell.index / (groups * self.matrix.cell_count()) % several.len()]
+            }
+        }
+    }
+
+    /// `[cluster]` with the preset of `cell` applied.
+    pub(crate) fn cluster_of(&self, cell: &Cell) -> Cluster {
+        self.cluster.with_preset(self.preset_of(cell), cell.durability)
+    }
+
+    /// `cells` once for each preset, with what it sets of the matrix's keys.
+    pub(in crate::config) fn with_presets(&self, cells: Vec<Cell>) -> Vec<Cell> {
+        if self.cluster.presets() == [Preset::Default] {
+            return cells;
+        }
+        let mut cells = cells.repeat(self.cluster.presets().len());
+        for (index, cell) in cells.iter_mut().enumerate() {
+            cell.index = index;
+            let mut cluster = self.cluster.clone();
+            let changed = cluster.apply_preset(self.preset_of(cell), cell.durability);
+            let variant = &mut cell.cluster;
+            for (key, _) in changed.into_iter().filter(|(key, _)| !self.matrix.varies(key)) {
+                match key {
+                    "fetch_pipeline" => variant.fetch_pipeline = cluster.fetch_pipeline,
+                    "commit_pipeline_depth" => {
+                        variant.commit_pipeline_depth = cluster.commit_pipeline_depth;
+                    }
+                    "idle" => variant.idle = cluster.idle,
+                    "log_layout" => variant.log_layout = cluster.log_layout,
+                    _ => {}
+                }
+            }
+        }
+        cells
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::types::FetchPipeline::{Classic, Pipelined};
+
+    fn read(keys: &str) -> Result<Workload, String> {
+        Workload::from_text(Path::new("w"), &format!("name = 'w'\n{keys}"))
+            .map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn each_preset_has_clusters_of_its_own() {
+        for other in ["acks = [1, 'all']", "policy = ['eager', 'coop-deferred']\n[group]"] {
+            let keys = "[matrix]\npreset = ['fast', 'default']\nengine = ['epoll', 'uring']";
+            let workload = read(&format!("{keys}\n{other}")).unwrap();
+            let name = |it: &Cell| {
+                format!("{} {}", workload.preset_of(it).name(), workload.engine_of(it).name())
+            };
+            let blocks = workload.blocks();
+            let names = blocks.iter().map(|it| Vec::from_iter(it.cells.iter().map(name)));
+            let expected = ["fast epoll", "fast uring", "default epoll", "default uring"];
+            assert_eq!(Vec::from_iter(names), expected.map(|it| [it; 2]));
+            assert!(workload.cells().iter().map(|it| it.index).eq(0..8));
+        }
+    }
+
+    #[test]
+    fn an_explicit_key_overrides_the_preset_even_with_its_default_value() {
+        let settings = |keys: &str| {
+            let text = format!("cluster.preset = 'fast'\nmatrix.durability = 'fsync'\n{keys}");
+            let workload = read(&text).unwrap();
+            Vec::from_iter(workload.cells().iter().map(|it| {
+                (it.cluster.fetch_pipeline, workload.cluster_of(it).segment_preparation.is_some())
+            }))
+        };
+        assert_eq!(settings(""), [(Pipelined, true)]);
+        assert_eq!(settings("cluster.segment_preparation = 'by-mode'"), [(Pipelined, false)]);
+        assert_eq!(settings("cluster.fetch_pipeline = 'classic'"), [(Classic, true)]);
+        assert_eq!(settings("matrix.fetch_pipeline = ['classic']"), [(Classic, true)]);
+        let systems = "matrix.system = ['ackmark', 'kafka']";
+        assert_eq!(settings(systems), [(Pipelined, true), (Classic, false)]);
+        assert_eq!(read("cluster.preset = 'default'"), read(""));
+    }
+
+    #[test]
+    fn a_wrong_preset_is_refused_with_what_is_allowed() {
+        for (keys, words) in [
+            ("cluster.preset = 'quick'", "fast"),
+            ("matrix.preset = []", "at least one value"),
+            ("cluster.preset = 'fast'\nmatrix.preset = ['fast']", "keep one of the two"),
+            ("matrix = { preset = ['default', 'fast'], system = 'kafka' }", "kafka does not know"),
+        ] {
+            let error = read(keys).expect_err(keys);
+            assert!(error.contains("preset") && error.contains(words), "{error}");
+        }
+    }
+}
