@@ -130,6 +130,7 @@ impl Budget {
         let each = |share: f64| measured_s(share * budget_s / runs as f64 - RUN_OVERHEAD_S);
         let timed = match step {
             Step::Need => verdict_s(budget_s, runs),
+            Step::Preset => each(0.065 * beside_steady).min(60.0),
             Step::OtherModes => each(0.07),
             Step::LightTails if self.has(Step::HalfTails) => each(0.12 * for_tails),
             Step::HalfTails | Step::LightTails => each(0.39 * for_tails),

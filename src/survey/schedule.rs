@@ -33,6 +33,9 @@ pub(crate) enum Step {
     LightTails,
     #[value(skip)]
     HalfTails,
+    /// The defaults and the preset `fast`, in turns.
+    #[value(skip)]
+    Preset,
     #[value(skip)]
     Need,
     #[value(skip)]
@@ -73,7 +76,8 @@ impl Step {
 
     /// The steps that run once, before the rounds and after them.
     pub(super) const FIRST: [Step; 2] = [Step::Need, Step::OtherModes];
-    pub(super) const LAST: [Step; 3] = [Step::LightTails, Step::HalfTails, Step::Steady];
+    pub(super) const LAST: [Step; 4] =
+        [Step::LightTails, Step::HalfTails, Step::Preset, Step::Steady];
 
     /// The steps of a survey with a need.
     pub(crate) const OF_NEED: [Step; 5] =
@@ -81,8 +85,15 @@ impl Step {
 
     /// The steps of a survey that names none.
     pub(crate) fn within(budget: Duration) -> Vec<Step> {
-        let mut steps =
-            vec![Step::Throughput, Step::Heavy, Step::Half, Step::Isr, Step::Distance, Step::Light];
+        let mut steps = vec![
+            Step::Throughput,
+            Step::Heavy,
+            Step::Half,
+            Step::Isr,
+            Step::Distance,
+            Step::Light,
+            Step::Preset,
+        ];
         if budget >= LARGE_BUDGET {
             steps.extend([Step::Partitions, Step::Steady]);
         }
@@ -94,6 +105,7 @@ impl Step {
             Step::Throughput => &[Part::PeakCached, Part::PeakSynced],
             Step::LightTails => &[Part::LightTails],
             Step::HalfTails => &[Part::HalfTails],
+            Step::Preset => &[Part::Preset],
             Step::OtherModes => &[Part::OtherModes],
             Step::Need => &[Part::Need],
             Step::Search => &[Part::Search],
@@ -116,6 +128,7 @@ impl Step {
             Step::OtherModes => "a brief look at the other modes",
             Step::LightTails => "unbroken runs at light load",
             Step::HalfTails => "unbroken runs at half load",
+            Step::Preset => "the preset fast beside the defaults",
             Step::Search => "the highest rate within the limit",
             Step::Rebuild => "rebuilding a replica",
             Step::Partitions => "many partitions",
@@ -146,9 +159,12 @@ impl Step {
             Step::Distance => (6.0, 0),
             Step::Isr => (8.0, 1),
             Step::IsrControls => (3.0, 0),
-            Step::Need | Step::OtherModes | Step::LightTails | Step::HalfTails | Step::Steady => {
-                (0.0, 0)
-            }
+            Step::Need
+            | Step::OtherModes
+            | Step::LightTails
+            | Step::HalfTails
+            | Step::Preset
+            | Step::Steady => (0.0, 0),
         }
     }
 }

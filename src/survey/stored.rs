@@ -15,6 +15,7 @@ use super::plan::{Plan, RECORD_BYTES};
 use super::slices::Slice;
 use super::summary::{Summary, Verdict};
 use super::workloads::Part;
+use crate::config::workload::{PRESET, Preset};
 use crate::results::folder::{self, LoadError, WriteError};
 use crate::results::schema::{Cell, RunResult};
 use crate::statistics::median::median;
@@ -43,6 +44,9 @@ pub(crate) struct Record {
     /// Keys of `[cluster]` and `[load]` that the user set.
     #[serde(default)]
     pub(super) settings: BTreeMap<String, String>,
+    /// The command line of a survey with a need.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) command: Vec<String>,
     #[serde(default)]
     pub(super) need: Option<Need>,
     #[serde(default)]
@@ -133,6 +137,7 @@ impl Record {
             notes: Vec::new(),
             results: Vec::new(),
             settings: BTreeMap::new(),
+            command: Vec::new(),
             need: None,
             outage: None,
             timeline: None,
@@ -147,6 +152,11 @@ impl Record {
             foregone: None,
             summary: StoredSummary::default(),
         }
+    }
+
+    /// Whether the user set `preset=fast`.
+    pub(super) fn is_fast(&self) -> bool {
+        self.settings.get(PRESET).is_some_and(|it| it.eq_ignore_ascii_case(Preset::Fast.name()))
     }
 
     pub(super) fn record_bytes(&self) -> u32 {
@@ -183,6 +193,13 @@ impl Record {
 }
 
 impl Survey {
+    /// Keeps the command line, so that a failed verdict can show it with another preset.
+    pub(crate) fn set_command(&mut self, words: impl Iterator<Item = String>) {
+        if self.record.need.is_some() {
+            self.record.command = words.collect();
+        }
+    }
+
     /// Why the verdict was known without running the load, if it was.
     pub(crate) fn foregone_reason(&self) -> Option<&str> {
         self.record.foregone.as_ref().map(|finding| finding.reason.as_str())

@@ -32,6 +32,8 @@ pub(super) const MANY_PARTITIONS: u32 = 300;
 pub(super) const ZONE_RTT_MS: u8 = 1;
 /// Above light load. Without it, requests of one record would use up the CPUs.
 pub(super) const LINGER: Duration = Duration::from_millis(1);
+/// The slices of each preset. The first half of them only fills the logs.
+pub(super) const PRESET_SLICES: usize = 20;
 
 /// One workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,6 +45,8 @@ pub(super) enum Part {
     /// As `Light` and `Half`, in one unbroken run of each cell.
     LightTails,
     HalfTails,
+    /// As `Half` under fsync, with retention, for each preset.
+    Preset,
     Heavy,
     Gate,
     NoGate,
@@ -83,6 +87,7 @@ impl Part {
             Part::LightTails => "survey-light-tails",
             Part::HalfTails => "survey-half-tails",
             Part::OtherModes => "survey-other-modes",
+            Part::Preset => "survey-preset",
             Part::Heavy => "survey-heavy",
             Part::Gate => "survey-gate",
             Part::NoGate => "survey-no-gate",
@@ -98,13 +103,20 @@ impl Part {
         }
     }
 
+    /// How often one repeat of its step measures each cell.
+    pub(super) fn slices(self) -> usize {
+        if self == Part::Preset { PRESET_SLICES } else { 1 }
+    }
+
     /// An unbroken run ends early after `records_max`.
     pub(super) fn method(self, records_max: f64) -> Method {
         let is_peak = matches!(self, Part::PeakSynced | Part::PeakCached);
         let is_unbroken = is_peak
             || matches!(self, Part::LightTails | Part::HalfTails | Part::Need | Part::OtherModes);
-        let keeps_clusters =
-            matches!(self, Part::Light | Part::Half | Part::Heavy | Part::Distant | Part::Search);
+        let keeps_clusters = matches!(
+            self,
+            Part::Light | Part::Half | Part::Heavy | Part::Distant | Part::Search | Part::Preset
+        );
         Method {
             keeps_clusters,
             warms_topics: keeps_clusters || is_unbroken || self == Part::Partitions,
@@ -125,6 +137,7 @@ impl Part {
         let is_own = |mode: &&str| match self {
             Part::PeakCached => *mode == MODES[0],
             Part::PeakSynced => *mode != MODES[0],
+            Part::Preset => *mode == MODES[1],
             Part::Need | Part::Rebuild => decides(mode),
             Part::OtherModes => !decides(mode),
             _ => true,
@@ -148,6 +161,7 @@ impl Part {
             }
             (Part::Light, _) => file.light(plan, modes, "[1, \"all\"]"),
             (Part::Half, _) => file.loaded(plan, modes, plan.half_rate(), "[1, \"all\"]"),
+            (Part::Preset, _) => file.presets(plan, site, modes),
             (Part::Heavy, _) => file.loaded(plan, modes, plan.heavy_rate(), "\"all\""),
             (Part::Gate, _) => file.outages(record, "hwm_gate = [\"kip966\"]", 2),
             (Part::NoGate, _) => file.outages(record, "hwm_gate = [\"legacy\"]", 1),
@@ -174,6 +188,14 @@ impl Part {
             (Part::Search, Some(need)) => file.need(record, need, modes),
             (Part::Rebuild, Some(need)) => file.rebuild(record, need, modes),
             (Part::Need | Part::OtherModes | Part::Search | Part::Rebuild, None) => {}
+        }
+        // Left to the kernel, records would expire under a survey's short retention before they reach
+        // the drive.
+        if record.is_fast()
+            && modes.contains(&MODES[0])
+            && file.keys.contains_key("retention_bytes")
+        {
+            file.set("write_back", "paced");
         }
         let File { mut keys, fixed, matrix, faults, partitions, threads, warmup_ms, duration } =
             file;
@@ -246,13 +268,13 @@ impl<'a> File<'a> {
         self.duration = format!("{duration_ms}ms");
     }
 
-    /// Retains two segments or `log_bytes` of each log, within a quarter of `free_bytes`.
-    fn retains(&mut self, free_bytes: u64, segment_mib: u16, log_bytes: f64) {
+    /// Retains `segments_min` or `log_bytes` of each log, within a quarter of `free_bytes`.
+    fn retains(&mut self, free_bytes: u64, segment_mib: u16, segments_min: u64, log_bytes: f64) {
         let room_mib = (free_bytes >> 22) / u64::from(REPLICAS * self.partitions[0]);
-        let fitting_mib = (room_mib / (2 + SPARE_SEGMENTS)).min(segment_mib.into());
+        let fitting_mib = (room_mib / (segments_min + SPARE_SEGMENTS)).min(segment_mib.into());
         let segment_mib: u64 = 1 << fitting_mib.max(1).ilog2();
         let room = (room_mib / segment_mib).saturating_sub(SPARE_SEGMENTS);
-        let segments = ((log_bytes as u64 >> 20) / segment_mib).min(room).max(2);
+        let segments = ((log_bytes as u64 >> 20) / segment_mib).min(room).max(segments_min);
         if segment_mib == 1 {
             // The default is a few bytes larger than such a segment.
             self.set("message_bytes_max", "1MiB");
@@ -265,7 +287,7 @@ impl<'a> File<'a> {
     fn unbroken(&mut self, site: &Site, segment_mib: u16, log_bytes: f64) {
         self.warmup_ms = (1e3 * warm_up_s(site.run_s)).round() as u16;
         self.duration = format!("{}s", site.run_s);
-        self.retains(site.free_bytes / site.modes.len() as u64, segment_mib, log_bytes);
+        self.retains(site.free_bytes / site.modes.len() as u64, segment_mib, 2, log_bytes);
     }
 
     /// Makes a paced load one run through rolls, write-back and retention.
@@ -320,6 +342,18 @@ impl<'a> File<'a> {
         self.lasts(plan.slice_ms * 2 / 5, plan.slice_ms);
     }
 
+    /// Each log fills at least six segments, and can recycle from its fourth on.
+    fn presets(&mut self, plan: &Plan, site: &Site, modes: &[&str]) {
+        self.paced(modes, plan.half_rate().into(), "\"all\"", LINGER);
+        self.matrix += "preset = [\"default\", \"fast\"]\n";
+        let slice_s = site.run_s / PRESET_SLICES as f64;
+        let slice_ms = (1e3 * slice_s) as u16;
+        self.lasts(slice_ms / 5, slice_ms - slice_ms / 5);
+        let per_log = f64::from(plan.half_rate()) * RECORD_BYTES / f64::from(self.partitions[0]);
+        let segment_mib = segment_mib(per_log * site.run_s);
+        self.retains(site.free_bytes / 2, segment_mib, 1, 2.0 * per_log * slice_s);
+    }
+
     /// Every path crosses a zone, so that no figure depends on which broker leads.
     fn across_zones(&mut self) {
         self.fix("zone_rtt", format!("{ZONE_RTT_MS}ms"));
@@ -362,7 +396,7 @@ impl<'a> File<'a> {
 
     fn steady(&mut self, plan: &Plan, site: &Site) {
         self.flat_out(plan, &["fsync"], None);
-        self.retains(site.free_bytes, SEGMENT_MIB_MAX, 0.0);
+        self.retains(site.free_bytes, SEGMENT_MIB_MAX, 2, 0.0);
         (self.warmup_ms, self.duration) = (250, "steady".to_owned());
         self.fix("duration_max", format!("{}s", site.run_s));
         self.set("steady_round", format!("{}s", (site.run_s as u64 / 10).clamp(1, 60)));

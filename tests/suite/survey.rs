@@ -118,7 +118,8 @@ fn a_limit_below_any_round_trip_fails() {
         (Some(1), &json!("fails")),
         "{output:?}"
     );
-    assert!(String::from_utf8_lossy(&output.stdout).contains("FAILS"), "{output:?}");
+    let screen = String::from_utf8_lossy(&output.stdout);
+    assert!(screen.contains("FAILS") && screen.contains(" --set preset=fast\n"), "{output:?}");
 }
 
 #[test]

@@ -75,6 +75,7 @@ pub fn run(arguments: &SurveyArguments) -> Result<Exit, Failure> {
     if survey.is_empty() {
         return Err(error.map_or_else(|| nothing_measured(request.budget, is_interrupted), failure));
     }
+    survey.set_command(std::env::args_os().map(|word| word.to_string_lossy().into_owned()));
     let summary = questions::answer(&survey);
     say("");
     let printed = print(&screen::render(&survey, &summary));
@@ -118,6 +119,7 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
     // The distance between hosts is real, and one that the user sets is in every figure.
     let has_distance = hosts.is_some() || options.settings.contains_key("zone_rtt");
     steps.retain(|step| !has_distance || *step != Step::Distance);
+    steps.retain(|step| !options.settings.contains_key("preset") || *step != Step::Preset);
     Ok(Request {
         directories: match hosts {
             Some(_) => vec![directories.first().cloned().unwrap_or_else(std::env::temp_dir)],

@@ -50,6 +50,7 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
         Part::LightTails,
         Part::HalfTails,
         Part::Distant,
+        Part::Preset,
         Part::Partitions,
     ];
     let marked = shown.into_iter().flat_map(|it| survey.cells(it)).find(|it| is_marked(Some(it)));

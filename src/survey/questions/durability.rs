@@ -1,6 +1,6 @@
 //! What fsync and O_DIRECT add to an acknowledgement, and how much of it a bare writer pays too.
 
-use super::{Rounds, counted, drift, find, is_marked, mode_label, rate_text, tails};
+use super::{Rounds, counted, drift, find, is_marked, mode_label, preset, rate_text, tails};
 use crate::survey::estimate::Estimate;
 use crate::survey::pool::Pool;
 use crate::survey::slices::{Slice, undisturbed};
@@ -129,8 +129,12 @@ pub(super) fn section(survey: &Survey) -> Section {
             by_acks("worst_ms", "The slowest record, in ms", &MODES, &|part, mode, writer| {
                 tails::worst(survey, part, mode, writer)
             }),
+            preset::table(survey),
         ],
-        method: METHOD.to_owned(),
+        method: match survey.result(Part::Preset) {
+            Some(_) => format!("{METHOD} {}", preset::METHOD),
+            None => METHOD.to_owned(),
+        },
     }
 }
 

@@ -6,6 +6,7 @@ pub(super) mod drift;
 pub(super) mod drive;
 pub(super) mod durability;
 pub(super) mod isr;
+pub(super) mod preset;
 pub(super) mod scale;
 pub(super) mod tails;
 pub(super) mod throughput;

@@ -7,7 +7,7 @@ use crate::scenario::session::Method;
 use crate::survey::budget::RUN_OVERHEAD_S;
 use crate::survey::plan::REPLICAS;
 use crate::survey::schedule::Cost;
-use crate::types::DurabilityMode;
+use crate::types::{DurabilityMode, Preparation};
 
 /// Creating a topic, draining and collecting evidence; and starting a cluster.
 const CELL_OVERHEAD_S: f64 = 0.1;
@@ -21,8 +21,10 @@ pub(super) fn load_s(workload: &Workload) -> f64 {
     (workload.load.warmup + workload.load.duration).as_secs_f64()
 }
 
-fn padding(mode: DurabilityMode) -> f64 {
-    if mode == DurabilityMode::PageCache { 0.0 } else { BLOCK_BYTES }
+fn padding(workload: &Workload, mode: DurabilityMode) -> f64 {
+    let cluster = workload.cluster.with_preset(workload.cluster.presets()[0], mode);
+    let recycles = cluster.segment_preparation == Some(Preparation::Recycle);
+    if mode == DurabilityMode::PageCache && !recycles { 0.0 } else { BLOCK_BYTES }
 }
 
 /// Of one cell. No load exceeds `peak_bytes_per_s`.
@@ -31,7 +33,7 @@ pub(super) fn of_cell(workload: &Workload, cell: &Cell, peak_bytes_per_s: f64) -
         let batches =
             (rate as f64).min(f64::from(cell.partitions) / workload.load.linger.as_secs_f64());
         let bytes = rate as f64 * (cell.record_bytes as f64 + FRAMING_BYTES)
-            + batches * padding(cell.durability);
+            + batches * padding(workload, cell.durability);
         bytes.min(2.0 * peak_bytes_per_s)
     });
     let seconds = load_s(workload);
@@ -64,7 +66,8 @@ pub(super) fn retained_bytes(workload: &Workload) -> f64 {
 /// By all replicas, warm-up included.
 pub(super) fn written_bytes(workload: &Workload, mode: DurabilityMode, it: &Measured) -> f64 {
     let counts = &it.counts;
-    let bytes = counts.sent_batch_bytes as f64 + counts.sent_batches as f64 * padding(mode);
+    let bytes =
+        counts.sent_batch_bytes as f64 + counts.sent_batches as f64 * padding(workload, mode);
     // A run that is not steady discards windows, which are not in its counts.
     let all_s = match workload.load.until_steady {
         true => workload.load.duration_max.as_secs_f64(),

@@ -27,7 +27,7 @@ use crate::survey::schedule::{Cost, Step};
 use crate::survey::search::Ladder;
 use crate::survey::slices::{Slice, disturbance};
 use crate::survey::stored::{Record, Survey};
-use crate::survey::workloads::{ALL_MODES, Part, Site};
+use crate::survey::workloads::{ALL_MODES, PRESET_SLICES, Part, Site};
 use crate::types::cold::ColdSort;
 use crate::types::{Acks, DurabilityMode};
 
@@ -126,7 +126,11 @@ impl<'a> Steps<'a> {
     /// The length of each unbroken run of `step`; `None` if it gets none.
     pub(super) fn run_s(&self, step: Step) -> Option<f64> {
         let (runs, bytes_per_s) = self.size(step);
-        self.budget.run_s(step, runs, bytes_per_s)
+        // Shorter slices would hold too few syncs for a median.
+        let least_s = PRESET_SLICES as f64 * f64::from(self.record.plan.slice_ms) / 1e3;
+        self.budget
+            .run_s(step, runs, bytes_per_s)
+            .filter(|it| step != Step::Preset || *it >= least_s / 2.0)
     }
 
     fn site_of(&self, step: Step) -> Site {
@@ -182,7 +186,8 @@ impl<'a> Steps<'a> {
         let of_part = |(part, workload): (Part, Workload)| {
             let bare = bare_cells(part, &workload).into_iter().step_by(BARE_EVERY);
             let own = cost::guess(&workload, part.method(f64::INFINITY), peak);
-            bare.map(|cell| cost::of_cell(&workload, &cell, peak)).fold(own, Cost::plus)
+            let bare = bare.map(|cell| cost::of_cell(&workload, &cell, peak));
+            std::iter::repeat_n(own, part.slices()).chain(bare).fold(Cost::default(), Cost::plus)
         };
         let probes = vec![
             self.probe_cost();
@@ -297,7 +302,9 @@ impl<'a> Steps<'a> {
                 return self.search(stop);
             }
             let repeat = open.session.cells().next().map_or(0, |(_, done)| done.len());
-            open.session.repeat(stop)?;
+            for _ in (0..part.slices()).take_while(|_| !stop.load(Ordering::Relaxed)) {
+                open.session.repeat(stop)?;
+            }
             let workload = open.workload.clone();
             if matches!(part, Part::PeakSynced | Part::Steady) {
                 let slowed_after = slowed_after_bytes(open, repeat);

@@ -6,7 +6,7 @@ use crate::statistics::median::median;
 use crate::survey::limit::Limit;
 use crate::survey::questions::durability::{ALL, LOADS, Series};
 use crate::survey::questions::throughput::Peak;
-use crate::survey::questions::{drive, isr, mode_label, rate_text, scale, tails};
+use crate::survey::questions::{drive, isr, mode_label, preset, rate_text, scale, tails};
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Entry, Summary, number};
 use crate::survey::workloads::{MANY_PARTITIONS, MODES, Part, ZONE_RTT_MS};
@@ -21,18 +21,23 @@ pub(super) fn findings(survey: &Survey, summary: &Summary) -> Vec<Block> {
     let runs = Vec::from_iter(tails::runs(survey).into_iter().map(|(_, cell)| cell));
     let outage = isr::sentences(&|id| summary.table(id), |it| Some(it.short()? + " ms"));
     let outage = (!outage.is_empty()).then(|| outage.join(".\n"));
+    let (fast, scale) = (preset::gain(survey), partitions(summary));
+    // A long survey needs this line for its own findings.
+    let next = (fast.is_none() || scale.is_none())
+        .then(|| "a verdict on your own load: --need 50MB/s --p99 10ms".to_owned());
     vec![
         Block::group(headlines.into_iter().flatten().map(Block::Headline).collect()),
         table(survey, summary).into(),
         labelled(vec![
             ("Drive", drive::speeds(&survey.record)),
             ("Tail", tails::stalls(&runs)),
+            ("Fast", fast),
             ("Zones", zones(survey)),
             ("Outage", outage),
-            ("Scale", partitions(summary)),
+            ("Scale", scale),
             ("Long run", scale::steady(survey).map(|it| it.short())),
             ("Untested", untested(survey)),
-            ("Next", Some("a verdict on your own load: --need 50MB/s --p99 10ms".to_owned())),
+            ("Next", next),
         ]),
     ]
 }

@@ -1,12 +1,12 @@
 //! The findings of a survey with a need.
 
-use super::{labelled, untested};
+use super::{WIDTH, labelled, untested};
 use crate::config::units::show_size;
 use crate::report::document::{Block, Table};
 use crate::results::stalls::Cause;
 use crate::survey::need::Outcome;
 use crate::survey::questions::verdict::{rebuild_text, sentence};
-use crate::survey::questions::{drive, mode_label};
+use crate::survey::questions::{drive, mode_label, preset};
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Entry, ModeVerdict, Summary, UnbrokenRun, Verdict, number};
 use crate::types::cold::ColdSort;
@@ -34,23 +34,22 @@ pub(super) fn findings(survey: &Survey, summary: &Summary, verdict: &Verdict) ->
     let rolls = |it: &UnbrokenRun| {
         (it.deletions_per_log < 1.0).then(|| "retention: the logs grew too slowly".to_owned())
     };
-    vec![
-        Block::group(top),
-        table(summary, verdict, &modes).into(),
-        labelled(vec![
-            ("Cause", run.and_then(cause)),
-            ("Try", deciding.and_then(|it| it.advice.clone())),
-            ("Crossed", run.map(crossed)),
-            (
-                "Rebuild",
-                rebuild.map(|it| format!("while a replica is copied: {}", rebuild_text(it))),
-            ),
-            ("Drive", drive::speeds(&survey.record)),
-            ("Untested", open.map(missed)),
-            ("", open.and_then(rolls)),
-            ("", open.and_then(|_| untested(survey))),
-        ]),
-    ]
+    let command =
+        preset::command(&survey.record, WIDTH).filter(|_| verdict.outcome == Outcome::Fails);
+    let offer = "the command below tries the preset fast, with the same guarantees";
+    let mut bottom = vec![labelled(vec![
+        ("Cause", run.and_then(cause)),
+        ("Try", deciding.and_then(|it| it.advice.clone())),
+        ("Crossed", run.map(crossed)),
+        ("Rebuild", rebuild.map(|it| format!("while a replica is copied: {}", rebuild_text(it)))),
+        ("Drive", drive::speeds(&survey.record)),
+        ("Untested", open.map(missed)),
+        ("", open.and_then(rolls)),
+        ("", open.and_then(|_| untested(survey))),
+        ("Fast", command.as_ref().map(|_| offer.to_owned()).or_else(|| preset::gain(survey))),
+    ])];
+    bottom.extend(command.map(Block::Verbatim));
+    vec![Block::group(top), table(summary, verdict, &modes).into(), Block::group(bottom)]
 }
 
 fn table(summary: &Summary, verdict: &Verdict, modes: &[&ModeVerdict]) -> Table {

@@ -20,9 +20,9 @@ use super::plan::{Host, Plan, Sizes};
 use super::schedule::{Cost, LARGE_BUDGET, Schedule, Step};
 use super::slices::kept;
 use super::stored::{Method, Record, Survey};
-use super::workloads::{MODES, Part, Site};
+use super::workloads::{MODES, PRESET_SLICES, Part, Site};
 use super::{page, questions, screen};
-use crate::config::workload::Workload;
+use crate::config::workload::{Preset, Workload};
 use crate::results::folder;
 use crate::results::schema::{Cell, ErrorCount, Repeat};
 
@@ -86,6 +86,7 @@ fn every_plan_gives_valid_workloads_and_keeps_its_first_rates() {
         let settings = [
             ("commit_delay", "5ms"),
             ("arrival", "poisson"),
+            ("preset", "fast"),
             ("log_layout", "journal"),
             ("zone_rtt", "2ms"),
             ("segment_preparation", "zero-fill"),
@@ -107,7 +108,8 @@ fn every_plan_gives_valid_workloads_and_keeps_its_first_rates() {
                 assert_eq!((workload.cluster.replication_factor, workload.cluster.min_isr), (3, 2));
                 assert_eq!(workload.matrix.commit_delays, [Duration::from_millis(5)]);
                 assert_ne!(text.contains("poisson"), text.contains("mode = \"max\""), "{text}");
-                let is_unbroken = part.method(1.0).cutoff.is_some() || *part == Part::Steady;
+                let is_unbroken = part.method(1.0).cutoff.is_some()
+                    || matches!(part, Part::Steady | Part::Preset);
                 assert_eq!(workload.cluster.retention_bytes.is_some(), is_unbroken, "{text}");
                 let is_light = matches!(
                     part,
@@ -536,6 +538,28 @@ fn with_outages(mut cell: Cell, gate: &str, stall_ms: u64) -> Cell {
         .errors
         .insert("NOT_ENOUGH_REPLICAS".to_owned(), ErrorCount { batches: 74, records: 148 });
     cell
+}
+
+#[test]
+fn the_gain_of_the_preset_leaves_out_the_slices_that_fill_the_logs() {
+    let with_slices = |count: usize| {
+        survey(Part::Preset, |cells| {
+            cells.truncate(2);
+            for (cell, (preset, ms)) in
+                cells.iter_mut().zip([(Preset::Default, 8), (Preset::Fast, 2)])
+            {
+                cell.factors = cell.factors.clone().with_preset(preset, &[]);
+                cell.rate.asked_per_s = Some(1.2e6);
+                cell.repeats = vec![cell.repeats[0].clone(); count];
+                for repeat in cell.repeats.iter_mut().skip(PRESET_SLICES / 2) {
+                    repeat.acknowledged.percentiles_ns.insert("p50".to_owned(), ms * 1_000_000);
+                }
+            }
+        })
+    };
+    let screen = screen_of(&with_slices(PRESET_SLICES));
+    assert!(screen.contains("--set preset=fast: fsync's p50 at 1229 MB/s is 0.25x ("), "{screen}");
+    assert!(!screen_of(&with_slices(PRESET_SLICES / 2)).contains("preset"));
 }
 
 #[test]

@@ -3,7 +3,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
 use super::drive::probed;
-use super::{assert_says, survey};
+use super::{assert_says, screen_of, survey};
 use crate::measure::histogram::LatencyHistogram;
 use crate::results::measured::latency;
 use crate::results::schema::{Cell, Counts, Interval};
@@ -248,4 +248,22 @@ fn what_is_known_beforehand_spends_no_budget() {
     assert!(known(9e9, &drive, 180.0, 1.0).is_some_and(|it| it.starts_with("fails")));
     let memory = Drive { is_memory: true, ..drive };
     assert!(known(3e6, &memory, 180.0, 120.0).is_some_and(|it| it.starts_with("inconclusive")));
+}
+
+#[test]
+fn only_a_failed_verdict_without_the_preset_shows_the_command_that_tries_it() {
+    let out = "o".repeat(40);
+    let words = ["ackmark", "survey", "--need", "10MB/s", "--out", &out, "--", "it's $here"];
+    let [held, mut failed] = [0, 300].map(|pause_ms| {
+        let mut survey = verdict("fsync", pause_ms, 1);
+        survey.set_command(words.into_iter().map(str::to_owned));
+        survey
+    });
+    let command =
+        format!(r"ackmark survey --need 10MB/s --out {out} \ --set preset=fast -- 'it'\''s $here'");
+    assert_is(&failed, Outcome::Fails, &[&command]);
+    assert!(!screen_of(&held).contains("preset"));
+    failed.record.settings.insert("preset".to_owned(), "fast".to_owned());
+    assert_says(&failed, &["every figure here is with --set preset=fast"]);
+    assert!(!screen_of(&failed).contains("ackmark survey"));
 }
