@@ -41,6 +41,8 @@ pub(crate) struct Cost {
     requests_per_s: f64,
     /// Of leader and followers together.
     cpu_us_per_request: f64,
+    /// Over all three logs; absent if the kernel does not count a process's writes.
+    requests_per_append: Option<f64>,
     /// From the intended send time.
     p50_us: f64,
 }
@@ -66,15 +68,18 @@ pub(crate) fn run(directory: &Path, load: Load) -> io::Result<Cost> {
     let elapsed = clock::now().since(began);
     let cpu_time: Duration = servers.iter().map(Server::cpu_time).sum::<io::Result<_>>()?;
     let requests = latency.count();
+    let appends: Option<u64> = servers.iter().map(Server::appends).sum();
     Ok(Cost {
         requests,
         requests_per_s: requests as f64 / elapsed.as_secs_f64(),
         cpu_us_per_request: cpu_time.as_secs_f64() * 1e6 / requests as f64,
+        requests_per_append: appends
+            .map(|all| (servers.len() as u64 * requests) as f64 / all as f64),
         p50_us: latency.value_at_quantile(0.5).map_or(f64::NAN, |ns| ns as f64 / 1e3),
     })
 }
 
-fn connection() -> io::Result<(TcpStream, TcpStream)> {
+pub(super) fn connection() -> io::Result<(TcpStream, TcpStream)> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let near = TcpStream::connect(listener.local_addr()?)?;
     let (far, _) = listener.accept()?;
@@ -211,6 +216,12 @@ impl Server {
             }
             process => Ok(Server(process)),
         }
+    }
+
+    /// Its calls of write(2). Sockets are written with send(2), which is not counted.
+    fn appends(&self) -> Option<u64> {
+        let counts = std::fs::read_to_string(format!("/proc/{}/io", self.0)).ok()?;
+        counts.lines().find_map(|line| line.strip_prefix("syscw: "))?.parse().ok()
     }
 
     fn cpu_time(&self) -> io::Result<Duration> {

@@ -6,6 +6,7 @@
 
 mod aligned_bytes;
 pub(crate) mod bare_relay;
+pub(crate) mod bare_stream;
 pub(crate) mod bare_writer;
 pub mod contamination;
 pub mod cpu;

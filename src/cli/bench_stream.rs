@@ -1,0 +1,54 @@
+//! `ackmark bench-stream`, which `scripts/bench_stream.py` calls.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, value_parser};
+
+use super::exit::{Exit, Failure};
+use crate::config::units::{self, Scalar};
+use crate::environment::bare_stream::Load;
+use crate::survey::workloads::ALL_MODES;
+use crate::types::DurabilityMode;
+
+const WARM_UP: Duration = Duration::from_millis(500);
+
+/// Print as JSON what three replicas carry that only receive, checksum, forward and store
+#[derive(Debug, Args)]
+pub(super) struct BenchStreamArguments {
+    /// Holds the logs during the run
+    directory: PathBuf,
+    /// How a replica stores a frame
+    #[arg(long, value_name = "MODE", default_value = "fsync", value_parser = mode)]
+    durability: DurabilityMode,
+    /// Independent streams
+    #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(1..=64))]
+    partitions: u8,
+    /// MB/s over all partitions; without it, 8 MiB of each are kept in flight
+    #[arg(long, value_parser = value_parser!(u32).range(1..=100_000))]
+    rate: Option<u32>,
+    /// Measured time
+    #[arg(long, default_value_t = 3_000, value_parser = value_parser!(u64).range(1..=3_600_000))]
+    milliseconds: u64,
+}
+
+fn mode(text: &str) -> Result<DurabilityMode, String> {
+    units::choice(&ALL_MODES.map(|mode| (mode.name(), mode)))(&Scalar::Text(text.to_owned()))
+}
+
+pub(super) fn run(arguments: &BenchStreamArguments) -> Result<Exit, Failure> {
+    let BenchStreamArguments { ref directory, durability, partitions, rate, milliseconds } =
+        *arguments;
+    let load = Load {
+        mode: durability,
+        partitions: partitions.into(),
+        bytes_per_s: rate.map(|megabytes| 1e6 * f64::from(megabytes)),
+        warmup: WARM_UP,
+        duration: Duration::from_millis(milliseconds),
+    };
+    let figures = load.run(directory).map_err(|error| {
+        Failure::invalid(format!("{durability} stream in {}: {error}", directory.display()))
+    })?;
+    super::print(&format!("{}\n", serde_json::json!(figures)))?;
+    Ok(Exit::Done)
+}
