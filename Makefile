@@ -32,7 +32,7 @@ SEEDS ?= 10000
 
 # What `make test-nvme` boots: series of Debian's kernels (cloud, unless -generic), or .deb files.
 KERNELS ?= 6.1 6.12-generic
-# Its parts, such as `machine` or `multipath reboot`, or those of `make event-check`; all if empty.
+# Its parts, such as `machine` or `multipath reboot`, or those of another target; all if empty.
 PARTS ?=
 
 # Holds Apache Kafka's jars, which `make kafka` fetches.
@@ -158,7 +158,7 @@ doc-tables: build
 	ACKMARK=$(ACKMARK) scripts/results/doc_tables.py --write
 
 ## Component benchmarks
-.PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-request bench-instructions bench-engines soak-driver
+.PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-request bench-stream bench-instructions bench-engines soak-driver
 
 # time the hot code alone: batch and CRC, append, high watermark, fetch from memory
 bench:
@@ -192,6 +192,10 @@ bench-driver: build
 # compare a request's CPU time and latency with a bare relay; under three minutes
 bench-request: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_request.py
+
+# compare throughput and latency with a bare stream: PARTS="max p50 tail" (5, 4 and 35 minutes)
+bench-stream: build
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_stream.py $(if $(PARTS),--only $(PARTS))
 
 # count the brokers' instructions per request on simulated I/O; needs valgrind
 bench-instructions: build
@@ -285,9 +289,9 @@ event-check: build
 stall-check: build
 	scripts/stall_check.py --ackmark $(ACKMARK)
 
-# random faults for ten minutes: nothing acknowledged may be lost; SEED=n
+# random faults for ten minutes: nothing acknowledged may be lost; SEED=n, PRESET=fast
 torture: build
-	$(ACKMARK) torture --minutes 10 --seed $(SEED) --data "$(DATA)"
+	$(ACKMARK) torture --minutes 10 --seed $(SEED) $(if $(PRESET),--preset $(PRESET)) --data "$(DATA)"
 
 # run third-party clients against these brokers and Apache Kafka; docs/compatibility.md
 test-peers: build kafka

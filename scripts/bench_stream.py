@@ -1,0 +1,245 @@
+#!/usr/bin/env python3
+"""Compare the brokers with three bare replicas that only receive, checksum, forward and store.
+
+The load is acks=all on three partitions, without a consumer. The parts are:
+  max   MB/s flat out, in four modes; 3 rounds of 3 s
+  p50   the median at 60 MB/s less half the linger, in the synced modes; 3 rounds of 6 s
+  tail  p90 and p99 at 50 MB/s less the linger, in the page cache and with O_DIRECT; 5 of 60 s
+The sides run in turns, and a ratio is the median over the rounds. Except in the page cache, the
+brokers have a retention limit, and warm up until they can recycle segments. A run lasts at least
+as long as its warm-up. Each run is also printed on standard error.
+Use a release build on an idle machine. ACKMARK and DATA set the defaults of those options.
+Exit status: 0 if the first variant meets every target, 1 if it misses one, 2 for bad arguments,
+3 if a run fails.
+"""
+
+import argparse
+import json
+import os
+import sys
+import tempfile
+import time
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from bench_request import Row, execute, line, number, positive
+
+MODES = ("page-cache", "fsync", "direct", "direct-fsync", "direct-dsync")
+PARTITIONS = 3
+RECORD_BYTES = 1024
+LINGER_MS = 1.0
+# The median record lingers for half the time, and those in the tail for all of it.
+LINGERED_MS = {"p50": LINGER_MS / 2, "p90": LINGER_MS, "p99": LINGER_MS}
+# With a retention of one segment, a log can recycle once it has filled so many.
+SEGMENTS_BEFORE_RECYCLING = 3
+# The warm-up of a flat-out run assumes at least this rate.
+UNPACED_MB_PER_S = 150
+STOLEN_PERCENT_NOTED = 5
+BARE = "bare"
+
+
+@dataclass
+class Part:
+    """A load, and the target ratio of each of its figures."""
+
+    modes: Sequence[str]
+    mb_per_s: int | None
+    rounds: int
+    milliseconds: int
+    targets: dict[str, float]
+
+
+PARTS = {
+    "max": Part(("direct", "direct-dsync", "fsync", "page-cache"), None, 3, 3_000, {"MB/s": 0.9}),
+    "p50": Part(("fsync", "direct-dsync"), 60, 3, 6_000, {"p50": 1.2}),
+    "tail": Part(("page-cache", "direct-dsync"), 50, 5, 60_000, {"p90": 1.5, "p99": 2.0}),
+}
+
+
+@dataclass
+class Run:
+    """MB/s and latencies in ms. `notes` are what a reader of the table must know."""
+
+    figures: dict[str, float]
+    notes: list[str]
+
+
+def cpu_ticks() -> tuple[int, int]:
+    """The stolen and the total CPU time since boot."""
+    ticks = [int(word) for word in Path("/proc/stat").read_text().split()[1:9]]
+    return ticks[7], sum(ticks)
+
+
+class Bench:
+    """Runs one part in one mode."""
+
+    def __init__(self, options: argparse.Namespace, part: Part, mode: str) -> None:
+        self.options, self.part, self.mode = options, part, mode
+        self.load = f"{mode} " + (f"at {part.mb_per_s} MB/s" if part.mb_per_s else "flat out")
+        # Retention would spare the page cache the write-back that the bare stream has.
+        self.has_retention = mode != "page-cache"
+        filled = SEGMENTS_BEFORE_RECYCLING * PARTITIONS * (options.segment_mib << 20)
+        filled_ms = filled // (1_000 * (part.mb_per_s or UNPACED_MB_PER_S))
+        self.warmup_ms = options.warmup_ms or 950 + (filled_ms if self.has_retention else 0)
+        self.milliseconds = max(part.milliseconds, self.warmup_ms)
+
+    def workload(self) -> str:
+        keys: dict[str, object] = {
+            "name": "stream",
+            "load.warmup": f"{self.warmup_ms}ms",
+            "load.duration": f"{self.milliseconds}ms",
+            "load.repeats": 1,
+            "load.subscriptions": 0,
+            "matrix.durability": self.mode,
+            "matrix.partitions": PARTITIONS,
+            "matrix.record_bytes": RECORD_BYTES,
+        }
+        if self.has_retention:
+            size = f"{self.options.segment_mib}MiB"
+            keys |= {"cluster.segment_bytes": size, "cluster.retention_bytes": size}
+        if self.part.mb_per_s:
+            keys |= {"load.linger": f"{LINGER_MS:g}ms", "load.batch_bytes": "512KiB"}
+            keys["matrix.rate"] = round(self.part.mb_per_s * 1e6 / RECORD_BYTES)
+        else:
+            keys |= {"load.mode": "max", "load.in_flight_max": 32, "load.batch_bytes": "256KiB"}
+        return "".join(f"{key} = {json.dumps(value)}\n" for key, value in keys.items())
+
+    def brokers(self, variant: str) -> Run:
+        with tempfile.TemporaryDirectory() as scratch:
+            file, out = Path(scratch, "stream.toml"), Path(self.options.out or scratch)
+            file.write_text(self.workload())
+            earlier = set(out.glob("*/*/result.json"))
+            flags = ["--no-floors", "--data", self.options.data, "--out", out]
+            flags += [f"--set={key}" for key in variant.split()]
+            execute(self.options.ackmark, "run", file, *flags)
+            result = json.loads((set(out.glob("*/*/result.json")) - earlier).pop().read_text())
+        if len(result["cells"]) != 1:
+            sys.exit(f"--variant {variant}: must give each key one value")
+        cell = result["cells"][0]
+        figures = {"MB/s": cell["rate"]["achieved_value_bytes_per_s"] / 1e6}
+        percentiles = cell["latency"]["acknowledged"]["percentiles_ns"]
+        figures |= {name: percentiles[name] / 1e6 for name in LINGERED_MS if name in percentiles}
+        storage = cell.get("storage", {})
+        notes = [f"write path {storage.get('write_path', 'unknown')}"]
+        if storage.get("device_bytes_per_replicated_byte", 1) < 0.9:
+            notes.append("not all records reached the drive")
+        if result["tool"]["build"] != "release":
+            notes.append("a debug build, whose figures are not valid")
+        return Run(figures, notes)
+
+    def bare(self) -> Run:
+        flags = ["--durability", self.mode, "--milliseconds", self.milliseconds]
+        flags += ["--partitions", PARTITIONS]
+        flags += ["--rate", self.part.mb_per_s] if self.part.mb_per_s else []
+        done = execute(self.options.ackmark, "bench-stream", self.options.data, *flags)
+        found = json.loads(done.stdout)
+        figures = {"MB/s": found["mb_per_s"], **{it: found[f"{it}_ms"] for it in LINGERED_MS}}
+        return Run({name: value for name, value in figures.items() if value}, [])
+
+    def run(self, side: str) -> Run:
+        # The previous run's files are written back and discarded before this one begins.
+        execute("sync", "--file-system", self.options.data)
+        time.sleep(self.options.rest_ms / 1e3)
+        before = cpu_ticks()
+        run = self.bare() if side == BARE else self.brokers(side)
+        stolen, total = (now - then for now, then in zip(cpu_ticks(), before, strict=True))
+        percent = 100 * stolen / max(total, 1)
+        figures = [f"{name} {number(value)}" for name, value in run.figures.items()]
+        details = ", ".join([*figures, f"{percent:.0f} % stolen", *run.notes])
+        print(f"# {self.load}, {side}: {details}", file=sys.stderr, flush=True)
+        if percent > STOLEN_PERCENT_NOTED:
+            run.notes.append(f"over {STOLEN_PERCENT_NOTED} % of the CPU time stolen")
+        if missing := sorted(self.part.targets.keys() - run.figures.keys()):
+            sys.exit(f"{self.load}, {side}: too few samples for {missing[0]}; raise --seconds")
+        return run
+
+    def in_turns(self) -> dict[str, list[Run]]:
+        sides = [*self.options.variant, BARE]
+        runs: dict[str, list[Run]] = {side: [] for side in sides}
+        for _ in range(self.part.rounds):
+            for side in sides:
+                runs[side].append(self.run(side))
+            sides.reverse()
+        return runs
+
+    def report(self, runs: dict[str, list[Run]]) -> bool:
+        """Print the rows, and return whether the first variant met its targets."""
+        is_met = True
+        for name, target in self.part.targets.items():
+            is_latency = name in LINGERED_MS
+            print(f"{self.load}, {name}{' ms less the linger' if is_latency else ''}")
+            bare = [run.figures[name] for run in runs[BARE]]
+            for variant in self.options.variant:
+                ours = [max(it.figures[name] - LINGERED_MS.get(name, 0), 0) for it in runs[variant]]
+                row = Row(f"  {variant}", ours, bare, target, at_least=not is_latency)
+                print(row)
+                is_met &= row.is_met() or variant != self.options.variant[0]
+        for side, own in runs.items():
+            notes = [note for run in own for note in run.notes]
+            counted = [f"{it} in {notes.count(it)} of {len(own)}" for it in dict.fromkeys(notes)]
+            if counted:
+                print(f"  ({side}: {'; '.join(counted)})", flush=True)
+        return is_met
+
+
+def benches(options: argparse.Namespace) -> Iterator[Bench]:
+    for name in options.only:
+        part = PARTS[name]
+        part = replace(
+            part,
+            mb_per_s=part.mb_per_s and (options.rate or part.mb_per_s),
+            rounds=options.rounds or part.rounds,
+            milliseconds=options.milliseconds or part.milliseconds,
+        )
+        yield from (Bench(options, part, mode) for mode in options.modes or part.modes)
+
+
+def in_milliseconds(seconds: str) -> int:
+    return 1_000 * positive(seconds)
+
+
+def variant_keys(text: str) -> str:
+    if not text.split() or any("=" not in key for key in text.split()):
+        raise argparse.ArgumentTypeError(f"{text!r}: must be KEY=VALUE, separated by blanks")
+    return text
+
+
+def main(arguments: Sequence[str]) -> int:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    add = parser.add_argument
+    add("--ackmark", default=os.environ.get("ACKMARK", "target/release/ackmark"))
+    add("--data", default=os.environ.get("DATA", "."), help="directory for the logs")
+    add("--out", help="keep the brokers' results, with their stalls, in this directory")
+    add("--only", nargs="+", choices=PARTS, default=list(PARTS), help="measure only these parts")
+    add("--modes", nargs="+", choices=MODES, help="instead of each part's own")
+    add(
+        "--variant",
+        action="append",
+        type=variant_keys,
+        metavar="KEYS",
+        help="a side with these workload keys, such as 'preset=fast fetch_depth=8'; may be "
+        "repeated (default: preset=fast and preset=default)",
+    )
+    add("--rounds", type=positive)
+    add("--seconds", type=in_milliseconds, dest="milliseconds", metavar="S", help="of each run")
+    add("--milliseconds", type=positive, metavar="MS", help="the same in milliseconds")
+    add("--rate", type=positive, help="MB/s of the parts p50 and tail")
+    add("--segment-mib", type=positive, default=32, help="segment size and retention limit")
+    add("--warmup-ms", type=positive, help="of the brokers")
+    add("--rest-ms", type=positive, default=2_000, help="pause before each run")
+    options = parser.parse_args(arguments)
+    options.variant = list(dict.fromkeys(options.variant or ["preset=fast", "preset=default"]))
+    print(line("", "ours", BARE, "ratio", "target", ""), flush=True)
+    try:
+        verdicts = [bench.report(bench.in_turns()) for bench in benches(options)]
+    except (SystemExit, OSError) as failure:
+        print(failure, file=sys.stderr)
+        return 3
+    return 0 if all(verdicts) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
