@@ -188,6 +188,12 @@ impl BrokerConfig {
         self
     }
 
+    /// The depth that takes effect: only pipelined followers that fetch records use streams.
+    pub(crate) fn fetch_depth(&self) -> usize {
+        let is_pipelined = self.replica_fetch_pipeline == FetchPipeline::Pipelined;
+        if is_pipelined && !self.replication.has_store() { self.storage.fetch_depth } else { 1 }
+    }
+
     /// How the logs of the offsets topic are kept.
     pub fn offsets_log(&self) -> LogConfig {
         match self.offsets_topic.durability {

@@ -29,6 +29,8 @@ pub struct StorageConfig {
     /// The number of brokers for which the logs that one of them leads are spread evenly over its
     /// shards. It is not taken from the metadata, because an open log cannot change its shard.
     pub(crate) stripe_brokers: usize,
+    /// `replica.fetch_depth`, which is here for the same reason as `named_engine`.
+    pub(crate) fetch_depth: usize,
 }
 
 impl Default for StorageConfig {
@@ -42,6 +44,7 @@ impl Default for StorageConfig {
             write_back: LaterSettings::write_back().default,
             named_engine: None,
             stripe_brokers: Cluster::brokers().default,
+            fetch_depth: LaterSettings::fetch_depth().default,
         }
     }
 }
@@ -69,6 +72,7 @@ impl StorageConfig {
             write_back: cluster.later_settings().write_back,
             named_engine: None,
             stripe_brokers: cluster.brokers,
+            fetch_depth: cluster.later_settings().fetch_depth,
         }
     }
 
@@ -84,6 +88,7 @@ impl StorageConfig {
             write_back: reader.one("write_back", &LaterSettings::write_back())?,
             named_engine: None,
             stripe_brokers: reader.one("stripe_brokers", &Cluster::brokers())?,
+            fetch_depth: LaterSettings::fetch_depth().default,
         })
     }
 

@@ -16,11 +16,12 @@ use super::traffic::Peer;
 use crate::engine::{ConnectionId, Io};
 use crate::types::{BrokerId, IdMap, MonotonicTime};
 use crate::wire::{
-    self, Decoded, FrameEncoder, RESPONSE_BYTES_MAX, Request, RequestHead, Response,
+    self, ApiKey, Decoded, FetchResponseTopics, FrameEncoder, RESPONSE_BYTES_MAX, Request,
+    RequestHead, Response,
 };
 
 /// A client with more unread response bytes than this is not read from.
-const UNSENT_BYTES_MAX: usize = 8 << 20;
+pub(super) const UNSENT_BYTES_MAX: usize = 8 << 20;
 
 /// What is needed to respond to a request. Responding consumes it.
 #[derive(Debug)]
@@ -186,6 +187,27 @@ impl Clients {
         if is_too_large {
             self.close(io, connection);
         }
+    }
+
+    /// Sends a fetch stream's response, which waits for no turn. Returns its size.
+    pub(super) fn send_streamed(
+        &mut self,
+        io: &mut dyn Io,
+        connection: ConnectionId,
+        requests_applied: u64,
+        response: &FetchResponseTopics,
+    ) -> u64 {
+        let mut bytes = 0;
+        if let Some(client) = self.slot(connection).and_then(|slot| self.slots.get_mut(slot)) {
+            client.encoder.streamed_response(requests_applied, response);
+            client.encoder.finish(|pieces| {
+                bytes = pieces.iter().map(Bytes::len).sum::<usize>();
+                client.peer.count_response(ApiKey::Fetch, pieces);
+                client.responses.count_streamed(bytes);
+                io.send(connection, std::mem::take(&mut pieces[0]), &pieces[1..]);
+            });
+        }
+        bytes as u64
     }
 
     /// Responds with any message. Allocates.

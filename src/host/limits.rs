@@ -82,6 +82,7 @@ impl SubAssign for Cost {
 fn has_own_reads(fetch: &FlatFetch) -> bool {
     let mut partitions = fetch.topics.partitions().iter();
     fetch.params.session_epoch <= 0
+        && fetch.params.stream_credit.is_none()
         && (fetch.params.replica.is_none()
             || partitions.any(|it| it.durable_offset.is_none() || it.partition_max_bytes > 0))
 }

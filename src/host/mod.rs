@@ -276,6 +276,7 @@ impl<P: ShardEnv> Host<P> {
         self.is_in_batch = false;
         self.resume_waiting(io);
         self.start_held_requests(io);
+        self.fetches.sessions.unblock_streams(io);
         // Followers write while the leader does.
         if self.serve_fetches(io, Priority::BeforeWrites) {
             io.submit_now();

@@ -58,6 +58,11 @@ impl ResponseQueue {
         }
     }
 
+    /// Counts a frame of `bytes` that was sent without a request.
+    pub(super) fn count_streamed(&mut self, bytes: usize) {
+        self.sent_bytes += size_of::<i32>() + bytes;
+    }
+
     pub(super) fn in_flight(&self) -> usize {
         self.entries.len()
     }

@@ -17,9 +17,9 @@ struct Batch {
     stamps: BrokerStamps,
 }
 
-/// Fetch responses with records remembered per follower: more are in flight only towards a follower
-/// that does not acknowledge.
-const SERVED_MAX: usize = 256;
+/// Fetch responses with records remembered per follower. A stream has one in flight for each batch of
+/// events within a round trip and a sync.
+const SERVED_MAX: usize = 16_384;
 
 struct Follower {
     id: BrokerId,

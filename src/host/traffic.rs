@@ -83,6 +83,7 @@ impl<P: ShardEnv> Context<'_, P> {
             ("commit_route", config.log.commit_route.name().to_owned()),
             ("commit_pipeline_depth", config.log.commit_pipeline_depth.to_string()),
             ("fetch_pipeline", config.replica_fetch_pipeline.name().to_owned()),
+            ("fetch_depth", config.fetch_depth().to_string()),
             ("serve_followers", config.replica_serve_followers.name().to_owned()),
             ("replication", config.replication.name().to_owned()),
             ("upload_interval", show_duration(config.upload_interval)),

@@ -51,7 +51,7 @@ pub use apis::{
 pub(crate) use apis::{
     FetchParams, FetchResponseTopics, FetchTopics, FetchedTopics, FlatFetch, FlatProduce,
     ProduceParams, ProduceResults, TypedRequest, decode_fetch_response, decode_produce_response,
-    storage_report, storage_request, with_storage_report,
+    storage_report, storage_request, streamed_after, with_storage_report,
 };
 pub(crate) use bounds::RESPONSE_BYTES_MAX;
 pub(crate) use by_topic::ByTopic;

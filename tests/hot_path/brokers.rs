@@ -152,6 +152,13 @@ fn pipelined_followers_and_their_leader_allocate_once_per_commit() {
     assert_at_most(&allocations(1, 1, &settings), &[1.05; BROKERS]);
 }
 
+#[test]
+fn a_fetch_stream_allocates_once_per_commit() {
+    let settings =
+        format!("{PAGE_CACHE}\n[replica]\nfetch_pipeline = 'pipelined'\nfetch_depth = 64");
+    assert_at_most(&allocations(1, 1, &settings), &[1.05; BROKERS]);
+}
+
 /// The journal writes through a handle of its own. Only the leader also shares its log at once.
 #[test]
 fn the_journal_allocates_once_per_commit() {

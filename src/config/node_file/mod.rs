@@ -17,6 +17,7 @@ use super::{defaults, election};
 use crate::experiment::keys::{Read, Table};
 use crate::experiment::replication::cluster::Cluster;
 use crate::experiment::replication::election::ElectionConfig;
+use crate::experiment::replication::later_settings::LaterSettings;
 use crate::experiment::replication::load::FlushTable;
 use crate::experiment::replication::matrix::Modes;
 use crate::experiment::values::Values;
@@ -41,8 +42,9 @@ const BROKER_HEAD: [&str; 10] = [
     "events_file",
     "remote_wal.buckets",
 ];
-const BROKER_TAIL: [&str; 3] =
-    ["fault_control", "alter_partition_single_flight", "alter_partition_batched"];
+const BROKER_TAIL: [&str; 4] =
+    [FETCH_DEPTH, "fault_control", "alter_partition_single_flight", "alter_partition_batched"];
+const FETCH_DEPTH: &str = "replica.fetch_depth";
 const LOG_HEAD: [&str; 4] = ["durability", "flush_messages", "flush_interval", "commit_route"];
 const CONTROLLER_HEAD: [&str; 6] =
     ["node_id", "cluster_id", "listen", "data_dir", "voters", "metrics_listen"];
@@ -154,7 +156,10 @@ impl BrokerConfig {
             events_file: beside(&source, file, "events_file", &typed("events_file"))?,
             buckets,
             log: log(&log_reader)?,
-            storage: StorageConfig::read(&log_reader, folder)?,
+            storage: StorageConfig {
+                fetch_depth: reader.one(FETCH_DEPTH, &LaterSettings::fetch_depth())?,
+                ..StorageConfig::read(&log_reader, folder)?
+            },
             group: GroupConfig::read(&Reader {
                 source: &source,
                 prefix: "group.",
@@ -215,6 +220,7 @@ impl BrokerConfig {
         file.all("offsets_topic.", offsets_topic.written());
         file.text("engine", self.named_engine().map(Engine::name));
         file.all("", self.written().into_iter().filter(|(key, _)| *key != "engine").collect());
+        file.add(FETCH_DEPTH, LaterSettings::fetch_depth().values.write(&self.storage.fetch_depth));
         if self.fault_control {
             file.add("fault_control", Scalar::Boolean(true));
         }

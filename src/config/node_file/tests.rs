@@ -54,6 +54,7 @@ fn a_broker_file_reads_back_as_it_was_written() {
         write_back: crate::types::WriteBack::Paced,
         named_engine: None,
         stripe_brokers: 5,
+        fetch_depth: 1,
     };
     assert_eq!(broker.storage, storage);
 

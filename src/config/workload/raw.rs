@@ -18,7 +18,7 @@ use crate::experiment::replication::later_settings::{LaterMatrix, LaterSettings}
 use crate::experiment::replication::load::FlushTable;
 use crate::experiment::replication::matrix::RECORD_BYTES_MIN;
 use crate::experiment::values::choice;
-use crate::types::{Acks, DurabilityMode, Engine, Replication, UncleanRecovery};
+use crate::types::{Acks, DurabilityMode, Engine, FetchPipeline, Replication, UncleanRecovery};
 
 use super::fault::{self, RawFault};
 use super::group::{self, GroupExperiment, RawGroup, RawGroupEvent};
@@ -128,6 +128,7 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     if raw.cluster.get("unclean_recovery").is_some() {
         workload.notes.extend(strategy_note(&workload));
     }
+    workload.notes.extend(fetch_depth_note(&workload));
     check_journal_directory(&source, &raw.cluster, &workload)?;
     super::distance::check(&later, &workload)?;
     let reader =
@@ -136,6 +137,21 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     workload.notes.extend(workload.group.as_ref().and_then(GroupExperiment::initial_delay_note));
     super::backlog::check(&Reader { source: &source, prefix: "load.", raw: &raw.load }, &workload)?;
     Ok(workload)
+}
+
+/// Says so if the workload sets a depth that no cell uses.
+fn fetch_depth_note(workload: &Workload) -> Option<String> {
+    let depth = workload.cluster.later_settings().fetch_depth;
+    let is_unused = depth > 1
+        && workload.cells().iter().map(|cell| &cell.cluster).all(|cluster| {
+            cluster.fetch_pipeline == FetchPipeline::Classic || cluster.replication.has_store()
+        });
+    is_unused.then(|| {
+        format!(
+            "cluster.fetch_depth = {depth} has no effect: it needs fetch_pipeline = \"pipelined\" \
+             and replication = \"direct\""
+        )
+    })
 }
 
 /// Says so if the recovery strategy has no effect at some time of the run.

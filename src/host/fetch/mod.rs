@@ -1,6 +1,6 @@
 //! Fetch, from consumers and followers. `full` handles requests that list all their partitions,
-//! `sessions` incremental ones (KIP-227), and `min_bytes` holds records back for either. Here are
-//! the choice between them, and the conversions between wire messages and partition reads.
+//! `sessions` incremental ones (KIP-227) and streams, and `min_bytes` holds records back for consumers.
+//! Here are the choice between them, and the conversions between wire messages and partition reads.
 
 mod full;
 mod min_bytes;
@@ -51,6 +51,9 @@ impl Fetches {
         fetch: &mut FlatFetch,
     ) {
         limits::clamp(&mut fetch.params);
+        if fetch.params.stream_credit.is_some() {
+            return self.sessions.update_stream(cx, clients, replicas, request, fetch);
+        }
         match self.sessions.classify(&request, &fetch.params) {
             Ok(FetchKind::Next) => self.sessions.start(cx, clients, replicas, request, fetch),
             Ok(FetchKind::Whole { opens }) => {
@@ -133,6 +136,7 @@ fn partition_read(
         follower_stamps: requested.stamps,
         wants_steps: params.trace_high_watermark,
         takes_objects: requested.takes_objects,
+        needs_result: true,
     }
 }
 
@@ -161,7 +165,7 @@ fn partition_response(
     }
 }
 
-/// Sends `response`, clears it, and returns its lists to the shard.
+/// Sends `response` and recycles it.
 fn send_response<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     clients: &mut Clients,
@@ -171,10 +175,15 @@ fn send_response<P: ShardEnv>(
 ) {
     clients
         .respond_with(cx.io, request, |out, head| out.fetch_response(head, session_id, response));
+    recycle(cx.shard, response);
+}
+
+/// Clears `response`, and returns its lists to the shard.
+fn recycle(shard: &mut Shard, response: &mut FetchResponseTopics) {
     for partition in response.partitions_mut() {
-        cx.shard.spare_records.put(std::mem::take(&mut partition.records));
+        shard.spare_records.put(std::mem::take(&mut partition.records));
         if let Some(trace) = partition.trace.take() {
-            cx.shard.spare_steps.put(trace.steps);
+            shard.spare_steps.put(trace.steps);
         }
     }
     response.clear();

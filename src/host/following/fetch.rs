@@ -75,6 +75,18 @@ impl FetchWriter {
         connection: ConnectionId,
         limits: &FetchLimits,
     ) {
+        self.send_with(cx, connection, limits, None, &[]);
+    }
+
+    /// As [`FetchWriter::send`], with the fields of a stream's request.
+    pub(super) fn send_with<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        connection: ConnectionId,
+        limits: &FetchLimits,
+        stream_credit: Option<u64>,
+        forgotten: &[TopicPartition],
+    ) {
         let config = &cx.shard.config;
         let params = FetchParams {
             replica: Some(FetchingReplica { id: config.node_id, epoch: cx.shard.epoch }),
@@ -85,8 +97,15 @@ impl FetchWriter {
             session_id: limits.session.0,
             session_epoch: limits.session.1,
             trace_high_watermark: false,
+            stream_credit,
         };
-        self.encoder.fetch_request(&cx.shard.client_id, FETCH_VERSION, &params, &self.topics);
+        self.encoder.fetch_request(
+            &cx.shard.client_id,
+            FETCH_VERSION,
+            &params,
+            &self.topics,
+            forgotten,
+        );
         self.topics.clear();
         // Without records, the frame is one piece.
         self.encoder.finish(|pieces| cx.io.send(connection, std::mem::take(&mut pieces[0]), &[]));
@@ -109,7 +128,7 @@ pub(super) struct BatchLists {
 }
 
 impl BatchLists {
-    /// Passes the response to `fetch` to the partition's state machine.
+    /// Handles a session's response to `fetch`.
     pub(super) fn apply<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -118,8 +137,29 @@ impl BatchLists {
         fetch: &FollowerFetch,
         data: &PartitionData<'_>,
     ) {
-        let Some(slot) = replicas.slot(id) else { return };
-        let Some(replica) = replicas.get_mut(slot) else { return };
+        self.step(cx, replicas, id, fetch, data);
+        // If only offsets came, the leader still holds the fetch, and an equal one need not be sent.
+        if data.records.is_empty()
+            && !data.response.has_news()
+            && let Some(replica) = replicas.slot(id).and_then(|slot| replicas.get_mut(slot))
+        {
+            let not_before = fetch.not_before;
+            replica.next_fetch.take_if(|next| FollowerFetch { not_before, ..*next } == *fetch);
+        }
+    }
+
+    /// Passes the response to `fetch` to the partition's state machine. Returns the fetch that
+    /// continues the response, unless it has failed.
+    pub(super) fn step<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        replicas: &mut Replicas<P::Log>,
+        id: TopicPartition,
+        fetch: &FollowerFetch,
+        data: &PartitionData<'_>,
+    ) -> Option<FollowerFetch> {
+        let slot = replicas.slot(id)?;
+        let replica = replicas.get_mut(slot)?;
         let (response, request_leader_epoch) = (data.response, fetch.leader_epoch);
         let mut checked = match response.error {
             ErrorCode::None => {
@@ -151,16 +191,11 @@ impl BatchLists {
         if let Err(error) = checked {
             replicas.step(cx, slot, Input::FetchFailed { request_leader_epoch, error });
         }
+        let continued = (checked.is_ok() && !response.has_failed())
+            .then(|| self.spans.last().map_or(*fetch, |last| fetch.continued(last)));
         self.batches.clear();
         self.spans.clear();
-        // If only offsets came, the leader still holds the fetch, and an equal one need not be sent.
-        if data.records.is_empty()
-            && !response.has_news()
-            && let Some(replica) = replicas.get_mut(slot)
-        {
-            let not_before = fetch.not_before;
-            replica.next_fetch.take_if(|next| FollowerFetch { not_before, ..*next } == *fetch);
-        }
+        continued
     }
 
     /// Splits the records into whole batches and checks their CRCs. A slice of an object may begin

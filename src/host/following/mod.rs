@@ -9,12 +9,13 @@
 //!
 //! This file sends requests; `response` handles what comes back. `fetch` converts between the wire and
 //! the state machine, `leader_offsets` looks up the ends of the leader's log, and `objects` reads
-//! batches from the object store.
+//! batches from the object store. With a `fetch_depth` above 1, `stream` replaces the session.
 
 mod fetch;
 mod leader_offsets;
 mod objects;
 mod response;
+mod stream;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -22,6 +23,7 @@ use std::time::Duration;
 use self::fetch::{BatchLists, FetchLimits, FetchWriter};
 use self::leader_offsets::OffsetLookup;
 use self::objects::ObjectReads;
+use self::stream::Streaming;
 use super::env::{Log, ShardEnv};
 use super::replicas::Replicas;
 use super::shard::Context;
@@ -48,6 +50,8 @@ enum InFlight {
     /// Its response is ignored.
     Acknowledgement,
     ListOffsets(OffsetLookup),
+    /// A stream's first request. Its later ones have no responses.
+    OpenStream,
 }
 
 /// The connection to one leader.
@@ -56,6 +60,7 @@ struct Fetcher {
     /// Oldest first, which is the order of the responses.
     in_flight: VecDeque<InFlight>,
     session: FetchSessionHandler<FollowerFetch>,
+    streaming: Streaming,
     writer: FetchWriter,
     /// Responses whose records are being read from the object store.
     object_reads: Vec<ObjectReads>,
@@ -66,7 +71,7 @@ struct Fetcher {
 pub(super) struct Following {
     by_leader: BTreeMap<BrokerId, Fetcher>,
     last_object_read: u64,
-    /// When the earliest backoff ends.
+    /// When the earliest backoff ends, or a stream is renewed.
     deadline: Option<MonotonicTime>,
     /// Scratch space for responses.
     response: FetchedTopics,
@@ -98,11 +103,16 @@ impl Following {
         while let Some(leader) = replicas.followed.leader(index) {
             index += 1;
             let fetcher = self.by_leader.entry(leader).or_insert_with(Fetcher::new);
+            let streams = cx.shard.config.fetch_depth() > 1
+                && !matches!(fetcher.streaming, Streaming::Unsupported);
             let backoff_end = match fetcher.link {
                 Link::Down { retry_at } if replicas.followed.has_any(leader) => {
                     fetcher.connect(cx, leader, retry_at)
                 }
                 Link::Down { .. } | Link::Connecting(_) => None,
+                Link::Up(connection) if streams => {
+                    fetcher.send_to_stream(cx, replicas, leader, connection)
+                }
                 Link::Up(connection) => fetcher.send_next(cx, replicas, leader, connection),
             };
             fetcher.send_acknowledgements(cx, replicas, leader);
@@ -117,6 +127,7 @@ impl Fetcher {
             link: Link::Down { retry_at: MonotonicTime::ZERO },
             in_flight: VecDeque::new(),
             session: FetchSessionHandler::default(),
+            streaming: Streaming::Undecided,
             writer: FetchWriter::default(),
             object_reads: Vec::new(),
         }

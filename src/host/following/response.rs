@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::fetch::{FETCH_VERSION, PartitionData};
 use super::leader_offsets::{self, OffsetLookup};
 use super::objects::{FetchedPartition, ObjectReads, Unread};
+use super::stream::Streaming;
 use super::{Following, InFlight, Link, RECONNECT_BACKOFF};
 use crate::engine::ConnectionId;
 use crate::host::env::ShardEnv;
@@ -44,10 +45,14 @@ impl Following {
         fetcher.link = Link::Down { retry_at: cx.shard.now.plus(RECONNECT_BACKOFF) };
         let lookups = fetcher.in_flight.drain(..).filter_map(|request| match request {
             InFlight::ListOffsets(lookup) => Some((lookup.slot, lookup.fetch)),
-            InFlight::Fetch | InFlight::Acknowledgement => None,
+            InFlight::Fetch | InFlight::Acknowledgement | InFlight::OpenStream => None,
         });
         let mut failed: Vec<(Slot, FollowerFetch)> = lookups.collect();
-        let fetches = fetcher.session.end().into_iter();
+        let streamed = match std::mem::replace(&mut fetcher.streaming, Streaming::Undecided) {
+            Streaming::Open(open) => open.stream.end(),
+            _ => Vec::new(),
+        };
+        let fetches = fetcher.session.end().into_iter().chain(streamed);
         failed.extend(fetches.filter_map(|(id, fetch)| Some((replicas.slot(id)?, fetch))));
         for (slot, fetch) in failed {
             let (request_leader_epoch, error) = (fetch.leader_epoch, ErrorCode::NetworkException);
@@ -68,6 +73,12 @@ impl Following {
     ) {
         let Some(fetcher) = self.by_leader.get_mut(&leader) else { return };
         let Some(connection) = fetcher.connection() else { return };
+        if let Some(applied) = wire::streamed_after(&frame) {
+            if self.on_streamed(cx, replicas, leader, &frame, applied, received).is_none() {
+                cx.io.close(connection);
+            }
+            return;
+        }
         let session_id = match fetcher.in_flight.front().copied() {
             Some(InFlight::Fetch) => {
                 match wire::decode_fetch_response(FETCH_VERSION, &frame, &mut self.response) {
@@ -78,6 +89,14 @@ impl Following {
             Some(InFlight::Acknowledgement) => {
                 fetcher.in_flight.pop_front();
                 return;
+            }
+            Some(InFlight::OpenStream) => {
+                fetcher.in_flight.pop_front();
+                fetcher.streaming = Streaming::Unsupported;
+                return cx.env.log(format_args!(
+                    "broker {leader} is of a release that does not stream: following it with a \
+                     fetch_depth of 1"
+                ));
             }
             Some(InFlight::ListOffsets(lookup)) => {
                 let Some(offset) = leader_offsets::answer(frame) else {

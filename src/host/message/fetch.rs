@@ -10,7 +10,8 @@ use crate::protocol::fetch_session::LogOffsets;
 use crate::protocol::partition::{Fetch, FetchAnswer};
 use crate::protocol::remote_wal::Location;
 use crate::types::{
-    ErrorCode, FollowerStamps, HighWatermarkStep, MonotonicTime, Offset, TopicPartition,
+    ErrorCode, FollowerStamps, HighWatermarkStep, LeaderEpoch, MonotonicTime, Offset,
+    TopicPartition,
 };
 
 /// A read of one partition.
@@ -29,6 +30,8 @@ pub struct FetchPart {
     pub(in crate::host) wants_steps: bool,
     /// The follower accepts the locations of objects instead of records.
     pub(in crate::host) takes_objects: bool,
+    /// False for a stream's acknowledgement.
+    pub(in crate::host) needs_result: bool,
 }
 
 /// The state of a fetch session's read, which stays parked across requests until it has a result.
@@ -69,6 +72,7 @@ impl FetchPart {
             follower_stamps: None,
             wants_steps: false,
             takes_objects: false,
+            needs_result: true,
         }
     }
 
@@ -90,6 +94,8 @@ pub struct Fetched {
     /// The locations of such batches, instead of `records`.
     pub(in crate::host) objects: Vec<Location>,
     pub(in crate::host) steps: Vec<HighWatermarkStep>,
+    /// For a follower that gets records: their end offset, and the leader epoch of the last.
+    pub(in crate::host) end: Option<(Offset, Option<LeaderEpoch>)>,
     /// Covers `records` until they are sent or discarded.
     pub(in crate::host) reservation: Reservation,
 }
@@ -97,7 +103,7 @@ pub struct Fetched {
 impl Fetched {
     pub(in crate::host) fn empty(answer: FetchAnswer) -> Fetched {
         let (records, objects, steps, reservation) = Default::default();
-        Fetched { answer, records, objects, steps, reservation }
+        Fetched { answer, records, objects, steps, end: None, reservation }
     }
 
     /// Charges the records to the response's budget. If a batch is larger than what was reserved and

@@ -140,6 +140,7 @@ impl<L: Log> Replicas<L> {
         let FetchAnswer { offset, until, .. } = fetched.answer;
         match (fetch.fetch.fetcher, self.get_mut(slot)) {
             (Fetcher::Follower { id, .. }, Some(replica)) if end > offset => {
+                fetched.end = Some((end, replica.machine.leader_epochs().of_last_record(end)));
                 replica.trace.served(id, end, cx.read_clock());
                 cx.count_fallback(fetch.partition.topic, &fetched.records);
             }

@@ -100,7 +100,7 @@ impl<L: Log> Replicas<L> {
         {
             replica.trace.acknowledged(id, fetch.fetch.acknowledged(), stamps, fetch.received);
         }
-        if let Some(session) = fetch.session {
+        if let Some(session) = fetch.session.filter(|_| fetch.needs_result) {
             let parked_max = cx.shard.config.replica_lag_time_max / 4;
             adapt_to_session(&replica.machine, &mut fetch, session.is_repeated, parked_max);
             if session.known != Some(log_offsets(&replica.machine)) {
@@ -109,8 +109,10 @@ impl<L: Log> Replicas<L> {
         }
         let request = RequestId::from(part);
         let input = Input::Fetch { request, fetch: fetch.fetch, deadline: fetch.deadline };
-        let read = ActiveRead { fetch, deferred: None, waits_for_disk: false };
-        self.serving.active.insert(request, read);
+        if fetch.needs_result {
+            let read = ActiveRead { fetch, deferred: None, waits_for_disk: false };
+            self.serving.active.insert(request, read);
+        }
         self.step_with(cx, slot, input, &InputData::Nothing);
     }
 
@@ -178,7 +180,7 @@ impl<L: Log> Replicas<L> {
         request: RequestId,
         answer: FetchAnswer,
     ) {
-        // A read that was repeated for an object may have responded already.
+        // It may need no result, or have been repeated for an object and responded already.
         let Some(read) = self.serving.active.get_mut(&request) else { return };
         let is_follower = read.fetch.fetch.fetcher != Fetcher::Consumer;
         let overtakes_write = is_follower && writes_block(cx.shard);

@@ -6,6 +6,7 @@ mod kafka_parity;
 mod leader_offsets;
 mod limits;
 mod snapshots;
+mod streams;
 
 use std::cell::Cell;
 use std::io;

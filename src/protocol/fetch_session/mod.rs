@@ -1,7 +1,8 @@
 //! Incremental fetch sessions (KIP-227): requests and responses omit unchanged partitions.
 //!
 //! `cache` holds a broker's sessions and checks session ids and epochs. `session` is the leader's
-//! state of one session, and `handler` the fetcher's (a follower or the driver).
+//! state of one session, and `handler` the fetcher's (a follower or the driver). `stream` replaces
+//! `handler` on a follower to which the leader streams.
 //!
 //! Unlike in Kafka, a session ends with its connection, and a follower lists a partition again
 //! after each response with records or an error for it (docs/design.md, "Fetch sessions").
@@ -10,12 +11,14 @@ mod cache;
 mod deprecated;
 mod handler;
 mod session;
+mod stream;
 #[cfg(test)]
 mod tests;
 
 pub use cache::{FetchKind, FetchSessionCache};
 pub use handler::{FetchSessionHandler, SessionRequest};
 pub use session::{FetchSession, PartitionRead, PartitionResult, ReadOutcome};
+pub(crate) use stream::{FetchStream, Update};
 
 #[doc(hidden)]
 pub use self::{

@@ -12,6 +12,8 @@ pub struct FetchSession<A, N> {
     /// A follower lists a partition again after each result for it. A consumer need not: its last
     /// fetch is repeated.
     is_follower: bool,
+    /// A stream reads on after records. Its caller advances the parameters.
+    is_stream: bool,
     partitions: IdMap<TopicPartition, CachedPartition<A>>,
     /// Partitions to read with the next request, in order. Entries no longer `Due` are skipped.
     due: Vec<TopicPartition>,
@@ -83,10 +85,45 @@ impl<A, N> FetchSession<A, N> {
     pub fn new(is_follower: bool) -> FetchSession<A, N> {
         FetchSession {
             is_follower,
+            is_stream: false,
             partitions: IdMap::default(),
             due: Vec::new(),
             results: Vec::new(),
             changed: Vec::new(),
+        }
+    }
+
+    /// The empty session of a follower's stream.
+    pub(crate) fn streaming() -> FetchSession<A, N> {
+        FetchSession { is_stream: true, ..FetchSession::new(true) }
+    }
+
+    /// The parameters of a partition's next read.
+    pub(crate) fn params_mut(&mut self, partition: TopicPartition) -> Option<&mut A> {
+        self.partitions.get_mut(&partition).map(|cached| &mut cached.params)
+    }
+
+    /// The same, if this is a stream and they are to continue read `number`.
+    pub(crate) fn params_after(
+        &mut self,
+        partition: TopicPartition,
+        number: u64,
+    ) -> Option<&mut A> {
+        if !self.is_stream {
+            return None;
+        }
+        let cached = self.partitions.get_mut(&partition)?;
+        (cached.state == State::Pending(number)).then_some(&mut cached.params)
+    }
+
+    /// Drops obsolete list entries, which pile up while a stream takes requests but cannot respond.
+    pub(crate) fn compact(&mut self) {
+        for list in [&mut self.due, &mut self.changed] {
+            if list.len() > 2 * self.partitions.len() {
+                list.retain(|partition| self.partitions.contains_key(partition));
+                list.sort_unstable();
+                list.dedup();
+            }
         }
     }
 
@@ -253,7 +290,7 @@ impl<A, N> FetchSession<A, N> {
     fn result_sent(&mut self, partition: TopicPartition, sent: Option<LogOffsets>) {
         let Some(cached) = self.partitions.get_mut(&partition) else { return };
         cached.sent = sent;
-        if !self.is_follower {
+        if !self.is_follower || self.is_stream && sent.is_some() {
             cached.state = State::Due;
             self.due.push(partition);
         } else if sent.is_some() {

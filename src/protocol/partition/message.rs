@@ -338,3 +338,23 @@ pub struct FollowerFetch {
     /// Do not send before this (back-off after an error).
     pub not_before: MonotonicTime,
 }
+
+impl FollowerFetch {
+    /// The fetch that a streaming leader anticipates once it has sent the batches up to `last`. It
+    /// acknowledges no more than this one.
+    pub fn continued(self, last: &BatchSpan) -> FollowerFetch {
+        FollowerFetch {
+            offset: last.end_offset,
+            last_fetched_epoch: Some(last.leader_epoch),
+            durable_offset: self.durable_offset.or(Some(self.offset)),
+            ..self
+        }
+    }
+
+    /// Whether both ask the same leader, in the same epoch, to continue the same log.
+    pub fn has_position_of(&self, other: &FollowerFetch) -> bool {
+        let position =
+            |it: &FollowerFetch| (it.leader, it.leader_epoch, it.offset, it.last_fetched_epoch);
+        position(self) == position(other)
+    }
+}

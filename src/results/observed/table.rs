@@ -48,6 +48,7 @@ pub(super) const RULES: &[Rule] = &[
     Rule("zone_rtt", Source::Measured(distance::round_trip), Needs::Nothing),
     Rule("controller_rtt", Source::Measured(distance::round_trip), Needs::Nothing),
     Rule("fetch_pipeline", Source::Brokers, Needs::Followers),
+    Rule("fetch_depth", Source::Brokers, Needs::Followers),
     Rule("serve_followers", Source::Brokers, Needs::Followers),
     Rule("commit_pipeline_depth", Source::Brokers, Needs::Nothing),
     Rule("commit_route", Source::Brokers, Needs::Nothing),
@@ -136,7 +137,18 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
         .chain(others)
         .chain(scope)
         .chain(distant)
+        .chain(fetch_depth(workload, factors).map(|depth| ("fetch_depth", depth.to_string())))
         .collect()
+}
+
+/// The cell's `fetch_depth`, if its leaders are to stream.
+fn fetch_depth(workload: &Workload, factors: &Factors) -> Option<usize> {
+    let preset = Preset::ALL.into_iter().find(|(name, _)| Some(*name) == factors.preset());
+    let mode = workload.matrix.durabilities.iter().find(|it| it.name() == factors.durability)?;
+    let cluster = workload.cluster.with_preset(preset.map_or(Preset::Default, |it| it.1), *mode);
+    let depth = cluster.later_settings().fetch_depth;
+    let streams = factors.fetch_pipeline == "pipelined" && factors.replication == "direct";
+    (streams && depth > 1).then_some(depth)
 }
 
 /// The workload's `linger_scope`, if the cell's requests depend on it: batches linger, or a request

@@ -57,6 +57,7 @@ pub use elect_leaders::{
 };
 pub(crate) use fetch::{
     FetchParams, FetchResponseTopics, FetchTopics, FetchedTopics, FlatFetch, decode_fetch_response,
+    streamed_after,
 };
 pub use fetch::{
     FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,

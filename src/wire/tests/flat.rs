@@ -90,7 +90,7 @@ fn a_fetch_request_encodes_to_the_same_bytes() {
         (request.cluster_id, request.forgotten) = (None, Vec::new());
         let frame = wire::encode_fetch_request(0, "c", version, &request);
         let Ok((_, Decoded::Fetch(flat))) = decoder.decode(&frame) else { panic!("{version}") };
-        encoder.fetch_request("c", version, &flat.params, &flat.topics);
+        encoder.fetch_request("c", version, &flat.params, &flat.topics, &[]);
         assert_eq!(finish(&mut encoder), frame, "version {version}");
     }
 }

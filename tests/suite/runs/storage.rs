@@ -58,6 +58,8 @@ fn the_brokers_of_each_cell_run_with_its_preset() {
     let result = ended.result();
     let reported = result.cells.iter().map(|cell| {
         let pipeline = cell.observation("fetch_pipeline").and_then(|it| it.observed.as_deref());
+        let depth = cell.observation("fetch_depth").and_then(|it| it.observed.as_deref());
+        assert_eq!(depth, (pipeline == Some("pipelined")).then_some("64"));
         let preparation = &cell.storage.as_ref().expect("brokers report").segment_preparation;
         (cell.factors.preset(), pipeline, preparation == "fallocate")
     });

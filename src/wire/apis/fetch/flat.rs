@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::request::{self, FetchPartition, FetchRequest, FetchingReplica};
 use super::request::{ForgottenTopic, TopicRef};
 use super::response::{self, FetchPartitionResponse};
-use crate::types::ErrorCode;
+use crate::types::{ErrorCode, TopicPartition};
 use crate::wire::error::Problem;
 use crate::wire::head::{self, RequestHead};
 use crate::wire::reader::Reader;
@@ -28,6 +28,8 @@ pub(crate) struct FetchParams {
     pub(crate) session_id: i32,
     pub(crate) session_epoch: i32,
     pub(crate) trace_high_watermark: bool,
+    /// Set if the request belongs to a follower's stream.
+    pub(crate) stream_credit: Option<u64>,
 }
 
 /// A decoded [`FetchRequest`].
@@ -44,7 +46,8 @@ impl FlatFetch {
         reader: &mut Reader<'_>,
         version: i16,
     ) -> Result<(), Problem> {
-        let request = request::read_request_with(reader, version, |reader| {
+        let mut credit = None;
+        let request = request::read_request_with(reader, version, &mut credit, |reader| {
             reader.by_topic(
                 &mut self.topics,
                 request::ELEMENT_BYTES_MIN,
@@ -61,6 +64,7 @@ impl FlatFetch {
             session_id: request.session_id,
             session_epoch: request.session_epoch,
             trace_high_watermark: request.trace_high_watermark,
+            stream_credit: request.replica.and(credit),
         };
         self.forgotten = request.forgotten;
         Ok(())
@@ -95,8 +99,14 @@ impl FrameEncoder {
         version: i16,
         params: &FetchParams,
         topics: &FetchTopics,
+        forgotten: &[TopicPartition],
     ) {
+        let forgotten = forgotten.chunk_by(|a, b| a.topic == b.topic).map(|ids| ForgottenTopic {
+            topic: TopicRef::by_id(ids[0].topic),
+            partitions: ids.iter().map(|id| id.partition).collect(),
+        });
         let request = FetchRequest {
+            forgotten: forgotten.collect(),
             replica: params.replica,
             min_bytes: params.min_bytes,
             session_id: params.session_id,
@@ -106,7 +116,7 @@ impl FrameEncoder {
         };
         let writer = self.begin();
         head::write_request(writer, ApiKey::Fetch, version, 0, client_id);
-        request::write_request_with(writer, version, &request, topics.iter());
+        request::write_request_with(writer, version, &request, params.stream_credit, topics.iter());
     }
 
     /// As [`response::encode_fetch_response`], without a top-level error.

@@ -4,6 +4,7 @@ mod flat;
 mod objects;
 mod request;
 mod response;
+mod stream;
 
 pub(crate) use flat::{
     FetchParams, FetchResponseTopics, FetchTopics, FetchedTopics, FlatFetch, decode_fetch_response,
@@ -15,6 +16,7 @@ pub use request::{
 pub use response::{
     FetchPartitionResponse, FetchResponse, FetchTopicResponse, encode_fetch_response,
 };
+pub(crate) use stream::streamed_after;
 
 use super::prelude::*;
 

@@ -7,6 +7,7 @@ use crate::types::{
     BrokerEpoch, BrokerId, FollowerStamps, LeaderEpoch, Offset, PartitionId, TopicId,
 };
 
+use super::stream::{STREAM_CREDIT, STREAM_VERSION};
 use crate::wire::ApiKey;
 use crate::wire::apis::prelude::*;
 use crate::wire::fields::{offset_or_none, some_offset};
@@ -184,7 +185,7 @@ pub fn encode_fetch_request(
 
 fn write_request(writer: &mut Writer, version: i16, request: &FetchRequest) {
     let topics = request.topics.iter().map(|topic| (&topic.topic, &topic.partitions[..]));
-    write_request_with(writer, version, request, topics);
+    write_request_with(writer, version, request, None, topics);
 }
 
 /// Writes `request` with `topics` in place of its own.
@@ -192,6 +193,7 @@ pub(super) fn write_request_with<'a>(
     writer: &mut Writer,
     version: i16,
     request: &FetchRequest,
+    stream_credit: Option<u64>,
     topics: impl ExactSizeIterator<Item = (&'a TopicRef, &'a [FetchPartition])>,
 ) {
     if version < REPLICA_STATE_FROM {
@@ -220,7 +222,7 @@ pub(super) fn write_request_with<'a>(
     if version >= 11 {
         writer.string(""); // rack
     }
-    write_request_tags(writer, version, request);
+    write_request_tags(writer, version, request, stream_credit);
 }
 
 fn write_partition(writer: &mut Writer, version: i16, partition: &FetchPartition) {
@@ -254,13 +256,23 @@ fn write_partition(writer: &mut Writer, version: i16, partition: &FetchPartition
     }
 }
 
-fn write_request_tags(writer: &mut Writer, version: i16, request: &FetchRequest) {
+fn write_request_tags(
+    writer: &mut Writer,
+    version: i16,
+    request: &FetchRequest,
+    stream_credit: Option<u64>,
+) {
     if !writer.is_flexible() {
         return;
     }
     let cluster_id = request.cluster_id.as_ref();
     let replica = request.replica.filter(|_| version >= REPLICA_STATE_FROM);
-    let tags = [cluster_id.is_some(), replica.is_some(), request.trace_high_watermark];
+    let tags = [
+        cluster_id.is_some(),
+        replica.is_some(),
+        request.trace_high_watermark,
+        stream_credit.is_some(),
+    ];
     writer.tag_count(tags.into_iter().filter(|&present| present).count());
     if let Some(cluster_id) = cluster_id {
         writer.tag(CLUSTER_ID_TAG, compact_string_bytes(cluster_id));
@@ -275,11 +287,15 @@ fn write_request_tags(writer: &mut Writer, version: i16, request: &FetchRequest)
     if request.trace_high_watermark {
         writer.tag(TRACE_HIGH_WATERMARK, 0);
     }
+    if let Some(credit) = stream_credit {
+        writer.tag(STREAM_CREDIT, size_of::<u64>());
+        writer.u64(credit);
+    }
 }
 
 fn read_request(reader: &mut Reader<'_>, version: i16) -> Result<FetchRequest, Problem> {
     let [topic_bytes_min, partition_bytes_min] = ELEMENT_BYTES_MIN;
-    read_request_with(reader, version, |reader| {
+    read_request_with(reader, version, &mut None, |reader| {
         reader.array_of(topic_bytes_min, |reader| {
             let topic = read_topic_ref(reader, version)?;
             let partitions =
@@ -293,6 +309,7 @@ fn read_request(reader: &mut Reader<'_>, version: i16) -> Result<FetchRequest, P
 pub(super) fn read_request_with<'a>(
     reader: &mut Reader<'a>,
     version: i16,
+    stream_credit: &mut Option<u64>,
     read_topics: impl FnOnce(&mut Reader<'a>) -> Result<Vec<FetchTopic>, Problem>,
 ) -> Result<FetchRequest, Problem> {
     let mut replica = None;
@@ -319,6 +336,7 @@ pub(super) fn read_request_with<'a>(
                 reader.skip_tags()?;
             }
             TRACE_HIGH_WATERMARK => trace_high_watermark = true,
+            STREAM_CREDIT if version == STREAM_VERSION => *stream_credit = Some(reader.u64()?),
             _ => return Ok(false),
         }
         Ok(true)

@@ -1,9 +1,12 @@
 //! Incremental fetches. A partition's read stays parked at its shard, across requests, until it has
 //! records or fails, so idle partitions cost nothing. The rules are in `protocol::fetch_session`.
 
+mod stream;
+
 use std::ops::Range;
 use std::sync::Arc;
 
+use self::stream::Stream;
 use super::min_bytes::Accumulator;
 use super::{bytes, deadline, partition_read, partition_response, send_response, session_error};
 use crate::engine::ConnectionId;
@@ -36,6 +39,8 @@ pub(in crate::host) struct FetchSessions {
     timers: Timers<Slot>,
     /// Sessions whose waiting request may be complete.
     changed: Vec<Slot>,
+    /// Streams whose next response waits for their socket.
+    blocked: Vec<Slot>,
     next_read: u64,
     /// Scratch space.
     response: FetchResponseTopics,
@@ -45,6 +50,7 @@ struct Session {
     id: i32,
     partitions: FetchSession<FetchPartition, Fetched>,
     waiting: Option<WaitingRequest>,
+    stream: Option<Stream>,
     budget: Arc<ResponseBudget>,
     timer: Option<MonotonicTime>,
     /// It is in [`FetchSessions::changed`].
@@ -69,6 +75,7 @@ impl FetchSessions {
             sessions: Slots::default(),
             timers: Timers::default(),
             changed: Vec::new(),
+            blocked: Vec::new(),
             next_read: 0,
             response: FetchResponseTopics::default(),
         }
@@ -109,14 +116,7 @@ impl FetchSessions {
                 partitions.add_initial(id, *requested, sent, response.has_news());
             }
         }
-        let slot = self.sessions.insert(|_| Session {
-            id: NO_SESSION,
-            partitions,
-            waiting: None,
-            budget: Arc::default(),
-            timer: None,
-            has_changed: false,
-        });
+        let slot = self.sessions.insert(|_| Session::new(partitions));
         let size = |slot: &Slot| self.sessions.get(*slot).map_or(0, |it| it.partitions.len());
         let (id, evicted) = self.cache.open(connection, is_follower, cx.shard.now, slot, size);
         if id == NO_SESSION {
@@ -147,12 +147,14 @@ impl FetchSessions {
         let Some(session) = self.sessions.get_mut(slot) else {
             return cx.shard.fail_invariant("a cached fetch session has no state");
         };
-        for topic in &fetch.forgotten {
-            for &partition in &topic.partitions {
-                let id = TopicPartition { topic: topic.topic.id, partition };
-                cancel(cx.shard, id, session.partitions.forget(id));
-            }
+        if session.stream.is_some() {
+            return clients.respond(
+                cx.io,
+                request,
+                &session_error(ErrorCode::FetchSessionIdNotFound),
+            );
         }
+        forget(cx.shard, &mut session.partitions, fetch);
         for (topic, partitions) in fetch.topics.iter() {
             for requested in partitions {
                 let id = TopicPartition { topic: topic.id, partition: requested.partition };
@@ -185,6 +187,11 @@ impl FetchSessions {
     /// Handles the result of a read, which may have been cancelled.
     pub(in crate::host) fn complete_read(&mut self, read: SessionRead, fetched: Fetched) {
         let Some(session) = self.sessions.get_mut(read.session) else { return };
+        if let Some(end) = fetched.end
+            && let Some(next) = session.partitions.params_after(read.partition, read.number)
+        {
+            (next.fetch_offset, next.last_fetched_epoch) = end;
+        }
         let offsets = fetched.offsets();
         let outcome = match fetched.completes_fetch() {
             true if fetched.answer.has_failed() => ReadOutcome::Failed(fetched),
@@ -196,6 +203,8 @@ impl FetchSessions {
             if waiting.required.contains(&read.number) {
                 waiting.missing = waiting.missing.saturating_sub(1);
             }
+            session.mark_changed(read.session, &mut self.changed);
+        } else if session.stream.is_some() {
             session.mark_changed(read.session, &mut self.changed);
         }
     }
@@ -224,6 +233,10 @@ impl FetchSessions {
         for slot in changed.drain(..) {
             let Some(session) = self.sessions.get_mut(slot) else { continue };
             session.has_changed = false;
+            if session.stream.is_some() {
+                self.continue_stream(cx, clients, replicas, slot);
+                continue;
+            }
             let waiting = session.waiting.as_mut().filter(|waiting| waiting.missing == 0);
             let Some(waiting) = waiting else { continue };
             let is_satisfied = match &mut waiting.accumulator {
@@ -310,6 +323,11 @@ impl FetchSessions {
 }
 
 impl Session {
+    fn new(partitions: FetchSession<FetchPartition, Fetched>) -> Session {
+        let (waiting, stream, budget, timer) = Default::default();
+        Session { id: NO_SESSION, partitions, waiting, stream, budget, timer, has_changed: false }
+    }
+
     fn mark_changed(&mut self, slot: Slot, changed: &mut Vec<Slot>) {
         if !std::mem::replace(&mut self.has_changed, true) {
             changed.push(slot);
@@ -343,6 +361,20 @@ impl Session {
         });
         if waiting.deadline <= received {
             (waiting.required, waiting.missing) = (first..*next_read, *next_read - first);
+        }
+    }
+}
+
+/// Removes the partitions that `fetch` has forgotten.
+fn forget(
+    shard: &mut Shard,
+    partitions: &mut FetchSession<FetchPartition, Fetched>,
+    fetch: &FlatFetch,
+) {
+    for topic in &fetch.forgotten {
+        for &partition in &topic.partitions {
+            let id = TopicPartition { topic: topic.topic.id, partition };
+            cancel(shard, id, partitions.forget(id));
         }
     }
 }
