@@ -265,6 +265,7 @@ sim: build
 	$(ACKMARK) simulate --seeds $(SEEDS) --profile anything
 	$(ACKMARK) simulate --seeds $(SEEDS) --profile groups
 	$(ACKMARK) simulate --seeds $(SEEDS) --profile storage
+	$(ACKMARK) simulate --seeds $(SEEDS) --profile fast
 	$(ACKMARK) simulate --seeds $(SEEDS) --profile remote-wal
 
 # search the exhaustive model in wider bounds than `make test` has time for

@@ -3,6 +3,8 @@
 
 A round trip must be achieved within 10 % or 50 us, and a path must gain its predicted number of
 them within as much each. At 100 MB/s, 200 us may cost 25 % more CPU over all processes.
+With a fetch stream under load, acks=all may take 15 % more than two round trips plus its median at
+no distance, and one partition with a window of 64 MiB must keep 80 % of its throughput.
 Exit status: 0 if every target is met, 1 if one is missed or not measured, 2 for bad arguments.
 """
 
@@ -33,6 +35,9 @@ CONTROLLER_RTT_US = 10_000
 # Long beside the medians of two JVMs at light load, which differ by several milliseconds.
 KAFKA_RTT_US = 100_000
 CPU_RATIO_MAX = 1.25
+PIPELINE_RTTS_US = (2000, 40_000)
+PIPELINE_LATENCY_RATIO_MAX = 1.15
+PIPELINE_RATE_RATIO_MIN = 0.8
 
 
 class NotMeasuredError(Exception):
@@ -136,6 +141,23 @@ def cpu(bench: Bench) -> Iterator[Verdict]:
         yield distant <= CPU_RATIO_MAX * base, f"100 MB/s, linger {linger}: {figures}"
 
 
+def pipeline(bench: Bench) -> Iterator[Verdict]:
+    stream = ["matrix.fetch_pipeline=pipelined", "cluster.fetch_depth=64"]
+    stream += [distances(0, *PIPELINE_RTTS_US), "matrix.durability=direct-dsync"]
+    stream += ["load.subscriptions=0", "load.in_flight_max=256", "load.batch_bytes=256KiB"]
+    cells = bench.cells("zone-rtt-pipeline", *stream, "matrix.rate=20k/s")
+    base, *distant = (p50_us(cell["latency"]["acknowledged"]) for cell in cells)
+    for found, round_trip in zip(distant, PIPELINE_RTTS_US, strict=True):
+        ratio = found / (base + 2 * round_trip)
+        figures = f"p50 {found:.0f} us, {ratio:.2f} of 2 x {round_trip} + {base:.0f} us"
+        yield ratio <= PIPELINE_LATENCY_RATIO_MAX, f"stream at 20k/s: {figures}"
+    cells = bench.cells("zone-rtt-pipeline-max", *stream, "load.warmup=1s", "load.duration=2s")
+    base, *distant = (cell["rate"]["achieved_value_bytes_per_s"] / 1e6 for cell in cells)
+    for found, round_trip in zip(distant, PIPELINE_RTTS_US, strict=True):
+        figures = f"{found:.0f} MB/s at {round_trip} us, {base:.0f} without"
+        yield found >= PIPELINE_RATE_RATIO_MIN * base, f"stream of one partition: {figures}"
+
+
 def kafka(bench: Bench) -> Iterator[Verdict]:
     if not any(bench.kafka.glob("kafka-clients-*.jar")):
         print(f"skipped  Kafka: {bench.kafka} holds none; `make kafka` fetches it")
@@ -149,7 +171,7 @@ def kafka(bench: Bench) -> Iterator[Verdict]:
 
 
 PARTS: dict[str, Callable[[Bench], Iterator[Verdict]]] = {
-    part.__name__: part for part in (paths, controller, cpu, kafka)
+    part.__name__: part for part in (paths, controller, cpu, pipeline, kafka)
 }
 
 

@@ -7,7 +7,7 @@
 //! | `fetches_name_their_life` | a follower's fetch names its broker epoch | KAFKA-15221; spec/kip966.md 2.3 |
 //! | `fetches_are_of_the_role` | whom a replica fetches from leads it now, in the leader epoch that is named | spec/kip966.md 1.2 |
 //! | `followers_claim_what_is_durable` | with synced logs, what a follower acknowledges would survive a power failure | spec/kip966.md 5.1 (4) |
-//! | `two_fetches_at_most` | no fetch leaves while two are unanswered on its connection | `host::following` |
+//! | `two_fetches_at_most` | no fetch of a session leaves while two are unanswered on its connection | `host::following` |
 //! | `roles_follow_registration` | a broker fetches only once it has read its own registration | spec/kip966.md 2.1 |
 //! | `joiners_have_epochs` | a proposed ISR names the broker epoch of whoever is to join | KIP-903; spec/kip966.md 2.3 |
 //! | `reports_what_all_have_applied` | a heartbeat reports metadata that every loop of the broker has applied | spec/kip966.md 2.2 |
@@ -24,6 +24,7 @@ use super::invariants::{Violation, broken, expect};
 use super::io::{Action, Address};
 use crate::engine::ConnectionId;
 use crate::host::Host;
+use crate::protocol::fetch_session::SESSIONLESS;
 use crate::protocol::partition::Partition;
 use crate::types::{BrokerId, Offset, PartitionId, TopicId, TopicPartition};
 use crate::wire::{self, FetchRequest, Listener, Request};
@@ -31,8 +32,8 @@ use crate::wire::{self, FetchRequest, Listener, Request};
 /// Checks the messages that brokers send.
 #[derive(Debug, Default)]
 pub struct MessageChecks {
-    /// Brokers' outstanding requests by connection end: whether each is a fetch that waits for
-    /// records.
+    /// Brokers' outstanding requests by connection end: whether each is a session's fetch.
+    /// Acknowledgements and a stream's requests are not.
     unanswered: BTreeMap<ConnectionId, VecDeque<bool>>,
 }
 
@@ -77,7 +78,7 @@ impl MessageChecks {
             return broken("requests_make_sense", "a request cannot be read".to_owned());
         };
         let unanswered = self.unanswered.entry(end).or_default();
-        let waits = matches!(&request, Request::Fetch(fetch) if wants_records(fetch));
+        let waits = matches!(&request, Request::Fetch(fetch) if fetch.session_epoch != SESSIONLESS);
         let is_third = waits && unanswered.iter().filter(|waits| **waits).count() > 1;
         expect(!is_third, "two_fetches_at_most", || format!("{request:?}"))?;
         unanswered.push_back(waits);
@@ -108,12 +109,6 @@ impl MessageChecks {
     pub fn closed(&mut self, end: ConnectionId) {
         self.unanswered.remove(&end);
     }
-}
-
-/// A fetch that only acknowledges requests no records.
-fn wants_records(fetch: &FetchRequest) -> bool {
-    let mut partitions = fetch.topics.iter().flat_map(|topic| &topic.partitions);
-    fetch.topics.is_empty() || partitions.any(|partition| partition.partition_max_bytes > 0)
 }
 
 /// The leader knows no epoch for a member that has not fetched yet, but a joining one has.

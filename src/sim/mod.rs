@@ -19,6 +19,7 @@ mod clients;
 mod cluster;
 mod controller;
 pub mod disk;
+mod fast;
 mod faults;
 mod groups;
 pub mod history;
@@ -182,11 +183,12 @@ pub fn find(mut seeds: Range<u64>, profile: Profile, invariant: &str) -> Option<
 
 fn run(
     seed: u64,
-    Simulation { profile, has_storage, defect }: Simulation,
+    Simulation { profile, has_storage, is_fast, defect }: Simulation,
     only: Option<&str>,
     trace: &mut Trace,
 ) -> Result<Stats, Failure> {
     let mut random = Streams::of(seed);
+    let has_storage = has_storage || is_fast && seed.is_multiple_of(2);
     let outcome = catch_unwind(AssertUnwindSafe(|| {
         if profile == Profile::Groups {
             return groups::run(random, trace);
@@ -196,6 +198,9 @@ fn run(
             has_storage.then(|| StorageRun::draw(&mut random.options, &mut options, defect));
         if !has_storage {
             scenarios::steer(seed, profile, &mut options);
+        }
+        if is_fast {
+            fast::apply(&mut random.options, &mut options, has_storage);
         }
         let mut world = World::new(options, storage, random, only, trace);
         world.run().map(|()| world.stats())

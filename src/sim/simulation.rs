@@ -9,27 +9,38 @@ use super::{Failure, scenarios};
 pub(crate) struct Simulation {
     pub(super) profile: Profile,
     pub(super) has_storage: bool,
+    pub(super) is_fast: bool,
     /// A deliberate bug, which only tests set.
     pub(super) defect: Option<Defect>,
 }
 
 impl From<Profile> for Simulation {
     fn from(profile: Profile) -> Simulation {
-        Simulation { profile, has_storage: false, defect: None }
+        Simulation { profile, has_storage: false, is_fast: false, defect: None }
     }
 }
 
 impl Simulation {
     /// As `kip966`, with the real storage code on simulated drives.
     pub(crate) const STORAGE: Simulation =
-        Simulation { profile: Profile::Kip966, has_storage: true, defect: None };
+        Simulation { profile: Profile::Kip966, has_storage: true, is_fast: false, defect: None };
+
+    /// With the preset `fast`: as `storage` for even seeds, and as `kip966` for odd ones.
+    pub(crate) const FAST: Simulation =
+        Simulation { profile: Profile::Kip966, has_storage: false, is_fast: true, defect: None };
 
     pub(crate) fn all() -> impl Iterator<Item = Simulation> {
-        Profile::accepted().map(|(_, profile)| profile.into()).chain([Simulation::STORAGE])
+        Profile::accepted()
+            .map(|(_, profile)| profile.into())
+            .chain([Simulation::STORAGE, Simulation::FAST])
     }
 
     pub(crate) fn name(self) -> &'static str {
-        if self.has_storage { "storage" } else { self.profile.name() }
+        match self.has_storage {
+            _ if self.is_fast => "fast",
+            true => "storage",
+            false => self.profile.name(),
+        }
     }
 
     /// A failure of this simulation, with the command that replays it.
@@ -47,6 +58,7 @@ impl Simulation {
     pub(crate) fn unreached(self, seeds: u64, stats: &Stats) -> Vec<&'static str> {
         let expected = match self.has_storage {
             _ if seeds < scenarios::SEEDS_NEEDED => &[][..],
+            _ if self.is_fast => &scenarios::OF_FAST[..],
             true => &scenarios::OF_STORAGE[..],
             false => scenarios::of(self.profile),
         };

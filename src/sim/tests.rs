@@ -27,6 +27,14 @@ fn real_storage_keeps_the_promises_and_reaches_every_scenario() {
 }
 
 #[test]
+fn the_fast_preset_keeps_the_promises_and_reaches_every_scenario() {
+    let fast = Simulation::FAST;
+    let stats = run_simulation(0..40, fast, |_| {});
+    let stats = stats.unwrap_or_else(|failure| panic!("{}", fast.describe(&failure)));
+    assert_eq!(fast.unreached(scenarios::SEEDS_NEEDED, &stats), [""; 0], "{stats}");
+}
+
+#[test]
 fn a_scenario_that_enough_seeds_never_reach_is_named() {
     let mut stats = Stats::default();
     scenarios::of(Profile::Kip966)[1..].iter().for_each(|scenario| stats.add(scenario, 1));

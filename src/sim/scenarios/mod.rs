@@ -65,6 +65,11 @@ pub(super) const OF_STORAGE: [&str; 19] = [
     DISK_REPLACED,
 ];
 
+pub(super) const STREAMED: &str = "streamed fetch responses";
+
+pub(super) const OF_FAST: [&str; 5] =
+    [STREAMED, LOG_RESTARTED, CRASH_WITH_JOURNAL, CRASH_AFTER_RECYCLING, DISK_REPLACED];
+
 pub(super) fn of(profile: Profile) -> &'static [&'static str] {
     match profile {
         Profile::Kip966 | Profile::Anything => &[

@@ -11,9 +11,9 @@ use crate::engine::{CloseReason, ConnectionId, Event as NodeEvent};
 use crate::sim::agenda::{Event, Packet};
 use crate::sim::faults::Fault;
 use crate::sim::invariants::Cause;
-use crate::sim::trace;
+use crate::sim::{scenarios, trace};
 use crate::types::DurabilityMode;
-use crate::wire::ApiKey;
+use crate::wire::{self, ApiKey};
 
 /// Longest time a read of old records takes.
 const READ_DELAY_MAX: Duration = Duration::from_millis(20);
@@ -45,6 +45,9 @@ impl World<'_> {
             Packet::Accept => (self.agenda.node(end), NodeEvent::Connected { connection: end }),
             Packet::Frame(frame) => {
                 self.witness.message_checks.answered(end);
+                if wire::streamed_after(&frame).is_some() {
+                    self.stats.add(scenarios::STREAMED, 1);
+                }
                 let (frame, received) = (BytesMut::from(&frame[..]), self.agenda.now());
                 (self.agenda.node(end), NodeEvent::Frame { connection: end, frame, received })
             }

@@ -61,6 +61,8 @@ pub struct Bounds {
     pub reassignments: u8,
     /// Brokers that hear late may also get several batches of metadata in one answer.
     pub several: bool,
+    /// Followers are pipelined, and a leader that has sent records reads on without another fetch.
+    pub streams: bool,
 }
 
 /// One broker.
@@ -88,6 +90,18 @@ pub struct Process {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Packet {
     Fetch {
+        from: usize,
+        epoch: BrokerEpoch,
+        fetch: FollowerFetch,
+    },
+    /// A streaming leader's own next read.
+    ReadOn {
+        from: usize,
+        epoch: BrokerEpoch,
+        fetch: FollowerFetch,
+    },
+    /// Sent in place of a fetch that the leader has anticipated; it has no response.
+    Acknowledge {
         from: usize,
         epoch: BrokerEpoch,
         fetch: FollowerFetch,
@@ -311,7 +325,7 @@ impl Cluster {
         }
         let disk = node.disk.take().unwrap_or_default();
         let metadata = ClusterMetadata::default();
-        let settings = replica::settings(self.controller.metadata());
+        let settings = replica::settings(self.controller.metadata(), self.left.streams);
         let replica = Replica::open((id(broker), epoch), settings, disk);
         node.process = Some(Process {
             epoch,

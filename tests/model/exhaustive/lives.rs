@@ -53,7 +53,9 @@ impl Cluster {
         // Answers find nobody; calls to a process that is gone are not read.
         self.network.retain(|sealed| match &*sealed.packet {
             Packet::Fetched { to, .. } | Packet::Altered { to, .. } => *to != broker,
-            Packet::Fetch { fetch, .. } => broker_of(fetch.leader) != broker,
+            Packet::Fetch { fetch, .. }
+            | Packet::ReadOn { fetch, .. }
+            | Packet::Acknowledge { fetch, .. } => broker_of(fetch.leader) != broker,
             Packet::Alter { .. }
             | Packet::LateAlter(_)
             | Packet::AskLog { .. }
@@ -81,7 +83,7 @@ impl Cluster {
     }
 
     pub(super) fn apply(&mut self, broker: usize, end: usize) {
-        let log = Arc::clone(&self.log);
+        let (log, streams) = (Arc::clone(&self.log), self.left.streams);
         let Some(process) = self.process_mut(broker) else { return };
         let from = index(process.metadata.end_offset());
         let mut touched = Touched::default();
@@ -90,7 +92,7 @@ impl Cluster {
             let applied = touched.apply(metadata, Offset(offset), record);
             assert!(applied.is_ok(), "the committed metadata log does not apply: {applied:?}");
         }
-        let settings = || replica::settings(metadata);
+        let settings = || replica::settings(metadata, streams);
         let inputs: Vec<Input> = touched.inputs(metadata, PARTITION, settings).collect();
         for input in inputs {
             self.step(broker, input, InputData::Nothing);

@@ -75,14 +75,23 @@ impl Cluster {
     }
 
     pub(super) fn send_fetch(&mut self, broker: usize) {
+        let streams = self.left.streams;
         let Some(process) = self.process_mut(broker) else { return };
         let Some(fetch) = process.next_fetch else { return };
+        let epoch = process.epoch;
+        if streams && process.in_flight.iter().any(|call| call.has_position_of(&fetch)) {
+            process.next_fetch = None;
+            return self.send(Packet::Acknowledge { from: broker, epoch, fetch });
+        }
+        if streams {
+            // Responses to the fetch that this one replaces are discarded.
+            process.in_flight.retain(|call| call.leader != fetch.leader);
+        }
         if process.in_flight.iter().any(|call| call.leader == fetch.leader) {
             return;
         }
         process.next_fetch = None;
         process.in_flight.push(fetch);
-        let epoch = process.epoch;
         self.send(Packet::Fetch { from: broker, epoch, fetch });
     }
 

@@ -4,7 +4,7 @@ use ackmark::protocol::broker::IsrProposalsInput;
 use ackmark::protocol::controller::{
     AlterPartition, ReplicaLogs, ReplicaLogsAnswer, Request, Response,
 };
-use ackmark::protocol::partition::{FollowerFetch, Input, RequestId};
+use ackmark::protocol::partition::{Fetch, FollowerFetch, Input, RequestId};
 use ackmark::types::{BrokerEpoch, ErrorCode};
 
 use super::cluster::{Cluster, PARTITION, Packet, broker_of, id};
@@ -14,16 +14,35 @@ impl Cluster {
     /// Hands a message over; gives the answer to a request.
     pub(super) fn deliver(&mut self, packet: Packet) -> Option<Packet> {
         match packet {
-            Packet::Fetch { from, epoch, fetch } => self.serve(from, epoch, fetch),
+            Packet::Fetch { from, epoch, fetch } => self.serve(from, epoch, fetch, fetch),
+            Packet::ReadOn { from, epoch, fetch } => {
+                let leader = self.process(broker_of(fetch.leader))?.replica.machine();
+                let durable_offset = fetch.durable_offset.max(leader.acknowledged_by(id(from)));
+                self.serve(from, epoch, fetch, FollowerFetch { durable_offset, ..fetch })
+            }
+            Packet::Acknowledge { from, epoch, fetch: call } => {
+                let fetch =
+                    Fetch { wants_records: false, ..follower_fetch(id(from), Some(epoch), &call) };
+                let input =
+                    Input::Fetch { request: RequestId(u64::MAX), fetch, deadline: self.now };
+                self.step(broker_of(call.leader), input, InputData::Nothing);
+                None
+            }
+            Packet::Fetched { .. } if self.is_behind_another(&packet) => {
+                self.send(packet);
+                None
+            }
             Packet::Alter { from, request } => self.alter(from, request),
             Packet::LateAlter(request) => {
                 self.ask(Request::AlterPartition(request));
                 None
             }
             Packet::Fetched { to, epoch, fetch, answer, batches } => {
+                let last = batches.last().filter(|_| self.left.streams);
                 let process = self.process_mut(to).filter(|process| process.epoch == epoch)?;
                 let at = process.in_flight.iter().position(|call| *call == fetch)?;
                 process.in_flight.remove(at);
+                process.in_flight.extend(last.map(|last| fetch.continued(&last.span)));
                 let input = fetched_input(&fetch, &answer, &batches);
                 self.step(to, input, InputData::Fetched(&batches));
                 None
@@ -53,17 +72,30 @@ impl Cluster {
         }
     }
 
-    /// A leader answers a fetch without parking it.
+    /// Whether `packet` continues a response that is still under way on the same stream.
+    pub(super) fn is_behind_another(&self, packet: &Packet) -> bool {
+        let Packet::Fetched { to: follower, fetch: later, .. } = packet else { return false };
+        self.left.streams
+            && self.network.iter().any(|sealed| match &*sealed.packet {
+                Packet::Fetched { to, fetch, batches, .. } if to == follower => {
+                    batches.last().is_some_and(|last| fetch.continued(&last.span) == *later)
+                }
+                _ => false,
+            })
+    }
+
+    /// A leader answers `call`, which it reads as `read`, without parking it.
     pub(super) fn serve(
         &mut self,
         from: usize,
         epoch: BrokerEpoch,
         call: FollowerFetch,
+        read: FollowerFetch,
     ) -> Option<Packet> {
         let leader = broker_of(call.leader);
         let now = self.now;
         let process = self.process_mut(leader)?;
-        let fetch = follower_fetch(id(from), Some(epoch), &call);
+        let fetch = follower_fetch(id(from), Some(epoch), &read);
         let request = RequestId(u64::MAX);
         let mut effects = Vec::new();
         let input = Input::Fetch { request, fetch, deadline: now };
@@ -71,6 +103,9 @@ impl Cluster {
         let mut answered = None;
         for effect in effects {
             if let Effect::Fetched { answer, batches, .. } = effect {
+                if let Some(last) = batches.last().filter(|_| self.left.streams) {
+                    self.send(Packet::ReadOn { from, epoch, fetch: call.continued(&last.span) });
+                }
                 answered = Some(Packet::Fetched { to: from, epoch, fetch: call, answer, batches });
             } else {
                 self.carry_out(leader, effect);

@@ -25,6 +25,7 @@ use steps::Step;
 const ACKNOWLEDGED: &str = "a record is acknowledged";
 const LEADERS: &str = "leadership changes";
 const WITHDRAWN: &str = "a proposal is withdrawn";
+const OVERLAP: &str = "two responses with records are in flight to one follower";
 
 /// The cluster within bounds.
 struct Replication {
@@ -60,6 +61,12 @@ impl Model for Replication {
                 state.history.acknowledged().next().is_some()
             }),
             Property::sometimes(LEADERS, |_, state: &Cluster| state.history.reigns.len() > 1),
+            Property::sometimes(OVERLAP, |_, state: &Cluster| {
+                state.network.iter().any(|sealed| {
+                    matches!(&*sealed.packet, Packet::Fetched { batches, .. } if !batches.is_empty())
+                        && state.is_behind_another(&sealed.packet)
+                })
+            }),
             Property::sometimes(WITHDRAWN, |_, state: &Cluster| {
                 state.network.iter().any(|sealed| match &*sealed.packet {
                     Packet::Alter { request, .. } => request.proposals[0].1.isr.is_empty(),
@@ -102,6 +109,7 @@ const ONE: Bounds = Bounds {
     levels: 0,
     reassignments: 0,
     several: false,
+    streams: false,
 };
 
 /// Searched on every test run.
@@ -139,6 +147,22 @@ const WIDE_SETTINGS: [Bounds; 6] = [
     Bounds { fences: 1, reassignments: 1, slow: 1, ..ONE },
 ];
 
+const STREAM: Bounds = Bounds { streams: true, ..ONE };
+
+/// With fetch streams, on every test run.
+const STREAMS: [Bounds; 4] = [
+    Bounds { produces: 2, late_answers: 1, ..STREAM },
+    Bounds { crashes: 1, ..STREAM },
+    Bounds { fences: 1, ..STREAM },
+    Bounds { lags: 1, ..STREAM },
+];
+
+/// With fetch streams, by `make model`.
+const WIDE_STREAMS: [Bounds; 2] = [
+    Bounds { produces: 2, crashes: 1, late_answers: 1, ..STREAM },
+    Bounds { fences: 1, late_answers: 1, ..STREAM },
+];
+
 fn is_wide() -> bool {
     std::env::var_os("MODEL").is_some_and(|model| model == "wide")
 }
@@ -153,7 +177,13 @@ fn kip966_holds_in_every_order_of_events_and_changes_of_settings() {
     holds(if is_wide() { &WIDE_SETTINGS } else { &SETTINGS });
 }
 
-fn holds(searched: &[Bounds]) {
+#[test]
+fn kip966_holds_in_every_order_of_events_with_fetch_streams() {
+    assert!(holds(if is_wide() { &WIDE_STREAMS } else { &STREAMS }).contains(OVERLAP));
+}
+
+/// Returns the names of the states that were reached.
+fn holds(searched: &[Bounds]) -> BTreeSet<&'static str> {
     let mut reached = BTreeSet::new();
     for &bounds in searched {
         let gate = (bounds.levels == 0).then_some(HwmGate::Kip966);
@@ -166,6 +196,7 @@ fn holds(searched: &[Bounds]) {
     }
     // The search went where the properties have something to say.
     assert!(reached.contains(ACKNOWLEDGED) && reached.contains(LEADERS), "{reached:?}");
+    reached
 }
 
 fn counterexample(bounds: Bounds, gate: HwmGate, only: &'static str) {

@@ -15,7 +15,7 @@ use ackmark::protocol::partition::{
 };
 use ackmark::record;
 use ackmark::sim::disk::{Batch, Disk};
-use ackmark::types::{BrokerEpoch, BrokerId, ErrorCode, MonotonicTime, Offset};
+use ackmark::types::{BrokerEpoch, BrokerId, ErrorCode, FetchPipeline, MonotonicTime, Offset};
 
 use super::cluster::{LAG, PARTITION};
 
@@ -167,8 +167,9 @@ impl Replica {
             Output::ProposeIsr(proposal) => out.push(Effect::Propose(proposal)),
             Output::FetchFromLeader(fetch) => out.push(Effect::Fetch(fetch)),
             Output::AskLeaderOffsets => out.push(Effect::AskLeaderOffsets),
-            // Only pipelined followers acknowledge apart from their fetches; these are classic.
-            Output::Acknowledge(_) | Output::HighWatermark(_) | Output::Ignored(_) => {}
+            // Appends are durable at once, so the fetch that this updates has not left.
+            Output::Acknowledge(fetch) => out.push(Effect::Fetch(fetch)),
+            Output::HighWatermark(_) | Output::Ignored(_) => {}
         }
     }
 }
@@ -251,6 +252,9 @@ pub fn registration(id: BrokerId, start: u32, previous_epoch: Option<BrokerEpoch
 }
 
 /// The partition's settings as every broker of the model has them.
-pub fn settings(metadata: &ClusterMetadata) -> Settings {
-    metadata.partition_settings(PARTITION.topic, LAG, std::time::Duration::ZERO)
+pub fn settings(metadata: &ClusterMetadata, streams: bool) -> Settings {
+    Settings {
+        fetch_pipeline: if streams { FetchPipeline::Pipelined } else { FetchPipeline::Classic },
+        ..metadata.partition_settings(PARTITION.topic, LAG, std::time::Duration::ZERO)
+    }
 }

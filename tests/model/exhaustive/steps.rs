@@ -61,7 +61,10 @@ impl Cluster {
         steps.extend((0..self.network.len()).map(Step::Deliver));
         if self.left.late_answers > 0 {
             let is_request = |&at: &usize| {
-                matches!(&*self.network[at].packet, Packet::Fetch { .. } | Packet::Alter { .. })
+                matches!(
+                    &*self.network[at].packet,
+                    Packet::Fetch { .. } | Packet::ReadOn { .. } | Packet::Alter { .. }
+                )
             };
             steps.extend((0..self.network.len()).filter(is_request).map(Step::DeliverAlone));
         }
