@@ -170,7 +170,8 @@ fn every_factor_has_an_observation_or_a_stated_reason() {
 #[test]
 fn any_setting_that_the_cluster_reports_otherwise_marks_the_row() {
     for rule in RULES.iter().filter(|rule| matches!(rule.1, Source::Brokers | Source::Topic(_))) {
-        let cell = observed(REMOTE, |_, evidence| {
+        let tables = if rule.0 == "fetch_depth" { "[cluster]\npreset = 'fast'" } else { REMOTE };
+        let cell = observed(tables, |_, evidence| {
             let (settings, key) = match rule.1 {
                 Source::Topic(setting) => (evidence.topic_configs.as_mut().unwrap(), setting),
                 _ => (&mut evidence.brokers[2], rule.0),

@@ -18,7 +18,17 @@ impl Cluster {
             Packet::ReadOn { from, epoch, fetch } => {
                 let leader = self.process(broker_of(fetch.leader))?.replica.machine();
                 let durable_offset = fetch.durable_offset.max(leader.acknowledged_by(id(from)));
-                self.serve(from, epoch, fetch, FollowerFetch { durable_offset, ..fetch })
+                let read = FollowerFetch { durable_offset, ..fetch };
+                match self.serve(from, epoch, fetch, read)? {
+                    // It stays parked, and is repeated.
+                    Packet::Fetched { answer, batches, .. }
+                        if batches.is_empty() && !answer.has_failed() =>
+                    {
+                        self.send(Packet::ReadOn { from, epoch, fetch });
+                        None
+                    }
+                    response => Some(response),
+                }
             }
             Packet::Acknowledge { from, epoch, fetch: call } => {
                 let fetch =

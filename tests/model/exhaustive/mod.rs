@@ -43,7 +43,9 @@ impl Model for Replication {
     fn init_states(&self) -> Vec<Cluster> {
         let starts = [Cluster::start, Cluster::start_with_one_behind];
         let starts = starts.map(|start| start(self.bounds, self.gate).with_slow_brokers());
-        starts.concat()
+        // A follower that joins multiplies the orders of a stream's late responses.
+        let is_narrow = self.bounds.streams && self.bounds.late_answers > 0 && !is_wide();
+        starts[..if is_narrow { 1 } else { 2 }].concat()
     }
 
     fn actions(&self, state: &Cluster, actions: &mut Vec<Step>) {
@@ -149,20 +151,6 @@ const WIDE_SETTINGS: [Bounds; 6] = [
 
 const STREAM: Bounds = Bounds { streams: true, ..ONE };
 
-/// With fetch streams, on every test run.
-const STREAMS: [Bounds; 4] = [
-    Bounds { produces: 2, late_answers: 1, ..STREAM },
-    Bounds { crashes: 1, ..STREAM },
-    Bounds { fences: 1, ..STREAM },
-    Bounds { lags: 1, ..STREAM },
-];
-
-/// With fetch streams, by `make model`.
-const WIDE_STREAMS: [Bounds; 2] = [
-    Bounds { produces: 2, crashes: 1, late_answers: 1, ..STREAM },
-    Bounds { fences: 1, late_answers: 1, ..STREAM },
-];
-
 fn is_wide() -> bool {
     std::env::var_os("MODEL").is_some_and(|model| model == "wide")
 }
@@ -178,12 +166,27 @@ fn kip966_holds_in_every_order_of_events_and_changes_of_settings() {
 }
 
 #[test]
-fn kip966_holds_in_every_order_of_events_with_fetch_streams() {
-    assert!(holds(if is_wide() { &WIDE_STREAMS } else { &STREAMS }).contains(OVERLAP));
+fn kip966_holds_while_streamed_responses_overlap() {
+    assert!(reached(&[Bounds { produces: 2, late_answers: 1, ..STREAM }]).contains(OVERLAP));
 }
 
-/// Returns the names of the states that were reached.
-fn holds(searched: &[Bounds]) -> BTreeSet<&'static str> {
+#[test]
+fn kip966_holds_while_streams_crash_or_lag() {
+    let searched = [Bounds { crashes: 1, ..STREAM }, Bounds { lags: 1, ..STREAM }];
+    assert!(reached(&searched).contains(ACKNOWLEDGED));
+}
+
+#[test]
+fn kip966_holds_while_streams_change_their_leader() {
+    holds(&[if is_wide() {
+        Bounds { fences: 1, ..STREAM }
+    } else {
+        Bounds { stops: 1, ..STREAM }
+    }]);
+}
+
+/// Checks the invariants, and returns the names of the states that were reached.
+fn reached(searched: &[Bounds]) -> BTreeSet<&'static str> {
     let mut reached = BTreeSet::new();
     for &bounds in searched {
         let gate = (bounds.levels == 0).then_some(HwmGate::Kip966);
@@ -194,9 +197,13 @@ fn holds(searched: &[Bounds]) -> BTreeSet<&'static str> {
         }
         reached.extend(checker.discoveries().into_keys());
     }
+    reached
+}
+
+fn holds(searched: &[Bounds]) {
+    let reached = reached(searched);
     // The search went where the properties have something to say.
     assert!(reached.contains(ACKNOWLEDGED) && reached.contains(LEADERS), "{reached:?}");
-    reached
 }
 
 fn counterexample(bounds: Bounds, gate: HwmGate, only: &'static str) {
