@@ -342,7 +342,7 @@ impl<'a> File<'a> {
         self.lasts(plan.slice_ms * 2 / 5, plan.slice_ms);
     }
 
-    /// Each log fills at least six segments, and can recycle from its fourth on.
+    /// Segments are scaled so that each log fills six. It can recycle from its fourth on.
     fn presets(&mut self, plan: &Plan, site: &Site, modes: &[&str]) {
         self.paced(modes, plan.half_rate().into(), "\"all\"", LINGER);
         self.matrix += "preset = [\"default\", \"fast\"]\n";

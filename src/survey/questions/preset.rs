@@ -3,6 +3,7 @@
 use super::durability::Series;
 use super::{find, is_marked, rate_text};
 use crate::config::workload::Preset;
+use crate::results::storage::Counter;
 use crate::survey::slices::Slice;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::{Entry, Row, Table, quantity};
@@ -10,7 +11,7 @@ use crate::survey::workloads::{PRESET_SLICES, Part};
 
 pub(super) const METHOD: &str = "The presets take turns at half load with acks=all, on two \
     clusters with equal segments and retention. The first half of their slices only fills the logs, \
-    so that the others delete or recycle segments.";
+    so that the others delete or recycle segments unless the load is too low for that.";
 const FLAG: &str = "--set preset=fast";
 
 /// The p50 of the defaults and of `fast`, and their ratio.
@@ -26,10 +27,20 @@ fn figures(survey: &Survey) -> [Entry; 3] {
     [default, fast, ratio]
 }
 
+fn overwritten_percent(survey: &Survey) -> Option<u64> {
+    let storage = find(survey, Part::Preset, |it| it.preset().is_some())?.storage.as_ref()?;
+    let overwrites = storage.count(Counter::Overwrites)?;
+    let all = overwrites.saturating_add(storage.count(Counter::AllocatingWrites)?);
+    overwrites.saturating_mul(100).checked_div(all)
+}
+
 pub(super) fn table(survey: &Survey) -> Table {
+    let recycled = overwritten_percent(survey)
+        .map(|it| format!("; {it} % of all fast's writes went over written blocks"))
+        .unwrap_or_default();
     Table {
         id: "preset",
-        title: format!("p50 of each preset at {}", rate_text(survey, Part::Preset)),
+        title: format!("p50 of each preset at {}{recycled}", rate_text(survey, Part::Preset)),
         columns: vec!["default, ms", "fast, ms", "ratio"],
         rows: vec![Row { label: "fsync".to_owned(), entries: figures(survey).into() }],
         is_main: false,
