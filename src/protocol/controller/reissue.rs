@@ -7,8 +7,19 @@
 //! cleared in the same batch.
 //!
 //! Invariant: whenever a leader's committed ISR lets it commit, the partition had no ELR at that
-//! metadata offset, and only members of its maximal ISR can have become eligible since
-//! (docs/testing.md, "Changes of settings").
+//! metadata offset, and only members of its maximal ISR can have become eligible since. With *v* as
+//! that offset, and the three rules of docs/design.md, "Controller":
+//!
+//! 1. A committed proposal carries the current partition epoch, so by rule 1 no relevant setting
+//!    changed unread. By rule 2, the leader's ISR and settings are both those of *v*.
+//! 2. If the leader may commit, the ELR was empty at *v*: either the ISR had reached min ISR, or
+//!    the level was 0 and rule 3 applies.
+//! 3. After *v*, an eligible replica was either in the ISR at *v* or proposed by this leader. Both
+//!    are in its maximal ISR, so it commits nothing they lack.
+//!
+//! Without the rules, min ISR could rise from 1 to 2 unread. The leader shrinks the ISR, the
+//! controller puts the follower into the ELR, and the leader commits alone. Electing that follower
+//! would lose records, which `no_change_of_settings_loses_what_a_leader_committed` tests.
 
 use super::cluster::Cluster;
 use super::topic_rules::TopicRules;
