@@ -28,7 +28,13 @@ from stored import (
 
 PAGES = [
     ROOT / name
-    for name in ("README.md", "docs/experiments.md", "docs/performance.md", "docs/vs-kafka.md")
+    for name in (
+        "README.md",
+        "docs/experiments.md",
+        "docs/performance.md",
+        "docs/vs-kafka.md",
+        "results/README.md",
+    )
 ]
 BLOCK = re.compile(r"^<!-- ([\w-]+) -->\n(.*?)^<!-- end -->$", re.MULTILINE | re.DOTALL)
 MISSING = "No result is published yet.\n"
@@ -111,7 +117,7 @@ def verbatim(folder: Path) -> str:
     text = f"```text\n{body}\n```\n\n{origin(output)}.\n"
     if (folder / PICTURE).exists():
         link = PUBLISHED.relative_to(ROOT) / plan.SURVEY / PICTURE
-        text += f"\n![Charts from the survey's page]({link})\n"
+        text += f"\n![Latency against throughput]({link})\n"
     return text
 
 

@@ -8,7 +8,6 @@ Exit status: 1 if an experiment left no result or its run failed, 2 for bad argu
 """
 
 import argparse
-import gzip
 import json
 import re
 import resource
@@ -25,6 +24,7 @@ from typing import IO
 import doc_tables
 import plan
 import seaweedfs
+from abridge import abridge
 from plan import Step
 from stored import (
     OUTPUT,
@@ -49,10 +49,10 @@ BROWSER_FLAGS = (
     "--disable-gpu",
     "--disable-background-networking",
     "--hide-scrollbars",
-    "--window-size=1100,1290",
+    "--window-size=1100,560",
 )
-# The README has the answers as text, so its picture shows the charts below them.
-CHARTS_ONLY = "<style>main>:not(h1,.note,:has(>.gallery)){display:none}</style>"
+# The README has the answers as text, so its picture shows latency against throughput.
+CHARTS_ONLY = "<style>main>:not(:nth-child(2 of :has(>.gallery))){display:none}</style>"
 
 
 class NotMeasured(Exception):
@@ -153,7 +153,7 @@ def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
 
 
 def run_survey(options: argparse.Namespace, out: Path) -> int:
-    """Keeps the survey's screen, its results, and a picture of its first charts."""
+    """Keeps the survey's screen, its results, and a picture of one chart."""
     if not shutil.which(options.chromium):
         raise NotMeasured("its picture needs Chromium: install it, or set CHROMIUM")
     budget = f"--budget={20 if options.quick else plan.SURVEY_SECONDS}s"
@@ -213,16 +213,6 @@ def machine(result: Json) -> str:
     return f"{model}-{cpu['allowed_count']}cpu-{driver}-{filesystem['kind']}"
 
 
-def drop_stage_histograms(folder: Path) -> None:
-    """They are a third of a result, and reports read only the stages' percentiles."""
-    result = load(folder)
-    for cell in result["cells"]:
-        for stage in cell["stages"]:
-            stage["latency"].pop("histogram_v2_deflate_base64", None)
-    text = json.dumps(result, ensure_ascii=False, separators=(",", ":"))
-    (folder / RESULT).write_bytes(gzip.compress(text.encode(), mtime=0))
-
-
 def publish(steps: list[Step], stage: Path, results: Path) -> None:
     """Copies the finished `steps`, and removes the results that are no longer in the plan."""
     for step in (it for it in steps if (stage / it.name).exists()):
@@ -232,7 +222,7 @@ def publish(steps: list[Step], stage: Path, results: Path) -> None:
         ignore = shutil.ignore_patterns(STATUS, SURVEY_FOLDER)
         shutil.copytree(stage / step.name, results / name, ignore=ignore, dirs_exist_ok=True)
         if (results / name / RESULT).exists():
-            drop_stage_histograms(results / name)
+            abridge(results / name)
     current = {results / step.name for step in steps}
     for section in ("experiments", "storage", "vs-kafka"):
         for folder in list(results.glob(f"{section}/*")):
@@ -286,7 +276,7 @@ def main() -> int:
     if done and not options.quick:
         publish(everything, stage, PUBLISHED)
         doc_tables.write()
-        print("published: check the text around the tables and the README's findings, then commit")
+        print("published: check the text around the tables, then commit")
     for failure in failures:
         print(failure, file=sys.stderr)
     return 1 if failures else 0

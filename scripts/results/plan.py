@@ -39,7 +39,6 @@ DISTANCES = (
     "experiments/zone-rtt",
     "experiments/zone-rtt-controller",
     "experiments/zone-rtt-controller-3-voters",
-    "experiments/zone-rtt-pipeline*",
 )
 # These count records, bytes or partitions, and keep the repeats of their files.
 COUNTS = (
@@ -50,9 +49,10 @@ COUNTS = (
     "experiments/remote-wal-republish",
 )
 # The rows of `make bench-storage`, with their minutes.
-STORAGE_ROWS = {"journal-partitions": 8, "cached-partitions": 4}
+STORAGE_ROWS = {"journal-partitions": 8}
 OTHER_STORAGE_ROWS = {
     "amplification": 5,
+    "cached-partitions": 4,
     "rolls": 18,
     "default": 2,
     "flat-out": 40,

@@ -196,12 +196,10 @@ def distances(result: Json) -> Rows:
     for cell in result["cells"]:
         if variant.startswith("controller"):
             figure, value = "AlterPartition", time(isr_medians(cell).get("alter_commit"))
-        elif cell["factors"]["load_mode"] == "max":
-            figure, value = "records/s", f"{cell['rate']['achieved_per_s']:,.0f}"
         else:
             figure, value = "ack", ack(cell, "p50")
         words = (it for it in distinctive_words(result, cell) if "rtt=" not in it)
-        name = " ".join([variant, *words]).strip().replace("fetch.pipeline=", "")
+        name = " ".join([variant, *words]).strip()
         row = table.setdefault(name, {"Cell": f"`{name}`", "Figure": figure})
         rtt = cell["factors"].get("zone_rtt", "0s")
         row[rtt] = value + caveat(cell, OUTAGE if result["workload"].get("fault") else ())

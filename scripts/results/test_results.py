@@ -1,7 +1,6 @@
 """Tests of `make results` that measure nothing: stored results stand in for runs."""
 
 import argparse
-import gzip
 import re
 import runpy
 import shutil
@@ -16,6 +15,7 @@ import doc_tables
 import plan
 import rows
 import seaweedfs
+from abridge import NOTE, abridge
 from stored import OUTPUT, PICTURE, PUBLISHED, RESULT, ROOT, figure_lines, load, program
 
 import measure
@@ -30,8 +30,9 @@ class Results(unittest.TestCase):
     def test_the_plan_takes_at_most_ninety_minutes(self) -> None:
         self.assertLessEqual(sum(step.seconds for step in plan.selected([])) / 60, 90)
 
-    def test_the_published_results_take_a_few_megabytes(self) -> None:
-        self.assertLess(sum(file.stat().st_size for file in PUBLISHED.rglob("*")), 7e6)
+    def test_the_published_results_take_less_than_a_megabyte(self) -> None:
+        files = (it for it in PUBLISHED.rglob("*") if it.is_file())
+        self.assertLess(sum(file.stat().st_size for file in files), 1e6)
 
     def test_the_program_accepts_every_workload_and_a_latency_has_five_repeats(self) -> None:
         counts = plan.files(*plan.COUNTS)
@@ -86,6 +87,11 @@ class Results(unittest.TestCase):
         latest = max(int(it.name[1:]) for it in ROOT.glob("fixtures/results/v*"))
         for step in plan.steps():
             folder = PUBLISHED / (BASELINE if step.matches("baselines") else step.name)
+            if step.name == "experiments/stream" and not folder.exists():
+                # It is newer than the last full publication, and its page has to say so.
+                page = (ROOT / "results/README.md").read_text()
+                self.assertIn(f"<!-- stream -->\n{doc_tables.MISSING}", page)
+                continue
             with self.subTest(step.name):
                 if step.workload:
                     result = load(folder)
@@ -160,16 +166,38 @@ class Results(unittest.TestCase):
         found = [str(file.parent.relative_to(results)) for file in results.rglob(RESULT)]
         self.assertCountEqual(found, [BASELINE, other, "experiments/new"])
 
-    def test_a_report_is_the_same_without_the_stages_histograms(self) -> None:
-        folder = self.folder / "result"
-        folder.mkdir()
-        whole = ROOT / "fixtures/results/v2/paced.json"
-        (folder / RESULT).write_bytes(gzip.compress(whole.read_bytes()))
-        report = [program(), "report", str(folder)]
-        before, bytes_before = subprocess.check_output(report), (folder / RESULT).stat().st_size
-        measure.drop_stage_histograms(folder)
-        self.assertEqual(subprocess.check_output(report), before)
-        self.assertLess((folder / RESULT).stat().st_size, 0.9 * bytes_before)
+    def test_an_abridged_result_gives_the_same_table_and_says_what_it_lacks(self) -> None:
+        for table, name in {
+            "default": "baselines/default",
+            "leader-failover": "experiments/failover-elr",
+            "group-policies": "experiments/group-policies",
+            "s3": "experiments/s3",
+            "unclean-recovery": "experiments/unclean-recovery-manual",
+            "zone-rtt": "experiments/zone-rtt-controller",
+            "throughput": "vs-kafka/throughput",
+        }.items():
+            folder = self.folder / name
+            whole = ROOT / "fixtures/releases/be93aa37/results" / folder.name
+            shutil.copytree(whole, folder)
+            before = doc_tables.render(table, self.folder)
+            abridge(folder)
+            self.assertIn("|", before or "")
+            self.assertEqual(doc_tables.render(table, self.folder), before)
+            self.assertLess((folder / RESULT).stat().st_size, (whole / RESULT).stat().st_size)
+            report = subprocess.check_output([program(), "report", folder], text=True)
+            self.assertIn(NOTE, " ".join(report.split()))
+
+    def test_the_readmes_figures_on_the_gate_are_those_of_the_report(self) -> None:
+        folder = PUBLISHED / "experiments/isr-events-1-followers"
+        report = subprocess.check_output([program(), "report", folder], text=True)
+        table = list(rows.gate(load(folder)))
+        self.assertEqual(len(table), 6)
+        for row in table:
+            _, rules, writes, reads, all_writes, commit = (
+                re.escape(str(it).partition(" (")[0]) for it in row.values()
+            )
+            line = rf"{rules} {writes} {reads} \S+ {all_writes}( \S+){{7}} {commit} "
+            self.assertRegex(" ".join(report.split()), line)
 
     def test_an_experiment_that_was_not_measured_keeps_its_result(self) -> None:
         kept = self.folder / "results/experiments/kept"
