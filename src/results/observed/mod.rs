@@ -22,6 +22,7 @@ use super::measured::Measured;
 use super::schema::{Cell, RunResult, Status};
 use super::warnings::{ACHIEVED_SHARE_MIN, OVERLOADED};
 use crate::config::workload::Workload;
+use crate::statistics::biweight::ROUNDS_MIN;
 use crate::types::cold::ColdSort;
 
 /// What a stall of a few milliseconds makes differ in a short repeat, and the share of the repeats
@@ -29,7 +30,6 @@ use crate::types::cold::ColdSort;
 /// end behind their rate by chance, whereas under overload nearly all do.
 const TRANSIENT: [(&str, f64); 5] =
     [("rate", 0.75), ("zone_rtt", 0.5), ("followers", 0.75), ("mode", 0.3), ("driver", 0.3)];
-const SLICES_MIN: usize = 4;
 const SLICE_MAX: Duration = Duration::from_secs(1);
 
 /// One factor or setting of a cell, as asked for and as observed.
@@ -216,7 +216,7 @@ pub(crate) fn keeps_up(achieved_share: f64) -> bool {
 
 /// Whether its repeats are so short that one stall of the host marks a repeat as a whole.
 fn is_sliced(workload: &Workload) -> bool {
-    workload.load.duration <= SLICE_MAX && workload.load.repeats >= SLICES_MIN
+    workload.load.duration <= SLICE_MAX && workload.load.repeats >= ROUNDS_MIN
 }
 
 fn observations(

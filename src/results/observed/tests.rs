@@ -14,7 +14,16 @@ use crate::types::SystemKind;
 
 /// The first cell of a workload whose one repeat ran as asked, but for `change`.
 fn observed(tables: &str, change: impl FnOnce(&mut Measured, &mut Evidence)) -> Cell {
-    let text = format!("name = \"t\"\n[load]\nrepeats = 1\n{tables}");
+    observed_in(1, tables, change)
+}
+
+/// As [`observed`], with `change` in the first of `count` repeats.
+fn observed_in(
+    count: usize,
+    tables: &str,
+    change: impl FnOnce(&mut Measured, &mut Evidence),
+) -> Cell {
+    let text = format!("name = \"t\"\n[load]\nrepeats = {count}\n{tables}");
     let workload = Workload::from_text(Path::new("t.toml"), &text).unwrap();
     let planned = workload.cells()[0];
     let factors = measured::cell(&workload, &planned, &[], None).factors;
@@ -24,9 +33,11 @@ fn observed(tables: &str, change: impl FnOnce(&mut Measured, &mut Evidence)) -> 
     };
     let settings: BTreeMap<_, _> =
         table::asked(&workload, &factors).into_iter().map(setting).collect();
-    let mut measured = repeat(0, 1_000, 100_000);
-    measured.counts.consumed_records = 1_000;
-    measured.schedule_lag.record_ns(10_000);
+    let mut repeats = Vec::from_iter((0..count).map(|index| repeat(index, 1_000, 100_000)));
+    for measured in &mut repeats {
+        measured.counts.consumed_records = 1_000;
+        measured.schedule_lag.record_ns(10_000);
+    }
     let producer = ProducerEvidence {
         sockets: 1,
         used_per_leader: vec![1],
@@ -42,7 +53,7 @@ fn observed(tables: &str, change: impl FnOnce(&mut Measured, &mut Evidence)) -> 
         ..Default::default()
     };
     let cpus = [("broker-1".to_owned(), vec![0, 1, 3]), ("driver".to_owned(), vec![0])].into();
-    let mut evidence = Evidence {
+    let evidence = Evidence {
         system: SystemKind::Ackmark,
         load: LoadEvidence {
             producer,
@@ -63,15 +74,15 @@ fn observed(tables: &str, change: impl FnOnce(&mut Measured, &mut Evidence)) -> 
         placement: Some(PlacementEvidence { cpus, shares_cores: true, cores: 3, cores_needed: 5 }),
         holds: Some(Vec::new()),
     };
-    change(&mut measured, &mut evidence);
-    let repeats = [measured];
+    let mut evidence = vec![evidence; count];
+    change(&mut repeats[0], &mut evidence[0]);
     let mut cell = measured::cell(&workload, &planned, &repeats, None);
     let (log_layout, counts) = (
         settings["log_layout"].clone(),
         [("syncs".to_owned(), 0), ("records".to_owned(), 9)].into(),
     );
     cell.storage = Some(Storage { log_layout, counts, ..Storage::default() });
-    apply(&workload, &mut cell, &repeats, &[evidence]);
+    apply(&workload, &mut cell, &repeats, &evidence);
     cell
 }
 
@@ -225,6 +236,15 @@ fn each_departure_is_marked_with_its_cause() {
         let cell = observed(tables, change);
         assert_eq!((cell.marks(), cell.status), (vec![factor], Status::Complete));
         assert!(warns(&cell, words), "{:?}", cell.warnings);
+    }
+}
+
+#[test]
+fn a_stall_in_one_of_three_slices_is_not_called_overload() {
+    for (count, duration, is_marked) in [(3, "100ms", false), (2, "100ms", true), (3, "5s", true)] {
+        let load = format!("duration = '{duration}'");
+        let cell = observed_in(count, &load, |measured, _| measured.achieved_per_s = 50.0);
+        assert_eq!(cell.differs_in("rate"), is_marked, "{count} of {duration}");
     }
 }
 
