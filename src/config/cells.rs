@@ -78,7 +78,10 @@ impl Workload {
                 let started_with = |c: &Cell| {
                     (c.system, self.preset_of(c), self.engine_of(c), c.durability, c.cluster)
                 };
-                started_with(a) == started_with(b)
+                let is_burden = |c: &Cell| {
+                    !self.faults.is_empty() && c.partitions >= OWN_CLUSTER_PARTITIONS_MIN
+                };
+                started_with(a) == started_with(b) && !is_burden(a) && !is_burden(b)
             }
         };
         let block = |cells: &[Cell]| Block {
@@ -91,6 +94,10 @@ impl Workload {
         cells.chunk_by(of_one_cluster).map(block).collect()
     }
 }
+
+/// A fault also changes the ISRs of earlier cells' topics. With so many partitions that would add
+/// to a later cell's figures, so such a cell shares its cluster with no other.
+const OWN_CLUSTER_PARTITIONS_MIN: u32 = 32;
 
 /// All replicas together; about what one fast local disk takes through the page cache.
 pub const UNPACED_BYTES_PER_S: u64 = 1_000_000_000;
@@ -121,6 +128,19 @@ mod tests {
 
     fn workload() -> Workload {
         Workload::from_text(Path::new("t.toml"), TWO_BY_TWO).expect("a good workload")
+    }
+
+    #[test]
+    fn under_faults_a_cell_with_many_partitions_has_its_own_cluster() {
+        let fault = "fault = { kind = 'pause', target = 'broker-2', at = '300ms', for = '1s' }";
+        for (partitions, fault, clusters) in [(100, fault, 2), (3, fault, 1), (100, "", 1)] {
+            let text = format!(
+                "name = 't'\nload = {{ duration = '3s', warmup = '1s' }}\n{fault}\n[matrix]\nacks = [1, 'all']\n\
+                 durability = 'page-cache'\nrate = '200/s'\npartitions = [{partitions}]"
+            );
+            let workload = Workload::from_text(Path::new("t.toml"), &text).unwrap();
+            assert_eq!(workload.blocks().len(), clusters, "{text}");
+        }
     }
 
     #[test]
