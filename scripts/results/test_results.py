@@ -87,11 +87,6 @@ class Results(unittest.TestCase):
         latest = max(int(it.name[1:]) for it in ROOT.glob("fixtures/results/v*"))
         for step in plan.steps():
             folder = PUBLISHED / (BASELINE if step.matches("baselines") else step.name)
-            if step.name == "experiments/stream" and not folder.exists():
-                # It is newer than the last full publication, and its page has to say so.
-                page = (ROOT / "results/README.md").read_text()
-                self.assertIn(f"<!-- stream -->\n{doc_tables.MISSING}", page)
-                continue
             with self.subTest(step.name):
                 if step.workload:
                     result = load(folder)
