@@ -27,6 +27,8 @@ struct Follower {
     served: VecDeque<(Offset, MonotonicTime)>,
     /// What it has acknowledged.
     acknowledged: Offset,
+    /// The transfer time that it reported last, with any offset between the two clocks.
+    transfer_ns: Option<i128>,
 }
 
 /// A follower's timestamps for what it has appended, until they are sent to its leader.
@@ -34,7 +36,7 @@ struct Follower {
 pub(super) struct FollowerTrace {
     /// By log end after the append.
     appended: VecDeque<(Offset, FollowerStamps)>,
-    /// Of the newest durable batches, not sent yet.
+    /// Of the oldest response that has become durable since the last acknowledgement.
     durable: Option<FollowerStamps>,
 }
 
@@ -50,8 +52,8 @@ impl FollowerTrace {
     /// The log is durable up to `offset`.
     pub(super) fn durable(&mut self, offset: Offset, at: MonotonicTime) {
         while self.appended.front().is_some_and(|&(end, _)| end <= offset) {
-            let reported = self.appended.pop_front();
-            self.durable = reported.map(|(_, stamps)| FollowerStamps { durable: at, ..stamps });
+            let next = self.appended.pop_front().map(|(_, stamps)| stamps);
+            self.durable = self.durable.or(next).map(|it| FollowerStamps { durable: at, ..it });
         }
     }
 
@@ -120,6 +122,7 @@ impl Trace {
                 id,
                 served: VecDeque::new(),
                 acknowledged: Offset::ZERO,
+                transfer_ns: None,
             });
             self.followers.len() - 1
         });
@@ -136,6 +139,10 @@ impl Trace {
 
     /// Follower `id` acknowledged everything below `offset`. The last follower to acknowledge a
     /// batch, each for the first time, before it is committed is the one its stamps describe.
+    ///
+    /// `theirs` are of the oldest response that is acknowledged. Later ones are taken to arrive no
+    /// earlier than that one, after the shorter of the last two transfer times: a pause of the
+    /// follower delays them all until the same moment, whereas a slow sync delays no arrival.
     pub(super) fn acknowledged(
         &mut self,
         id: BrokerId,
@@ -146,6 +153,11 @@ impl Trace {
         let Some(follower) = self.followers.iter_mut().find(|follower| follower.id == id) else {
             return;
         };
+        let arrival_ns = i128::from(theirs.received.0);
+        let reported_ns = follower.served.front().map(|(_, at)| arrival_ns - i128::from(at.0));
+        let previous_ns = std::mem::replace(&mut follower.transfer_ns, reported_ns);
+        let transfer_ns = reported_ns.into_iter().chain(previous_ns).min().unwrap_or(0);
+        let sync_ns = i128::from(theirs.durable.0.saturating_sub(theirs.appended.0));
         let first = self.batches.partition_point(|it| it.end_offset <= follower.acknowledged);
         let newly = self.batches.range_mut(first..).take_while(|it| it.end_offset <= offset);
         for Batch { end_offset, stamps, .. } in newly {
@@ -154,10 +166,12 @@ impl Trace {
                 && stamps.committed == MonotonicTime::ZERO
                 && served >= stamps.appended
             {
+                let later_ns = (i128::from(served.0) + transfer_ns - arrival_ns).clamp(0, sync_ns);
+                let later = |at: MonotonicTime| MonotonicTime(at.0.saturating_add(later_ns as u64));
                 stamps.follower_served = served;
                 stamps.follower_clock = theirs.clock;
-                stamps.follower_received = theirs.received;
-                stamps.follower_appended = theirs.appended;
+                stamps.follower_received = later(theirs.received);
+                stamps.follower_appended = later(theirs.appended);
                 stamps.follower_durable = theirs.durable;
                 stamps.follower_acknowledged = received;
             }
@@ -258,6 +272,26 @@ mod tests {
         assert_eq!(leaders(&mut trace, 1), (11, 40));
         assert_eq!(leaders(&mut trace, 2), (31, 50));
         assert_eq!(leaders(&mut trace, 3), (0, 0));
+    }
+
+    #[test]
+    fn responses_that_share_an_acknowledgement_keep_their_own_arrival() {
+        // The last three wait for a slow sync, or for a follower that is paused until 500.
+        for arrivals in [[105, 205, 305, 405], [105, 500, 500, 500]] {
+            let (mut leader, mut follower) = (Trace::new(CLOCK), FollowerTrace::default());
+            for (number, arrival) in (1..).zip(arrivals) {
+                let (end, at) = (Offset(number as i64), MonotonicTime(100 * number));
+                leader.appended(RequestId(number), end, at, at, at);
+                leader.served(FOLLOWER, end, at);
+                follower.appended(end, theirs(arrival));
+            }
+            for (end, at) in [(Offset(1), MonotonicTime(510)), (Offset(4), MonotonicTime(600))] {
+                follower.durable(end, at);
+                leader.acknowledged(FOLLOWER, end, follower.take().unwrap(), at);
+            }
+            let stamps = [1, 2, 3, 4].map(|number| leader.take(RequestId(number), None).unwrap());
+            assert_eq!(stamps.map(|it| it.follower_received.0), arrivals);
+        }
     }
 
     #[test]
