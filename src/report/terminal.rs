@@ -12,9 +12,9 @@ pub(crate) fn events(results: &[RunResult]) -> String {
     for result in results.iter().filter(|_| !section.is_empty()) {
         let name = &result.workload.name;
         doubts.extend(result.status_reason.iter().map(|it| format!("{name} is partial: {it}")));
-        for cell in result.cells.iter().filter(|cell| !cell.marks().is_empty()) {
-            let marks = cell.marks().join(", ");
-            doubts.push(format!("{name}, {}: not as labelled in {marks}", cell.name));
+        for cell in &result.cells {
+            let marked = cell.observed.iter().filter(|it| it.is_marked());
+            doubts.extend(marked.map(|it| format!("{name}, {}: {}", cell.name, it.warning())));
         }
     }
     // Long lower bounds must not split the table.

@@ -182,7 +182,10 @@ pub(super) fn consumer(context: &Context<'_>) -> Observation {
     if counts.consumed_records >= expected {
         return context.judged(true, observed, "counted by the driver");
     }
-    let cause = if !consumer.problems.is_empty() {
+    let lost = context.measured.check.as_ref().map_or(0, |check| check.lost);
+    let cause = if counts.consumed_records + lost >= expected {
+        format!("the cluster lost {lost} acknowledged records")
+    } else if !consumer.problems.is_empty() {
         Vec::from_iter(consumer.problems.iter().cloned()).join("; ")
     } else if consumer.throttle.responses > 0 {
         "fetches were throttled by a quota".to_owned()

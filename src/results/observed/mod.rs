@@ -77,7 +77,7 @@ impl Observation {
         self.verdict >= Verdict::NotExercised
     }
 
-    pub(super) fn warning(&self) -> String {
+    pub(crate) fn warning(&self) -> String {
         let Observation { factor, asked, detail, .. } = self;
         match &self.observed {
             Some(observed) if self.verdict >= Verdict::Differs => {

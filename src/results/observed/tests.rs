@@ -262,6 +262,18 @@ fn a_quota_is_not_called_overload() {
 }
 
 #[test]
+fn lost_records_are_not_blamed_on_a_failed_fetch() {
+    for (lost, cause) in [(2, "the cluster lost 2 acknowledged records"), (1, "fetches failed")] {
+        let cell = observed("[matrix]\nacks = [1]", |measured, evidence| {
+            (measured.counts.acknowledged_records, measured.counts.consumed_records) = (9, 7);
+            measured.check = Some(crate::results::schema::Check { lost, ..Default::default() });
+            evidence.load.consumer.problems = ["fetches failed".to_owned()].into();
+        });
+        assert_eq!(cell.observation("consumer").unwrap().detail, cause);
+    }
+}
+
+#[test]
 fn a_consumer_that_gets_nothing_always_has_a_cause() {
     type Change = fn(&mut ConsumerEvidence);
     let cases: [(Change, &str); 6] = [
