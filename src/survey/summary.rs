@@ -226,8 +226,13 @@ impl Entry {
         let mark = if self.is_marked() { "*" } else { "" };
         match self.estimate().filter(Estimate::is_too_noisy).and_then(|it| it.range) {
             Some((low, _)) => Some(format!("{}+{mark}", number(low))),
-            None => (!self.is_missing()).then(|| self.texts().0),
+            None => self.value_or_range(),
         }
+    }
+
+    /// As [`Entry::short`] with both bounds. Beside other figures, a lower bound reads as the least.
+    pub(super) fn value_or_range(&self) -> Option<String> {
+        (!self.is_missing()).then(|| self.texts().0)
     }
 
     /// The value, and its range or nothing. A wide range stands in place of the value.

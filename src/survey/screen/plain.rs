@@ -55,7 +55,7 @@ fn cost(survey: &Survey, summary: &Summary) -> Option<String> {
 }
 
 fn capacity(survey: &Survey, summary: &Summary) -> Option<String> {
-    let most = |mode| summary.entry("throughput", mode_label(mode), "MB/s")?.short();
+    let most = |mode| summary.entry("throughput", mode_label(mode), "MB/s")?.value_or_range();
     let limit = Peak::of(survey, MODES[1])?.limit().filter(|it| *it != Limit::Unclear);
     let limit = limit.map(|it| format!(", limited by {}", it.name())).unwrap_or_default();
     let cached = most(MODES[0]).map(|it| format!("; the page cache {it}")).unwrap_or_default();
@@ -79,7 +79,9 @@ fn table(survey: &Survey, summary: &Summary) -> Table {
     for (load, part) in LOADS {
         for (heading, id) in &FIGURES[..if part == heavier { FIGURES.len() } else { 1 }] {
             let entry = |(acks, mode): &(&str, &str)| {
-                summary.entry(id, mode, &format!("{load}, acks={acks}"))?.short()
+                let entry = summary.entry(id, mode, &format!("{load}, acks={acks}"))?;
+                // There is no room for ranges in every column, and a median seldom needs one.
+                if *id == "p50_ms" { entry.short() } else { entry.value_or_range() }
             };
             add(
                 &format!("at {}", rate_text(survey, part)),
@@ -89,7 +91,7 @@ fn table(survey: &Survey, summary: &Summary) -> Table {
         }
     }
     let most = |(acks, mode): &(&str, &str)| {
-        summary.entry("throughput", mode, "MB/s").filter(|_| *acks == "all")?.short()
+        summary.entry("throughput", mode, "MB/s").filter(|_| *acks == "all")?.value_or_range()
     };
     add("most", "MB/s", rows.iter().map(most).collect());
     let mut above = "";

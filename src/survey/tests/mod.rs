@@ -366,6 +366,23 @@ fn peak(part: Part, cell: usize, per_s: f64) -> Survey {
 }
 
 #[test]
+fn a_noisy_throughput_shows_both_bounds_so_that_it_does_not_read_as_the_lowest() {
+    let mut survey = peak(Part::PeakCached, 0, 1e5);
+    let repeats = &mut survey.results[0].cells[0].repeats;
+    let at = |index: usize| Repeat {
+        contamination: json!({}),
+        achieved_per_s: f64::from(10_000 << index),
+        ..repeats[0].clone()
+    };
+    *repeats = (0..6).map(at).collect();
+    let summary = questions::answer(&survey);
+    let entry = summary.entry("throughput", "page cache", "MB/s").expect("a figure");
+    let (low, high) = entry.estimate().and_then(|it| it.range).expect("a range");
+    let [low, high] = [low, high].map(super::summary::number);
+    assert!(screen_of(&survey).contains(&format!(" {low}-{high}")));
+}
+
+#[test]
 fn a_throughput_that_lacked_cpu_time_has_a_caution() {
     for (key, word) in [("steal_percent", "stolen"), ("cgroup_throttled_us", "throttled")] {
         let mut survey = peak(Part::PeakSynced, 3, 2e4);
