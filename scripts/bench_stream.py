@@ -6,8 +6,8 @@ The load is acks=all on three partitions, without a consumer. The parts are:
   p50   the median at 60 MB/s less half the linger, in the synced modes; 3 rounds of 6 s
   tail  p90 and p99 at 50 MB/s less the linger, in the page cache and with O_DIRECT; 5 of 60 s
 The sides run in turns, and a ratio is the median over the rounds. Except in the page cache, the
-brokers have a retention limit, and warm up until they can recycle segments. A run lasts at least
-as long as its warm-up. Each run is also printed on standard error.
+brokers have a retention limit, and warm up until they can recycle segments. Each run is also
+printed on standard error.
 Use a release build on an idle machine. ACKMARK and DATA set the defaults of those options.
 Exit status: 0 if the first variant meets every target, 1 if it misses one, 2 for bad arguments,
 3 if a run fails.
@@ -77,12 +77,13 @@ class Bench:
     def __init__(self, options: argparse.Namespace, part: Part, mode: str) -> None:
         self.options, self.part, self.mode = options, part, mode
         self.load = f"{mode} " + (f"at {part.mb_per_s} MB/s" if part.mb_per_s else "flat out")
-        # Retention would spare the page cache the write-back that the bare stream has.
+        # The small segments that recycling needs would add syncs that the bare stream lacks.
         self.has_retention = mode != "page-cache"
         filled = SEGMENTS_BEFORE_RECYCLING * PARTITIONS * (options.segment_mib << 20)
         filled_ms = filled // (1_000 * (part.mb_per_s or UNPACED_MB_PER_S))
         self.warmup_ms = options.warmup_ms or 950 + (filled_ms if self.has_retention else 0)
-        self.milliseconds = max(part.milliseconds, self.warmup_ms)
+        # Only with retention may a warm-up be longer than its run.
+        self.milliseconds = max(part.milliseconds, 0 if self.has_retention else self.warmup_ms)
 
     def workload(self) -> str:
         keys: dict[str, object] = {

@@ -81,7 +81,7 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     };
     let mut cluster = Cluster { offsets_topic, ..cluster };
     cluster.set_later_settings(LaterSettings::read(&later)?);
-    let load = load(&source, &raw)?;
+    let load = load(&source, &raw, &cluster)?;
     if load.batch_bytes > cluster.message_bytes_max {
         let problem =
             format!("must be at most cluster.message_bytes_max, {}", cluster.message_bytes_max);
@@ -298,7 +298,11 @@ fn cluster(
 /// With faults failures are expected, so what surely was not appended is sent again. What an idempotent
 /// producer gives up leaves a gap, behind which nothing is appended: it sends all again, and so do those that
 /// it is set against.
-fn load(source: &Source<'_>, workload: &RawWorkload) -> Result<Load, ConfigError> {
+fn load(
+    source: &Source<'_>,
+    workload: &RawWorkload,
+    cluster: &Cluster,
+) -> Result<Load, ConfigError> {
     let raw = &workload.load;
     let has_faults = !workload.fault.is_empty();
     let reader = Reader { source, prefix: "load.", raw };
@@ -323,7 +327,8 @@ fn load(source: &Source<'_>, workload: &RawWorkload) -> Result<Load, ConfigError
         let problem = "must be \"until-acknowledged\" where producers are idempotent".to_owned();
         return Err(reader.clash("retry", shown, "idempotent", problem));
     }
-    if load.warmup > load.duration {
+    // Logs may need longer to reach their retention limit than the run needs to measure them.
+    if load.warmup > load.duration && cluster.retention_bytes.is_none() {
         let [own, other] = [load.warmup, load.duration].map(units::show_duration);
         let problem = format!(
             "the warm-up is longer than the run; must be at most load.duration, which is {other}"

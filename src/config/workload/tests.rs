@@ -39,6 +39,13 @@ fn a_short_run_shortens_the_default_warm_up_only() {
 }
 
 #[test]
+fn a_warm_up_may_outlast_the_run_to_reach_a_retention_limit() {
+    let text = "name = 'n'\ncluster.retention_bytes = '64MiB'\n\
+                load = { duration = '3s', warmup = '10s' }";
+    assert_eq!(read(text).expect("a good workload").load.warmup, Duration::from_secs(10));
+}
+
+#[test]
 fn an_unknown_key_lists_the_known_ones() {
     let error = refusal("name = \"n\"\n[flush]\nmessage = 5");
     assert_eq!(error, "w.toml:3:1: flush.message: no such key; allowed here: messages, interval");

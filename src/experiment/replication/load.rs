@@ -22,7 +22,7 @@ keys! {
     /// How load is made.
     #[derive(Clone, Debug, PartialEq)]
     pub struct Load in "load" {
-        /// Load before measuring starts; at most duration.
+        /// Load before measuring starts; at most duration, except with retention_bytes.
         warmup: Duration = key(Duration::from_millis(500), time());
         /// Warm-up of Apache Kafka's JVMs: load in windows of this length until the p50 of three in
         /// a row agrees within 10 % and the JIT compilers are idle. Defaults to 5s with Kafka.
