@@ -33,8 +33,7 @@ pub(super) struct SegmentSpec {
     /// a sync carries no size change.
     pub(super) keeps_size: bool,
     /// The `direct` mode leaves its appends in the device's cache. Any sync flushes all of that and
-    /// holds up the appends meanwhile, so its rolls do not sync. Nor do those of a `page-cache` log
-    /// that leaves write-back to the kernel.
+    /// holds up the appends meanwhile, so its rolls do not sync.
     pub(super) defers_syncs: bool,
     /// Whether write-back follows the appends closely, so that a seal has little left to sync.
     pub(super) paces_write_back: bool,

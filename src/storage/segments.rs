@@ -231,16 +231,6 @@ impl Segments {
         self.cancel_order();
     }
 
-    /// The log begins to sync its appends. [`Task::SyncNames`] must follow, for the existing files.
-    pub(super) fn stop_deferring_syncs(&mut self) {
-        if std::mem::take(&mut self.spec.defers_syncs)
-            && let Some(order) = self.order.take_if(|order| order.is_pending())
-        {
-            // Its name would not be synced.
-            order.take();
-        }
-    }
-
     fn cancel_order(&self) {
         if let Some(order) = &self.order {
             order.take();

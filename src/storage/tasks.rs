@@ -61,7 +61,7 @@ pub(super) enum Task {
     Sync {
         shared_device: Option<u64>,
     },
-    /// Makes the directory and deferred seals durable, for a log that begins to sync its appends.
+    /// Makes the directory durable, for a log that begins to sync its appends.
     SyncNames,
     Seal(Box<Seal>),
     Truncate(Box<Truncation>),
@@ -198,7 +198,7 @@ impl Executor for LogFiles {
             }
             Task::Sync { shared_device } => self.sync_written(shared_device).map(|()| Done::Synced),
             Task::Confirm(confirmed) => Ok(Done::Confirmed(confirmed)),
-            Task::SyncNames => self.begin_syncing().map(|()| Done::Unblocked),
+            Task::SyncNames => self.sync_names().map(|()| Done::Unblocked),
             Task::Seal(seal) => {
                 let segment = seal.segment;
                 self.deferred.push(*seal);
@@ -267,7 +267,6 @@ impl LogFiles {
         spec: SegmentSpec,
         syncs_names: bool,
     ) -> Result<(), StorageError> {
-        self.spec.defers_syncs = spec.defers_syncs;
         let directory = &self.directory;
         fs::create_dir_all(directory).map_err(StorageError::io("make the directory", directory))?;
         let trailers = spec.trailer_key.map(|key| Trailers { key, from: Some(segment) });
@@ -294,13 +293,6 @@ impl LogFiles {
             device::sync_parent(&self.directory)?;
         }
         Ok(())
-    }
-
-    fn begin_syncing(&mut self) -> Result<(), StorageError> {
-        self.spec.defers_syncs = false;
-        self.seal_deferred()?;
-        self.sync_names()?;
-        self.unsynced_start.take().map_or(Ok(()), |start| log_start::store(&self.directory, start))
     }
 
     fn write(&mut self, segment: Offset, position: u64, data: &[u8]) -> Result<(), StorageError> {

@@ -46,8 +46,7 @@ impl PartitionLog {
             topic_id: self.topic_id,
             segment: segments.active().base_offset,
             spec: segments.spec,
-            syncs_names: self.journaled.is_none()
-                && (self.writes.reaches_device() || segments.spec.defers_syncs),
+            syncs_names: self.journaled.is_none() && self.writes.reaches_device(),
         };
         if segments.background.is_standalone() {
             segments.background.queue.drain().execute(task).inspect_err(|_| {

@@ -453,11 +453,8 @@ impl PartitionLog {
         }
         let was_unsynced = !self.writes.reaches_device();
         self.writes.plan = Plan::new(config);
-        if was_unsynced && self.writes.reaches_device() {
-            self.segments.stop_deferring_syncs();
-            if self.has_files() {
-                self.segments.background.push_barrier(Gate::Open, Task::SyncNames);
-            }
+        if was_unsynced && self.writes.reaches_device() && self.has_files() {
+            self.segments.background.push_barrier(Gate::Open, Task::SyncNames);
         }
         true
     }

@@ -189,14 +189,6 @@ impl Part {
             (Part::Rebuild, Some(need)) => file.rebuild(record, need, modes),
             (Part::Need | Part::OtherModes | Part::Search | Part::Rebuild, None) => {}
         }
-        // Left to the kernel, records would expire under a survey's short retention before they reach
-        // the drive.
-        if record.is_fast()
-            && modes.contains(&MODES[0])
-            && file.keys.contains_key("retention_bytes")
-        {
-            file.set("write_back", "paced");
-        }
         let File { mut keys, fixed, matrix, faults, partitions, threads, warmup_ms, duration } =
             file;
         keys.extend(record.settings.iter().map(|(key, value)| (key.as_str(), value.clone())));

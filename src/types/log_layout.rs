@@ -97,14 +97,9 @@ pub(crate) enum WriteBack {
     AtRoll,
     /// As `AtRoll`, but write-back follows the appends, so that the sync causes no burst.
     Paced,
-    /// When the kernel decides: rolls and retention do not sync.
-    Kernel,
 }
 
 impl WriteBack {
-    pub(crate) const ALL: [(&str, WriteBack); 3] = [
-        ("at-roll", WriteBack::AtRoll),
-        ("paced", WriteBack::Paced),
-        ("kernel", WriteBack::Kernel),
-    ];
+    pub(crate) const ALL: [(&str, WriteBack); 2] =
+        [("at-roll", WriteBack::AtRoll), ("paced", WriteBack::Paced)];
 }

@@ -47,8 +47,8 @@ keys! {
         /// A bounded commit group is one write of about 1 MiB at most. A whole one takes a
         /// partition's backlog, and under fsync the helper thread also makes its writes.
         group_commit: GroupCommit = key(GroupCommit::Bounded, choice(&GroupCommit::ALL));
-        /// When page-cache segments go to the device: with a sync at their roll, as in Kafka; paced
-        /// behind the appends before that sync; or when the kernel decides.
+        /// When page-cache segments go to the device: with a sync at their roll, as in Kafka, or
+        /// paced behind the appends before that sync.
         write_back: WriteBack = key(WriteBack::AtRoll, choice(&WriteBack::ALL));
     }
     besides {

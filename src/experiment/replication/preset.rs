@@ -14,7 +14,7 @@ const FAST: &[(&str, &str, Modes)] = &[
     ("fetch_depth", "64", ALL),
     ("segment_preparation", "recycle", ALL),
     ("group_commit", "whole", ALL),
-    ("write_back", "kernel", |mode| mode == DurabilityMode::PageCache),
+    ("write_back", "paced", |mode| mode == DurabilityMode::PageCache),
 ];
 
 type Modes = fn(DurabilityMode) -> bool;

@@ -213,11 +213,11 @@ impl ShardStorage {
                 *self.started.direct_block_bytes.insert(checked)
             }
         };
-        let write_back = (mode == DurabilityMode::PageCache).then_some(self.config.write_back);
         Ok(SegmentSpec {
             allocation_bytes_min: FIRST_ALLOCATION_BYTES,
-            defers_syncs: mode == DurabilityMode::Direct || write_back == Some(WriteBack::Kernel),
-            paces_write_back: write_back == Some(WriteBack::Paced),
+            defers_syncs: mode == DurabilityMode::Direct,
+            paces_write_back: mode == DurabilityMode::PageCache
+                && self.config.write_back == WriteBack::Paced,
             trailer_key: recycles.then(Key::random),
             ..segment_spec(config, preparation, block_bytes)
         })

@@ -60,7 +60,7 @@ enum Variant {
     Plain,
     SharesSyncs,
     Recycles,
-    /// Whole groups on any route, in recycled files or not, and no sync at a page-cache roll.
+    /// Whole groups on any route, in recycled files or not, with paced write-back.
     Fast,
 }
 
@@ -79,7 +79,7 @@ impl History {
         settings.shards = random.random_range(1..3);
         if self.variant == Variant::Fast {
             settings.storage.group_commit = GroupCommit::Whole;
-            settings.storage.write_back = WriteBack::Kernel;
+            settings.storage.write_back = WriteBack::Paced;
             settings.log.commit_route = *commit_routes(mode)[..2].choose(random).unwrap();
         }
         settings

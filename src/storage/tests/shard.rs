@@ -10,8 +10,7 @@ use super::rig::{Rig, Settings};
 use crate::storage::segment::{list_names, list_segments, segment_path};
 use crate::storage::{StorageError, StoredBatches, check_versions};
 use crate::types::{
-    DurabilityMode, KnownProducer, LeaderEpoch, LogLayout, Offset, Preparation, ProducerId,
-    TopicId, WriteBack,
+    DurabilityMode, KnownProducer, LeaderEpoch, LogLayout, Offset, ProducerId, TopicId,
 };
 
 pub(super) const EPOCH: LeaderEpoch = LeaderEpoch(0);
@@ -276,21 +275,8 @@ fn rolls_of_the_direct_mode_do_not_flush_the_device() {
 
 #[test]
 fn retention_of_the_direct_mode_does_not_flush_the_device_and_leaves_no_hole() {
-    check_retention_without_syncs(Settings::small(DurabilityMode::Direct, LogLayout::Segments));
-}
-
-#[test]
-fn a_log_that_leaves_write_back_to_the_kernel_does_not_sync_and_leaves_no_hole() {
-    for preparation in [Preparation::Growing, Preparation::Recycle] {
-        let mut settings = Settings::small(DurabilityMode::PageCache, LogLayout::Segments);
-        settings.storage.preparation = Some(preparation);
-        settings.storage.write_back = WriteBack::Kernel;
-        check_retention_without_syncs(settings);
-    }
-}
-
-fn check_retention_without_syncs(settings: Settings) {
-    let Some(root) = directory(settings.log.durability) else { return };
+    let Some(root) = directory(DurabilityMode::Direct) else { return };
+    let settings = Settings::small(DurabilityMode::Direct, LogLayout::Segments);
     let mut rig = Rig::start(root.path(), &settings);
     let mut written = fill(&mut rig, 1);
     let bytes_per_batch = written.len();
@@ -316,7 +302,7 @@ fn check_retention_without_syncs(settings: Settings) {
     };
     assert_eq!(recover(root.path()), [26, 44], "a killed process loses nothing");
     for image in images {
-        let root = directory(settings.log.durability).unwrap();
+        let root = directory(DurabilityMode::Direct).unwrap();
         image.write_to(root.path());
         let [start, _] = recover(root.path());
         assert!([0, 6, 14, 26].contains(&start), "{start}");

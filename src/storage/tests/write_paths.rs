@@ -110,10 +110,10 @@ fn only_paced_write_back_gives_the_background_threads_work_between_rolls() {
 }
 
 #[test]
-fn a_topic_that_begins_to_flush_makes_up_for_the_syncs_that_its_rolls_left_out() {
+fn a_recycling_topic_that_begins_to_flush_keeps_its_earlier_records() {
     let mut settings = one_log(DurabilityMode::PageCache);
     settings.storage.preparation = Some(Preparation::Recycle);
-    settings.storage.write_back = WriteBack::Kernel;
+    settings.storage.write_back = WriteBack::Paced;
     let flushing = config(DurabilityMode::PageCacheFlush(Flush { messages: 1, ..FLUSH }));
     for (before, start) in [(0, 0), (4, 6), (10, 6)] {
         let root = directory(DurabilityMode::PageCache).unwrap();
