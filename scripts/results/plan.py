@@ -30,6 +30,7 @@ LATENCIES: dict[str, Json] = {
 # These repeat their events within one run. The gate does not close while one broker is away.
 EVENTS: dict[str, Json] = {
     "experiments/isr-events-1-followers": {},
+    "experiments/isr-events-2-partitions": {"hwm_gate": ["kip966"]},
     "experiments/isr-events-3-failover": {"hwm_gate": ["kip966"], "durability": ["fsync"]},
     "experiments/isr-events-4-distance": {"durability": ["fsync"]},
     "vs-kafka/followers": {},
@@ -132,6 +133,9 @@ def steps() -> list[Step]:
     return [
         Step(SURVEY, SURVEY_SECONDS + 10),
         Step("experiments/request", 150, command=("scripts/bench_request.py",)),
+        Step(
+            "experiments/stream", 540, command=("scripts/bench_stream.py", "--only", "max", "p50")
+        ),
         *(workload_step(file) for file in files(*COUNTS)),
         *(
             workload_step(WORKLOADS / f"{name}.toml", matrix, REPEATS_MIN)
