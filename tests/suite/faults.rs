@@ -342,6 +342,19 @@ fn a_broker_that_cannot_write_ends_loudly_and_acknowledges_nothing_more() {
     assert!(check.acknowledged > due_by(&events[1]) + 300, "another leader went on: {check:?}");
 }
 
+/// The page cache meets no failing sync, so the broker runs on until it is restarted after the load.
+#[test]
+fn a_broker_that_is_restarted_after_the_load_is_read_back() {
+    let ended = run("[load]\nwarmup = '100ms'\nduration = '1s'\nrepeats = 1\n\
+                     [matrix]\nrate = ['500/s']\ndurability = ['page-cache']\n\
+                     [[fault]]\nkind = 'sync-error'\ntarget = 'broker-3'\nat = '100ms'\n");
+    let result = ended.result();
+    let events = events(&result, &[("sync-error", 100)]);
+    assert!(events[0].what.contains("was killed"), "{events:?}");
+    let check = result.cells[0].repeats[0].check.as_ref().expect("every replica was read back");
+    assert_eq!(check.violations, [""; 0]);
+}
+
 /// Leader and follower are killed while the follower syncs, and the follower, without what it had
 /// in memory, leads next. Had it acknowledged its log's end, or the leader its fetch offset, records
 /// would be lost: those of the time since its last sync.

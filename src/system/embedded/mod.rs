@@ -364,7 +364,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until every broker listens and is unfenced, as one of them sees it.
+    /// Waits until every running node listens, and every broker is unfenced as one of them sees it.
     ///
     /// # Errors
     /// [`ChildError`] if a node ended; [`ClusterError::Incomplete`] after `patience`.
@@ -373,8 +373,11 @@ impl Cluster {
         loop {
             self.look()?;
             self.check_running()?;
-            let seen = self.ask(None).map_or(0, |seen| seen.brokers.len());
-            if seen == self.brokers.len() {
+            // A broker that was restarted within its session still looks unfenced.
+            let listening = self.brokers.iter().filter_map(Member::address).count();
+            let seen = self.ask(None).map_or(0, |seen| seen.brokers.len()).min(listening);
+            let is_starting = |it: &Member| it.is_up() && it.address().is_none();
+            if seen == self.brokers.len() && !self.controllers.iter().any(is_starting) {
                 return Ok(());
             }
             if Instant::now() > deadline {
