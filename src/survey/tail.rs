@@ -17,6 +17,8 @@ const ERROR: f64 = 0.05;
 const DROPPED_MAX: usize = 3;
 /// The ends of a quantile's range are searched in steps of this factor.
 const STEP: f64 = 1.03;
+/// Every second survey meets a longer stall than this one did. Ranges allow for this factor.
+const UNSEEN_STALL_FACTOR: f64 = 2.0;
 /// No workload runs longer, whatever a stored result claims.
 const SECONDS_MAX: u64 = 86_400;
 
@@ -78,14 +80,14 @@ impl<'a> Tail<'a> {
         self.estimate(quantile, 1.0, 0.0)
     }
 
-    /// The quantile in ms, with the range in which to expect another run's. That run may meet a
-    /// stall of `stall_ms` that this one did not.
+    /// The quantile in ms, with the range in which to expect another run's. `stall_ms` is the
+    /// longest stall that any run on this drive met.
     pub(super) fn predicted(&self, quantile: f64, stall_ms: f64) -> Option<Estimate> {
         let late_ms = (1.0 - quantile) * self.length_s * 1e3;
         let takes_several_stalls = late_ms > 2.0 * stall_ms.max(self.worst_ms());
         let observed = takes_several_stalls.then(|| self.by_seconds(quantile)).flatten();
         // Half the length has twice the variance: that of this run and of the other.
-        observed.or_else(|| self.estimate(quantile, 0.5, stall_ms))
+        observed.or_else(|| self.estimate(quantile, 0.5, UNSEEN_STALL_FACTOR * stall_ms))
     }
 
     /// Takes the range from how much the late share differs between the seconds. Lateness that

@@ -183,6 +183,18 @@ fn the_range_of_a_p90_is_narrow_and_holds_the_next_runs() {
 }
 
 #[test]
+fn the_range_of_a_p99_allows_for_a_longer_stall_than_any_so_far() {
+    let mut survey = verdict("fsync", 0, 1);
+    let cell = &mut survey.results[0].cells[0];
+    let mut p99 = |stall_ms| {
+        fill(cell, &[0, 0, 0, 0, stall_ms, 0, 0, 0, 0]);
+        Tail::of(cell).and_then(|it| it.predicted(0.99, 100.0)).expect("a p99")
+    };
+    let ((_, high), next) = (p99(0).range.expect("a range"), p99(180).median);
+    assert!((next..200.0).contains(&high), "{high} against {next}");
+}
+
+#[test]
 fn a_backlog_that_grows_fails_and_a_stall_at_the_end_does_not() {
     let behind = |records: fn(u64) -> u64| {
         let mut survey = verdict("fsync", 0, 1);
