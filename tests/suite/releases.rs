@@ -73,17 +73,38 @@ fn unpack(release: &str, name: &str) -> TempDir {
     folder
 }
 
-struct Upgraded(LocalCluster);
+/// Prints the node logs in a folder if the test fails.
+struct NodeLogs(PathBuf);
+
+impl Drop for NodeLogs {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            for log in with_extension(&self.0, "log") {
+                println!("{}:\n{}", log.display(), fs::read_to_string(&log).unwrap_or_default());
+            }
+        }
+    }
+}
+
+struct Upgraded {
+    local: LocalCluster,
+    _logs: NodeLogs,
+}
 
 impl Upgraded {
     fn start(folder: &TempDir) -> Upgraded {
         let (executable, folder) = (env!("CARGO_BIN_EXE_ackmark").into(), folder.path().into());
         let plan = Plan { executable, folder, brokers: 3, controllers: 1, port: 0 };
-        Upgraded(LocalCluster::start(&plan).unwrap())
+        Upgraded { local: LocalCluster::start(&plan).unwrap(), _logs: NodeLogs(plan.folder) }
     }
 
     fn broker(&self, id: i64) -> SocketAddr {
-        self.0.nodes().iter().find(|node| node.name() == format!("broker-{id}")).unwrap().address
+        self.local
+            .nodes()
+            .iter()
+            .find(|node| node.name() == format!("broker-{id}"))
+            .unwrap()
+            .address
     }
 
     fn ask(&self, command: &str) -> Option<Value> {
@@ -153,7 +174,7 @@ fn a_stopped_cluster_of_every_release_serves_every_record() {
                 let cluster = Upgraded::start(&folder);
                 cluster.assert_whole(start);
                 cluster.assert_committed_offset(release);
-                assert_eq!(cluster.0.stop(), Vec::<String>::new());
+                assert_eq!(cluster.local.stop(), Vec::<String>::new());
             }
         }
     }
@@ -198,7 +219,7 @@ fn journals_and_log_starts_of_every_release_are_taken_over() {
                 let expired = fetch(leader, topic, PartitionId(0), Offset(start - 1));
                 assert!(*start > 0 && expired.is_none(), "{topic}");
             }
-            assert_eq!(cluster.0.stop(), Vec::<String>::new());
+            assert_eq!(cluster.local.stop(), Vec::<String>::new());
         }
     }
 }
@@ -231,10 +252,10 @@ fn journaled_logs_are_whole_after_they_change_their_shard() {
                 assert!(String::from_utf8_lossy(&read.records.concat()).contains(&value(offset)));
             }
         }
-        for node in cluster.0.nodes().iter().filter(|_| is_killed) {
+        for node in cluster.local.nodes().iter().filter(|_| is_killed) {
             kill_process(Pid::from_raw(node.pid() as i32).unwrap(), Signal::KILL).unwrap();
         }
-        let complaints = cluster.0.stop();
+        let complaints = cluster.local.stop();
         assert!(is_killed || complaints.is_empty(), "{complaints:?}");
     }
 }
