@@ -56,6 +56,7 @@ impl<P: ShardEnv> Host<P> {
             }
             Message::Metadata(records) => {
                 self.roles.apply(cx!(self, io), &mut self.replicas, &records);
+                self.following.close_moved(cx!(self, io));
                 self.groups.follow_roles(cx!(self, io), &self.replicas);
             }
             Message::Ask(part, PartitionRequest::Group(id, request)) => {

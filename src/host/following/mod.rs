@@ -18,6 +18,7 @@ mod response;
 mod stream;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use self::fetch::{BatchLists, FetchLimits, FetchWriter};
@@ -57,6 +58,8 @@ enum InFlight {
 /// The connection to one leader.
 struct Fetcher {
     link: Link,
+    /// Where it connected to, until it closes that connection because the leader has moved.
+    address: Option<SocketAddr>,
     /// Oldest first, which is the order of the responses.
     in_flight: VecDeque<InFlight>,
     session: FetchSessionHandler<FollowerFetch>,
@@ -87,6 +90,19 @@ impl Following {
 
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         self.deadline
+    }
+
+    /// Closes the connections to leaders that have registered another address. The old one may be
+    /// silent for ever, or belong to another broker by now.
+    pub(super) fn close_moved<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
+        for (&leader, fetcher) in &mut self.by_leader {
+            if let Some(connection) = fetcher.connection()
+                && let Some(current) = cx.shard.address_of(leader)
+                && fetcher.address.take_if(|address| *address != current).is_some()
+            {
+                cx.io.close(connection);
+            }
+        }
     }
 
     /// Sends the requests that the replicas have for their leaders, connecting if necessary.
@@ -125,6 +141,7 @@ impl Fetcher {
     fn new() -> Fetcher {
         Fetcher {
             link: Link::Down { retry_at: MonotonicTime::ZERO },
+            address: None,
             in_flight: VecDeque::new(),
             session: FetchSessionHandler::default(),
             streaming: Streaming::Undecided,
@@ -156,6 +173,7 @@ impl Fetcher {
             return Some(retry_at);
         };
         self.link = Link::Connecting(cx.io.connect(address));
+        self.address = Some(address);
         None
     }
 

@@ -5,6 +5,7 @@ mod cold_reads;
 mod kafka_parity;
 mod leader_offsets;
 mod limits;
+mod moved_leader;
 mod snapshots;
 mod streams;
 
