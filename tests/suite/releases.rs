@@ -80,7 +80,7 @@ impl Drop for NodeLogs {
     fn drop(&mut self) {
         if std::thread::panicking() {
             for log in with_extension(&self.0, "log") {
-                println!("{}:\n{}", log.display(), fs::read_to_string(&log).unwrap_or_default());
+                eprintln!("{}:\n{}", log.display(), fs::read_to_string(&log).unwrap_or_default());
             }
         }
     }
