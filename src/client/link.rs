@@ -55,6 +55,7 @@ enum State<C> {
 #[derive(Debug)]
 pub struct Link<C = ConnectionId> {
     address: SocketAddr,
+    dialled: SocketAddr,
     /// Set on all links of an event loop or on none: the engine keeps the last one it was given.
     tls: AssertUnwindSafe<Option<Tls>>,
     state: State<C>,
@@ -74,7 +75,8 @@ impl<C: Copy + PartialEq> Link<C> {
         tls: Option<Tls>,
     ) -> Link<C> {
         let state = State::Down { retry_at: MonotonicTime::ZERO };
-        let mut link = Link { address, tls: AssertUnwindSafe(tls), state, next_correlation_id: 0 };
+        let tls = AssertUnwindSafe(tls);
+        let mut link = Link { address, dialled: address, tls, state, next_correlation_id: 0 };
         link.reopen_if_due(dial, MonotonicTime::ZERO);
         link
     }
@@ -89,11 +91,21 @@ impl<C: Copy + PartialEq> Link<C> {
         self.address
     }
 
+    /// The address of the latest connection, which a redirection does not change.
+    pub(crate) fn dialled(&self) -> SocketAddr {
+        self.dialled
+    }
+
     /// Whether `connection` is this link's present one.
     pub fn owns(&self, connection: C) -> bool {
+        self.connection() == Some(connection)
+    }
+
+    /// The connection, established or not.
+    pub(crate) fn connection(&self) -> Option<C> {
         match self.state {
-            State::Connecting(own) | State::Up(own) => own == connection,
-            State::Down { .. } => false,
+            State::Connecting(connection) | State::Up(connection) => Some(connection),
+            State::Down { .. } => None,
         }
     }
 
@@ -143,6 +155,7 @@ impl<C: Copy + PartialEq> Link<C> {
     /// Reopens if the pause is over.
     pub fn reopen_if_due(&mut self, dial: &mut (impl Dial<C> + ?Sized), now: MonotonicTime) {
         if self.reopen_at().is_some_and(|at| at <= now) {
+            self.dialled = self.address;
             self.state = State::Connecting(match &*self.tls {
                 Some(tls) => dial.dial_encrypted(self.address, tls),
                 None => dial.dial(self.address),

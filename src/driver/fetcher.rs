@@ -98,7 +98,7 @@ impl Fetchers {
             let Some(address) = view.address_of(leader) else { continue };
             match self.fetchers.iter_mut().find(|fetcher| fetcher.broker == leader) {
                 Some(fetcher) => {
-                    view.redirect(&mut fetcher.link, leader, address);
+                    view.redirect(io, &mut fetcher.link, leader, address);
                     fetcher.partitions.push(partition);
                 }
                 None => self.fetchers.push(Fetcher {

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use kafka_protocol::messages::MetadataResponse;
 use uuid::Uuid;
 
-use crate::client::link::Link;
+use crate::client::link::{Dial, Link};
 use crate::driver::address::resolve;
 use crate::driver::error::DriverError;
 use crate::driver::messages::Versions;
@@ -80,7 +80,23 @@ impl View {
     }
 
     /// Has `link` reconnect to `broker` at `address`.
-    pub fn redirect(&self, link: &mut Link, broker: BrokerId, address: SocketAddr) {
+    ///
+    /// An open connection stays, because a name may have several addresses, unless another broker
+    /// has taken the old one and would refuse every request. With TLS, brokers may share addresses.
+    pub fn redirect<C: Copy + PartialEq>(
+        &self,
+        dial: &mut (impl Dial<C> + ?Sized),
+        link: &mut Link<C>,
+        broker: BrokerId,
+        address: SocketAddr,
+    ) {
+        if let Some(connection) = link.connection()
+            && link.dialled() != address
+            && self.tls.is_empty()
+            && self.brokers.iter().any(|&(_, other)| other == link.dialled())
+        {
+            dial.hang_up(connection);
+        }
         link.moved_to(address);
         link.set_tls(self.tls.get(&broker).cloned());
     }
@@ -88,5 +104,38 @@ impl View {
     /// Where a broker listens.
     pub fn address_of(&self, broker: BrokerId) -> Option<SocketAddr> {
         self.brokers.iter().find(|(id, _)| *id == broker).map(|(_, address)| *address)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The closed connections, each named by its port.
+    struct Closed(Vec<u16>);
+
+    impl Dial<u16> for Closed {
+        fn dial(&mut self, address: SocketAddr) -> u16 {
+            address.port()
+        }
+
+        fn hang_up(&mut self, connection: u16) {
+            self.0.push(connection);
+        }
+    }
+
+    #[test]
+    fn a_connection_is_closed_once_another_broker_has_its_address() {
+        let at = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
+        let versions = Versions { produce: 9, fetch: 12 };
+        let mut view = View::of(&MetadataResponse::default(), 0, versions).unwrap();
+        let mut closed = Closed(Vec::new());
+        let mut link = Link::open(&mut closed, at(1));
+        link.on_connected();
+        for (own, other, expected) in [(1, 2, &[][..]), (3, 2, &[]), (3, 1, &[1])] {
+            view.brokers = vec![(BrokerId(1), at(own)), (BrokerId(2), at(other))];
+            view.redirect(&mut closed, &mut link, BrokerId(1), at(own));
+            assert_eq!((&closed.0[..], link.address()), (expected, at(own)));
+        }
     }
 }

@@ -45,7 +45,7 @@ impl Producers {
                 self.producers.extend((0..count).map(open));
             }
             for producer in &mut self.producers[first..first + count] {
-                view.redirect(&mut producer.link, leader, address);
+                view.redirect(io, &mut producer.link, leader, address);
                 producer.has_partitions = true;
             }
             for (rank, &(index, previous)) in led.iter().enumerate() {
