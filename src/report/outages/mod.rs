@@ -111,10 +111,13 @@ fn conditions(result: &RunResult, cell: &Cell) -> String {
     let time = |value: &str, name: &str| (value != "0s").then(|| format!("{name} {value}"));
     let voters = workload.cluster.get("controllers").and_then(|it| it.as_u64());
     let compat = workload.election.get("compat").and_then(|it| it.as_str());
+    // A refusal hits a whole batch, so the linger decides how many records are refused.
+    let linger = workload.load.get("linger").and_then(|it| it.as_str());
     let always = [
         Some(factors.durability.clone()),
         cell.rate.asked_per_s.map(|it| format!("{} records/s", numbers::count(it))),
         (factors.partitions > 1).then(|| format!("{} partitions", factors.partitions)),
+        linger.and_then(|it| time(it, "producer linger")),
         time(setting("replica_lag_time_max"), "lag limit"),
         voters.filter(|it| *it > 1).map(|it| format!("{it} voters")),
         time(setting("metadata_append_linger"), "controller linger"),
@@ -227,6 +230,7 @@ mod tests {
     fn a_row_joins_the_medians_of_both_acks_and_marks_lower_bounds() {
         let mut result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
         assert!(section(&[&result]).is_empty());
+        result.workload.load.insert("linger".to_owned(), "5ms".into());
         let cell = |(acks, gate, recovered): (&str, &str, bool)| {
             let held = |ms: u64| {
                 let (held_ns, timeline_us) = (ms * 1_000_000, vec![1, 2]);
@@ -254,6 +258,7 @@ mod tests {
         let words = Vec::from_iter(text(&blocks, WIDTH).split_whitespace()).join(" ");
         for phrase in [
             "One follower stops, back after 400 ms (median of 3): ",
+            "producer linger 5ms",
             "KIP-966 0 251 251 250 251 251 7 0 0 0 0 1.3 0",
             "no gate - - - >=250 >=251 >=251 7",
         ] {
