@@ -331,7 +331,8 @@ fn load(
     if load.warmup > load.duration && cluster.retention_bytes.is_none() {
         let [own, other] = [load.warmup, load.duration].map(units::show_duration);
         let problem = format!(
-            "the warm-up is longer than the run; must be at most load.duration, which is {other}"
+            "the warm-up is longer than the run; must be at most load.duration, which is {other}, \
+             unless cluster.retention_bytes is set"
         );
         return Err(reader.clash("warmup", own, "duration", problem));
     }

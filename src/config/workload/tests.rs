@@ -34,7 +34,7 @@ fn a_short_run_shortens_the_default_warm_up_only() {
     assert_eq!(
         error,
         "w.toml:4:10: load.warmup = \"1s\": the warm-up is longer than the run; must be at most \
-         load.duration, which is 100ms"
+         load.duration, which is 100ms, unless cluster.retention_bytes is set"
     );
 }
 
