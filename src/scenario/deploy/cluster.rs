@@ -98,13 +98,13 @@ impl<'a> Run<'a> {
                 Err(_) => HostRequest::Remove { prefix },
             });
         }
-        if outcome.is_ok() {
-            let more = plan.settings.more_data_dirs.iter().map(|it| mirrored(&folder, it));
-            for folder in more.chain([folder.clone()]) {
+        let more = plan.settings.more_data_dirs.iter().map(|it| mirrored(&folder, it));
+        for folder in more.chain([folder.clone()]) {
+            if outcome.is_ok() {
                 let _ = write_back(&folder).and_then(|()| drop_cached(&folder));
-                if self.slices.is_none() {
-                    self.stopped_folders.push(folder);
-                }
+            }
+            if self.slices.is_none() {
+                self.stopped_folders.push(folder);
             }
         }
         outcome
@@ -154,6 +154,10 @@ impl<'a> Run<'a> {
         let driver_threads =
             load.threads + (load.subscriptions.saturating_sub(1) + drains).div_ceil(2);
         let cluster = rested.map_or_else(|| Cluster::start_beside(plan, driver_threads), Ok)?;
+        if block.system == SystemKind::Kafka {
+            let brokers = cluster.brokers().iter();
+            self.deleted_logs.data_dirs = brokers.map(|it| cluster.data_dir(it.id)).collect();
+        }
         let standing = RunningCluster {
             folder: cluster.folder().to_owned(),
             system: System::Embedded(cluster),
@@ -194,15 +198,18 @@ impl<'a> Run<'a> {
     }
 
     /// Makes room for `bytes`. Deleting files can stall the disk during the next cell, so the files
-    /// of stopped clusters stay until their space is needed or the run ends.
+    /// of stopped clusters and deleted topics stay until their space is needed or the run ends.
     pub(crate) fn make_room(&mut self, bytes: u64) -> Result<(), UnfitError> {
         let Deployment::Managed { launch, hosts, .. } = self.deployment else {
             return Ok(());
         };
         let workload = &self.settings.workload;
-        if !self.stopped_folders.is_empty()
-            && space::require((launch, hosts), workload, bytes).is_err()
+        // The size of an unpaced load is a guess, but Kafka's next will be like its earlier ones.
+        let deleted_bytes = self.deleted_logs.bytes();
+        if (deleted_bytes > 0 || !self.stopped_folders.is_empty())
+            && space::require((launch, hosts), workload, bytes.max(deleted_bytes)).is_err()
         {
+            self.deleted_logs.free();
             for folder in self.stopped_folders.drain(..) {
                 // If a removal fails, the space check below reports it.
                 let _ = hosts.map(|hosts| hosts.remove(&folder));

@@ -27,7 +27,7 @@ use crate::driver::error::DriverError;
 use crate::driver::spec::CellSpec;
 use crate::driver::standing_topic::StandingTopic;
 use crate::environment::cpu::topology::Affinities;
-use crate::environment::{DeviceCounters, ProcessUse};
+use crate::environment::{DeviceCounters, ProcessUse, drop_cached, write_back};
 use crate::measure::clocks::ClockHistory;
 use crate::measure::histogram::PERCENTILES;
 use crate::results::clocks::Link;
@@ -46,6 +46,7 @@ use self::slices::Slices;
 use self::steady::Judge;
 use super::audit;
 use super::audit::replica_log::Logs;
+use super::deploy::deleted_logs::DeletedLogs;
 use super::deploy::deployment::Deployment;
 use super::inject::LoadOutcome;
 use super::observe::cpu_use::CpuUse;
@@ -75,6 +76,7 @@ pub(crate) struct Run<'a> {
     pub(crate) rest: Rest,
     /// The folders of stopped clusters, which have not been deleted yet.
     pub(crate) stopped_folders: Vec<PathBuf>,
+    pub(crate) deleted_logs: DeletedLogs,
     /// Set if the run is one repeat of a session.
     pub(crate) slices: Option<&'a mut Slices>,
 }
@@ -95,6 +97,7 @@ impl<'a> Run<'a> {
             measurements,
             rest: Rest::default(),
             stopped_folders: Vec::new(),
+            deleted_logs: DeletedLogs::default(),
             slices: None,
         }
     }
@@ -400,6 +403,12 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         if !self.run.is_stopped() && !addresses.any(delete) {
             let words = format!("topic {topic} was not deleted, and may slow later cells");
             self.run.measurements.warnings.push(words);
+        }
+        if cluster.system() == SystemKind::Kafka && !self.run.is_stopped() {
+            // As after a cluster of ackmark, the next load finds the page cache free.
+            for directory in &self.run.deleted_logs.data_dirs {
+                let _ = write_back(directory).and_then(|()| drop_cached(directory));
+            }
         }
     }
 }

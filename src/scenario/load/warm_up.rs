@@ -98,6 +98,8 @@ impl BlockRun<'_, '_> {
         let duration = workload.load.level_window;
         let spec = CellSpec { topic, warmup: WINDOW_WARMUP, duration, ..spec };
         let spec = self.fit(spec, cell.durability);
+        // A lack of space is reported before the cell that needs it.
+        let _ = self.run.make_room(2 * workload.planned_cell_bytes(cell));
         let driven = self.drive(&spec);
         self.delete_finished_topic(&spec.topic);
         match driven {
