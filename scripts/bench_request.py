@@ -63,8 +63,13 @@ class Row:
         ours = number(statistics.median(self.ours))
         against = ["", ""]
         if self.reference is not None:
-            against = [number(statistics.median(self.reference)), f"{self.value():.2f}"]
+            against = [number(statistics.median(self.reference)), self.ratio()]
         return line(self.name, ours, *against, self.bound(), "met" if self.is_met() else "MISSED")
+
+    def ratio(self) -> str:
+        """The value, with more digits if a miss would be rounded to the target."""
+        is_close = not self.is_met() and round(self.value(), 2) == self.target
+        return f"{self.value():.{4 if is_close else 2}f}"
 
     def bound(self) -> str:
         return f"{'>=' if self.at_least else '<='} {self.target}"
