@@ -17,6 +17,7 @@ CAVEATS = {
 }
 # What an experiment that takes the partition offline is bound to observe.
 OUTAGE = ("rate", "consumer", "followers")
+NANOSECONDS = {"ns": 1, "us": 1e3, "ms": 1e6, "s": 1e9}
 # By `hwm_gate` and `isr_wait`.
 RULES = {
     ("kip966", "controller"): "KIP-966",
@@ -263,7 +264,7 @@ def comparison(result: Json, report: str) -> Rows:
         pair = (it for key, it in cells.items() if re.sub(" (ackmark|kafka)", "", key) == name)
         title = f"`{name}`" + " (partial)" * any(it["status"] != "complete" for it in pair)
         for figure, ours, theirs, ratio, remark in lines:
-            if not (re.fullmatch(r"ack p(50|99)|records.*", figure) or kafka_wins(figure, ratio)):
+            if not (re.fullmatch(r"ack p(50|99)|records.*", figure) or is_shorter(theirs, ours)):
                 continue
             shown = remark.removeprefix("no ratio: ").split(":")[0]
             yield {
@@ -276,7 +277,8 @@ def comparison(result: Json, report: str) -> Rows:
             title = ""
 
 
-def kafka_wins(figure: str, ratio: str) -> bool:
-    if ratio == "-":
-        return False
-    return float(ratio) > 1 if figure.startswith("records") else float(ratio) < 1
+def is_shorter(first: str, second: str) -> bool:
+    """Whether both are latencies as a report prints them, and the first is the shorter."""
+    matches = (re.fullmatch(r"([\d.]+) ([num]?s)", it) for it in (first, second))
+    times = [float(it[1]) * NANOSECONDS[it[2]] for it in matches if it]
+    return len(times) == 2 and times[0] < times[1]

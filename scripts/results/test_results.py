@@ -83,6 +83,11 @@ class Results(unittest.TestCase):
         self.assertEqual(median({"p99.9": 1e6}, {"p99.9": 2e6}, {"p99": 3e6}), 2)
         self.assertIsNone(median({"p99.9": 1e6}, {"p99.9": 2e6}, {"p99": 1e6}))
 
+    def test_a_missed_target_is_not_rounded_to_a_met_one(self) -> None:
+        row = runpy.run_path(str(ROOT / "scripts/bench_request.py"))["Row"]
+        self.assertRegex(str(row("", [898], [1000], 0.9, True)), r" 0\.8980 .*MISSED")
+        self.assertRegex(str(row("", [902], [1000], 0.9, True)), r" 0\.90 .*met")
+
     def test_every_step_has_a_result_of_a_clean_release_build(self) -> None:
         latest = max(int(it.name[1:]) for it in ROOT.glob("fixtures/results/v*"))
         for step in plan.steps():
@@ -93,6 +98,7 @@ class Results(unittest.TestCase):
                     self.assertRegex(result["tool"]["commit"], r"^[0-9a-f]{12}$")
                     self.assertEqual(result["tool"]["build"], "release")
                     self.assertEqual(result["schema_version"], latest)
+                    self.assertEqual(result["status"], "complete")
                 else:
                     self.assertRegex((folder / OUTPUT).read_text(), r"^ackmark \S+ \([0-9a-f]+\)")
 
@@ -104,6 +110,7 @@ class Results(unittest.TestCase):
             "              ack p99       1 ms  9 ms     -  no ratio: Kafka saturated\n"
             "              ack p99.9     8 ms  4 ms  0.50  too few repeats: 0.4, 0.6\n"
             "              consumed p50  1 ms  2 ms     -  no ratio: one repeat\n"
+            "              consumed p99   1 s  2 ms     -  no ratio: both saturated\n"
         )
         self.assertEqual(
             [list(row.values()) for row in rows.comparison({"cells": cells}, report)],
@@ -111,6 +118,7 @@ class Results(unittest.TestCase):
                 ["`acks=all 5/s`", "ack p50", "1 ms", "2 ms", "2.00 (1.5 to 2.5)"],
                 ["", "ack p99", "1 ms", "9 ms", "Kafka saturated"],
                 ["", "ack p99.9", "8 ms", "4 ms", "too few repeats"],
+                ["", "consumed p99", "1 s", "2 ms", "both saturated"],
             ],
         )
 
