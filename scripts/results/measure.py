@@ -167,7 +167,8 @@ def run_survey(options: argparse.Namespace, out: Path) -> int:
         raise NotMeasured(f"ackmark ended with status {status}")
     charts = out.parent / "charts.html"
     charts.write_text(pages[0].read_text().replace("</head>", f"{CHARTS_ONLY}</head>", 1))
-    pages[0].parent.rename(out / SURVEY_FOLDER)
+    # A survey refers to the results of its workloads, which are stored beside it.
+    (out.parent / "run").rename(out / SURVEY_FOLDER)
     browser = [options.chromium, *BROWSER_FLAGS, f"--user-data-dir={out.parent}/browser"]
     browser += [f"--screenshot={out / PICTURE}", charts.as_uri()]
     subprocess.run(browser, capture_output=True, check=True)

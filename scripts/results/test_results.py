@@ -131,6 +131,17 @@ class Results(unittest.TestCase):
         self.assertIn("```text\n  a\nb\n```\n\nA CPU, commit 0123456.\n", readme)
         self.assertIn("](results/published/experiments/survey/survey.png)", readme)
 
+    def test_a_staged_survey_keeps_the_results_of_its_workloads(self) -> None:
+        names = ("survey/now/survey.html", "survey-light/now/result.json")
+        out = self.folder / "out"
+        for file in (out / PICTURE, *(self.folder / "run" / it for it in names)):
+            file.parent.mkdir(parents=True)
+            file.touch()
+        with patch("measure.call", return_value=0):
+            measure.run_survey(argparse.Namespace(chromium="true", quick=True, data="."), out)
+        for name in names:
+            self.assertTrue((out / measure.SURVEY_FOLDER / name).exists(), name)
+
     def test_every_table_is_in_the_docs_once(self) -> None:
         text = "".join(page.read_text() for page in doc_tables.PAGES)
         self.assertCountEqual([it[0] for it in doc_tables.BLOCK.findall(text)], doc_tables.NAMES)
