@@ -80,7 +80,7 @@ fn expected(pointer: &str, stored: f64) -> String {
     let latency = pointer.contains("percentiles_ns") || pointer.contains("mean_ns");
     match key {
         _ if latency || key.ends_with("_ns") => numbers::latency(stored as u64),
-        "asked_per_s" | "achieved_per_s" => numbers::count(stored),
+        "asked_per_s" | "achieved_per_s" | "rate_per_s" => numbers::count(stored),
         "ratio" | "acknowledged_p50_to_page_cache" => format!("{stored:.2}"),
         "steal_percent" => format!("{stored:.1} %"),
         "at_us" => format!("{:.3}", stored / 1e6),
