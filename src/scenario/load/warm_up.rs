@@ -33,6 +33,14 @@ const COMPILING_MAX: f64 = 0.5;
 /// A new topic's first records wait for its followers to find it.
 const WINDOW_WARMUP: Duration = Duration::from_secs(1);
 
+/// What one window of load showed.
+#[derive(Default)]
+struct Window {
+    p50_ns: Option<u64>,
+    /// The share of the load's time for which the busiest compiler thread was runnable.
+    compiling: f64,
+}
+
 impl BlockRun<'_, '_> {
     /// Runs each kind of cell once, then closed-loop windows until Kafka is warm. A cluster that
     /// was warmed up in an earlier round gets one window.
@@ -43,7 +51,7 @@ impl BlockRun<'_, '_> {
         }
         if !self.is_warm {
             for (index, cell) in code_paths(&block.cells).iter().enumerate() {
-                self.window_p50_ns(cell, format!("path-{}-{index}", self.repeat))?;
+                self.run_window(cell, format!("path-{}-{index}", self.repeat))?;
             }
         }
         // The cell with the most requests per second, which drive compilation.
@@ -58,13 +66,11 @@ impl BlockRun<'_, '_> {
         let mut medians_ns = Vec::new();
         loop {
             let topic = format!("level-{}-{}", self.repeat, medians_ns.len());
-            let (compilers, began) = (self.compilers(), Instant::now());
-            medians_ns.push(self.window_p50_ns(&Cell { pacing, ..*cell }, topic)?);
+            let Window { p50_ns, compiling } = self.run_window(&Cell { pacing, ..*cell }, topic)?;
+            medians_ns.push(p50_ns);
             if self.is_warm || self.run.is_stopped() {
                 return Ok(());
             }
-            let runnable = self.compilers().busiest_since(&compilers).unwrap_or_default();
-            let compiling = runnable.div_duration_f64(began.elapsed()).min(1.0);
             let Some(reason) = why_cold(&medians_ns, compiling) else { return Ok(()) };
             let system = block.system.name();
             if medians_ns.len() == windows_max {
@@ -87,9 +93,9 @@ impl BlockRun<'_, '_> {
     }
 
     /// Runs one window of `cell`'s load, which is not recorded.
-    fn window_p50_ns(&mut self, cell: &Cell, topic: String) -> Result<Option<u64>, RunError> {
+    fn run_window(&mut self, cell: &Cell, topic: String) -> Result<Window, RunError> {
         if self.run.is_stopped() {
-            return Ok(None);
+            return Ok(Window::default());
         }
         let workload = &self.run.settings.workload;
         // Give each broker one partition to lead.
@@ -100,11 +106,17 @@ impl BlockRun<'_, '_> {
         let spec = self.fit(spec, cell.durability);
         // A lack of space is reported before the cell that needs it.
         let _ = self.run.make_room(2 * workload.planned_cell_bytes(cell));
+        let (compilers, began) = (self.compilers(), Instant::now());
         let driven = self.drive(&spec);
+        let runnable = self.compilers().busiest_since(&compilers).unwrap_or_default();
+        let compiling = runnable.div_duration_f64(began.elapsed()).min(1.0);
         self.delete_finished_topic(&spec.topic);
         match driven {
-            Ok((outcome, _)) => Ok(outcome.acknowledged_latency.response.value_at_quantile(0.5)),
-            Err(RunError::Driver(DriverError::Stopped)) => Ok(None),
+            Ok((outcome, _)) => {
+                let p50_ns = outcome.acknowledged_latency.response.value_at_quantile(0.5);
+                Ok(Window { p50_ns, compiling })
+            }
+            Err(RunError::Driver(DriverError::Stopped)) => Ok(Window::default()),
             Err(error) => Err(error),
         }
     }
