@@ -1,6 +1,8 @@
 //! The file system a directory is on: its kind, its mount, its space.
 
+use std::collections::HashSet;
 use std::fs::OpenOptions;
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -183,16 +185,43 @@ pub fn write_back(directory: &Path) -> std::io::Result<()> {
 /// # Errors
 /// The system's reason, if something there cannot be opened.
 pub fn drop_cached(folder: &Path) -> std::io::Result<()> {
-    for entry in std::fs::read_dir(folder)? {
-        let entry = entry?;
-        let kind = entry.file_type()?;
-        if kind.is_dir() {
-            drop_cached(&entry.path())?;
-        } else if kind.is_file() {
-            system_calls::drop_page_cache(&std::fs::File::open(entry.path())?)?;
+    for_each_file(folder, &mut |path| system_calls::drop_page_cache(&std::fs::File::open(path)?))
+}
+
+/// Removes the files below `folder` from the page cache, dirty pages included.
+pub(crate) fn evict(folder: &Path) -> std::io::Result<()> {
+    write_back(folder)?;
+    drop_cached(folder)
+}
+
+/// Visits the files below `folder`, which a running broker may rename or delete meanwhile. If an
+/// entry has vanished, the folder is listed again to find it under its new name.
+fn for_each_file(
+    folder: &Path,
+    visit: &mut impl FnMut(&Path) -> std::io::Result<()>,
+) -> std::io::Result<()> {
+    let mut seen = HashSet::new();
+    loop {
+        let mut has_changed = false;
+        for entry in std::fs::read_dir(folder)? {
+            let entry = entry?;
+            if !seen.insert(entry.file_name()) {
+                continue;
+            }
+            let visited = match entry.file_type() {
+                Ok(kind) if kind.is_dir() => for_each_file(&entry.path(), visit),
+                Ok(kind) if kind.is_file() => visit(&entry.path()),
+                other => other.map(drop),
+            };
+            match visited {
+                Err(error) if error.kind() == ErrorKind::NotFound => has_changed = true,
+                other => other?,
+            }
+        }
+        if !has_changed {
+            return Ok(());
         }
     }
-    Ok(())
 }
 
 /// Name and class of a file system by the magic number statfs(2) gives (Linux `magic.h`).
@@ -275,4 +304,35 @@ fn unescape(field: &str) -> String {
 pub(super) fn device_number(path: &Path) -> Option<(u32, u32)> {
     let number = std::fs::metadata(path).ok()?.dev();
     Some((libc::major(number), libc::minor(number)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_walk_follows_a_renamed_log_and_passes_over_a_deleted_segment() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("a-0");
+        fs::create_dir(&log).unwrap();
+        for name in ["0", "1", "2"] {
+            fs::write(log.join(name), name).unwrap();
+        }
+        let mut read = Vec::new();
+        for_each_file(folder.path(), &mut |path| {
+            if log.exists() {
+                fs::rename(&log, folder.path().join("a-0-delete")).unwrap();
+            } else if path.ends_with("a-0-delete/1") {
+                fs::remove_file(path).unwrap();
+            }
+            read.push(fs::read_to_string(path)?);
+            Ok(())
+        })
+        .unwrap();
+        read.sort();
+        assert_eq!(read, ["0", "2"]);
+        assert_eq!(drop_cached(&log).unwrap_err().kind(), ErrorKind::NotFound);
+    }
 }

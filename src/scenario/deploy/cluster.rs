@@ -1,14 +1,14 @@
 //! Starts, reuses and stops the cluster of a block.
 
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, thread};
 
 use super::deployment::Deployment;
 use crate::config::cells::Block;
 use crate::config::workload::{Fault, GroupExperiment, Preset, Workload};
-use crate::environment::{drop_cached, write_back};
+use crate::environment::filesystem::evict;
 use crate::measure::clocks::ClockHistory;
 use crate::results::clocks::Link;
 use crate::scenario::load::{BlockRun, Run, slices};
@@ -66,7 +66,9 @@ impl<'a> Run<'a> {
         let _ = self.make_room(2 * self.settings.workload.planned_bytes());
         let (mut standing, is_warm) = match self.take_standing(block) {
             Some(standing) => (standing, true),
-            None => self.start(&plan, block, repeat)?,
+            None => self
+                .start(&plan, block, repeat)
+                .inspect_err(|_| self.retire(&plan, &plan.folder))?,
         };
         standing.repeats = *standing.repeats.start()..=repeat;
         let _confined = standing.system.seen().map(Cluster::confine_driver).transpose()?;
@@ -98,16 +100,20 @@ impl<'a> Run<'a> {
                 Err(_) => HostRequest::Remove { prefix },
             });
         }
-        let more = plan.settings.more_data_dirs.iter().map(|it| mirrored(&folder, it));
-        for folder in more.chain([folder.clone()]) {
-            if outcome.is_ok() {
-                let _ = write_back(&folder).and_then(|()| drop_cached(&folder));
-            }
-            if self.slices.is_none() {
-                self.stopped_folders.push(folder);
+        if outcome.is_ok() {
+            for folder in on_each_device(&plan, &folder) {
+                let _ = evict(&folder);
             }
         }
+        self.retire(&plan, &folder);
         outcome
+    }
+
+    /// Lets [`Run::make_room`] delete a cluster's files. A session deletes its own.
+    fn retire(&mut self, plan: &Plan<'_>, folder: &Path) {
+        if self.slices.is_none() {
+            self.stopped_folders.extend(on_each_device(plan, folder));
+        }
     }
 
     /// The round trips between the hosts of a cluster.
@@ -251,6 +257,12 @@ impl<'a> Run<'a> {
     }
 }
 
+/// A cluster's folder, and its counterparts in the other data directories.
+fn on_each_device(plan: &Plan<'_>, folder: &Path) -> Vec<PathBuf> {
+    let more = plan.settings.more_data_dirs.iter().map(|it| mirrored(folder, it));
+    more.chain([folder.to_owned()]).collect()
+}
+
 fn describe(workload: &Workload, block: &Block) -> String {
     match block.system {
         SystemKind::Ackmark => {
@@ -261,5 +273,45 @@ fn describe(workload: &Workload, block: &Block) -> String {
             }
         }
         SystemKind::Kafka => "Apache Kafka".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::AtomicBool;
+
+    use super::*;
+    use crate::scenario::plan::subject::Subject;
+    use crate::scenario::progress::Progress;
+    use crate::scenario::result::Measurements;
+    use crate::scenario::run::Settings;
+
+    #[test]
+    fn the_files_of_a_failed_cluster_are_deleted_when_space_runs_out() {
+        let data = tempfile::tempdir().unwrap();
+        let workload = Workload::from_text(Path::new("w.toml"), "name = 'w'").unwrap();
+        let block = workload.rounds().remove(0).blocks.remove(0);
+        let launch = LaunchOptions {
+            data_dir: data.path().into(),
+            executable: "/bin/false".into(),
+            floors: false,
+            metrics: None,
+            kafka: None,
+            hosts: None,
+        };
+        let mut measurements = Measurements::new(&workload);
+        let subject = Subject::Embedded(launch.clone());
+        let settings = Settings { workload, subject, run_id: "run".into() };
+        let deployment = Deployment::Managed { launch: &launch, folder: data.path(), hosts: None };
+        let mut progress = Progress::new(crossbeam::channel::unbounded().0, false);
+        let stop = AtomicBool::new(false);
+        let mut run = Run::new(&settings, deployment, &stop, &mut progress, &mut measurements);
+
+        run.with_cluster(&block, 0, 0, |_| Ok(())).unwrap_err();
+        let folder = data.path().join("repeat-0-block-0");
+        run.make_room(1).unwrap();
+        assert!(folder.exists());
+        run.make_room(1 << 56).unwrap_err();
+        assert!(!folder.exists());
     }
 }

@@ -27,7 +27,8 @@ use crate::driver::error::DriverError;
 use crate::driver::spec::CellSpec;
 use crate::driver::standing_topic::StandingTopic;
 use crate::environment::cpu::topology::Affinities;
-use crate::environment::{DeviceCounters, ProcessUse, drop_cached, write_back};
+use crate::environment::filesystem::evict;
+use crate::environment::{DeviceCounters, ProcessUse};
 use crate::measure::clocks::ClockHistory;
 use crate::measure::histogram::PERCENTILES;
 use crate::results::clocks::Link;
@@ -407,7 +408,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         if cluster.system() == SystemKind::Kafka && !self.run.is_stopped() {
             // As after a cluster of ackmark, the next load finds the page cache free.
             for directory in &self.run.deleted_logs.data_dirs {
-                let _ = write_back(directory).and_then(|()| drop_cached(directory));
+                let _ = evict(directory);
             }
         }
     }
