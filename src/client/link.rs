@@ -146,7 +146,7 @@ impl<C: Copy + PartialEq> Link<C> {
 
     /// Closes the connection and starts the backoff.
     pub fn give_up(&mut self, dial: &mut (impl Dial<C> + ?Sized), now: MonotonicTime) {
-        if let State::Connecting(connection) | State::Up(connection) = self.state {
+        if let Some(connection) = self.connection() {
             dial.hang_up(connection);
         }
         self.on_closed(now);
