@@ -63,13 +63,9 @@ class Row:
         ours = number(statistics.median(self.ours))
         against = ["", ""]
         if self.reference is not None:
-            against = [number(statistics.median(self.reference)), self.ratio()]
+            ratio = rounded(self.value(), self.target, self.is_met())
+            against = [number(statistics.median(self.reference)), ratio]
         return line(self.name, ours, *against, self.bound(), "met" if self.is_met() else "MISSED")
-
-    def ratio(self) -> str:
-        """The value, with more digits if a miss would be rounded to the target."""
-        is_close = not self.is_met() and round(self.value(), 2) == self.target
-        return f"{self.value():.{4 if is_close else 2}f}"
 
     def bound(self) -> str:
         return f"{'>=' if self.at_least else '<='} {self.target}"
@@ -83,6 +79,12 @@ class Likeness(Row):
 
     def bound(self) -> str:
         return f"{1 / self.target:.2f}-{self.target}"
+
+
+def rounded(value: float, target: float, is_met: bool) -> str:
+    """Two decimals, or four if a miss would be rounded to its target."""
+    is_close = not is_met and round(value, 2) == target
+    return f"{value:.{4 if is_close else 2}f}"
 
 
 def number(value: float) -> str:

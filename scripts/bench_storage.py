@@ -27,6 +27,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from bench_request import rounded
+
 ROOT = Path(__file__).resolve().parent.parent
 WORKLOADS = ROOT / "fixtures" / "workloads"
 # A virtual disk stalls for a few seconds after large files are deleted.
@@ -63,7 +65,8 @@ class Figure:
         if isinstance(self.value, str):
             return line(self.name, "-", target, f"not measured: {self.value}")
         verdict = "met" if self.is_met() else "MISSED"
-        return line(self.name, f"{self.value:.2f}", target, f"{verdict:7}{self.detail}")
+        value = rounded(self.value, self.target, self.is_met())
+        return line(self.name, value, target, f"{verdict:7}{self.detail}")
 
 
 def line(name: str, value: str, target: str, verdict: str) -> str:

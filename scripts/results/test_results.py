@@ -5,6 +5,7 @@ import re
 import runpy
 import shutil
 import subprocess
+import sys
 import tempfile
 import tomllib
 import unittest
@@ -21,6 +22,11 @@ from stored import OUTPUT, PICTURE, PUBLISHED, RESULT, ROOT, figure_lines, load,
 import measure
 
 BASELINE = "baselines/epyc-2cpu-virtio-ext4/default"
+
+
+def script(name):
+    with patch.object(sys, "path", [str(ROOT / "scripts"), *sys.path]):
+        return runpy.run_path(str(ROOT / "scripts" / name))
 
 
 class Results(unittest.TestCase):
@@ -74,7 +80,7 @@ class Results(unittest.TestCase):
         )
 
     def test_a_round_without_a_percentile_counts_where_it_cannot_move_the_median(self) -> None:
-        latency_ms = runpy.run_path(str(ROOT / "scripts/bench_storage.py"))["latency_ms"]
+        latency_ms = script("bench_storage.py")["latency_ms"]
 
         def median(*percentiles: dict[str, float]) -> object:
             rounds = [{"percentiles_ns": it, "max_ns": 9e6} for it in percentiles]
@@ -84,9 +90,11 @@ class Results(unittest.TestCase):
         self.assertIsNone(median({"p99.9": 1e6}, {"p99.9": 2e6}, {"p99": 1e6}))
 
     def test_a_missed_target_is_not_rounded_to_a_met_one(self) -> None:
-        row = runpy.run_path(str(ROOT / "scripts/bench_request.py"))["Row"]
+        row = script("bench_request.py")["Row"]
         self.assertRegex(str(row("", [898], [1000], 0.9, True)), r" 0\.8980 .*MISSED")
         self.assertRegex(str(row("", [902], [1000], 0.9, True)), r" 0\.90 .*met")
+        figure = script("bench_storage.py")["Figure"]
+        self.assertRegex(str(figure("", 1.502, 1.5)), r" 1\.5020 .*MISSED")
 
     def test_every_step_has_a_result_of_a_clean_release_build(self) -> None:
         latest = max(int(it.name[1:]) for it in ROOT.glob("fixtures/results/v*"))
