@@ -90,7 +90,7 @@ def events(results: Path) -> str | None:
     report = subprocess.check_output([program(), "report", *folders], text=True)
     loaded = [load(folder) for folder in folders]
     table = report.partition(f"\n{loaded[0]['workload']['name']}: ")[0]
-    return f"```text\n{table}```\n\n{'; '.join(dict.fromkeys(map(provenance, loaded)))}.\n"
+    return f"```text\n{table}```\n\n{provenance(*loaded)}.\n"
 
 
 def origin(output: str) -> str:
@@ -138,7 +138,7 @@ def render(name: str, results: Path) -> str | None:
     loaded = [load(file.parent) for file in files]
     if not loaded:
         return None
-    caption = "; ".join(dict.fromkeys(map(provenance, loaded)))
+    caption = provenance(*loaded)
     return markdown(row for result in loaded for row in rows_of(result)) + caption + ".\n"
 
 

@@ -57,9 +57,16 @@ def time_until(event: str, cell: Json, percentile: str) -> str:
 ack = partial(time_until, "acknowledged")
 
 
-def provenance(result: Json) -> str:
-    commit, dash, dirty = result["tool"]["commit"].partition("-")
-    cpu = result["environment"]["cpu"]["model"].replace("(R)", "").replace(" Processor", "")
-    status = "" if result["status"] == "complete" else f", **{result['status']}**"
-    repeats = result["workload"]["load"]["repeats"]
-    return f"{cpu}, commit {commit[:7]}{dash}{dirty}, {repeats} repeat{'s' * (repeats > 1)}{status}"
+def provenance(*results: Json) -> str:
+    """Each machine and commit once, with the numbers of repeats."""
+    repeats: dict[str, set[int]] = {}
+    for result in results:
+        commit, dash, dirty = result["tool"]["commit"].partition("-")
+        cpu = result["environment"]["cpu"]["model"].replace("(R)", "").replace(" Processor", "")
+        status = "" if result["status"] == "complete" else f", **{result['status']}**"
+        origin = f"{cpu}, commit {commit[:7]}{dash}{dirty}{status}"
+        repeats.setdefault(origin, set()).add(result["workload"]["load"]["repeats"])
+    return "; ".join(
+        f"{origin}, {' or '.join(map(str, sorted(counts)))} repeat{'s' * (max(counts) > 1)}"
+        for origin, counts in repeats.items()
+    )
