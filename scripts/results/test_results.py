@@ -10,6 +10,7 @@ import tempfile
 import tomllib
 import unittest
 from pathlib import Path
+from typing import Any
 from unittest.mock import patch
 
 import doc_tables
@@ -24,7 +25,7 @@ import measure
 BASELINE = "baselines/epyc-2cpu-virtio-ext4/default"
 
 
-def script(name):
+def script(name: str) -> dict[str, Any]:
     with patch.object(sys, "path", [str(ROOT / "scripts"), *sys.path]):
         return runpy.run_path(str(ROOT / "scripts" / name))
 
