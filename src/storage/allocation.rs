@@ -35,6 +35,9 @@ pub(super) struct SegmentSpec {
     /// The `direct` mode leaves its appends in the device's cache. Any sync flushes all of that and
     /// holds up the appends meanwhile, so its rolls do not sync.
     pub(super) defers_syncs: bool,
+    /// Whether a prepared file's name is durable before it takes appends. On a busy drive that
+    /// sync outlasts half a segment, so appends that are not synced themselves must not need it.
+    pub(super) syncs_prepared_name: bool,
     /// Whether write-back follows the appends closely, so that a seal has little left to sync.
     pub(super) paces_write_back: bool,
     /// Set if expired segments are reused, which only a shard's logs do.

@@ -239,6 +239,7 @@ pub(super) fn segment_spec(
         preparation,
         keeps_size: preparation == Preparation::Growing || !(mode.is_synced() || mode.is_direct()),
         defers_syncs: false,
+        syncs_prepared_name: true,
         paces_write_back: false,
         trailer_key: None,
         direct: mode.is_direct(),

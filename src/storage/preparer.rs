@@ -62,7 +62,7 @@ pub(super) fn prepare(
         // Best effort: recovery removes a leftover.
         let _ = fs::remove_file(&path);
     })?;
-    if !spec.defers_syncs {
+    if spec.syncs_prepared_name {
         device::sync_directory(directory)?;
     }
     Ok(Prepared { path, file, allocated_bytes, recycled_bytes: 0 })
@@ -106,6 +106,16 @@ impl Order {
             Outcome::Finished(result) => Some(result),
             Outcome::Pending | Outcome::Taken => None,
         }
+    }
+
+    /// Cancels the order unless it has a result. Returns whether it did.
+    pub(super) fn cancel_if_pending(&self) -> bool {
+        let mut outcome = lock(&self.outcome);
+        let is_pending = matches!(*outcome, Outcome::Pending);
+        if is_pending {
+            *outcome = Outcome::Taken;
+        }
+        is_pending
     }
 
     fn pause(&self) -> io::Result<()> {

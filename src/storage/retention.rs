@@ -3,7 +3,7 @@
 use super::journal::Change;
 use super::log_start::LogStart;
 use super::mode::SEGMENT_BYTES_MAX;
-use super::segment::{Sealing, Segment};
+use super::segment::Segment;
 use super::tasks::Task;
 use super::{PartitionLog, StorageError};
 use crate::engine::Io;
@@ -74,8 +74,7 @@ impl PartitionLog {
         let epochs = &mut self.contents.epochs;
         let started = epochs.partition_point(|(_, start)| *start <= first_segment);
         epochs.drain(..started.saturating_sub(1));
-        let unsealed = segments.list.iter().rev().take_while(|it| it.sealing == Sealing::No);
-        let unsealed = unsealed.filter(|it| it.issued_end > 0).map(|it| it.base_offset).collect();
+        let unsealed = segments.unsealed();
         let start = LogStart { offset: to, first_segment: Some(first_segment) };
         let capacity_bytes = segments.spec.capacity_bytes;
         segments.background.push(Task::AdvanceStart { start, unsealed, expired, capacity_bytes });

@@ -182,6 +182,13 @@ impl Segments {
         })
     }
 
+    /// Changes [`SegmentSpec::syncs_prepared_name`] for every file that is not prepared yet.
+    pub(super) fn set_syncs_prepared_name(&mut self, syncs: bool) {
+        if std::mem::replace(&mut self.spec.syncs_prepared_name, syncs) != syncs {
+            self.order.take_if(|order| order.cancel_if_pending());
+        }
+    }
+
     /// The event loop writes the segment at `base_offset` up to byte `end`. Keeps space allocated
     /// ahead, orders the next file at half the capacity, and hurries it at three quarters.
     pub(super) fn issued(&mut self, base_offset: Offset, end: u64) {
@@ -271,6 +278,12 @@ impl Segments {
             epochs: contents.epochs.clone(),
             producers: contents.producers.clone(),
         }
+    }
+
+    /// The segments that have been written to, and whose seal is not queued yet.
+    pub(super) fn unsealed(&self) -> Vec<Offset> {
+        let unsealed = self.list.iter().rev().take_while(|it| it.sealing == Sealing::No);
+        unsealed.filter(|it| it.issued_end > 0).map(|it| it.base_offset).collect()
     }
 
     /// Queues the seals of the rolled segments that end at or below `written_offset`.

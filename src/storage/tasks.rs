@@ -61,8 +61,9 @@ pub(super) enum Task {
     Sync {
         shared_device: Option<u64>,
     },
-    /// Makes the directory durable, for a log that begins to sync its appends.
-    SyncNames,
+    /// Makes these segments and the directory durable, for a log that begins to sync its appends.
+    /// Recovery ends at the first gap, so a synced record needs all those before it.
+    SyncUnsealed(Vec<Offset>),
     Seal(Box<Seal>),
     Truncate(Box<Truncation>),
     /// Removes all segments; the log starts at this offset.
@@ -198,7 +199,10 @@ impl Executor for LogFiles {
             }
             Task::Sync { shared_device } => self.sync_written(shared_device).map(|()| Done::Synced),
             Task::Confirm(confirmed) => Ok(Done::Confirmed(confirmed)),
-            Task::SyncNames => self.sync_names().map(|()| Done::Unblocked),
+            Task::SyncUnsealed(segments) => {
+                self.sync_segments(&segments)?;
+                self.sync_names().map(|()| Done::Unblocked)
+            }
             Task::Seal(seal) => {
                 let segment = seal.segment;
                 self.deferred.push(*seal);
@@ -293,6 +297,10 @@ impl LogFiles {
             device::sync_parent(&self.directory)?;
         }
         Ok(())
+    }
+
+    fn sync_segments(&self, segments: &[Offset]) -> Result<(), StorageError> {
+        segments.iter().map(|it| self.path(*it)).try_for_each(|path| sync(&open(&path)?, &path))
     }
 
     fn write(&mut self, segment: Offset, position: u64, data: &[u8]) -> Result<(), StorageError> {
@@ -407,9 +415,7 @@ impl LogFiles {
     /// there. The seals before this task have stored the producer state.
     fn store_start(&mut self, start: LogStart, unsealed: &[Offset]) -> Result<(), StorageError> {
         self.seal_deferred()?;
-        for path in unsealed.iter().map(|segment| self.path(*segment)) {
-            sync(&open(&path)?, &path)?;
-        }
+        self.sync_segments(unsealed)?;
         if self.has_unsynced_names {
             self.sync_names()?;
         }

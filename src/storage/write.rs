@@ -453,8 +453,11 @@ impl PartitionLog {
         }
         let was_unsynced = !self.writes.reaches_device();
         self.writes.plan = Plan::new(config);
+        self.segments.set_syncs_prepared_name(self.writes.reaches_device());
         if was_unsynced && self.writes.reaches_device() && self.has_files() {
-            self.segments.background.push_barrier(Gate::Open, Task::SyncNames);
+            let gate = if self.writes.in_flight() == 0 { Gate::Open } else { Gate::Writes };
+            let unsealed = self.segments.unsealed();
+            self.segments.background.push_barrier(gate, Task::SyncUnsealed(unsealed));
         }
         true
     }

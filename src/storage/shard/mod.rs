@@ -216,6 +216,10 @@ impl ShardStorage {
         Ok(SegmentSpec {
             allocation_bytes_min: FIRST_ALLOCATION_BYTES,
             defers_syncs: mode == DurabilityMode::Direct,
+            syncs_prepared_name: !matches!(
+                mode,
+                DurabilityMode::PageCache | DurabilityMode::Direct
+            ),
             paces_write_back: mode == DurabilityMode::PageCache
                 && self.config.write_back == WriteBack::Paced,
             trailer_key: recycles.then(Key::random),

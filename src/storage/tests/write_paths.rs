@@ -1,5 +1,7 @@
 //! Whole commit groups, buffered writes on a helper, and the choices of write-back.
 
+use std::path::Path;
+
 use super::bench::{FLUSH, config, directory};
 use super::power::{self, Image};
 use super::rig::{Rig, Settings};
@@ -11,6 +13,8 @@ use crate::types::{
 
 /// Two such values do not fit the smallest chunk.
 const LARGE: &[u8] = &[7; 40 << 10];
+/// Two such values do not fit a small segment.
+const OVER_HALF: &[u8] = &[7; 7 << 10];
 
 fn one_log(mode: DurabilityMode) -> Settings {
     Settings { logs: 1, ..Settings::small(mode, LogLayout::Segments) }
@@ -127,6 +131,63 @@ fn a_recycling_topic_that_begins_to_flush_keeps_its_earlier_records() {
                 let image = power::take_images().pop().unwrap();
                 assert!(recover(&image) == rig.read(0).unwrap(), "{before}");
             }
+        });
+    }
+}
+
+/// A page-cache log whose segment is over half full, with the next file ordered but not prepared.
+fn about_to_roll(root: &Path) -> Rig {
+    let mut rig = Rig::start(root, &one_log(DurabilityMode::PageCache));
+    rig.append(0, EPOCH, b"first");
+    rig.turn([0]);
+    rig.settle();
+    rig.append(0, EPOCH, OVER_HALF);
+    rig.turn([0]);
+    assert_eq!(rig.jobs.len(), 1);
+    rig
+}
+
+#[test]
+fn a_page_cache_append_waits_for_no_sync_at_a_roll() {
+    let root = directory(DurabilityMode::PageCache).unwrap();
+    power::simulate(Some(root.path()), 0, || {
+        let mut rig = about_to_roll(root.path());
+        power::take_images();
+        rig.jobs.remove(0).run();
+        rig.append(0, EPOCH, OVER_HALF);
+        rig.turn([0]);
+        let log = &rig.replicas[0].log;
+        assert_eq!((log.segments.list.len(), log.durable_offset()), (2, Offset(6)));
+        assert_eq!(power::take_images().len(), 1, "each sync adds an image");
+    });
+}
+
+#[test]
+fn a_topic_that_begins_to_flush_at_a_roll_keeps_what_it_acknowledges() {
+    let flushing = config(DurabilityMode::PageCacheFlush(Flush { messages: 1, ..FLUSH }));
+    for is_prepared in [false, true] {
+        let root = directory(DurabilityMode::PageCache).unwrap();
+        power::simulate(Some(root.path()), 0, || {
+            let mut rig = about_to_roll(root.path());
+            if is_prepared {
+                rig.settle();
+            }
+            assert!(rig.replicas[0].log.set_buffered_mode(&flushing));
+            rig.turn([0]);
+            rig.settle();
+            rig.append(0, EPOCH, OVER_HALF);
+            rig.turn([0]);
+            rig.complete_all();
+            // Only the jobs that the acknowledgement needs run before the power fails.
+            while rig.replicas[0].log.durable_offset() < Offset(6) {
+                rig.jobs.remove(0).run();
+                rig.turn(None);
+                rig.complete_all();
+            }
+            let images = Vec::from_iter((0..16).filter_map(|_| power::take_images().pop()));
+            rig.settle();
+            let acknowledged = rig.read(0).unwrap();
+            assert!(images.iter().all(|image| recover(image) == acknowledged), "{is_prepared}");
         });
     }
 }
