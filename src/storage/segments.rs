@@ -23,6 +23,9 @@ use crate::types::{Offset, Preparation};
 
 /// Rolled segments that may wait for their seal, each with an open file, before writes wait too.
 const SEALS_QUEUED_MAX: usize = 32;
+/// The same limit in bytes. Deletions wait behind seals, so a log that outruns its drive exceeds its
+/// retention by this much.
+const SEAL_BACKLOG_BYTES_MAX: u64 = 512 << 20;
 
 /// Paced write-back starts whenever this much of a segment has been written.
 const WRITE_BACK_BYTES: u64 = 1 << 20;
@@ -143,13 +146,14 @@ impl Segments {
             self.note_stall();
             return self.prepare_now().map(Some);
         }
-        if let Some(spare) = self.spares.pop_if(|_| self.seals_queued < SEALS_QUEUED_MAX) {
+        let awaits_seals = self.seals_queued >= self.seals_queued_max();
+        if let Some(spare) = self.spares.pop_if(|_| !awaits_seals) {
             return spare.open(self.spec).map(Some);
         }
         let previous_bytes = self.list[at.saturating_sub(1)].end_position;
         let order = self.order(previous_bytes);
         order.hurry();
-        if order.is_pending() || self.seals_queued >= SEALS_QUEUED_MAX {
+        if order.is_pending() || awaits_seals {
             self.note_stall();
             return Ok(None);
         }
@@ -160,6 +164,14 @@ impl Segments {
             return self.take_prepared(at);
         }
         prepared
+    }
+
+    /// At least two, so that a roll does not wait for its own seal. Deferred seals run in bulk.
+    fn seals_queued_max(&self) -> usize {
+        if self.spec.defers_syncs {
+            return SEALS_QUEUED_MAX;
+        }
+        ((SEAL_BACKLOG_BYTES_MAX / self.spec.capacity_bytes) as usize).clamp(2, SEALS_QUEUED_MAX)
     }
 
     fn note_stall(&mut self) {

@@ -174,6 +174,10 @@ impl Executor for LogFiles {
                 self.create(topic_id, segment, spec, syncs_names).map(|()| Done::Unblocked)
             }
             Task::Rename { from, segment } => {
+                // Recovery begins at the lowest name, so the first segment's is made durable first.
+                if self.has_unsynced_names {
+                    self.sync_names()?;
+                }
                 name_segment(&from, &self.path(segment))?;
                 self.spares.retain(|spare| spare.path != from);
                 if std::mem::take(&mut self.lacks_first_segment) || !self.spec.defers_syncs {

@@ -1,6 +1,7 @@
 //! Whole commit groups, buffered writes on a helper, and the choices of write-back.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use super::bench::{FLUSH, config, directory};
 use super::power::{self, Image};
@@ -188,6 +189,51 @@ fn a_topic_that_begins_to_flush_at_a_roll_keeps_what_it_acknowledges() {
             rig.settle();
             let acknowledged = rig.read(0).unwrap();
             assert!(images.iter().all(|image| recover(image) == acknowledged), "{is_prepared}");
+        });
+    }
+}
+
+#[test]
+fn no_power_loss_keeps_the_second_segment_of_a_page_cache_log_without_the_first() {
+    for seed in 0..16 {
+        let root = directory(DurabilityMode::PageCache).unwrap();
+        power::simulate(Some(root.path()), seed, || {
+            let mut rig = about_to_roll(root.path());
+            rig.settle();
+            rig.append(0, EPOCH, OVER_HALF);
+            rig.turn([0]);
+            power::take_images();
+            rig.jobs.remove(0).run();
+            for image in power::take_images() {
+                let copy = directory(DurabilityMode::Fsync).unwrap();
+                image.write_to(copy.path());
+                let settings = one_log(DurabilityMode::Fsync);
+                let recovered = power::simulate(None, 0, || Rig::start(copy.path(), &settings));
+                assert_eq!(recovered.replicas[0].log.log_start_offset(), Offset::ZERO, "{seed}");
+            }
+        });
+    }
+}
+
+#[test]
+fn appends_wait_once_the_seals_are_half_a_gibibyte_behind() {
+    for (segment_bytes, seals) in [(1 << 20, 32), (64 << 20, 8), (1 << 30, 2)] {
+        let root = directory(DurabilityMode::PageCache).unwrap();
+        power::simulate(None, 0, || {
+            let mut rig = about_to_roll(root.path());
+            rig.replicas[0].log.set_segment_bytes(segment_bytes);
+            for roll in 1..=seals {
+                rig.replicas[0].log.roll();
+                rig.append(0, EPOCH, b"next");
+                rig.turn([0]);
+                // Only the preparer runs.
+                let order = Arc::as_ptr(rig.replicas[0].log.segments.order.as_ref().unwrap());
+                let at = rig.jobs.iter().position(|job| std::ptr::addr_eq(Arc::as_ptr(job), order));
+                rig.jobs.remove(at.unwrap()).run();
+                rig.turn(None);
+                assert_eq!(rig.replicas[0].log.undurable_bytes() > 0, roll == seals, "{roll}");
+            }
+            rig.settle();
         });
     }
 }
