@@ -9,7 +9,7 @@ const WORKLOADS: &str = "fixtures/workloads";
 const NOT_SHIPPED: [&str; 2] = ["bad", "omb"];
 
 fn main() -> io::Result<()> {
-    for source in ["src", "build.rs", "Cargo.toml", "Cargo.lock", WORKLOADS] {
+    for source in ["src", "templates", "build.rs", "Cargo.toml", "Cargo.lock", WORKLOADS] {
         watch(source);
     }
     let out = env::var_os("OUT_DIR").ok_or_else(|| io::Error::other("OUT_DIR is not set"))?;
