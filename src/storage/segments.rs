@@ -18,8 +18,9 @@ use super::recycle::Spare;
 use super::segment::{Handle, Sealing, Segment};
 use super::tasks::{Seal, Task, name_segment};
 use crate::engine::{FileId, Io};
-use crate::measure::storage::{Counter, StorageCounters};
-use crate::types::{Offset, Preparation};
+use crate::measure::clock;
+use crate::measure::storage::{Awaited, Counter, StorageCounters};
+use crate::types::{MonotonicTime, Offset, Preparation};
 
 /// Rolled segments that may wait for their seal, each with an open file, before writes wait too.
 const SEALS_QUEUED_MAX: usize = 32;
@@ -51,7 +52,8 @@ pub(super) struct Segments {
     pub(super) begun_count: u64,
     /// Those whose file was not ready for their first write.
     pub(super) stall_count: u64,
-    is_stalled: bool,
+    /// Since when a write has waited for its file.
+    stalled_since: Option<MonotonicTime>,
     /// `order` repeats one that failed.
     is_reordered: bool,
 }
@@ -77,7 +79,7 @@ impl Segments {
             closing: Vec::new(),
             begun_count: 0,
             stall_count: 0,
-            is_stalled: false,
+            stalled_since: None,
             is_reordered: false,
         }
     }
@@ -123,7 +125,7 @@ impl Segments {
         let (at, direct) = (self.holding(base_offset), self.spec.direct);
         if self.list[at].handle == Handle::Missing {
             let Some(prepared) = self.take_prepared(at)? else { return Ok(None) };
-            self.is_stalled = false;
+            self.end_stall();
             let segment = &mut self.list[at];
             if self.background.is_standalone() {
                 name_segment(&prepared.path, &segment.path)?;
@@ -175,9 +177,16 @@ impl Segments {
     }
 
     fn note_stall(&mut self) {
-        if !std::mem::replace(&mut self.is_stalled, true) {
+        if self.stalled_since.is_none() {
+            self.stalled_since = Some(clock::now());
             self.stall_count += 1;
             StorageCounters::global().add(Counter::SegmentWaits, 1);
+        }
+    }
+
+    fn end_stall(&mut self) {
+        if let Some(since) = self.stalled_since.take() {
+            StorageCounters::global().waited(Awaited::Segment, since);
         }
     }
 
@@ -235,7 +244,11 @@ impl Segments {
             self.closing.extend(segment.take_file());
             segment.base_offset
         });
-        removed.collect()
+        let removed = removed.collect();
+        if self.list.last().is_none_or(|active| active.handle != Handle::Missing) {
+            self.end_stall();
+        }
+        removed
     }
 
     /// Closes the files of sealed and removed segments; operations in flight on them still end.

@@ -170,7 +170,9 @@ impl Run<'_> {
             let cause = self.cause();
             let has_more_rolls =
                 self.segment_scale().is_some_and(|it| it * late.share() <= LATE_SHARE_MAX);
-            if has_more_rolls && matches!(cause, Some(Cause::RollFlush | Cause::Discard)) {
+            if has_more_rolls
+                && matches!(cause, Some(Cause::RollFlush | Cause::SegmentWait | Cause::Discard))
+            {
                 let reason = format!("{reason}, perhaps only with small segments");
                 return Some(
                     Finding::inconclusive(reason)

@@ -43,6 +43,7 @@ causes! {
     CpuQuota = "cpu_quota", "CPU quota", "raise or remove the cgroup's CPU limit";
     DiskLimit = "disk_limit", "disk limit", "raise or remove the cgroup's I/O limit";
     Discard = "discard", "deletion (discard)", "mount without discard, and run fstrim when idle";
+    SegmentWait = "segment_wait", "wait for a segment", "lower the rate, or use a faster drive";
     RollFlush = "roll_flush", "segment roll", "lower segment_bytes";
     Checkpoint = "checkpoint", "journal checkpoint", "put journal_directory on another drive";
     WriteBack = "write_back", "write-back", "lower vm.dirty_background_bytes; stop other writers";

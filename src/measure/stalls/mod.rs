@@ -2,9 +2,11 @@
 //!
 //! Each driver thread has a [`finder`], which groups its late batches and signals when a response
 //! is overdue. Meanwhile `environment::stall_sampler` takes [`sample`]s of the brokers' threads and
-//! devices. After the cell, [`attribution`] names each stall's [`cause`] from those samples.
+//! devices. After the cell, [`attribution`] names each stall's [`cause`] from those samples, and
+//! [`log_waits`] from what the brokers report.
 
 pub(crate) mod attribution;
 pub(crate) mod cause;
 pub(crate) mod finder;
+pub(crate) mod log_waits;
 pub(crate) mod sample;

@@ -12,7 +12,7 @@ use self::stalls::StalledRead;
 use super::clock;
 use crate::types::{LogLayout, MonotonicTime, Preparation};
 
-/// Older marks are dropped; their counters remain.
+/// Older marks and waits are dropped; their counters remain.
 const MARKS_MAX: usize = 1 << 14;
 /// The same for reads after stalls.
 const STALLED_READS_MAX: usize = 1 << 16;
@@ -78,6 +78,24 @@ counters! {
     StallNs = "event_loop_stall_ns",
 }
 
+/// What a log's writes can wait for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Awaited {
+    /// The next segment's file, or the seals of earlier ones.
+    Segment,
+    /// Space in a full journal.
+    Journal,
+}
+
+/// A period in which a log held its writes back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LogWait {
+    pub(crate) awaited: Awaited,
+    pub(crate) from_ns: u64,
+    pub(crate) until_ns: u64,
+}
+
 /// A broker's counters as it reports them. Times are on its own clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StorageReport {
@@ -93,6 +111,8 @@ pub(crate) struct StorageReport {
     pub(crate) last_allocation_ns: Option<u64>,
     pub(crate) marks: Vec<(u64, String)>,
     pub(crate) stalled_reads: Vec<StalledRead>,
+    #[serde(default)]
+    pub(crate) waits: Vec<LogWait>,
     /// Whether marks or stalled reads of the requested period were dropped.
     pub(crate) is_truncated: bool,
 }
@@ -104,6 +124,7 @@ pub(crate) struct StorageCounters {
     last_allocation_ns: AtomicU64,
     marks: Mutex<VecDeque<(MonotonicTime, Counter)>>,
     stalled_reads: Mutex<VecDeque<StalledRead>>,
+    waits: Mutex<VecDeque<LogWait>>,
 }
 
 impl StorageCounters {
@@ -131,6 +152,12 @@ impl StorageCounters {
     pub(crate) fn mark(&self, counter: Counter) {
         self.add(counter, 1);
         push_bounded(&self.marks, (clock::now(), counter), MARKS_MAX);
+    }
+
+    /// Notes a wait that ends now.
+    pub(crate) fn waited(&self, awaited: Awaited, since: MonotonicTime) {
+        let wait = LogWait { awaited, from_ns: since.0, until_ns: clock::now().0 };
+        push_bounded(&self.waits, wait, MARKS_MAX);
     }
 
     pub(crate) fn get(&self, counter: Counter) -> u64 {
@@ -162,6 +189,7 @@ impl StorageCounters {
             is_truncated: marks.len() == MARKS_MAX || stalled_reads.len() == STALLED_READS_MAX,
             marks: marks.iter().map(|(at, counter)| (at.0, counter.name().to_owned())).collect(),
             stalled_reads,
+            waits: selected(&self.waits, |wait| wait.until_ns >= since.0),
         }
     }
 }

@@ -270,7 +270,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         drop(samplers);
         let contamination = interference.finish();
         self.cpu.finish();
-        let watch = self.watch.take();
+        let mut watch = self.watch.take();
         let LoadOutcome { mut outcome, load, events, failovers, group, readers } = match driven {
             Ok(driven) => driven,
             Err(RunError::Driver(DriverError::Stopped)) => return Ok(None),
@@ -300,7 +300,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
             links: links::seen(&offsets, &self.between),
             traffic: exchanged.map_or_else(Vec::new, |(then, now)| flows(&then, &now, unnamed)),
         };
-        let overwrites = self.record_storage(planned, &storage, &mut outcome);
+        let overwrites = self.record_storage(planned, &storage, &mut outcome, watch.as_mut());
         surroundings.power_loss_doubt =
             recording.power_loss_doubt(workload, planned, needed, overwrites);
         if let Some(watch) = watch {

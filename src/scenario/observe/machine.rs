@@ -7,12 +7,13 @@ use crate::driver::Progress;
 use crate::driver::outcome::CellOutcome;
 use crate::measure::clock;
 use crate::measure::stalls::finder::Episodes;
+use crate::measure::stalls::log_waits::{self, LogWaits};
 use crate::results::devices::{DeviceUse, TimeSeries};
 use crate::results::schema;
 use crate::results::stalls::Stall;
 use crate::results::steady::SteadyState;
 use crate::scenario::load::steady::Judge;
-use crate::types::MonotonicTime;
+use crate::types::{Acks, MonotonicTime};
 
 /// The observers of the current repeat.
 pub(crate) struct Watch<'a> {
@@ -39,6 +40,17 @@ impl Watch<'_> {
         })?;
         let note = format!("not steady after {:.0} s: {reasons}", now.elapsed.as_secs_f64());
         Some((self.judge.warmup, note))
+    }
+
+    /// Corrects the cause of each stall that the waits of a broker's logs explain.
+    pub(crate) fn explain_stalls(&mut self, acks: Acks, waits: &LogWaits) {
+        let Some((episodes, stalls)) = &mut self.stalls else { return };
+        for (episode, stall) in episodes.kept.iter().zip(stalls) {
+            if let Some((cause, broker)) = log_waits::explain(episode, acks, stall.cause(), waits) {
+                stall.cause = cause.name().to_owned();
+                (stall.broker, stall.kernel_wait) = (Some(broker.0), None);
+            }
+        }
     }
 
     pub(crate) fn finish(self, repeat: usize, outcome: &CellOutcome, cell: &mut MachineUse) {

@@ -9,11 +9,13 @@ use crate::config::cells::Cell;
 use crate::driver::outcome::CellOutcome;
 use crate::environment::{DeviceCounters, DeviceFacts, write_back};
 use crate::measure::clocks::set_back;
-use crate::measure::storage::StorageReport;
+use crate::measure::stalls::log_waits::LogWaits;
 use crate::measure::storage::stalls::StalledRead;
+use crate::measure::storage::{LogWait, StorageReport};
 use crate::results::storage::{Counter, Storage, StorageMark};
 use crate::types::MonotonicTime;
 
+use super::machine::Watch;
 use crate::scenario::load::BlockRun;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -46,13 +48,15 @@ impl BlockRun<'_, '_> {
         StorageSample { reports, device_bytes, device_flushes }
     }
 
-    /// Records what happened since `before`, and splits the brokers' stalls off the stages of
-    /// `outcome`. Does nothing where brokers do not report. Returns their overwrites, if known.
+    /// Records what happened since `before`, splits the brokers' stalls off the stages of
+    /// `outcome`, and tells `watch` when their logs waited. Does nothing where brokers do not
+    /// report. Returns their overwrites, if known.
     pub(crate) fn record_storage(
         &mut self,
         cell: &Cell,
         before: &StorageSample,
         outcome: &mut CellOutcome,
+        watch: Option<&mut Watch<'_>>,
     ) -> Option<u64> {
         let after = self.sample_storage(Some(before));
         let reports =
@@ -60,14 +64,20 @@ impl BlockRun<'_, '_> {
         reports().next()?;
         let mut has_allocated = false;
         let mut reads = Vec::new();
+        let mut waits = LogWaits::new();
         let mut marks: BTreeMap<(u64, &str), u64> = BTreeMap::new();
         let measured = outcome.measured_from..outcome.measured_from.plus(outcome.wall);
-        for (clock, report) in after.reports.values() {
+        for (broker, (clock, report)) in &after.reports {
             let here = |ns| {
                 let at = MonotonicTime(ns);
                 set_back(at, self.clock_history.ahead_ns(*clock, at).unwrap_or(0))
             };
             has_allocated |= report.last_allocation_ns.is_some_and(|ns| here(ns) >= measured.start);
+            let converted = report.waits.iter().map(|wait| {
+                let [from_ns, until_ns] = [wait.from_ns, wait.until_ns].map(|ns| here(ns).0);
+                LogWait { from_ns, until_ns, ..*wait }
+            });
+            waits.insert(*broker, converted.collect());
             for read in &report.stalled_reads {
                 // A read is identified by its exact time, which the driver converted with the
                 // offset in force when the response arrived.
@@ -87,6 +97,9 @@ impl BlockRun<'_, '_> {
                     .entry((here(*at_ns).since(measured.start).as_secs(), kind.as_str()))
                     .or_default() += 1;
             }
+        }
+        if let Some(watch) = watch {
+            watch.explain_stalls(cell.acks, &waits);
         }
         if reports().any(|report| report.is_truncated) {
             self.run.measurements.warnings.push(format!(

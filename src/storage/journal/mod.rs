@@ -31,8 +31,9 @@ use super::submit::submit;
 use super::{Preparer, StorageError, device};
 use crate::config::node::LogConfig;
 use crate::engine::{FileId, Io, OperationId, Write};
-use crate::measure::storage::{Counter, StorageCounters};
-use crate::types::Sync;
+use crate::measure::clock;
+use crate::measure::storage::{Awaited, Counter, StorageCounters};
+use crate::types::{MonotonicTime, Sync};
 
 /// Set in the operation ids of groups, beside their sequence numbers.
 const OPERATION_FLAG: u64 = 1 << 63;
@@ -106,7 +107,7 @@ impl NewJournal {
             spare: (0..BUFFERS).map(buffer).collect(),
             submitted: Mark::default(),
             durable: Mark::default(),
-            is_full: false,
+            full_since: None,
         }
     }
 }
@@ -149,7 +150,7 @@ pub(super) struct Journal {
     spare: Vec<Chunk>,
     submitted: Mark,
     durable: Mark,
-    is_full: bool,
+    full_since: Option<MonotonicTime>,
 }
 
 impl Journal {
@@ -170,7 +171,7 @@ impl Journal {
     /// Share of the ring that cannot be overwritten; 1 while a group waits for space.
     pub(super) fn usage(&self) -> f64 {
         let used = self.submitted.position - self.header.checkpoint.position;
-        if self.is_full { 1.0 } else { used as f64 / self.header.ring_bytes as f64 }
+        if self.full_since.is_some() { 1.0 } else { used as f64 / self.header.ring_bytes as f64 }
     }
 
     /// Copies `entry` into a group; gives the group's sequence number.
@@ -255,10 +256,12 @@ impl Journal {
             position = position.next_multiple_of(ring_bytes);
         }
         let is_full = position + bytes - checkpoint.position > ring_bytes;
-        if is_full && !self.is_full {
+        if is_full && self.full_since.is_none() {
+            self.full_since = Some(clock::now());
             StorageCounters::global().add(Counter::JournalWaits, 1);
+        } else if let Some(since) = self.full_since.take_if(|_| !is_full) {
+            StorageCounters::global().waited(Awaited::Journal, since);
         }
-        self.is_full = is_full;
         (!is_full).then_some(position)
     }
 

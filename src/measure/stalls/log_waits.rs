@@ -1,0 +1,100 @@
+//! Names the stalls in which a log held its writes back.
+//!
+//! No thread is blocked meanwhile, and the event loop may be busy with other logs, so samples do
+//! not show these waits. The brokers report them instead.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use super::cause::Cause;
+use super::finder::Episode;
+use crate::measure::storage::{Awaited, LogWait};
+use crate::types::{Acks, BrokerId};
+
+/// Each broker's waits, on the driver's clock.
+pub(crate) type LogWaits = BTreeMap<BrokerId, Vec<LogWait>>;
+
+/// The cause and broker to name instead of `sampled`, if that broker's waits cover half of the
+/// slowest record's. A sampled cause that explains the waits themselves is kept.
+pub(crate) fn explain(
+    episode: &Episode,
+    acks: Acks,
+    sampled: Cause,
+    waits: &LogWaits,
+) -> Option<(Cause, BrokerId)> {
+    use Cause::*;
+    if matches!(sampled, BrokerStopped | FileSystemFrozen | CpuQuota | DiskLimit | Discard) {
+        return None;
+    }
+    let is_on_path = |id: BrokerId| acks == Acks::All || episode.hold.leader == Some(id);
+    let candidates = waits.iter().filter(|(id, _)| is_on_path(**id)).flat_map(|(id, own)| {
+        [(Awaited::Segment, SegmentWait), (Awaited::Journal, Checkpoint)]
+            .map(|(awaited, cause)| (covered_ns(&episode.worst_ns, own, awaited), cause, *id))
+    });
+    let (time_ns, cause, broker) = candidates.max()?;
+    (time_ns >= episode.latency_ns() / 2).then_some((cause, broker))
+}
+
+/// The part of a record's wait in which some log waited too. A wait that ended after the
+/// acknowledgement did not hold the record up.
+fn covered_ns(record_ns: &Range<u64>, waits: &[LogWait], awaited: Awaited) -> u64 {
+    let inside =
+        waits.iter().filter(|it| it.awaited == awaited && record_ns.contains(&it.until_ns));
+    let mut inside = Vec::from_iter(inside);
+    inside.sort_unstable_by_key(|wait| wait.from_ns);
+    let (mut total_ns, mut counted_until_ns) = (0, record_ns.start);
+    for wait in inside {
+        total_ns += wait.until_ns.saturating_sub(wait.from_ns.max(counted_until_ns));
+        counted_until_ns = counted_until_ns.max(wait.until_ns);
+    }
+    total_ns
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::measure::stalls::finder::Hold;
+
+    const LEADER: BrokerId = BrokerId(1);
+    const FOLLOWER: BrokerId = BrokerId(2);
+
+    fn episode() -> Episode {
+        let hold = Hold { stage: None, length_ns: 100, leader: Some(LEADER) };
+        Episode { span_ns: 100..220, worst_ns: 100..200, records: 1, hold }
+    }
+
+    fn waits(broker: BrokerId, awaited: Awaited, spans: &[(u64, u64)]) -> LogWaits {
+        let wait = |&(from_ns, until_ns): &(u64, u64)| LogWait { awaited, from_ns, until_ns };
+        [(broker, spans.iter().map(wait).collect())].into()
+    }
+
+    #[test]
+    fn waits_must_cover_half_of_the_record_s_and_end_before_it() {
+        for (spans, is_named) in [
+            (&[(90, 195)][..], true),
+            (&[(160, 190), (110, 140)], true),
+            (&[(110, 140), (115, 145), (120, 130)], false),
+            (&[(0, 130)], false),
+            (&[(90, 300)], false),
+        ] {
+            let waits = waits(FOLLOWER, Awaited::Segment, spans);
+            let found = explain(&episode(), Acks::All, Cause::BrokerBusy, &waits);
+            assert_eq!(found, is_named.then_some((Cause::SegmentWait, FOLLOWER)), "{spans:?}");
+        }
+    }
+
+    #[test]
+    fn a_wait_is_named_only_on_the_record_s_path_and_without_a_deeper_cause() {
+        let found = |broker, sampled| {
+            explain(
+                &episode(),
+                Acks::Leader,
+                sampled,
+                &waits(broker, Awaited::Journal, &[(90, 195)]),
+            )
+        };
+        assert_eq!(found(LEADER, Cause::Unknown), Some((Cause::Checkpoint, LEADER)));
+        assert_eq!(found(FOLLOWER, Cause::Unknown), None);
+        assert_eq!(found(LEADER, Cause::FileSystemFrozen), None);
+    }
+}
