@@ -17,7 +17,7 @@ use super::allocation::{PIECE_BYTES, SegmentSpec};
 use super::disk_faults::DiskFaults;
 use super::queue::{Executor, Job, Notifier, Queue, lock};
 use super::reclaim::Reclaimer;
-use super::{StorageError, device};
+use super::{StorageError, device, space};
 use crate::measure::threads;
 
 /// Zero-fill rate while no log is about to roll: about a tenth of what a plain SSD writes.
@@ -41,6 +41,8 @@ pub(super) struct Prepared {
     pub(super) allocated_bytes: u64,
     /// Bytes from its start that an expired segment has left written.
     pub(super) recycled_bytes: u64,
+    /// The free space that a new file left on the disk.
+    pub(super) available_bytes: Option<u64>,
 }
 
 /// An unused name for a prepared file.
@@ -65,7 +67,8 @@ pub(super) fn prepare(
     if spec.syncs_prepared_name {
         device::sync_directory(directory)?;
     }
-    Ok(Prepared { path, file, allocated_bytes, recycled_bytes: 0 })
+    let available_bytes = space::available_bytes(&file);
+    Ok(Prepared { path, file, allocated_bytes, recycled_bytes: 0, available_bytes })
 }
 
 /// A segment file requested ahead of the roll.
@@ -98,6 +101,14 @@ impl Order {
 
     pub(super) fn is_pending(&self) -> bool {
         matches!(*lock(&self.outcome), Outcome::Pending)
+    }
+
+    /// See [`Prepared::available_bytes`]. It is known once the file is ready.
+    pub(super) fn available_bytes(&self) -> Option<u64> {
+        match &*lock(&self.outcome) {
+            Outcome::Finished(Ok(prepared)) => prepared.available_bytes,
+            _ => None,
+        }
     }
 
     /// The result, if there is one. Otherwise the order is cancelled.

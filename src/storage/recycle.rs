@@ -61,6 +61,12 @@ impl Spare {
     pub(super) fn open(self, spec: SegmentSpec) -> Result<Prepared, StorageError> {
         let Spare { path, bytes: allocated_bytes, written_bytes } = self;
         let file = device::open_segment(&path, false, spec.direct)?;
-        Ok(Prepared { path, file, allocated_bytes, recycled_bytes: written_bytes })
+        Ok(Prepared {
+            path,
+            file,
+            allocated_bytes,
+            recycled_bytes: written_bytes,
+            available_bytes: None,
+        })
     }
 }

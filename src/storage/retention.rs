@@ -69,6 +69,7 @@ impl PartitionLog {
         let segments = &mut self.segments;
         let count = segments.holding(to);
         let expired = segments.remove(..count);
+        segments.has_expired |= count > 0;
         let first_segment = segments.list[0].base_offset;
         // The epoch that covers the first batch stays.
         let epochs = &mut self.contents.epochs;

@@ -16,6 +16,7 @@ use super::disk_faults::DiskFaults;
 use super::preparer::{Order, Prepared, Preparer, prepare};
 use super::recycle::Spare;
 use super::segment::{Handle, Sealing, Segment};
+use super::space::Gauge;
 use super::tasks::{Seal, Task, name_segment};
 use crate::engine::{FileId, Io};
 use crate::measure::clock;
@@ -27,6 +28,8 @@ const SEALS_QUEUED_MAX: usize = 32;
 /// The same limit in bytes. Deletions wait behind seals, so a log that outruns its drive exceeds its
 /// retention by this much.
 const SEAL_BACKLOG_BYTES_MAX: u64 = 512 << 20;
+/// The lowest limit, with which a roll still does not wait for its own seal.
+const SEALS_QUEUED_MIN: usize = 2;
 
 /// Paced write-back starts whenever this much of a segment has been written.
 const WRITE_BACK_BYTES: u64 = 1 << 20;
@@ -46,6 +49,9 @@ pub(super) struct Segments {
     /// Of rolled segments that are not completely written yet.
     pub(super) seals: VecDeque<Seal>,
     seals_queued: usize,
+    /// Whether a segment has expired since the log was opened.
+    pub(super) has_expired: bool,
+    space: Gauge,
     /// Files for the engine to close.
     closing: Vec<FileId>,
     /// Segments begun since the log was opened.
@@ -76,6 +82,8 @@ impl Segments {
             spares: Vec::new(),
             seals: VecDeque::new(),
             seals_queued: 0,
+            has_expired: false,
+            space: Gauge::default(),
             closing: Vec::new(),
             begun_count: 0,
             stall_count: 0,
@@ -155,7 +163,7 @@ impl Segments {
         let previous_bytes = self.list[at.saturating_sub(1)].end_position;
         let order = self.order(previous_bytes);
         order.hurry();
-        if order.is_pending() || awaits_seals {
+        if order.is_pending() || awaits_seals || self.awaits_space() {
             self.note_stall();
             return Ok(None);
         }
@@ -168,12 +176,21 @@ impl Segments {
         prepared
     }
 
-    /// At least two, so that a roll does not wait for its own seal. Deferred seals run in bulk.
+    /// Whether the disk is running out while deletions are queued behind seals. A full disk would
+    /// end the broker, so the backlog must shrink first.
+    fn awaits_space(&mut self) -> bool {
+        let available = self.order.as_ref().and_then(|order| order.available_bytes());
+        let is_low = available.is_some_and(|bytes| self.space.is_low(bytes));
+        is_low && self.has_expired && self.seals_queued >= SEALS_QUEUED_MIN
+    }
+
+    /// Deferred seals run in bulk.
     fn seals_queued_max(&self) -> usize {
         if self.spec.defers_syncs {
             return SEALS_QUEUED_MAX;
         }
-        ((SEAL_BACKLOG_BYTES_MAX / self.spec.capacity_bytes) as usize).clamp(2, SEALS_QUEUED_MAX)
+        let seals = (SEAL_BACKLOG_BYTES_MAX / self.spec.capacity_bytes) as usize;
+        seals.clamp(SEALS_QUEUED_MIN, SEALS_QUEUED_MAX)
     }
 
     fn note_stall(&mut self) {

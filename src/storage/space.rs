@@ -18,6 +18,8 @@ const INODES_PER_LOG: u64 = 4;
 const RACING_LOGS: u64 = 8;
 /// Reservations leave this much, or a quarter of a smaller file system, to appends and small files.
 const HEADROOM_BYTES: u64 = 64 << 20;
+/// A disk with this much free space is not running out, however much it had.
+const AMPLE_BYTES: u64 = 64 << 30;
 
 static PROMISED_LOGS: AtomicU64 = AtomicU64::new(0);
 static PROMISED_BYTES: AtomicU64 = AtomicU64::new(0);
@@ -42,6 +44,29 @@ impl Drop for Promise {
         PROMISED_LOGS.fetch_sub(1, Ordering::Relaxed);
         PROMISED_BYTES.fetch_sub(self.bytes, Ordering::Relaxed);
     }
+}
+
+/// Tells from a log's readings of the free space whether its disk is running out. A log does not
+/// know how many others share the disk, so the threshold is half of its highest reading.
+#[derive(Debug, Default)]
+pub(super) struct Gauge {
+    highest_bytes: u64,
+}
+
+impl Gauge {
+    pub(super) fn is_low(&mut self, available_bytes: u64) -> bool {
+        self.highest_bytes = self.highest_bytes.max(available_bytes);
+        available_bytes < AMPLE_BYTES.min(self.highest_bytes / 2)
+    }
+}
+
+/// What may still be written to the file system of `file`; `None` if unknown or unlimited.
+pub(super) fn available_bytes(file: &File) -> Option<u64> {
+    if let Some(disk) = substitute::current() {
+        return disk.available_bytes();
+    }
+    let space = fstatvfs(file).ok().filter(|space| space.f_blocks > 0)?;
+    Some(space.f_bavail.saturating_mul(space.f_frsize))
 }
 
 /// Whether `bytes` are free beside what was promised. A file system without a limit states a size

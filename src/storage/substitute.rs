@@ -11,6 +11,10 @@ pub(super) trait Substitute {
     fn sync_file_system(&self) -> io::Result<()>;
     /// Whether a file can be created.
     fn check_space(&self) -> io::Result<()>;
+    /// The free space, if the disk has a size.
+    fn available_bytes(&self) -> Option<u64> {
+        None
+    }
     /// The alignment of direct writes.
     fn block_bytes(&self) -> usize;
     /// See [`trusts_stale_batches`].

@@ -15,6 +15,7 @@ mod reads;
 mod recoveries;
 mod recycling;
 mod rig;
+mod seal_backlog;
 mod segments;
 mod shard;
 mod stored;

@@ -1,7 +1,6 @@
 //! Whole commit groups, buffered writes on a helper, and the choices of write-back.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use super::bench::{FLUSH, config, directory};
 use super::power::{self, Image};
@@ -21,12 +20,16 @@ fn one_log(mode: DurabilityMode) -> Settings {
     Settings { logs: 1, ..Settings::small(mode, LogLayout::Segments) }
 }
 
-/// The first log's batches after a power loss.
-fn recover(image: &Image) -> Vec<u8> {
+fn after_power_loss<T>(image: &Image, inspect: impl FnOnce(&mut Rig) -> T) -> T {
     let root = directory(DurabilityMode::Fsync).unwrap();
     image.write_to(root.path());
     let settings = one_log(DurabilityMode::Fsync);
-    power::simulate(None, 0, || Rig::start(root.path(), &settings).read(0).unwrap())
+    power::simulate(None, 0, || inspect(&mut Rig::start(root.path(), &settings)))
+}
+
+/// The first log's batches after a power loss.
+fn recover(image: &Image) -> Vec<u8> {
+    after_power_loss(image, |rig| rig.read(0).unwrap())
 }
 
 #[test]
@@ -137,7 +140,7 @@ fn a_recycling_topic_that_begins_to_flush_keeps_its_earlier_records() {
 }
 
 /// A page-cache log whose segment is over half full, with the next file ordered but not prepared.
-fn about_to_roll(root: &Path) -> Rig {
+pub(super) fn about_to_roll(root: &Path) -> Rig {
     let mut rig = Rig::start(root, &one_log(DurabilityMode::PageCache));
     rig.append(0, EPOCH, b"first");
     rig.turn([0]);
@@ -205,35 +208,9 @@ fn no_power_loss_keeps_the_second_segment_of_a_page_cache_log_without_the_first(
             power::take_images();
             rig.jobs.remove(0).run();
             for image in power::take_images() {
-                let copy = directory(DurabilityMode::Fsync).unwrap();
-                image.write_to(copy.path());
-                let settings = one_log(DurabilityMode::Fsync);
-                let recovered = power::simulate(None, 0, || Rig::start(copy.path(), &settings));
-                assert_eq!(recovered.replicas[0].log.log_start_offset(), Offset::ZERO, "{seed}");
+                let start = after_power_loss(&image, |rig| rig.replicas[0].log.log_start_offset());
+                assert_eq!(start, Offset::ZERO, "{seed}");
             }
-        });
-    }
-}
-
-#[test]
-fn appends_wait_once_the_seals_are_half_a_gibibyte_behind() {
-    for (segment_bytes, seals) in [(1 << 20, 32), (64 << 20, 8), (1 << 30, 2)] {
-        let root = directory(DurabilityMode::PageCache).unwrap();
-        power::simulate(None, 0, || {
-            let mut rig = about_to_roll(root.path());
-            rig.replicas[0].log.set_segment_bytes(segment_bytes);
-            for roll in 1..=seals {
-                rig.replicas[0].log.roll();
-                rig.append(0, EPOCH, b"next");
-                rig.turn([0]);
-                // Only the preparer runs.
-                let order = Arc::as_ptr(rig.replicas[0].log.segments.order.as_ref().unwrap());
-                let at = rig.jobs.iter().position(|job| std::ptr::addr_eq(Arc::as_ptr(job), order));
-                rig.jobs.remove(at.unwrap()).run();
-                rig.turn(None);
-                assert_eq!(rig.replicas[0].log.undurable_bytes() > 0, roll == seals, "{roll}");
-            }
-            rig.settle();
         });
     }
 }

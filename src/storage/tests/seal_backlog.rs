@@ -1,0 +1,107 @@
+//! How far a log's appends may run ahead of its seals.
+
+use std::cell::Cell;
+use std::fs::File;
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use super::bench::directory;
+use super::rig::Rig;
+use super::shard::EPOCH;
+use super::write_paths::about_to_roll;
+use crate::measure::clock;
+use crate::measure::storage::{Awaited, LogWait, StorageCounters};
+use crate::storage::substitute::{self, Substitute};
+use crate::types::{DurabilityMode, LogLayout, Preparation};
+
+/// A disk with so many GiB free.
+struct FreeSpace(Cell<u64>);
+
+impl Substitute for FreeSpace {
+    fn sync(&self, _: &File) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn sync_file_system(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn check_space(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn available_bytes(&self) -> Option<u64> {
+        Some(self.0.get() << 30)
+    }
+
+    fn block_bytes(&self) -> usize {
+        4096
+    }
+}
+
+/// Runs `test` on a page-cache log, which must be able to finish its writes afterwards.
+fn with_log(free_gib: u64, test: impl FnOnce(&mut Rig, &Cell<u64>)) {
+    let root = directory(DurabilityMode::PageCache).unwrap();
+    let disk = Rc::new(FreeSpace(Cell::new(free_gib)));
+    substitute::replace(Some(Rc::clone(&disk) as Rc<dyn Substitute>));
+    let mut rig = about_to_roll(root.path());
+    test(&mut rig, &disk.0);
+    rig.settle();
+    substitute::replace(None);
+}
+
+/// Rolls and appends while only the preparer runs. Returns whether the append has to wait.
+fn waits_at_roll(rig: &mut Rig) -> bool {
+    rig.replicas[0].log.roll();
+    rig.append(0, EPOCH, b"next");
+    rig.turn([0]);
+    let order = Arc::as_ptr(rig.replicas[0].log.segments.order.as_ref().unwrap());
+    let at = rig.jobs.iter().position(|job| std::ptr::addr_eq(Arc::as_ptr(job), order));
+    rig.jobs.remove(at.unwrap()).run();
+    rig.turn(None);
+    rig.replicas[0].log.undurable_bytes() > 0
+}
+
+#[test]
+fn appends_wait_once_the_seals_are_half_a_gibibyte_behind() {
+    for (segment_bytes, seals) in [(1 << 20, 32), (64 << 20, 8), (1 << 30, 2)] {
+        with_log(10, |rig, _| {
+            rig.replicas[0].log.set_segment_bytes(segment_bytes);
+            assert_eq!((1..=seals).find(|_| waits_at_roll(rig)), Some(seals));
+        });
+    }
+}
+
+#[test]
+fn appends_wait_sooner_if_the_disk_runs_out_and_deletions_will_free_it() {
+    for (before_gib, after_gib, expires, seals) in
+        [(10, 4, true, 2), (10, 6, true, 32), (1000, 100, true, 32), (10, 4, false, 32)]
+    {
+        with_log(before_gib, |rig, free_gib| {
+            assert!(!waits_at_roll(rig));
+            if expires {
+                let log = &mut rig.replicas[0].log;
+                log.expire_below(log.segments.active().base_offset);
+            }
+            free_gib.set(after_gib);
+            assert_eq!((2..=seals).find(|_| waits_at_roll(rig)), Some(seals), "{after_gib} GiB");
+        });
+    }
+}
+
+#[test]
+fn a_wait_is_reported_from_its_roll_until_the_seals_have_run() {
+    with_log(10, |rig, _| {
+        rig.replicas[0].log.set_segment_bytes(1 << 30);
+        assert!(!waits_at_roll(rig));
+        let before = clock::now();
+        assert!(waits_at_roll(rig));
+        let waiting = clock::now();
+        rig.settle();
+        let report =
+            StorageCounters::global().report(waiting, LogLayout::Segments, Preparation::Fallocate);
+        let began_then = |wait: &LogWait| (before.0..=waiting.0).contains(&wait.from_ns);
+        assert!(report.waits.iter().any(|it| it.awaited == Awaited::Segment && began_then(it)));
+    });
+}
