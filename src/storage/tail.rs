@@ -123,6 +123,11 @@ impl Tail {
     #[cold]
     pub(super) fn start_chunk(&mut self, place: LogPosition, length: usize) {
         let mut chunk = self.take_chunk(length + self.trailer_bytes());
+        // The list is sized once, for batches like the first. One unusually small batch must not
+        // make it much longer than the previous chunk's.
+        let fitting = chunk.memory.capacity().checked_div(length).unwrap_or(0);
+        let previous = self.chunks.back().map_or(0, |chunk| chunk.batches.len());
+        chunk.batches.reserve(fitting.min(2 * previous));
         chunk.segment = place.segment;
         chunk.file_position = place.position;
         chunk.base_offset = place.offset;

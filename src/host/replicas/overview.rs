@@ -21,7 +21,7 @@ pub(in crate::host) struct Overview {
     pub(in crate::host) undurable_bytes: usize,
     /// Replicas that have changed since [`Overview::refresh`].
     stale: Vec<Slot>,
-    timers: Timers<Slot>,
+    timers: Timers,
     /// The memory of the logs' recent batches.
     memory_bytes: usize,
     /// The replicas that hold some, in the order of eviction.
@@ -34,7 +34,6 @@ pub(in crate::host) struct Overview {
 /// One replica's contribution, and which of the overview's lists it is in.
 #[derive(Default)]
 pub(super) struct Share {
-    timer: Option<MonotonicTime>,
     undurable_bytes: usize,
     memory_bytes: usize,
     tally: Tally,
@@ -75,7 +74,7 @@ impl Overview {
                 replica.retention.deadline(),
             ]);
             if let Some(deadline) = deadline.filter(|_| !replica.is_doomed) {
-                self.timers.set(slot, &mut share.timer, deadline);
+                self.timers.set(slot, deadline);
             }
         }
     }
@@ -94,7 +93,7 @@ impl Overview {
         self.undurable_bytes -= replica.share.undurable_bytes;
         self.memory_bytes -= replica.share.memory_bytes;
         self.tally -= replica.share.tally.gauges();
-        self.timers.cancel(slot, replica.share.timer);
+        self.timers.cancel(slot);
     }
 
     pub(super) fn tally<L: Log>(&mut self, replicas: &mut Slots<Replica<L>>) -> Tally {
@@ -136,15 +135,7 @@ impl Overview {
     }
 
     /// Removes an expired timer and returns its replica.
-    pub(super) fn pop_due<L>(
-        &mut self,
-        replicas: &mut Slots<Replica<L>>,
-        now: MonotonicTime,
-    ) -> Option<Slot> {
-        let slot = self.timers.pop_due(now)?;
-        if let Some(replica) = replicas.get_mut(slot) {
-            replica.share.timer = None;
-        }
-        Some(slot)
+    pub(super) fn pop_due(&mut self, now: MonotonicTime) -> Option<Slot> {
+        self.timers.pop_due(now)
     }
 }

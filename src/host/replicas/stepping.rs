@@ -239,7 +239,7 @@ impl<L: Log> Replicas<L> {
         }
         self.refresh_overview();
         // Timers are set again only by the next refresh, so this ends.
-        while let Some(slot) = self.overview.pop_due(&mut self.slots, now) {
+        while let Some(slot) = self.overview.pop_due(now) {
             let Some(replica) = self.get_mut(slot) else { continue };
             let sends_offsets = replica.sends_offsets_at.take_if(|at| *at <= now).is_some();
             let flushed = replica.log.on_deadline(cx.io, &mut replica.next_operation);

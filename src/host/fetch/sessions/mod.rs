@@ -36,7 +36,7 @@ pub(in crate::host) struct FetchSessions {
     cache: FetchSessionCache<ConnectionId, Slot>,
     sessions: Slots<Session>,
     /// The `max_wait_ms` deadlines of waiting requests. A timer may fire early.
-    timers: Timers<Slot>,
+    timers: Timers,
     /// Sessions whose waiting request may be complete.
     changed: Vec<Slot>,
     /// Streams whose next response waits for their socket.
@@ -52,7 +52,6 @@ struct Session {
     waiting: Option<WaitingRequest>,
     stream: Option<Stream>,
     budget: Arc<ResponseBudget>,
-    timer: Option<MonotonicTime>,
     /// It is in [`FetchSessions::changed`].
     has_changed: bool,
 }
@@ -174,7 +173,7 @@ impl FetchSessions {
         }
         let (params, deadline) = (fetch.params, deadline(&fetch.params, request.received));
         if deadline > request.received {
-            self.timers.set(slot, &mut session.timer, deadline);
+            self.timers.set(slot, deadline);
         }
         session.budget.set_limit(bytes(params.max_bytes).max(1));
         let (required, accumulator) = (0..0, Accumulator::of(&params));
@@ -298,7 +297,7 @@ impl FetchSessions {
     /// Cancels the reads of a session that has left the cache. Returns its waiting request.
     fn remove(&mut self, shard: &mut Shard, slot: Slot) -> Option<WaitingRequest> {
         let session = self.sessions.remove(slot)?;
-        self.timers.cancel(slot, session.timer);
+        self.timers.cancel(slot);
         for (id, number) in session.partitions.pending_reads() {
             cancel(shard, id, Some(number));
         }
@@ -312,9 +311,8 @@ impl FetchSessions {
     pub(in crate::host) fn tick(&mut self, now: MonotonicTime) {
         while let Some(slot) = self.timers.pop_due(now) {
             let Some(session) = self.sessions.get_mut(slot) else { continue };
-            session.timer = None;
             match session.waiting.as_ref().map(|waiting| waiting.deadline) {
-                Some(later) if later > now => self.timers.set(slot, &mut session.timer, later),
+                Some(later) if later > now => self.timers.set(slot, later),
                 Some(_) => session.mark_changed(slot, &mut self.changed),
                 None => {}
             }
@@ -324,8 +322,8 @@ impl FetchSessions {
 
 impl Session {
     fn new(partitions: FetchSession<FetchPartition, Fetched>) -> Session {
-        let (waiting, stream, budget, timer) = Default::default();
-        Session { id: NO_SESSION, partitions, waiting, stream, budget, timer, has_changed: false }
+        let (waiting, stream, budget) = Default::default();
+        Session { id: NO_SESSION, partitions, waiting, stream, budget, has_changed: false }
     }
 
     fn mark_changed(&mut self, slot: Slot, changed: &mut Vec<Slot>) {
