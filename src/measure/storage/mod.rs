@@ -113,7 +113,7 @@ pub(crate) struct StorageReport {
     pub(crate) stalled_reads: Vec<StalledRead>,
     #[serde(default)]
     pub(crate) waits: Vec<LogWait>,
-    /// Whether marks or stalled reads of the requested period were dropped.
+    /// Whether marks, waits or stalled reads of the requested period were dropped.
     pub(crate) is_truncated: bool,
 }
 
@@ -177,6 +177,7 @@ impl StorageCounters {
     ) -> StorageReport {
         let marks = selected(&self.marks, |(at, _)| *at >= since);
         let stalled_reads = selected(&self.stalled_reads, |read| read.read_ns >= since.0);
+        let waits = selected(&self.waits, |wait| wait.until_ns >= since.0);
         let count = |counter: &Counter| (counter.name().to_owned(), self.get(*counter));
         StorageReport {
             process: std::process::id(),
@@ -186,10 +187,12 @@ impl StorageCounters {
             counts: Counter::ALL.iter().map(count).collect(),
             last_allocation_ns: Some(self.last_allocation_ns.load(Ordering::Relaxed))
                 .filter(|ns| *ns > 0),
-            is_truncated: marks.len() == MARKS_MAX || stalled_reads.len() == STALLED_READS_MAX,
+            is_truncated: marks.len() == MARKS_MAX
+                || waits.len() == MARKS_MAX
+                || stalled_reads.len() == STALLED_READS_MAX,
             marks: marks.iter().map(|(at, counter)| (at.0, counter.name().to_owned())).collect(),
             stalled_reads,
-            waits: selected(&self.waits, |wait| wait.until_ns >= since.0),
+            waits,
         }
     }
 }
@@ -205,4 +208,19 @@ fn push_bounded<T>(queue: &Mutex<VecDeque<T>>, item: T, limit: usize) {
 fn selected<T: Copy>(queue: &Mutex<VecDeque<T>>, is_wanted: impl Fn(&T) -> bool) -> Vec<T> {
     let queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
     queue.iter().copied().filter(is_wanted).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_says_that_it_has_dropped_waits() {
+        let (counters, start) = (StorageCounters::default(), clock::now());
+        let report = || counters.report(start, LogLayout::Segments, Preparation::Fallocate);
+        counters.waited(Awaited::Segment, start);
+        assert!(!report().is_truncated);
+        (0..MARKS_MAX).for_each(|_| counters.waited(Awaited::Segment, start));
+        assert!(report().is_truncated);
+    }
 }

@@ -104,7 +104,7 @@ impl BlockRun<'_, '_> {
         if reports().any(|report| report.is_truncated) {
             self.run.measurements.warnings.push(format!(
                 "cell {} had more stalls or rolls than a broker keeps: the earliest are counted, \
-                 but missing from the timeline and from the stage event_loop_stall",
+                 but missing from the timeline, the stalls' causes and the stage event_loop_stall",
                 cell.index
             ));
         }
