@@ -1,45 +1,13 @@
 //! A disk on which no segment or journal can be created.
 
-use std::cell::Cell;
-use std::fs::{self, File};
-use std::io;
-use std::rc::Rc;
+use std::fs;
 
+use super::limited_disk::with_disk;
 use super::rig::{Rig, Settings};
 use super::shard::{EPOCH, fill, fsync};
+use crate::storage::StorageError;
 use crate::storage::segment::list_names;
-use crate::storage::substitute::{self, Substitute};
-use crate::storage::{StorageError, space};
 use crate::types::{LogLayout, MonotonicTime, PartitionId, TopicId, TopicPartition};
-
-#[derive(Default)]
-struct FullDisk(Cell<bool>);
-
-impl Substitute for FullDisk {
-    fn sync(&self, _: &File) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn sync_file_system(&self) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn check_space(&self) -> io::Result<()> {
-        if self.0.get() { Err(space::no_space()) } else { Ok(()) }
-    }
-
-    fn block_bytes(&self) -> usize {
-        4096
-    }
-}
-
-/// Runs `test` with a switch that fills the disk.
-fn with_disk(test: impl FnOnce(&Cell<bool>)) {
-    let disk = Rc::new(FullDisk::default());
-    substitute::replace(Some(Rc::clone(&disk) as Rc<dyn Substitute>));
-    test(&disk.0);
-    substitute::replace(None);
-}
 
 fn finish_start(rig: &mut Rig) -> Result<(), StorageError> {
     rig.storage.finish_start(MonotonicTime(rig.disk.now), &mut rig.damages)
@@ -47,7 +15,7 @@ fn finish_start(rig: &mut Rig) -> Result<(), StorageError> {
 
 #[test]
 fn replay_waits_for_space_and_leaves_out_what_was_deleted_meanwhile() {
-    with_disk(|is_full| {
+    with_disk(|disk| {
         let (root, settings) = fsync(LogLayout::Journal);
         let mut rig = Rig::start(root.path(), &settings);
         let written = [0, 1].map(|index| rig.append(index, EPOCH, b"value"));
@@ -55,13 +23,13 @@ fn replay_waits_for_space_and_leaves_out_what_was_deleted_meanwhile() {
         rig.complete_all();
         drop(rig);
 
-        is_full.set(true);
+        disk.is_full.set(true);
         let mut rig = Rig::start(root.path(), &Settings { logs: 0, ..settings });
         assert!(rig.damages[0].contains("No space left"), "{:?}", rig.damages);
         assert!(finish_start(&mut rig).unwrap_err().is_disk_full());
         let topic = TopicId([1; 16]);
         rig.storage.forget_log(TopicPartition { topic, partition: PartitionId(1) });
-        is_full.set(false);
+        disk.is_full.set(false);
         let replica = rig.open(0, topic);
         rig.replicas.push(replica);
         assert_eq!(rig.read(0).unwrap(), written[0]);
@@ -72,12 +40,12 @@ fn replay_waits_for_space_and_leaves_out_what_was_deleted_meanwhile() {
 
 #[test]
 fn a_journal_is_created_once_there_is_space() {
-    with_disk(|is_full| {
+    with_disk(|disk| {
         let (root, settings) = fsync(LogLayout::Journal);
-        is_full.set(true);
+        disk.is_full.set(true);
         let mut rig = Rig::start(root.path(), &Settings { logs: 0, ..settings });
         assert!(finish_start(&mut rig).is_err());
-        is_full.set(false);
+        disk.is_full.set(false);
         rig.disk.now += 1_000_000_000;
         finish_start(&mut rig).unwrap();
         assert_eq!(list_names(&root.path().join("journal")).unwrap(), ["shard-0.journal"]);
@@ -97,14 +65,14 @@ fn a_start_removes_the_temporary_files_of_the_last() {
 
 #[test]
 fn a_preparation_that_failed_before_the_roll_is_repeated() {
-    with_disk(|is_full| {
+    with_disk(|disk| {
         let (root, settings) = fsync(LogLayout::Segments);
         let mut rig = Rig::start(root.path(), &settings);
         let mut written = fill(&mut rig, 1);
-        is_full.set(true);
+        disk.is_full.set(true);
         written.extend(fill(&mut rig, 2));
         assert!(rig.replicas[0].log.segments.order.as_ref().is_some_and(|it| !it.is_pending()));
-        is_full.set(false);
+        disk.is_full.set(false);
         written.extend(fill(&mut rig, 1));
         assert_eq!(rig.replicas[0].log.segments.list.len(), 2);
         assert!(rig.read(0).unwrap() == written);

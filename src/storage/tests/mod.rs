@@ -9,6 +9,7 @@ mod disk;
 mod faults;
 mod full_disk;
 mod journals;
+mod limited_disk;
 pub(super) mod power;
 mod power_loss;
 mod reads;

@@ -1,54 +1,25 @@
 //! How far a log's appends may run ahead of its seals.
 
-use std::cell::Cell;
-use std::fs::File;
-use std::io;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use super::bench::directory;
+use super::limited_disk::{LimitedDisk, with_disk};
 use super::rig::Rig;
 use super::shard::EPOCH;
 use super::write_paths::about_to_roll;
 use crate::measure::clock;
 use crate::measure::storage::{Awaited, LogWait, StorageCounters};
-use crate::storage::substitute::{self, Substitute};
 use crate::types::{DurabilityMode, LogLayout, Preparation};
 
-/// A disk with so many GiB free.
-struct FreeSpace(Cell<u64>);
-
-impl Substitute for FreeSpace {
-    fn sync(&self, _: &File) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn sync_file_system(&self) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn check_space(&self) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn available_bytes(&self) -> Option<u64> {
-        Some(self.0.get() << 30)
-    }
-
-    fn block_bytes(&self) -> usize {
-        4096
-    }
-}
-
 /// Runs `test` on a page-cache log, which must be able to finish its writes afterwards.
-fn with_log(free_gib: u64, test: impl FnOnce(&mut Rig, &Cell<u64>)) {
+fn with_log(free_gib: u64, test: impl FnOnce(&mut Rig, &LimitedDisk)) {
     let root = directory(DurabilityMode::PageCache).unwrap();
-    let disk = Rc::new(FreeSpace(Cell::new(free_gib)));
-    substitute::replace(Some(Rc::clone(&disk) as Rc<dyn Substitute>));
-    let mut rig = about_to_roll(root.path());
-    test(&mut rig, &disk.0);
-    rig.settle();
-    substitute::replace(None);
+    with_disk(|disk| {
+        disk.free_gib.set(Some(free_gib));
+        let mut rig = about_to_roll(root.path());
+        test(&mut rig, disk);
+        rig.settle();
+    });
 }
 
 /// Rolls and appends while only the preparer runs. Returns whether the append has to wait.
@@ -78,13 +49,13 @@ fn appends_wait_sooner_if_the_disk_runs_out_and_deletions_will_free_it() {
     for (before_gib, after_gib, expires, seals) in
         [(10, 4, true, 2), (10, 6, true, 32), (1000, 100, true, 32), (10, 4, false, 32)]
     {
-        with_log(before_gib, |rig, free_gib| {
+        with_log(before_gib, |rig, disk| {
             assert!(!waits_at_roll(rig));
             if expires {
                 let log = &mut rig.replicas[0].log;
                 log.expire_below(log.segments.active().base_offset);
             }
-            free_gib.set(after_gib);
+            disk.free_gib.set(Some(after_gib));
             assert_eq!((2..=seals).find(|_| waits_at_roll(rig)), Some(seals), "{after_gib} GiB");
         });
     }

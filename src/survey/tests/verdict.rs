@@ -7,6 +7,8 @@ use super::{assert_says, screen_of, survey};
 use crate::measure::histogram::LatencyHistogram;
 use crate::results::measured::latency;
 use crate::results::schema::{Cell, Counts, Interval};
+use crate::results::stalls::{Cause, Stall};
+use crate::results::steady::SteadyWindow;
 use crate::survey::drive::Drive;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::pool::Pool;
@@ -127,6 +129,28 @@ fn assert_is(survey: &Survey, outcome: Outcome, phrases: &[&str]) {
 fn observe(survey: &mut Survey, factor: &str) {
     let seen = json!({"factor": factor, "asked": "", "verdict": "differs", "detail": ""});
     survey.results[0].cells[0].observed.push(serde_json::from_value(seen).expect("an observation"));
+}
+
+#[test]
+fn stalls_that_come_with_rolls_do_not_fail_a_run_whose_segments_were_scaled_down() {
+    for (cause, outcome) in [
+        (Cause::RollFlush, Outcome::Inconclusive),
+        (Cause::SegmentWait, Outcome::Inconclusive),
+        (Cause::Discard, Outcome::Inconclusive),
+        (Cause::Device, Outcome::Fails),
+    ] {
+        let mut survey = verdict("fsync", 59, 1);
+        let cause = cause.name().to_owned();
+        let stall = Stall { worst_ns: 59_000_000, records: 490, cause, ..Stall::default() };
+        let cell = &mut survey.results[0].cells[0];
+        cell.latency.acknowledged = cell.repeats[0].acknowledged.clone();
+        cell.steady_state.get_or_insert_default().windows = vec![SteadyWindow {
+            stalls: vec![stall; 120],
+            stall_threshold_ns: Some(10_000_000),
+            ..SteadyWindow::default()
+        }];
+        assert_is(&survey, outcome, &["of the records took over 30 ms"]);
+    }
 }
 
 #[test]
