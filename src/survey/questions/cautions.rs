@@ -36,12 +36,12 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
         let is_hit = |seen: &Value| cause.level(seen) > 1.0;
         let is_common = all.iter().filter(|it| is_hit(it)).count() as f64
             > DISTURBED_SHARE_NOTED * all.len() as f64;
-        // The stalls of an unbroken run name the other causes, if they mattered.
+        // The other causes show in the stalls, or as a lack of CPU time below.
         if cause.applies(true) && (is_common || unbroken().any(|it| is_hit(&it.contamination))) {
             cautions.push(format!("{}{}", cause.words, culprit(cause, &all)));
         }
     }
-    cautions.extend(of_throughput(survey));
+    cautions.extend(of_cpu_time(survey));
     let hot = cells().flat_map(|it| &it.warnings).find(|it| it.ends_with("overheated"));
     cautions.extend(hot.cloned());
     let shown = [
@@ -126,12 +126,24 @@ pub(super) fn main_entries(sections: &[Section]) -> impl Iterator<Item = &Entry>
     tables.flat_map(|table| &table.rows).flat_map(|row| &row.entries)
 }
 
-/// A run that is flat out has no stalls that would name a lack of CPU time.
-fn of_throughput(survey: &Survey) -> impl Iterator<Item = String> {
-    let parts = [Part::PeakCached, Part::PeakSynced, Part::Steady];
-    let runs = move || parts.into_iter().flat_map(|it| survey.cells(it)).flat_map(|it| &it.repeats);
-    let is_hit = move |cause: &Cause| runs().any(|it| cause.level(&it.contamination) > 1.0);
-    [STOLEN, THROTTLED].into_iter().filter(is_hit).map(|it| format!("at full load, {}", it.words))
+/// The loads whose throughput or tails were measured with too little CPU time. Stalls do not show
+/// that: a run that is flat out has none, and time that is stolen evenly is the cause of none.
+fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = String> {
+    const LOADS: [(&str, &[Part]); 3] = [
+        ("light", &[Part::LightTails]),
+        ("half", &[Part::HalfTails]),
+        ("full", &[Part::PeakCached, Part::PeakSynced, Part::Steady]),
+    ];
+    [STOLEN, THROTTLED].into_iter().filter_map(move |cause| {
+        let is_hit = |parts: &[Part]| {
+            let mut runs = parts.iter().flat_map(|it| survey.cells(*it)).flat_map(|it| &it.repeats);
+            runs.any(|it| cause.level(&it.contamination) > 1.0)
+        };
+        let hit = LOADS.into_iter().filter_map(|(load, parts)| is_hit(parts).then_some(load));
+        let hit = Vec::from_iter(hit);
+        let loads = if hit.len() == LOADS.len() { "every".to_owned() } else { hit.join(" and ") };
+        (!hit.is_empty()).then(|| format!("at {loads} load, {}", cause.words))
+    })
 }
 
 /// What disturbed the unbroken runs, which are never set aside.

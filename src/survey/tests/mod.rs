@@ -395,6 +395,22 @@ fn a_throughput_that_lacked_cpu_time_has_a_caution() {
 }
 
 #[test]
+fn tails_that_lacked_cpu_time_have_a_caution() {
+    for (part, load) in [(Part::LightTails, "light"), (Part::HalfTails, "half")] {
+        for percent in [5, 50] {
+            let survey = survey(part, |cells| {
+                for repeat in cells.iter_mut().flat_map(|it| &mut it.repeats) {
+                    repeat.contamination = json!({"steal_percent": percent});
+                }
+            });
+            let screen = screen_of(&survey);
+            let caution = format!("at {load} load, over 10 % of CPU time was stolen");
+            assert_eq!(screen.contains(&caution), percent > 10, "{screen}");
+        }
+    }
+}
+
+#[test]
 fn a_quota_on_the_driver_alone_is_not_blamed_on_the_brokers() {
     let mut survey = peak(Part::PeakSynced, 3, 2e4);
     let result = &mut survey.results[0];
