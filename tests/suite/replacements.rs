@@ -116,6 +116,15 @@ fn a_broker_behind_the_start_of_the_metadata_log_loads_the_snapshot() {
     assert_eq!(values(cluster.address(3)), ["kept"]);
 }
 
+#[test]
+fn the_followers_of_a_new_partition_report_no_truncation() {
+    let cluster = start();
+    create(&cluster, "t", "value");
+    for log in [1, 2, 3].map(|id| cluster.said_by_broker(id)) {
+        assert!(!log.contains("truncating"), "{log}");
+    }
+}
+
 /// Its registration is refused until the session of the killed process has expired.
 #[test]
 fn the_first_response_of_a_restarted_broker_knows_the_topics() {

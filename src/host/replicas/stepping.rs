@@ -305,11 +305,13 @@ impl<L: Log> Replica<L> {
     #[cold]
     fn truncate<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, to: Offset) {
         self.forget_unsent();
-        cx.env.log(format_args!(
-            "{}: truncating from log end offset {} to {to}, where the leader's log diverges",
-            self.log.name(),
-            self.log.contents().log_end_offset,
-        ));
+        let from = self.log.contents().log_end_offset;
+        if to < from {
+            cx.env.log(format_args!(
+                "{}: truncating from log end offset {from} to {to}, where the leader's log diverges",
+                self.log.name(),
+            ));
+        }
         let truncated = self.log.truncate(cx.io, to);
         if let Some(end) = check(cx.shard, truncated)
             && end != to
