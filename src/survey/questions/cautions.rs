@@ -126,10 +126,11 @@ pub(super) fn main_entries(sections: &[Section]) -> impl Iterator<Item = &Entry>
     tables.flat_map(|table| &table.rows).flat_map(|row| &row.entries)
 }
 
-/// The loads whose throughput or tails were measured with too little CPU time. Stalls do not show
-/// that: a run that is flat out has none, and time that is stolen evenly is the cause of none.
+/// The loads whose throughput, tails or verdict were measured with too little CPU time. Stalls do
+/// not show that: a run that is flat out has none, and time that is stolen evenly causes few.
 fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = String> {
-    const LOADS: [(&str, &[Part]); 3] = [
+    const LOADS: [(&str, &[Part]); 4] = [
+        ("your", &[Part::Need, Part::OtherModes, Part::Rebuild]),
         ("light", &[Part::LightTails]),
         ("half", &[Part::HalfTails]),
         ("full", &[Part::PeakCached, Part::PeakSynced, Part::Steady]),
@@ -141,7 +142,8 @@ fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = String> {
         };
         let hit = LOADS.into_iter().filter_map(|(load, parts)| is_hit(parts).then_some(load));
         let hit = Vec::from_iter(hit);
-        let loads = if hit.len() == LOADS.len() { "every".to_owned() } else { hit.join(" and ") };
+        let is_every = hit == ["light", "half", "full"];
+        let loads = if is_every { "every".to_owned() } else { hit.join(" and ") };
         (!hit.is_empty()).then(|| format!("at {loads} load, {}", cause.words))
     })
 }

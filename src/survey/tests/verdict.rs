@@ -261,6 +261,20 @@ fn a_late_driver_fails_no_load() {
 }
 
 #[test]
+fn a_verdict_that_lacked_cpu_time_says_so() {
+    for (contamination, words) in [
+        (json!({"steal_percent": 50}), "at your load, over 10 % of CPU time was stolen"),
+        (json!({"cgroup_throttled_us": 50_000}), "at your load, the control group's CPU quota"),
+    ] {
+        let mut survey = verdict("fsync", 999, 15);
+        assert!(!screen_of(&survey).contains("at your load"));
+        survey.results[0].cells[0].repeats[0].contamination = contamination;
+        // Both are limits of the machine that is being judged.
+        assert_is(&survey, Outcome::Fails, &[words]);
+    }
+}
+
+#[test]
 fn the_named_modes_decide_and_a_brief_look_never_holds() {
     let mut survey = verdict("page-cache", 0, 1);
     survey.record.need = Some(need(30.0));
