@@ -70,12 +70,17 @@ impl Stall {
         Cause::named(&self.cause)
     }
 
-    /// Whether an outage, in nanoseconds of the measured part, covers half of the longest wait.
-    fn is_explained_by(&self, outage: &Range<u64>) -> bool {
+    /// Whether an outage covers half of the longest wait. It is in nanoseconds of the measured part,
+    /// which lasts `load_ns`.
+    fn is_explained_by(&self, outage: &Range<u64>, load_ns: u64) -> bool {
         let from_ns = self.at_us * 1_000;
         let until_ns = outage.end.min(from_ns + self.duration_ns);
-        // Records that were acknowledged before it ended did not wait for it.
-        let has_waited = outage.end <= from_ns + self.duration_ns + self.worst_ns / 10;
+        let slack_ns = self.worst_ns / 10;
+        let lasts_until = |at_ns: u64| at_ns <= from_ns + self.duration_ns + slack_ns;
+        // Records that were acknowledged before it ended did not wait for it. If it outlasts the
+        // load they are given up instead, so the stall must reach from its start to the load's end.
+        let has_waited =
+            lasts_until(outage.end) || lasts_until(load_ns) && from_ns <= outage.start + slack_ns;
         has_waited && until_ns.saturating_sub(outage.start.max(from_ns)) >= self.worst_ns / 2
     }
 }
@@ -87,8 +92,9 @@ pub(crate) fn complete(cell: &mut Cell, acks: Acks, repeats: &[Measured]) {
     for window in cell.steady_state.iter_mut().flat_map(|state| &mut state.windows) {
         let measured = repeats.iter().find(|measured| measured.repeat == window.repeat);
         let outages = measured.map(|measured| outages(measured, acks)).unwrap_or_default();
+        let load_ns = measured.map_or(0, |measured| (measured.measured_s * 1e9) as u64);
         for stall in &mut window.stalls {
-            let outage = outages.iter().find(|(span, _, _)| stall.is_explained_by(span));
+            let outage = outages.iter().find(|(span, _, _)| stall.is_explained_by(span, load_ns));
             let (cause, broker) = match (stall.cause(), outage) {
                 (Cause::RollFlush, _) if has_journal => (Cause::Checkpoint, stall.broker),
                 (Cause::Unknown, Some((_, cause, broker))) => (*cause, *broker),
@@ -99,17 +105,20 @@ pub(crate) fn complete(cell: &mut Cell, acks: Acks, repeats: &[Measured]) {
     }
 }
 
-/// When the protocol held acknowledgements back, why, and for which broker.
+/// When the protocol held acknowledgements back, why, and for which broker. An outage whose end was
+/// not seen has none.
 fn outages(measured: &Measured, acks: Acks) -> Vec<(Range<u64>, Cause, Option<i32>)> {
-    let failovers = measured.failovers.iter().filter_map(|failover| {
+    let failovers = measured.failovers.iter().enumerate().map(|(index, failover)| {
         let from_ns = failover.at_us * 1_000;
-        let took_ns = failover.took_ns.get(Interval::Acknowledged.name())?;
-        Some((from_ns..from_ns + took_ns, Cause::Failover, Some(failover.lost_broker)))
+        let next_ns = measured.failovers.get(index + 1).map_or(u64::MAX, |it| it.at_us * 1_000);
+        let took_ns = failover.took_ns.get(Interval::Acknowledged.name());
+        let until_ns = took_ns.map_or(next_ns, |took_ns| from_ns + took_ns);
+        (from_ns..until_ns, Cause::Failover, Some(failover.lost_broker))
     });
     let spans = measured.isr_events.iter().filter_map(|event| match event.kind {
-        IsrEventKind::Stall { since_ns, until_ns, .. }
-        | IsrEventKind::UnderMinIsr { since_ns, until_ns: Some(until_ns) } => {
-            Some((since_ns, until_ns))
+        IsrEventKind::Stall { since_ns, until_ns, .. } => Some((since_ns, until_ns)),
+        IsrEventKind::UnderMinIsr { since_ns, until_ns } => {
+            Some((since_ns, until_ns.unwrap_or(u64::MAX)))
         }
         _ => None,
     });
@@ -202,7 +211,18 @@ mod tests {
     #[test]
     fn an_outage_explains_only_a_stall_that_waited_for_its_end() {
         let stall = stall(Cause::Unknown, 100, 1);
-        let explains = |(from, until): (u64, u64)| stall.is_explained_by(&(from * MS..until * MS));
+        let explains =
+            |(from, until): (u64, u64)| stall.is_explained_by(&(from * MS..until * MS), 9_000 * MS);
         assert_eq!([(990, 1099), (1080, 1099), (0, 5000)].map(explains), [true, false, false]);
+    }
+
+    #[test]
+    fn an_outage_that_outlasts_the_load_explains_only_a_stall_that_does_too() {
+        let stall = stall(Cause::Unknown, 100, 1);
+        let explains = |(from_ms, load_ms): (u64, u64)| {
+            stall.is_explained_by(&(from_ms * MS..u64::MAX), load_ms * MS)
+        };
+        let cases = [(995, 1_020), (1_030, 1_100), (995, 2_000), (100, 1_100)];
+        assert_eq!(cases.map(explains), [true, true, false, false]);
     }
 }

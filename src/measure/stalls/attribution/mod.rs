@@ -4,6 +4,7 @@
 //! one of them must have been stopped, blocked or runnable for at least half of the wait. Only then
 //! are the counters of its drives or CPUs asked why, and only their excess over the cell's mean
 //! rate counts. So a roll, a discard or stolen time that merely overlaps a stall is not named.
+//! Time that is stolen at the usual rate counts only if the thread neither ran nor was queued.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -342,12 +343,13 @@ impl Suspect<'_> {
         let (ran_ns, queued_ns) = threads.map(times).max_by_key(|(ran, queued)| ran + queued)?;
         let (stolen_ns, usual_ns) = window.increase(&|it| it.stolen_ns).unwrap_or((0, 0));
         let was_held = window.is_most(seen_ns + window.late_ns) && !window.is_most(ran_ns);
+        let is_accounted_for = window.is_most(ran_ns + queued_ns);
+        let ignored_ns = STEAL_ROUNDING_NS + if is_accounted_for { usual_ns } else { 0 };
         let cause = if was_held && window.is_most(self.increase(&|it| it.throttled_ns).0) {
             Cause::CpuQuota
-        } else if was_held && window.is_most(stolen_ns.saturating_sub(usual_ns + STEAL_ROUNDING_NS))
-        {
+        } else if was_held && window.is_most(stolen_ns.saturating_sub(ignored_ns)) {
             self.why_stolen()
-        } else if !window.is_most(ran_ns + queued_ns) {
+        } else if !is_accounted_for {
             return None;
         } else if queued_ns > ran_ns {
             Cause::CpuContention

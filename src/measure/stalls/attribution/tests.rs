@@ -16,6 +16,8 @@ enum Fact {
     Blocked(usize, Role, &'static str),
     Running(usize),
     Queued(usize),
+    /// Runnable, but neither on a CPU nor on a run queue.
+    Preempted(usize),
     Throttled,
     Stolen,
     AlwaysStolen,
@@ -53,6 +55,7 @@ fn sample(at_ms: u64, facts: &[Fact]) -> Option<Sample> {
                 threads[who][0].state = during(State::Runnable);
                 threads[who][0].queued_ns = passed_ms * MS;
             }
+            Fact::Preempted(who) => threads[who][0].state = during(State::Runnable),
             Fact::Throttled => process.throttled_ns = Some(passed_ms * MS),
             Fact::Stolen => sample.stolen_ns = Some(passed_ms * MS),
             Fact::AlwaysStolen => sample.stolen_ns = Some(at_ms * MS),
@@ -125,6 +128,7 @@ fn each_cause_is_named_with_its_broker() {
         (Send, &[Queued(LEADER), Throttled], Cause::CpuQuota, Some(1)),
         (FetchWait, &[SamplerLate, Throttled], Cause::CpuQuota, None),
         (Send, &[Queued(LEADER), Stolen], Cause::CpuStolen, Some(1)),
+        (Send, &[Preempted(LEADER), AlwaysStolen], Cause::CpuStolen, Some(1)),
         (Send, &[Queued(LEADER)], Cause::CpuContention, Some(1)),
         (Append, &[Running(LEADER)], Cause::BrokerBusy, Some(1)),
         (Return, &[Running(DRIVER)], Cause::Driver, None),
@@ -145,6 +149,8 @@ fn coincidence_is_no_cause() {
         (FetchWait, &[SamplerLate], Cause::Unknown, None),
         (Send, &[Stopped(FOLLOWER)], Cause::Unknown, Some(1)),
         (Send, &[leader_in("lock_mm_and_find_vma"), DriveBusy], Cause::Unknown, Some(1)),
+        (Send, &[Preempted(LEADER)], Cause::Unknown, Some(1)),
+        (FetchWait, &[AlwaysStolen], Cause::Unknown, None),
         (Send, &[Queued(LEADER), AlwaysStolen], Cause::CpuContention, Some(1)),
         (Append, &[Running(LEADER), Stolen], Cause::BrokerBusy, Some(1)),
         (FollowerSync, &[SYNC, DriveBusy, Stolen, Limit], Cause::Device, Some(2)),
