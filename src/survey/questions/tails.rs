@@ -1,9 +1,11 @@
 //! The tails and the stalls of a survey's unbroken runs at a paced load.
 
+use std::collections::BTreeMap;
+
 use super::durability::{Series, Writer};
 use super::{counted, drift, find, is_marked, mode_label};
 use crate::results::schema::Cell;
-use crate::results::stalls::Cause;
+use crate::results::stalls::{Cause, Stall};
 use crate::survey::pool::Pool;
 use crate::survey::stored::{Method, Survey};
 use crate::survey::summary::{Entry, number};
@@ -79,16 +81,56 @@ pub(in crate::survey) fn stalls(cells: &[&Cell]) -> Option<String> {
     let Some(worst_ns) = stalls().map(|it| it.worst_ns).max() else {
         return Some(format!("none in {seconds:.0} s"));
     };
-    let mut causes = Vec::from_iter(stalls().map(|it| it.cause()));
-    causes.sort_unstable();
-    causes.dedup();
-    let records = |cause: &Cause| {
-        stalls().filter(|it| it.cause() == *cause).map(|it| it.records).sum::<u64>()
-    };
     Some(format!(
-        "{} of up to {} ms in {seconds:.0} s; main cause: {}",
+        "{} of up to {} ms in {seconds:.0} s; {}",
         counted(cells.iter().map(|it| it.stall_count() as usize).sum(), "stall"),
         number(worst_ns as f64 / 1e6),
-        causes.into_iter().max_by_key(records)?.label(),
+        main_cause(&Vec::from_iter(stalls()))?,
     ))
+}
+
+/// A short stall may end before it is sampled. Its stage is known all the same.
+fn main_cause(stalls: &[&Stall]) -> Option<String> {
+    let cause = with_most_records(stalls.iter().map(|it| (it.cause(), it.records)))?;
+    let unknown = stalls.iter().filter(|it| it.cause() == Cause::Unknown);
+    let stages = unknown.filter_map(|it| Some((it.stage.as_deref()?, it.records)));
+    Some(match with_most_records(stages) {
+        Some(stage) if cause == Cause::Unknown => format!("cause unknown, in {stage}"),
+        _ => format!("main cause: {}", cause.label()),
+    })
+}
+
+fn with_most_records<K: Ord>(records: impl Iterator<Item = (K, u64)>) -> Option<K> {
+    let mut sums = BTreeMap::new();
+    for (key, count) in records {
+        let sum: &mut u64 = sums.entry(key).or_default();
+        *sum = sum.saturating_add(count);
+    }
+    sums.into_iter().max_by_key(|(_, sum)| *sum).map(|(key, _)| key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stalls_of_unknown_cause_are_placed_by_their_stage() {
+        let stall = |cause: Cause, stage: Option<&str>, records| Stall {
+            cause: cause.name().to_owned(),
+            stage: stage.map(str::to_owned),
+            records,
+            ..Stall::default()
+        };
+        let device = stall(Cause::Device, Some("send"), 6);
+        let sync = stall(Cause::Unknown, Some("leader_sync"), 2);
+        let send = stall(Cause::Unknown, Some("send"), 3);
+        let unplaced = stall(Cause::Unknown, None, 7);
+        for (stalls, expected) in [
+            (&[&device, &sync, &send][..], "main cause: slow device"),
+            (&[&device, &sync, &send, &sync], "cause unknown, in leader_sync"),
+            (&[&device, &unplaced], "main cause: unknown"),
+        ] {
+            assert_eq!(main_cause(stalls).as_deref(), Some(expected));
+        }
+    }
 }
