@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Has a release's binary write the fixtures that tests/suite/releases.rs opens. Needs kcat.
 
-To record a release, run this at its commit, then add it to RELEASES and WITH_STORAGE in that test:
+To record a release, run this at its commit, then add it to the lists of releases in that test:
 
     make build compat
     release=$(git rev-parse --short=7 HEAD)
@@ -40,6 +40,14 @@ STORAGE = {
     1: '"fsync"\nlayout = "journal"\njournal_bytes = "4MiB"',
     2: '"direct"',
     3: '"direct-dsync"\nlayout = "journal"\njournal_bytes = "4MiB"\njournal_directory = "journals"',
+}
+# What `preset = "fast"` gives the brokers of the `fast-killed` fixture, with a retention limit.
+FAST_REPLICA = '[replica]\nfetch_pipeline = "pipelined"\nfetch_depth = 64\n'
+FAST_LOG = 'segment_preparation = "recycle"\ngroup_commit = "whole"'
+FAST = {
+    1: f'"page-cache"\nwrite_back = "paced"\n{FAST_LOG}',
+    2: f'"fsync"\n{FAST_LOG}',
+    3: f'"direct-dsync"\n{FAST_LOG}',
 }
 # Records of their topics: retention deletes some, and the last arrive just before the stop.
 RETAINED_RECORDS = 1800
@@ -107,12 +115,11 @@ def record_cluster(program: Program, controllers: int, stop: str, out: Path) -> 
     pack(folder, out)
 
 
-def expire_some(program: Program, bootstrap: str, broker: int) -> int:
-    """Fills a topic on `broker` until retention has deleted segments. Returns its log start."""
-    topic = f"retained-{broker}"
+def expire_some(program: Program, bootstrap: str, topic: str, replicas: str) -> int:
+    """Fills a new topic until retention has deleted segments. Returns its log start."""
     topics = ["topics", "--bootstrap", bootstrap, "--topic", topic]
     limit = "retention.bytes=1048576"
-    program.output(*topics, "--create", "--replica-assignment", str(broker), "--config", limit)
+    program.output(*topics, "--create", "--replica-assignment", replicas, "--config", limit)
     wait_until(topic, lambda: f'"{topic}"' in kcat(bootstrap, "-L"))
     settings = ["-Xbatch.num.messages=30", "-Xenable.idempotence=1"]
 
@@ -140,7 +147,7 @@ def record_storage(program: Program, stop: str, out: Path) -> None:
     last = lines(range(RETAINED_RECORDS, RETAINED_RECORDS + LAST_RECORDS))
     with program.cluster(name) as cluster:
         bootstrap = cluster.bootstrap
-        starts = {f"retained-{n}": expire_some(program, bootstrap, n) for n in STORAGE}
+        starts = {f"retained-{n}": expire_some(program, bootstrap, f"retained-{n}", str(n)) for n in STORAGE}
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda topic: kcat(bootstrap, "-P", "-t", topic, stdin=last), starts))
         if stop == "killed":
@@ -150,12 +157,40 @@ def record_storage(program: Program, stop: str, out: Path) -> None:
     value = last.split()[-1].encode()
     if stop == "killed" and any(value in segment.read_bytes() for segment in segments):
         raise SystemExit("a checkpoint emptied a journal before the kill; record again")
-    active = max(folder.glob("broker-2/retained-2-0/*.log"))
-    oldest = min(map(int, re.findall(rb"(\d+)x{3990}", active.read_bytes())))
-    if stop == "killed" and oldest >= starts["retained-2"]:
-        raise SystemExit(f"{active} holds no stale records of a recycled file; record again")
+    if stop == "killed":
+        require_stale_records(folder, 2, starts)
     (folder / "log-starts.json").write_text(json.dumps(starts))
     pack(folder, out)
+
+
+def record_fast(program: Program, out: Path) -> None:
+    """Kills a cluster that recycles segments in three modes, and streams to its followers."""
+    folder = program.directory / "fast-killed"
+    with program.cluster(folder.name):
+        pass
+    configure(folder, FAST)
+    for file in folder.glob("broker-*.toml"):
+        file.write_text(f"{file.read_text()}\n{FAST_REPLICA}")
+    topics = {f"retained-{broker}": str(broker) for broker in FAST} | {"streamed": "1:2:3"}
+    last = lines(range(RETAINED_RECORDS, RETAINED_RECORDS + LAST_RECORDS))
+    starts = {}
+    with program.cluster(folder.name) as cluster:
+        for topic, replicas in topics.items():
+            starts[topic] = expire_some(program, cluster.bootstrap, topic, replicas)
+            kcat(cluster.bootstrap, "-P", "-t", topic, stdin=last)
+        for pid in cluster.node_pids:
+            os.kill(pid, signal.SIGKILL)
+    for broker in FAST:
+        require_stale_records(folder, broker, starts)
+    (folder / "log-starts.json").write_text(json.dumps(starts))
+    pack(folder, out)
+
+
+def require_stale_records(folder: Path, broker: int, starts: dict[str, int]) -> None:
+    active = max(folder.glob(f"broker-{broker}/retained-{broker}-0/*.log"))
+    oldest = min(map(int, re.findall(rb"(\d+)x{3990}", active.read_bytes())))
+    if oldest >= starts[f"retained-{broker}"]:
+        raise SystemExit(f"{active} holds no stale records of a recycled file; record again")
 
 
 def record_survey(program: Program, name: str, out: Path) -> None:
@@ -194,6 +229,7 @@ def main() -> None:
     out.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(dir=os.environ.get("DATA", ROOT / "target")) as scratch:
         program = Program(arguments.binary.resolve(), Path(scratch).resolve())
+        record_fast(program, out)
         for stop in ("killed", "stopped"):
             record_storage(program, stop, out)
             for controllers in (1, 3):

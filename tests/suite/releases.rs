@@ -20,9 +20,11 @@ use tempfile::TempDir;
 use crate::client::{ackmark, fetch, produce, produce_to, try_command_json, wait_for};
 use crate::runs::Run;
 
-const RELEASES: [&str; 4] = ["1722c1f", "e2c5aed", "ce0d03a", "be93aa37"];
+const RELEASES: [&str; 5] = ["1722c1f", "e2c5aed", "ce0d03a", "be93aa37", "5c88aec4"];
 /// Those with journals and retention, and the log end offset of their `retained-*` topics.
-const WITH_STORAGE: [(&str, i64); 2] = [("ce0d03a", 905), ("be93aa37", 1805)];
+const WITH_STORAGE: [(&str, i64); 3] = [("ce0d03a", 905), ("be93aa37", 1805), ("5c88aec4", 1805)];
+/// Those with the preset `fast` and with verdicts from unbroken runs.
+const WITH_FAST: [&str; 1] = ["5c88aec4"];
 /// Record counts, as in `scripts/compat/record_release.py`.
 const TOPICS: [(&str, i64); 6] = [
     ("only-1", 300),
@@ -220,6 +222,36 @@ fn journals_and_log_starts_of_every_release_are_taken_over() {
                 assert!(*start > 0 && expired.is_none(), "{topic}");
             }
             assert_eq!(cluster.local.stop(), Vec::<String>::new());
+        }
+    }
+}
+
+/// Each broker was killed while it overwrote an expired segment.
+#[test]
+fn a_killed_fast_cluster_of_every_release_serves_every_record() {
+    for release in WITH_FAST {
+        let folder = unpack(release, "fast-killed");
+        let starts = fs::read(folder.path().join("log-starts.json")).unwrap();
+        let starts: BTreeMap<String, i64> = serde_json::from_slice(&starts).unwrap();
+        assert_eq!(starts.len(), 4);
+        let cluster = Upgraded::start(&folder);
+        for (topic, start) in &starts {
+            cluster.assert_continues(topic, *start, 1805);
+        }
+    }
+}
+
+#[test]
+fn released_surveys_and_verdicts_are_reported_and_compared() {
+    for release in WITH_FAST {
+        for name in ["surveys", "verdicts"] {
+            let survey = fixture(release, name).join("survey/stored");
+            let survey = survey.to_str().unwrap();
+            for command in [&["report", survey][..], &["compare", survey, survey]] {
+                let output = ackmark(command);
+                assert!(output.status.success(), "{command:?}: {output:?}");
+                assert!(String::from_utf8_lossy(&output.stdout).contains("fsync"), "{output:?}");
+            }
         }
     }
 }
