@@ -1,17 +1,22 @@
 //! Looks at what lies behind the last good batch of a segment: nothing, a torn tail, or a hole.
 //!
-//! A batch found here may be a record's value, so it is reported and decides nothing.
+//! A batch found here may be a record's value, so it is reported and decides nothing. Values can
+//! also look like the headers of any number of long batches, so the search has a budget.
 
 use crate::record::{BatchHeader, HEADER_BYTES, check_crc, parse_batch};
 use crate::types::Offset;
 
 use super::StorageError;
 use super::allocation::PIECE_BYTES;
-use super::lookalike::{MAGIC, MAGIC_AT};
+use super::lookalike::{MAGIC, MAGIC_AT, has_counts};
 use super::scan::Window;
 
 /// A batch behind a hole continues the same log, so it is not further on than this.
 const OFFSETS_AHEAD_MAX: i64 = 1 << 31;
+
+/// Candidates are checked until their sizes add up to this many times the bytes examined. Derived:
+/// torn batches do not overlap, so they take one share at most, and the first whole one the other.
+const CHECKED_SHARES: u64 = 2;
 
 /// What was found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,13 +35,20 @@ pub(super) fn examine_rest(
 ) -> Result<Rest, StorageError> {
     let mut rest = Rest { nonzero_end: from, has_batch: false };
     let mut at = from;
+    let mut budget_bytes = CHECKED_SHARES * window.length().saturating_sub(from);
     while at < window.length() {
         let piece = window.piece(at, PIECE_BYTES)?;
         let length = piece.len() as u64;
         if let Some(last) = piece.iter().rposition(|byte| *byte != 0) {
             rest.nonzero_end = at + last as u64 + 1;
-            let magics = magics(piece);
-            rest.has_batch = rest.has_batch || any_batch(window, at, from, &magics, expected)?;
+            for magic in magics(piece) {
+                if !rest.has_batch
+                    && let Some(start) = (at + magic as u64).checked_sub(MAGIC_AT as u64)
+                    && start >= from
+                {
+                    rest.has_batch = is_batch(window, start, expected, &mut budget_bytes)?;
+                }
+            }
         }
         at += length;
     }
@@ -49,28 +61,18 @@ fn magics(piece: &[u8]) -> Vec<usize> {
     found.map(|(at, _)| at).collect()
 }
 
-fn any_batch(
+fn is_batch(
     window: &mut Window<'_>,
-    piece_at: u64,
-    from: u64,
-    magics: &[usize],
+    start: u64,
     expected: Offset,
+    budget_bytes: &mut u64,
 ) -> Result<bool, StorageError> {
-    for magic in magics {
-        let Some(start) = (piece_at + *magic as u64).checked_sub(MAGIC_AT as u64) else { continue };
-        if start >= from && is_batch(window, start, expected)? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
-fn is_batch(window: &mut Window<'_>, start: u64, expected: Offset) -> Result<bool, StorageError> {
     let head = window.bytes(start, HEADER_BYTES)?;
     let Some(size) = declared_size(head, expected) else { return Ok(false) };
-    if start + size as u64 > window.length() {
+    if !has_counts(head) || size as u64 > (window.length() - start).min(*budget_bytes) {
         return Ok(false);
     }
+    *budget_bytes -= size as u64;
     let bytes = window.bytes(start, size)?;
     let header = parse_batch(bytes);
     Ok(header.is_ok_and(|header| is_plausible(&header) && check_crc(bytes, &header).is_ok()))
@@ -87,4 +89,41 @@ fn declared_size(head: &[u8], expected: Offset) -> Option<usize> {
 
 fn is_plausible(header: &BatchHeader) -> bool {
     header.last_offset_delta >= 0 && header.record_count > 0
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+    use std::path::Path;
+
+    use super::*;
+    use crate::record::BatchBuilder;
+
+    const PIECES: usize = 4;
+
+    /// Examines a file of headers that each claim half of it, and then one whole batch.
+    fn examine(has_counts: bool) -> (Rest, u64) {
+        let mut builder = BatchBuilder::default();
+        builder.start(0);
+        builder.push(0, None, b"value");
+        let batch = builder.finish();
+        let mut forged = batch.to_vec();
+        forged[8..12].copy_from_slice(&((PIECES * PIECE_BYTES / 2) as i32).to_be_bytes());
+        forged[HEADER_BYTES - 1] += u8::from(!has_counts);
+        forged.resize(4096, 7);
+        let mut file = tempfile::tempfile().unwrap();
+        file.write_all(&forged.repeat(PIECES * PIECE_BYTES / forged.len())).unwrap();
+        file.write_all(&batch).unwrap();
+        let mut window = Window::new(&file, Path::new("segment")).unwrap();
+        (examine_rest(&mut window, 0, Offset::ZERO).unwrap(), window.reads())
+    }
+
+    #[test]
+    fn values_that_look_like_headers_cost_a_bounded_number_of_reads() {
+        for has_counts in [false, true] {
+            let (rest, reads) = examine(has_counts);
+            assert!(reads <= 4 * PIECES as u64, "{reads}");
+            assert!(rest.has_batch && rest.nonzero_end > (PIECES * PIECE_BYTES) as u64);
+        }
+    }
 }
