@@ -133,7 +133,8 @@ impl SegmentSpec {
     /// buffered.
     ///
     /// The block that holds `position` is rewritten with its kept bytes unchanged. A device that
-    /// tears a sector could damage them: accepted for truncation, never for an append.
+    /// tears a sector could damage them. The next start then ends the log before the damage, and
+    /// the replica fetches them again.
     pub(super) fn erase(&self, file: &File, position: u64, written_end: u64) -> io::Result<()> {
         if self.preparation == Preparation::ZeroFill {
             let length = |at| written_end.saturating_sub(at).min(PIECE_BYTES as u64) as usize;

@@ -1,6 +1,10 @@
 //! Commit groups: what is in flight, in order, and how far it is durable without a gap.
 //!
 //! Completions may come out of order; the durable offset moves over the contiguous prefix only.
+//!
+//! The kernel reports a write-back error to just one of the syncs that overlap on an open file,
+//! which may be that of a later group. So a buffered group also waits for the syncs that were in
+//! flight when its own completed. It waits for none that began later, so it cannot starve.
 
 use std::collections::VecDeque;
 
@@ -12,6 +16,8 @@ use crate::types::Offset;
 struct Group {
     /// Whose completion makes it done; `None` once it is done.
     waits_for: Option<OperationId>,
+    /// The latest operation that may have received this group's error.
+    overlaps: Option<OperationId>,
     /// Offset after its last batch.
     end_offset: Offset,
     /// Bytes of its batches.
@@ -20,13 +26,16 @@ struct Group {
 
 /// The groups from the first that is not done on.
 ///
-/// Invariants: end offsets do not fall from front to back; the front group is not done, unless
-/// groups [settle together](Commits::settle_together).
+/// Invariants: end offsets do not fall from front to back; the front group is not done, unless it
+/// waits for an overlapping sync. Operation ids rise.
 #[derive(Debug, Default)]
 pub(super) struct Commits {
     groups: VecDeque<Group>,
     in_flight: usize,
-    settles_together: bool,
+    /// Whether operations are syncs of buffered writes.
+    pub(super) shares_errors: bool,
+    /// The sync of `flush.ms` in flight, which belongs to no group.
+    pub(super) flush: Option<OperationId>,
 }
 
 /// What became durable.
@@ -49,10 +58,9 @@ impl Commits {
         self.groups.back().map(|group| group.end_offset)
     }
 
-    /// From now on a group counts only once none is in flight. The kernel reports a write-back error
-    /// to just one of the syncs that overlap on a file, which may be that of a later group.
-    pub(super) fn settle_together(&mut self) {
-        self.settles_together = true;
+    /// The operations in flight, in no order.
+    fn operations(&self) -> impl Iterator<Item = OperationId> {
+        self.groups.iter().filter_map(|group| group.waits_for).chain(self.flush)
     }
 
     /// Adds a group that is done when `waits_for` is, or at once.
@@ -66,14 +74,18 @@ impl Commits {
             return Progress { durable_offset: Some(end_offset), payload_bytes };
         }
         self.in_flight += usize::from(waits_for.is_some());
-        self.groups.push_back(Group { waits_for, end_offset, payload_bytes });
+        self.groups.push_back(Group { waits_for, overlaps: None, end_offset, payload_bytes });
         self.advance()
     }
 
-    /// Marks the group of `operation` done. `None` if there is no such group.
+    /// Marks `operation` done. `None` if it is not in flight.
     pub(super) fn complete(&mut self, operation: OperationId) -> Option<Progress> {
+        if self.flush.take_if(|flush| *flush == operation).is_some() {
+            return Some(self.advance());
+        }
+        let latest = self.operations().max().filter(|_| self.shares_errors);
         let group = self.groups.iter_mut().find(|group| group.waits_for == Some(operation))?;
-        group.waits_for = None;
+        (group.waits_for, group.overlaps) = (None, latest);
         self.in_flight -= 1;
         Some(self.advance())
     }
@@ -99,11 +111,10 @@ impl Commits {
 
     fn advance(&mut self) -> Progress {
         let mut progress = Progress::default();
-        if self.settles_together && self.in_flight > 0 {
-            return progress;
-        }
+        let oldest = self.operations().min();
         while let Some(group) = self.groups.front()
             && group.waits_for.is_none()
+            && (oldest.is_none() || group.overlaps < oldest)
         {
             progress.durable_offset = Some(group.end_offset);
             progress.payload_bytes += group.payload_bytes;
@@ -141,14 +152,19 @@ mod tests {
     }
 
     #[test]
-    fn groups_that_settle_together_wait_for_the_last_sync() {
-        let mut commits = Commits::default();
+    fn a_buffered_group_waits_for_the_syncs_that_overlapped_its_own_and_no_others() {
+        let mut commits = Commits { shares_errors: true, ..Commits::default() };
+        let complete = |commits: &mut Commits, number| {
+            commits.complete(OperationId(number)).unwrap().durable_offset
+        };
         commits.push(operation(1), Offset(10), 1);
-        commits.settle_together();
         commits.push(operation(2), Offset(20), 1);
-        assert_eq!(commits.complete(OperationId(1)), Some(Progress::default()));
-        let progress = Progress { durable_offset: Some(Offset(20)), payload_bytes: 2 };
-        assert_eq!(commits.complete(OperationId(2)), Some(progress));
+        assert_eq!(complete(&mut commits, 1), None);
+        commits.push(operation(3), Offset(30), 1);
+        assert_eq!(complete(&mut commits, 2), Some(Offset(10)));
+        commits.flush = operation(4);
+        assert_eq!(complete(&mut commits, 3), Some(Offset(20)));
+        assert_eq!(complete(&mut commits, 4), Some(Offset(30)));
     }
 
     #[test]

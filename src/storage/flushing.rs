@@ -1,6 +1,5 @@
 //! What `page-cache-flush` has written and not synced.
 
-use crate::engine::OperationId;
 use crate::types::{MonotonicTime, Offset};
 
 /// Progress of the syncs of `page-cache-flush`.
@@ -12,18 +11,11 @@ pub(super) struct Flushing {
     pub(super) segment: Offset,
     /// When the oldest data since then was written.
     pub(super) unsynced_since: Option<MonotonicTime>,
-    /// The `flush.ms` sync in flight; nobody waits for it.
-    pub(super) background: Option<OperationId>,
 }
 
 impl Flushing {
     pub(super) fn new(segment: Offset, synced_offset: Offset) -> Flushing {
-        Flushing {
-            sync_issued_offset: synced_offset,
-            segment,
-            unsynced_since: None,
-            background: None,
-        }
+        Flushing { sync_issued_offset: synced_offset, segment, unsynced_since: None }
     }
 
     /// The log was cut or restarted: what is left is synced.

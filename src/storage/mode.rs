@@ -24,6 +24,11 @@ pub(super) struct Plan {
 }
 
 impl Plan {
+    /// Whether one sync can receive the write-back error of another. A direct write gets its own.
+    pub(super) fn shares_errors(&self) -> bool {
+        self.sync != Sync::None && !self.mode.is_direct()
+    }
+
     pub(super) fn new(config: &LogConfig) -> Plan {
         Plan {
             mode: config.durability,

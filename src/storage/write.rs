@@ -59,12 +59,14 @@ pub(super) struct Writes {
 impl Writes {
     /// Of a log that ends at `end`, all of it durable.
     pub(super) fn new(plan: Plan, groups_max: usize, tail: Tail, end: Offset) -> Writes {
+        let mut commits = Commits::default();
+        commits.shares_errors = plan.shares_errors();
         Writes {
             plan,
             groups_max,
             group_commit: GroupCommit::Bounded,
             tail,
-            commits: Commits::default(),
+            commits,
             flushing: Flushing::new(end, end),
             durable_offset: end,
             undurable_bytes: 0,
@@ -83,7 +85,7 @@ impl Writes {
 
     /// Whether the sync of `flush.ms` is in flight.
     pub(super) fn is_flushing(&self) -> bool {
-        self.flushing.background.is_some()
+        self.commits.flush.is_some()
     }
 
     pub(super) fn check_invariants(&self) {
@@ -328,7 +330,7 @@ impl Writes {
     /// When the sync of `flush.ms` is due.
     fn deadline(&self) -> Option<MonotonicTime> {
         let flush = self.flush().filter(|flush| flush.interval < Duration::MAX)?;
-        if self.flushing.background.is_some() {
+        if self.commits.flush.is_some() {
             return None;
         }
         self.flushing.unsynced_since.map(|since| since.plus(flush.interval))
@@ -341,7 +343,7 @@ impl Writes {
         segments: &mut Segments,
     ) -> Result<(), StorageError> {
         self.flushing.issued(self.tail.issued_offset());
-        self.flushing.background = self.sync_flushing(engine, segments)?;
+        self.commits.flush = self.sync_flushing(engine, segments)?;
         Ok(())
     }
 
@@ -401,13 +403,14 @@ impl PartitionLog {
         self.health.check()?;
         let (writes, path) = (&mut self.writes, &self.segments.active().path);
         let before = writes.durable_offset;
-        if writes.flushing.background.take_if(|flush| *flush == operation).is_some() {
-            self.health.require(result, "sync the log", path)?;
-            return Ok(None);
-        }
+        let is_flush = writes.commits.flush == Some(operation);
         let progress = writes.commits.complete(operation);
         let progress = progress.ok_or(StorageError::UnknownOperation(operation.0))?;
-        self.health.require(result, "write the log", path)?;
+        self.health.require(
+            result,
+            if is_flush { "sync the log" } else { "write the log" },
+            path,
+        )?;
         writes.advance(progress);
         if !self.is_deleted {
             self.poll_background()?;
@@ -453,6 +456,7 @@ impl PartitionLog {
         }
         let was_unsynced = !self.writes.reaches_device();
         self.writes.plan = Plan::new(config);
+        self.writes.commits.shares_errors |= self.writes.plan.shares_errors();
         self.segments.set_syncs_prepared_name(self.writes.reaches_device());
         if was_unsynced && self.writes.reaches_device() && self.has_files() {
             let gate = if self.writes.in_flight() == 0 { Gate::Open } else { Gate::Writes };

@@ -242,3 +242,34 @@ fn a_run_replaces_a_disk_and_a_topic_and_loses_nothing() {
     let check = repeat.check.as_ref().unwrap();
     assert!(check.acknowledged > 0 && check.lost == 0, "{check:?}");
 }
+
+/// Damages the block that a truncation rewrote, as a power loss at that moment could.
+#[test]
+fn records_in_a_block_that_a_truncation_tears_come_back_from_the_leader() {
+    let mut cluster = Cluster::start(Shape::plain(DurabilityMode::Fsync));
+    let create =
+        "topics --create --topic t --replica-assignment 1:2 --config min.insync.replicas=2";
+    command(cluster.address(1), &Vec::from_iter(create.split(' ')));
+    wait_for("a record", || produce(cluster.address(1), "t", Acks::All, "kept").ok());
+    cluster.stop_broker(2);
+    wait_for("a record", || produce(cluster.address(1), "t", Acks::Leader, "dropped").ok());
+    cluster.stop_broker(1);
+    cluster.restart_broker(2);
+    wait("the other leader", || cluster.partitions(2, "t")[0]["leader"] == 2);
+    let rejoin = |cluster: &mut Cluster| {
+        cluster.restart_broker(1);
+        wait("the ISR", || cluster.partitions(1, "t")[0]["isr"].as_array().unwrap().len() == 2);
+    };
+    rejoin(&mut cluster);
+    assert!(cluster.said_by_broker(1).contains("truncating"));
+    cluster.kill_broker(1);
+    let segment = cluster.data_dir(1).join("t-0/00000000000000000000.log");
+    let mut bytes = fs::read(&segment).unwrap();
+    bytes[30..60].fill(0x55);
+    fs::write(&segment, bytes).unwrap();
+    rejoin(&mut cluster);
+    assert!(cluster.said_by_broker(1).contains("log end offset 0"));
+    let elect = "elect-leaders --election-type preferred --topic t --partition 0";
+    command(cluster.address(1), &Vec::from_iter(elect.split(' ')));
+    assert_eq!(values(cluster.address(1)), ["kept"]);
+}

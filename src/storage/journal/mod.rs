@@ -99,7 +99,6 @@ impl NewJournal {
             preparer: preparer.clone(),
             plan: Plan::new(&config),
             in_flight_max: config.commit_pipeline_depth,
-            is_closing: false,
             header,
             group_bytes,
             waiting: VecDeque::new(),
@@ -127,7 +126,9 @@ fn check_group_fits(bytes: usize, ring_bytes: u64, block_bytes: usize) -> Result
 struct Submitted {
     buffer: Chunk,
     end: Mark,
-    is_done: bool,
+    /// Once it is done: it counts when the groups before this sequence number are done too. Those
+    /// in flight at that time may have received its write-back error.
+    awaits: Option<u64>,
 }
 
 /// Invariant: `header.checkpoint <= durable <= submitted`, at most one ring apart.
@@ -140,8 +141,6 @@ pub(super) struct Journal {
     preparer: Preparer,
     plan: Plan,
     in_flight_max: usize,
-    /// Then groups count only once none is in flight: any of their syncs may report another's error.
-    is_closing: bool,
     header: Header,
     group_bytes: usize,
     /// Groups not submitted yet; the last one takes entries.
@@ -205,7 +204,6 @@ impl Journal {
 
     /// Follows the pipeline depth of a log, which rises before it closes.
     pub(super) fn raise_depth(&mut self, groups_max: usize) {
-        self.is_closing |= groups_max > self.in_flight_max;
         self.in_flight_max = self.in_flight_max.max(groups_max);
     }
 
@@ -216,7 +214,7 @@ impl Journal {
             self.header.checkpoint = stored?;
             counters.mark(Counter::Checkpoints);
         }
-        while self.in_flight.len() < self.in_flight_max
+        while self.in_flight.len() - self.done_count() < self.in_flight_max
             && let Some(position) = self.next_position()
             && let Some(mut buffer) = self.waiting.pop_front()
         {
@@ -235,7 +233,7 @@ impl Journal {
                 route: self.plan.route,
             };
             self.submitted = Mark { sequence: sequence + 1, position: position + padded as u64 };
-            self.in_flight.push_back(Submitted { buffer, end: self.submitted, is_done: false });
+            self.in_flight.push_back(Submitted { buffer, end: self.submitted, awaits: None });
             counters.count_write(true);
             counters.add(Counter::JournalBytes, padded as u64);
             counters.add(Counter::Syncs, u64::from(self.plan.sync != Sync::None));
@@ -245,6 +243,11 @@ impl Journal {
             }
         }
         Ok(())
+    }
+
+    /// The number of submitted groups that are done, up to the first that is not.
+    fn done_count(&self) -> usize {
+        self.in_flight.iter().take_while(|group| group.awaits.is_some()).count()
     }
 
     /// Where the first waiting group goes; `None` if there is none, or no space for it.
@@ -274,11 +277,11 @@ impl Journal {
         result.map_err(|source| StorageError::io("write the journal", &self.path)(source))?;
         let at = (operation.0 & !OPERATION_FLAG).wrapping_sub(self.durable.sequence);
         let group = self.in_flight.get_mut(at as usize);
-        group.ok_or(StorageError::UnknownOperation(operation.0))?.is_done = true;
-        if self.is_closing && self.in_flight.iter().any(|group| !group.is_done) {
-            return Ok(());
-        }
-        while self.in_flight.front().is_some_and(|group| group.is_done)
+        let group = group.ok_or(StorageError::UnknownOperation(operation.0))?;
+        let last = if self.plan.shares_errors() { self.submitted } else { group.end };
+        group.awaits = Some(last.sequence);
+        let done = self.durable.sequence + self.done_count() as u64;
+        while self.in_flight.front().and_then(|group| group.awaits).is_some_and(|end| end <= done)
             && let Some(group) = self.in_flight.pop_front()
         {
             self.durable = group.end;
