@@ -7,6 +7,8 @@ use crate::types::{LogLayout, Preparation, SystemKind};
 
 /// Batch header and framing, if every record is a batch.
 const RECORD_OVERHEAD_BYTES: u64 = 80;
+/// Commit groups are padded to the file system's block. This is the default of ext4, XFS and btrfs.
+const BLOCK_BYTES: u64 = 4096;
 /// A replica's directory and small files.
 const REPLICA_BYTES: u64 = 16 << 10;
 /// The least that fallocate reserves for a log.
@@ -36,16 +38,18 @@ impl Workload {
     pub fn planned_cell_bytes(&self, cell: &Cell) -> u64 {
         let replicas = self.cluster.replication_factor as u64;
         let logs = replicas * u64::from(cell.partitions);
+        let directories = (self.cluster.more_data_dirs.len() as u64 + 1).min(replicas);
+        let unpaced = UNPACED_BYTES_PER_S * directories.max(self.load.threads as u64);
         let per_second = match cell.pacing.rate_per_s() {
             Some(rate_per_s) => {
                 let record_bytes = cell.record_bytes as u64 + RECORD_OVERHEAD_BYTES;
-                rate_per_s.saturating_mul(record_bytes).saturating_mul(replicas)
+                let records = rate_per_s.saturating_mul(record_bytes).saturating_mul(replicas);
+                let padding = self.padding_per_s(cell, rate_per_s).saturating_mul(replicas);
+                // On a busy drive groups grow, and their padding shrinks.
+                records.saturating_add(padding).min(unpaced).max(records)
             }
             None if matches!(cell.pacing, Pacing::Share { .. }) => 0,
-            None => {
-                let directories = (self.cluster.more_data_dirs.len() as u64 + 1).min(replicas);
-                UNPACED_BYTES_PER_S * directories.max(self.load.threads as u64)
-            }
+            None => unpaced,
         };
         let time_ns = (self.load.warmup + self.load.duration).as_nanos();
         let written = u128::from(per_second).saturating_mul(time_ns) / 1_000_000_000;
@@ -66,6 +70,22 @@ impl Workload {
             Preparation::Growing => REPLICA_BYTES * logs,
         };
         written.min(retained).saturating_add(ahead)
+    }
+
+    /// The padding that one replica of each partition writes, if every batch is a commit group.
+    fn padding_per_s(&self, cell: &Cell, rate_per_s: u64) -> u64 {
+        let (layout, preparation) = self.storage_method(cell);
+        let is_direct = cell.durability.is_direct() && cell.system != SystemKind::Kafka;
+        // Behind a journal, segments get few and large writes.
+        if layout == LogLayout::Journal || !(is_direct || preparation == Preparation::Recycle) {
+            return 0;
+        }
+        // A batch leaves when it has lingered or is full, and can take those of other partitions along.
+        let record_bytes = cell.record_bytes + RECORD_OVERHEAD_BYTES as usize;
+        let full = rate_per_s as f64 / (self.load.batch_bytes / record_bytes).max(1) as f64;
+        let sends = 1.0 / self.load.linger.as_secs_f64() + full;
+        let batches = (sends * f64::from(cell.partitions)) as u64;
+        batches.min(rate_per_s).saturating_mul(BLOCK_BYTES)
     }
 
     /// The layout and preparation that `cell` runs with.
@@ -156,10 +176,26 @@ mod tests {
         {
             let cluster = format!("segment_preparation = '{name}'");
             let two_cells =
-                workload(&cluster, "acks = [1, 'all']\ndurability = ['fsync', 'direct']");
+                workload(&cluster, "acks = [1, 'all']\ndurability = ['fsync', 'page-cache']");
             assert_eq!(two_cells.planned_bytes(), 2 * (WRITTEN + ahead), "{name}");
         }
         assert!(workload("", "partitions = [1000]").planned_bytes() < 100_000_000);
+    }
+
+    #[test]
+    fn padding_is_planned_where_it_is_written() {
+        let is_padded = |cluster: &str, mode: &str| {
+            let planned = workload(cluster, &format!("durability = ['{mode}']")).planned_bytes();
+            planned >= 1_000 * BLOCK_BYTES * 3 * 55 / 10
+        };
+        for mode in ["direct", "direct-fsync", "direct-dsync"] {
+            assert!(is_padded("", mode), "{mode}");
+        }
+        for mode in ["page-cache", "fsync"] {
+            assert!(!is_padded("", mode) && !is_padded("preset = 'fast'", mode), "{mode}");
+            assert!(is_padded("preset = 'fast'\nretention_bytes = '1GiB'", mode), "{mode}");
+            assert!(is_padded("segment_preparation = 'recycle'", mode), "{mode}");
+        }
     }
 
     #[test]

@@ -8,7 +8,9 @@ use crate::config::workload::{Cluster, Preset};
 
 pub(super) fn apply(random: &mut Random, options: &mut Options, has_storage: bool) {
     let broker = &mut options.broker;
-    let cluster = Cluster::plain().with_preset(Preset::Fast, broker.log.durability);
+    // The preset recycles under any retention limit.
+    let cluster = Cluster { retention_bytes: Some(0), ..Cluster::plain() };
+    let cluster = cluster.with_preset(Preset::Fast, broker.log.durability);
     let fast = StorageConfig::of(&cluster, broker.storage.layout);
     broker.replica_fetch_pipeline = cluster.fetch_pipeline;
     broker.storage = StorageConfig {

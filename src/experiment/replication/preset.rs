@@ -92,6 +92,9 @@ impl Cluster {
             LaterSettings { preset, presets: Vec::new(), ..self.later_settings().clone() };
         let mut changed = Vec::new();
         for &(key, value, applies_to) in preset.rows() {
+            // Where no segment expires, recycling adds nothing to `fallocate` but its padding.
+            let is_futile = value == "recycle" && self.retention_bytes.is_none();
+            let value = if is_futile { "fallocate" } else { value };
             let written = Scalar::Text(value.to_owned());
             if applies_to(mode)
                 && !later.preset_overrides.contains(&key)
@@ -119,7 +122,9 @@ mod tests {
         let flushing = PageCacheFlush(FlushTable::plain().flush());
         for mode in [PageCache, flushing, Fsync, Direct, DirectFsync, DirectDsync] {
             let rows = FAST.iter().filter(|(.., applies_to)| applies_to(mode));
-            let mut cluster = Cluster::plain();
+            let unlimited = Cluster::plain().apply_preset(Preset::Fast, mode);
+            assert!(unlimited.contains(&("segment_preparation", "fallocate")));
+            let mut cluster = Cluster { retention_bytes: Some(1 << 30), ..Cluster::plain() };
             let changed = cluster.apply_preset(Preset::Fast, mode);
             assert_eq!(changed, Vec::from_iter(rows.map(|(key, value, _)| (*key, *value))));
             assert!(defaults::commit_routes(mode).contains(&cluster.commit_route.under(mode)));

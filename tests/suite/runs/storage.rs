@@ -50,6 +50,7 @@ fn each_cell_reports_the_layout_it_ran_with_and_what_was_written() {
 fn the_brokers_of_each_cell_run_with_its_preset() {
     let ended = Run::of(
         "name = 't'\n[load]\nwarmup = '0s'\nduration = '300ms'\nrepeats = 1\n\
+         [cluster]\nretention_bytes = '64MiB'\n\
          [matrix]\npreset = ['default', 'fast']\ndurability = ['fsync']\nrate = ['200/s']\n",
     )
     .after("measuring the floor again", |_| {});
