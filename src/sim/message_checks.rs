@@ -159,7 +159,10 @@ fn check_fetch(broker: &Broker, to: Address, fetch: &FetchRequest) -> Result<(),
             }
             let claimed = asked.durable_offset.unwrap_or(asked.fetch_offset);
             if let Some(log) = broker.replica(id).and_then(|(_, log)| log.stored()) {
-                log.note_reported(asked.log_start_offset.unwrap_or(Offset::ZERO), Some(claimed));
+                // A follower that runs ahead of its files claims nothing about their records.
+                let end =
+                    (claimed > Offset::ZERO || claimed == asked.fetch_offset).then_some(claimed);
+                log.note_reported(asked.log_start_offset.unwrap_or(Offset::ZERO), end);
             }
             let flushed = broker.disk(id).map_or(Offset::ZERO, |disk| disk.flushed_end());
             let is_so = claimed <= flushed || !broker.is_synced();

@@ -91,6 +91,26 @@ impl Background {
         self.queue.push(task);
     }
 
+    /// A new log start offset is about to be pushed. Drops the last one with its confirmation, if it
+    /// still waits and no task relies on it: starts can come faster than they are stored.
+    pub(super) fn supersede_start(&mut self) {
+        if self.holds_tasks() {
+            return;
+        }
+        self.queued -= self.queue.withdraw(|tasks| {
+            let is_independent = |task: &Task| {
+                matches!(task, Task::Write { .. } | Task::Allocate { .. } | Task::WriteBack { .. })
+            };
+            if let Some(last @ 1..) = tasks.iter().rposition(|task| !is_independent(task))
+                && let (Task::AdvanceStart { expired, .. }, Task::Confirm(_)) =
+                    (&tasks[last - 1], &tasks[last])
+                && expired.is_empty()
+            {
+                tasks.drain(last - 1..=last);
+            }
+        });
+    }
+
     pub(super) fn forget_held(&mut self) {
         self.held.clear();
     }

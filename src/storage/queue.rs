@@ -106,6 +106,14 @@ impl<E: Executor> Queue<E> {
         result
     }
 
+    /// Lets `edit` remove tasks that have not started. Returns how many it removed.
+    pub(super) fn withdraw(&self, edit: impl FnOnce(&mut VecDeque<E::Task>)) -> usize {
+        let tasks = &mut lock(&self.state).tasks;
+        let before = tasks.len();
+        edit(tasks);
+        before - tasks.len()
+    }
+
     /// Drops the tasks that have not started.
     pub(super) fn cancel(&self) {
         lock(&self.state).tasks.clear();

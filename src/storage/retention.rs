@@ -78,6 +78,7 @@ impl PartitionLog {
         let unsealed = segments.unsealed();
         let start = LogStart { offset: to, first_segment: Some(first_segment) };
         let capacity_bytes = segments.spec.capacity_bytes;
+        segments.background.supersede_start();
         segments.background.push(Task::AdvanceStart { start, unsealed, expired, capacity_bytes });
         if let Some(journaled) = &mut self.journaled {
             journaled.record(Change::LogStart(to), &self.writes.tail);

@@ -197,13 +197,13 @@ impl Fetcher {
             || self.in_flight.iter().any(|it| matches!(it, InFlight::ListOffsets(_)));
         let config = &cx.shard.config;
         // A disk slower than the leader's must not fill the memory. Each completed write retries.
-        let is_behind = config.replica_fetch_pipeline != FetchPipeline::Classic
-            && replicas.overview.undurable_bytes > config.undurable_bytes_max;
+        let has_room = replicas.overview.undurable_bytes <= config.undurable_bytes_max;
+        let is_behind = config.replica_fetch_pipeline != FetchPipeline::Classic && !has_room;
         if is_looking_up || is_behind || !self.session.may_send() {
             return None;
         }
         let mut changed = self.session.spare_list();
-        let backoff_end = take_due_fetches(cx.shard.now, replicas, leader, &mut changed);
+        let backoff_end = take_due_fetches(cx.shard.now, replicas, leader, has_room, &mut changed);
         if let Some(request) = self.session.next_request(changed) {
             let wait_ms = config.replica_fetch_wait_max.as_millis() as i32;
             let limits = FetchLimits {
@@ -264,11 +264,12 @@ impl Fetcher {
 }
 
 /// Moves the unsent fetches for `leader` to `due`, except those that back off. Returns when the earliest
-/// backoff ends.
+/// backoff ends. Fetches ahead of the disk also stay, unless `may_run_ahead`.
 fn take_due_fetches<L: Log>(
     now: MonotonicTime,
     replicas: &mut Replicas<L>,
     leader: BrokerId,
+    may_run_ahead: bool,
     due: &mut Vec<(TopicPartition, FollowerFetch)>,
 ) -> Option<MonotonicTime> {
     let mut backoff_end: Option<MonotonicTime> = None;
@@ -277,6 +278,9 @@ fn take_due_fetches<L: Log>(
         let Some(replica) = replicas.get_mut(slot) else { return false };
         let next = replica.next_fetch.filter(|fetch| fetch.leader == leader);
         let Some(fetch) = next else { return false };
+        if fetch.durable_offset.is_some() && !may_run_ahead {
+            return true;
+        }
         if fetch.not_before > now {
             backoff_end = backoff_end.into_iter().chain([fetch.not_before]).min();
             return true;

@@ -77,7 +77,8 @@ impl Fetcher {
         let Streaming::Open(OpenStream { stream, renew_at, due }) = &mut self.streaming else {
             return None;
         };
-        let backoff_end = take_due_fetches(now, replicas, leader, due);
+        // The credit bounds the memory.
+        let backoff_end = take_due_fetches(now, replicas, leader, true, due);
         for (id, fetch) in due.drain(..) {
             if let Some(replica) = replicas.slot(id).and_then(|slot| replicas.get_mut(slot)) {
                 match stream.fetch(id, fetch) {

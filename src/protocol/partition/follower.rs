@@ -2,6 +2,10 @@
 //! leader's high watermark. Only what is durable is acknowledged: classically by the offset of the
 //! next fetch, which waits for it; pipelined by a field of its own (see [`FetchPipeline`]).
 //!
+//! A restart at the leader's log start takes several syncs, during which that start may move on. So
+//! the follower *runs ahead* of its files: it fetches as a pipelined one, and acknowledges offset 0
+//! until they have followed. That admits it nowhere, as this leader's high watermark is above 0.
+//!
 //! Source: spec/kip966.md 1.2 (6), 1.7.
 
 use std::time::Duration;
@@ -24,6 +28,8 @@ pub(super) struct Follower {
     pub(super) waits: Waits,
     /// Leader epoch of a fetch to this same leader that was in flight when a newer epoch began.
     superseded: Option<LeaderEpoch>,
+    /// From a restart in this leader epoch until its files have reached the log start offset.
+    runs_ahead: bool,
 }
 
 /// What a follower waits for; every state ends by one kind of input.
@@ -90,7 +96,7 @@ impl Follower {
         out: &mut Vec<Output>,
     ) -> Follower {
         let waits = Waits::Durable { not_before: now };
-        let mut follower = Follower { term, leader, waits, superseded: None };
+        let mut follower = Follower { term, leader, waits, superseded: None, runs_ahead: false };
         if local.log.epochs.newest().is_none() {
             // Divergence cannot be detected without epochs, so truncate to the high watermark.
             let committed = local.log.high_watermark;
@@ -116,6 +122,7 @@ impl Follower {
         let in_flight = self.waits == Waits::Answer && leader == self.leader;
         self.superseded = in_flight.then_some(known.leader_epoch);
         self.leader = leader;
+        self.runs_ahead = false;
         self.fetch_next(local, now, out);
     }
 
@@ -126,7 +133,7 @@ impl Follower {
         }
         match self.waits {
             Waits::Durable { not_before } => self.fetch_next(local, not_before, out),
-            Waits::Answer if is_pipelined(local) => {
+            Waits::Answer if self.is_pipelined(local) => {
                 out.push(Output::Acknowledge(self.next_fetch(local, MonotonicTime::ZERO)));
             }
             Waits::Answer | Waits::LeaderOffsets | Waits::NewEpoch => {}
@@ -139,7 +146,7 @@ impl Follower {
             Waits::Durable { not_before } => self.fetch_next(local, not_before, out),
             // The fetch in flight may stay parked while a DeleteRecords waits for this replica.
             Waits::Answer => out.push(Output::Acknowledge(FollowerFetch {
-                durable_offset: Some(local.log.durable_offset),
+                durable_offset: Some(acknowledged(local)),
                 ..self.next_fetch(local, MonotonicTime::ZERO)
             })),
             Waits::LeaderOffsets | Waits::NewEpoch => {}
@@ -173,6 +180,7 @@ impl Follower {
                 // Epochs before a log start are forgotten: the logs may differ below this offset too,
                 // and it may lie inside a batch.
                 self.restart(local, truncation.to.max(fetched.leader_start), out);
+                self.runs_ahead = fetched.leader_start > Offset::ZERO;
             } else {
                 self.cut(local, truncation.to, out);
             }
@@ -181,11 +189,11 @@ impl Follower {
         }
         let (start, end) = (local.log.log_start_offset, local.log.log_end_offset);
         let spans_end = |batch: &&BatchSpan| batch.base_offset < end && end < batch.end_offset;
-        if start == end
-            && let Some(first) = fetched.batches.first().filter(spans_end)
-        {
+        let spanning = fetched.batches.first().filter(spans_end).filter(|_| start == end);
+        if let Some(first) = spanning {
             // The leader's log starts inside this batch, which can only be stored whole.
             self.restart(local, first.base_offset, out);
+            self.runs_ahead = fetched.leader_start > Offset::ZERO;
         }
         let count = self.append(local, fetched.batches);
         if count > 0 {
@@ -193,6 +201,10 @@ impl Follower {
         }
         follow_high_watermark(local, fetched.leader_high_watermark, out);
         local.log.raise_log_start(fetched.leader_start);
+        if let Some(first) = spanning {
+            // The files also need the start inside that batch.
+            local.outdate_files(first.base_offset);
+        }
         let refused_all = count == 0 && !fetched.batches.is_empty();
         if refused_all {
             out.push(Output::Ignored(Ignored::BatchesRefused));
@@ -223,6 +235,11 @@ impl Follower {
         } else {
             match error {
                 ErrorCode::FencedLeaderEpoch => self.waits = Waits::NewEpoch,
+                // Restarts must not queue up faster than they are stored.
+                ErrorCode::OffsetOutOfRange if local.has_stale_files() => {
+                    self.runs_ahead = false;
+                    self.fetch_next(local, now, out);
+                }
                 ErrorCode::OffsetOutOfRange if !asked => {
                     self.waits = Waits::LeaderOffsets;
                     out.push(Output::AskLeaderOffsets);
@@ -256,6 +273,7 @@ impl Follower {
             self.cut(local, leader.end, out);
         } else if leader.start > local.log.log_end_offset {
             self.restart(local, leader.start, out);
+            self.runs_ahead = true;
         } else {
             // Back in range, so there is nothing to repair. Back off to avoid a tight loop.
             next = now.plus(local.settings.fetch_backoff);
@@ -263,12 +281,15 @@ impl Follower {
         self.fetch_next(local, next, out);
     }
 
-    /// Fetches at the log end offset. A classic follower first waits until that is durable. Any
-    /// follower waits for its files: the fetch may admit it to the ISR and end the other replicas.
+    /// Fetches at the log end offset. A classic follower first waits until that is durable. Unless
+    /// it runs ahead, any follower waits for its files: the fetch may admit it to the ISR and end
+    /// the other replicas.
     fn fetch_next(&mut self, local: &Local, not_before: MonotonicTime, out: &mut Vec<Output>) {
         let log = &local.log;
-        let awaits_sync = log.durable_offset < log.log_end_offset && !is_pipelined(local);
-        if awaits_sync || local.files.is_some_and(|files| files.are_stale) {
+        let is_behind_start = local.files.is_some() && log.durable_offset < log.log_start_offset;
+        self.runs_ahead &= local.has_stale_files() || is_behind_start;
+        let awaits_sync = log.durable_offset < log.log_end_offset && !self.is_pipelined(local);
+        if awaits_sync || (local.has_stale_files() && !self.runs_ahead) {
             self.waits = Waits::Durable { not_before };
             return;
         }
@@ -282,7 +303,7 @@ impl Follower {
             leader: self.leader,
             leader_epoch: self.term.leader_epoch,
             offset: log.log_end_offset,
-            durable_offset: is_pipelined(local).then_some(log.durable_offset),
+            durable_offset: self.is_pipelined(local).then(|| acknowledged(local)),
             last_fetched_epoch: log.epochs.of_last_record(log.log_end_offset),
             log_start_offset: local.stored_start(),
             not_before,
@@ -312,18 +333,19 @@ impl Follower {
             return self.restart(local, to, out);
         }
         let before = local.log.high_watermark;
-        if to < local.log.log_end_offset {
+        let drops_records = to < local.log.log_end_offset;
+        local.log.truncate(to);
+        if drops_records {
             local.outdate_files(to);
         }
-        local.log.truncate(to);
         out.push(Output::Truncate { to });
         output_high_watermark(local, before, out);
     }
 
     fn restart(&self, local: &mut Local, at: Offset, out: &mut Vec<Output>) {
         let before = local.log.high_watermark;
-        local.outdate_files(at);
         local.log.restart(at);
+        local.outdate_files(at);
         out.push(Output::Restart { at });
         output_high_watermark(local, before, out);
     }
@@ -331,7 +353,7 @@ impl Follower {
     pub(super) fn check_invariants(&self, local: &Local) {
         let log = &local.log;
         assert!(self.leader != local.id);
-        let may_fetch = log.durable_offset == log.log_end_offset || is_pipelined(local);
+        let may_fetch = log.durable_offset == log.log_end_offset || self.is_pipelined(local);
         assert!(self.waits != Waits::Answer || may_fetch);
         assert!(self.superseded.is_none_or(|epoch| epoch < self.term.leader_epoch));
     }
@@ -344,10 +366,15 @@ impl Follower {
         }
         superseded
     }
+
+    fn is_pipelined(&self, local: &Local) -> bool {
+        self.runs_ahead || local.settings.fetch_pipeline == FetchPipeline::Pipelined
+    }
 }
 
-fn is_pipelined(local: &Local) -> bool {
-    local.settings.fetch_pipeline == FetchPipeline::Pipelined
+/// The offset below which the leader may rely on this log.
+fn acknowledged(local: &Local) -> Offset {
+    if local.has_stale_files() { Offset::ZERO } else { local.log.durable_offset }
 }
 
 /// A follower's high watermark follows the leader's within its own log, also downwards.

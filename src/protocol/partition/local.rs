@@ -28,6 +28,8 @@ pub(super) struct Files {
     pub(super) start_offset: Offset,
     /// They lack a truncation or restart, or the log start offset that came with it.
     pub(super) are_stale: bool,
+    /// That log start offset. Later ones are not awaited, since they may never stop coming.
+    pub(super) awaited_start: Offset,
 }
 
 impl Local {
@@ -37,11 +39,17 @@ impl Local {
         self.files.map_or(start, |files| files.start_offset.min(start))
     }
 
-    /// The log is about to be truncated to `offset`, or restarted there.
+    /// The log was truncated to `offset`, or restarted there.
     pub(super) fn outdate_files(&mut self, offset: Offset) {
         if let Some(files) = &mut self.files {
-            *files = Files { start_offset: files.start_offset.min(offset), are_stale: true };
+            let (start_offset, awaited_start) =
+                (files.start_offset.min(offset), self.log.log_start_offset);
+            *files = Files { start_offset, are_stale: true, awaited_start };
         }
+    }
+
+    pub(super) fn has_stale_files(&self) -> bool {
+        self.files.is_some_and(|files| files.are_stale)
     }
 
     /// The exclusive end of what a leader serves to followers.

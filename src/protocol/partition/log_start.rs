@@ -26,12 +26,12 @@ impl Partition {
     ) -> bool {
         let local = &mut self.local;
         let files = match local.files {
-            None => Files { start_offset, are_stale: has_pending_cut },
+            None => Files { start_offset, are_stale: has_pending_cut, awaited_start: start_offset },
             Some(_) if has_pending_cut => return false,
             // A log that restarted at the base of a batch starts inside it once it has the batch.
             Some(known) => {
-                let are_stale = known.are_stale && start_offset < local.log.log_start_offset;
-                Files { start_offset, are_stale }
+                let are_stale = known.are_stale && start_offset < known.awaited_start;
+                Files { start_offset, are_stale, ..known }
             }
         };
         let has_changed = local.files.replace(files) != Some(files);

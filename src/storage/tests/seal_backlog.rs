@@ -76,3 +76,24 @@ fn a_wait_is_reported_from_its_roll_until_the_seals_have_run() {
         assert!(report.waits.iter().any(|it| it.awaited == Awaited::Segment && began_then(it)));
     });
 }
+
+#[test]
+fn log_starts_that_come_faster_than_they_are_stored_do_not_queue_up() {
+    with_log(10, |rig, _| {
+        rig.replicas[0].log.set_segment_bytes(1 << 20);
+        let mut starts = Vec::new();
+        for _ in 0..20 {
+            starts.push(rig.replicas[0].log.log_end_offset());
+            rig.append(0, EPOCH, b"next");
+        }
+        rig.settle();
+        starts.iter().for_each(|start| rig.replicas[0].log.expire_below(*start));
+        // One task stores the start, and one confirms it.
+        for _ in 0..2 {
+            rig.turn([0]);
+            std::mem::take(&mut rig.jobs).into_iter().for_each(|job| job.run());
+        }
+        rig.turn([0]);
+        assert_eq!(rig.replicas[0].log.stored_start_offset(), starts[19]);
+    });
+}

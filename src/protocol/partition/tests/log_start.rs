@@ -102,32 +102,72 @@ fn fetched(machine: &mut Machine, batches: Vec<BatchSpan>) -> Vec<Output> {
     })
 }
 
+/// The follower's fetch is out of the range `start..end`.
+fn out_of_range(machine: &mut Machine, start: i64, end: i64) -> Vec<Output> {
+    let error = ErrorCode::OffsetOutOfRange;
+    machine.step(Input::FetchFailed { request_leader_epoch: LEADER_EPOCH, error });
+    let (log_start_offset, log_end_offset) = (Offset(start), Offset(end));
+    machine.step(Input::LeaderOffsets { log_start_offset, log_end_offset })
+}
+
+/// The highest offset that `out` acknowledges.
+fn acknowledged(out: &[Output]) -> i64 {
+    let offsets = out.iter().map(|output| match output {
+        Output::FetchFromLeader(fetch) | Output::Acknowledge(fetch) => {
+            fetch.durable_offset.unwrap_or(fetch.offset).0
+        }
+        _ => 0,
+    });
+    offsets.max().unwrap_or(0)
+}
+
 #[test]
-fn a_follower_fetches_only_once_its_restart_or_truncation_is_stored() {
+fn a_follower_acknowledges_only_once_its_restart_or_truncation_is_stored() {
     for pipeline in [FetchPipeline::Classic, FetchPipeline::Pipelined] {
         for (start, end) in [(20, 20), (0, 5)] {
             let mut machine = follower_with_files(pipeline, log(&[(4, 0)], 0, 10, 0));
-            let error = ErrorCode::OffsetOutOfRange;
-            machine.step(Input::FetchFailed { request_leader_epoch: LEADER_EPOCH, error });
-            let (log_start_offset, log_end_offset) = (Offset(start), Offset(end));
-            let out = machine.step(Input::LeaderOffsets { log_start_offset, log_end_offset });
-            assert_eq!(next_fetch(&out), None);
+            let out = out_of_range(&mut machine, start, end);
+            assert_eq!((acknowledged(&out), next_fetch(&out).is_some()), (0, start > 0));
             assert_eq!(stored(&mut machine, 0, true), []);
-            let fetch = next_fetch(&stored(&mut machine, start, false)).unwrap();
-            assert_eq!((fetch.log_start_offset, fetch.offset), (Offset(start), Offset(end)));
+            assert_eq!(acknowledged(&stored(&mut machine, start, false)), end);
         }
     }
 }
 
 #[test]
-fn a_new_replica_stores_a_start_inside_its_first_batch_before_it_fetches() {
+fn a_restarted_follower_keeps_ahead_of_a_moving_log_start() {
+    let mut machine = follower_with_files(FetchPipeline::Classic, log(&[(4, 0)], 0, 2, 0));
+    out_of_range(&mut machine, 5, 9);
+    let span = |base, end| BatchSpan {
+        base_offset: Offset(base),
+        end_offset: Offset(end),
+        leader_epoch: LEADER_EPOCH,
+    };
+    let out = fetched(&mut machine, vec![span(5, 9)]);
+    assert_eq!((next_fetch(&out).unwrap().offset, acknowledged(&out)), (Offset(9), 0));
+    stored(&mut machine, 5, false);
+    assert_eq!(acknowledged(&machine.durable(9)), 9, "the start of 7 is not awaited");
+    assert_eq!(next_fetch(&fetched(&mut machine, vec![span(9, 10)])), None, "it is classic again");
+}
+
+#[test]
+fn a_second_restart_waits_for_the_first() {
+    let mut machine = follower_with_files(FetchPipeline::Classic, log(&[(4, 0)], 0, 2, 0));
+    out_of_range(&mut machine, 5, 9);
+    assert!(!out_of_range(&mut machine, 6, 9).contains(&Output::Restart { at: Offset(6) }));
+    assert!(next_fetch(&stored(&mut machine, 5, false)).is_some());
+    assert!(out_of_range(&mut machine, 6, 9).contains(&Output::Restart { at: Offset(6) }));
+}
+
+#[test]
+fn a_new_replica_stores_a_start_inside_its_first_batch_before_it_acknowledges() {
     let mut machine = follower_with_files(FetchPipeline::Classic, log(&[], 7, 7, 7));
     let batch =
         BatchSpan { base_offset: Offset(5), end_offset: Offset(9), leader_epoch: LEADER_EPOCH };
-    fetched(&mut machine, vec![batch]);
-    assert_eq!(next_fetch(&stored(&mut machine, 5, false)), None);
-    assert_eq!(next_fetch(&machine.durable(9)), None);
-    assert_eq!(next_fetch(&stored(&mut machine, 7, false)).unwrap().offset, Offset(9));
+    assert_eq!(acknowledged(&fetched(&mut machine, vec![batch])), 0);
+    assert_eq!(acknowledged(&stored(&mut machine, 5, false)), 0);
+    assert_eq!(acknowledged(&machine.durable(9)), 0);
+    assert_eq!(acknowledged(&stored(&mut machine, 7, false)), 9);
 }
 
 #[test]
