@@ -9,10 +9,10 @@ use bytes::Bytes;
 
 use super::env::ShardEnv;
 use super::error::HostError;
-use super::message::{Message, Part, PartitionResponse, ShardId};
+use super::message::{Message, Part, PartitionResponse, ShardId, ToController};
 use crate::config::node::BrokerConfig;
 use crate::engine::Io;
-use crate::protocol::broker::DamagedLogs;
+use crate::protocol::broker::{DamagedLogs, Unable, UnwritableLogs};
 use crate::protocol::metadata::ClusterMetadata;
 use crate::protocol::partition::DeletedTopics;
 use crate::types::Spares;
@@ -66,6 +66,7 @@ pub struct Shard {
     /// The logs are about to close, and take no more records.
     pub(super) is_stopping: bool,
     pub(super) damaged: DamagedLogs,
+    pub(super) unwritable: UnwritableLogs,
     /// Emptied record lists of sent fetch responses, which reads reuse instead of allocating.
     pub(super) spare_records: Spares<Bytes>,
     pub(super) spare_steps: Spares<HighWatermarkStep>,
@@ -82,6 +83,7 @@ impl Shard {
             clock,
             client_id: format!("ackmark-broker-{}", config.node_id),
             damaged: DamagedLogs::new(config.node_id),
+            unwritable: UnwritableLogs::new(config.node_id),
             config,
             metadata: ClusterMetadata::default(),
             deleted_topics: DeletedTopics::default(),
@@ -158,6 +160,15 @@ impl Shard {
                 Some(_) => ErrorCode::NotLeaderOrFollower,
                 None => ErrorCode::UnknownTopicOrPartition,
             };
+        }
+    }
+
+    /// A replica takes no records for a reason of this broker's. Asks the controller to move its
+    /// leadership, and to take it out of the ISR.
+    #[cold]
+    pub(super) fn hand_over(&mut self, id: TopicPartition, unable: Unable) {
+        if let Some(notice) = self.unwritable.refused(self.now, &self.metadata, id, unable) {
+            self.post(ShardId::FIRST, Message::ToController(ToController::Propose(id, notice)));
         }
     }
 

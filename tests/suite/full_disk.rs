@@ -151,3 +151,21 @@ fn lowering_retention_frees_a_full_disk_also_after_a_kill() {
         });
     }
 }
+
+#[test]
+fn a_leader_on_a_full_disk_hands_over_and_returns_once_there_is_space() {
+    on_small_disk(DurabilityMode::Fsync, 1, |cluster| {
+        let create = "topics --create --topic r --replica-assignment 1:2:3";
+        command(cluster.address(1), &Vec::from_iter(create.split(' ')));
+        wait_for("the leader", || committed_values(cluster.address(1), "r"));
+        let filler = cluster.data_dir(1).join("filler");
+        fill(&filler);
+        let append = |id| produce(cluster.address(id), "r", Acks::All, "value");
+        assert_eq!(append(1), Err(ErrorCode::KafkaStorageError));
+        wait_for("the next leader", || append(2).ok());
+        let in_sync = || cluster.partitions(2, "r")[0]["isr"].as_array().unwrap().len();
+        assert_eq!(in_sync(), 2);
+        fs::remove_file(filler).unwrap();
+        wait("its return", || in_sync() == 3);
+    });
+}

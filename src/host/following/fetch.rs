@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::engine::ConnectionId;
-use crate::host::env::{Log, ShardEnv};
+use crate::host::env::ShardEnv;
 use crate::host::replicas::{FetchedBatch, Replica, Replicas};
 use crate::host::shard::{Context, Shard};
 use crate::protocol::fetch_session::{NO_SESSION, SESSIONLESS};
@@ -173,10 +173,12 @@ impl BatchLists {
         }
         if checked.is_ok() {
             // On a full disk only the leader's offsets are taken: retention needs them to free space.
-            if !self.batches.is_empty() && !replica.log.has_space() {
+            if !self.batches.is_empty()
+                && let Err(error) = replica.require_space(cx.shard)
+            {
                 self.batches.clear();
                 self.spans.clear();
-                checked = Err(ErrorCode::KafkaStorageError);
+                checked = Err(error);
             }
             let fetched = Fetched {
                 request_offset: fetch.offset,

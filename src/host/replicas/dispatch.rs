@@ -10,6 +10,7 @@ use crate::host::message::{
 };
 use crate::host::shard::{Context, Shard};
 use crate::host::slots::Slot;
+use crate::protocol::broker::Unable;
 use crate::protocol::partition::{Input, Partition, Sequence};
 use crate::record::{self, BatchHeader};
 use crate::types::{
@@ -106,15 +107,18 @@ impl<L: Log> Replicas<L> {
         }
         let (acks, deadline) = self.completion(cx.shard, part, produce);
         let replica = self.get_mut(slot).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let bytes_max = replica.retention.admit(cx.shard.config.log.message_bytes_max)?;
+        let admitted = replica.retention.admit(cx.shard.config.log.message_bytes_max);
+        if admitted.is_err() && replica.machine.is_leader() {
+            // Another broker may have a durability mode that suits the topic.
+            cx.shard.hand_over(replica.id, Unable::Append);
+        }
+        let bytes_max = admitted?;
         let header = record::validate_produced(&produce.records, bytes_max)
             .map_err(|error| error.error_code())?;
         let append_started = if produce.wants_stamps { cx.read_clock() } else { cx.shard.now };
         if replica.machine.is_leader() {
             replica.retention.check_timestamps(&header, cx.env)?;
-            if !replica.log.has_space() {
-                return Err(ErrorCode::KafkaStorageError);
-            }
+            replica.require_space(cx.shard)?;
             replica.roll_if_old(append_started);
             replica.require_files(cx.shard)?;
         }

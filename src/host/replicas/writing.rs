@@ -9,7 +9,7 @@ use crate::engine::OperationId;
 use crate::host::env::{Log, ShardEnv};
 use crate::host::shard::{Context, Shard};
 use crate::host::slots::Slot;
-use crate::protocol::broker::VouchedLog;
+use crate::protocol::broker::{Unable, VouchedLog};
 use crate::protocol::partition::{BatchSpan, Input};
 use crate::types::{ErrorCode, FollowerStamps, MonotonicTime, Offset, TopicPartition};
 
@@ -18,8 +18,18 @@ impl<L: Log> Replica<L> {
     pub(in crate::host) fn require_files(&mut self, shard: &mut Shard) -> Result<(), ErrorCode> {
         match check(shard, self.log.make_files()) {
             Some(true) => Ok(()),
-            Some(false) | None => Err(ErrorCode::KafkaStorageError),
+            Some(false) | None => self.refuse(shard),
         }
+    }
+
+    /// Checks that the disk takes records.
+    pub(in crate::host) fn require_space(&mut self, shard: &mut Shard) -> Result<(), ErrorCode> {
+        if self.log.has_space() { Ok(()) } else { self.refuse(shard) }
+    }
+
+    fn refuse(&self, shard: &mut Shard) -> Result<(), ErrorCode> {
+        shard.hand_over(self.id, Unable::Append);
+        Err(ErrorCode::KafkaStorageError)
     }
 }
 

@@ -15,7 +15,7 @@ use super::replicas::{Replica, Replicas, check};
 use super::shard::{Context, Shard};
 use super::slots::Slot;
 use super::trace::Trace;
-use crate::protocol::broker::may_take_roles;
+use crate::protocol::broker::{Unable, may_take_roles};
 use crate::protocol::metadata::{ClusterMetadata, Record, Touched};
 use crate::protocol::partition::{
     Input, LeaderEpochs, LogState, Partition, PartitionMetadata, Settings,
@@ -79,6 +79,7 @@ impl Roles {
             let touched = std::mem::take(&mut self.touched);
             self.take_roles(cx, replicas, touched);
             damage::send_notices(cx.shard);
+            self.unserved.iter().for_each(|&id| cx.shard.hand_over(id, Unable::Open));
         }
         let applied = ToController::Applied(cx.shard.id, cx.shard.metadata.end_offset());
         cx.shard.post(ShardId::FIRST, Message::ToController(applied));
@@ -116,6 +117,7 @@ impl Roles {
         }));
         for (id, last) in removed {
             self.unserved.remove(&id);
+            cx.shard.unwritable.forget(id);
             if let Some(slot) = replicas.slot(id) {
                 drop_replica(cx, replicas, id, last);
                 self.deleting.push((id.partition, slot));
@@ -154,7 +156,10 @@ impl Roles {
         let slot = replicas.slot(id).or_else(|| open(cx, replicas, id));
         match slot {
             Some(_) => self.unserved.remove(&id),
-            None => self.unserved.insert(id),
+            None => {
+                cx.shard.hand_over(id, Unable::Open);
+                self.unserved.insert(id)
+            }
         };
         slot
     }

@@ -6,29 +6,18 @@
 //! after a restart the next read finds the damage again.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use crate::protocol::controller::{Notice, can_spare};
+use super::backoff::Backoff;
+use crate::protocol::controller::Notice;
 use crate::protocol::metadata::ClusterMetadata;
 use crate::protocol::partition::IsrProposal;
 use crate::types::{BrokerId, LeaderEpoch, MonotonicTime, TopicPartition};
-
-/// Bounds of the exponential backoff between handovers. Replicas that are all damaged at one offset
-/// would otherwise pass leadership around as fast as a consumer retries.
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
-const BACKOFF_MAX: Duration = Duration::from_secs(30);
 
 /// The damaged logs of one shard.
 #[derive(Debug)]
 pub(crate) struct DamagedLogs {
     broker: BrokerId,
     logs: BTreeMap<TopicPartition, Backoff>,
-}
-
-#[derive(Debug)]
-struct Backoff {
-    until: MonotonicTime,
-    next: Duration,
 }
 
 impl DamagedLogs {
@@ -52,16 +41,14 @@ impl DamagedLogs {
         metadata: &ClusterMetadata,
         id: TopicPartition,
     ) -> Option<IsrProposal> {
-        let backoff = self.logs.entry(id).or_insert(Backoff { until: now, next: BACKOFF_MIN });
-        let notice = notice(metadata, id, self.broker).filter(|_| now >= backoff.until)?;
-        *backoff =
-            Backoff { until: now.plus(backoff.next), next: BACKOFF_MAX.min(backoff.next * 2) };
-        Some(notice)
+        let backoff = self.logs.entry(id).or_insert(Backoff::NONE);
+        notice(metadata, id, self.broker).filter(|_| backoff.admits(now))
     }
 
     /// The ISR changes that remove damaged replicas, where the ISR can now spare them.
     pub(crate) fn notices(&self, metadata: &ClusterMetadata) -> Vec<(TopicPartition, IsrProposal)> {
-        let spared = self.logs.keys().filter(|&&id| can_spare(metadata, id, self.broker));
+        let spared =
+            self.logs.keys().filter(|&&id| Notice::Damage.can_spare(metadata, id, self.broker));
         spared.filter_map(|&id| Some((id, notice(metadata, id, self.broker)?))).collect()
     }
 
@@ -79,7 +66,7 @@ impl DamagedLogs {
         leader_epoch < Some(partition.leader_epoch)
             && !partition.isr.contains(&self.broker)
             && !partition.elr.contains(&self.broker)
-            && can_spare(metadata, id, self.broker)
+            && Notice::Damage.can_spare(metadata, id, self.broker)
     }
 }
 

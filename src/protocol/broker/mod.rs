@@ -3,10 +3,12 @@
 //!
 //! Source: spec/kip966.md 1.6, 2.1, 2.2.
 
+mod backoff;
 mod clean_shutdown;
 mod damaged_logs;
 mod isr_proposals;
 mod lifecycle;
+mod unwritable_logs;
 
 #[cfg(test)]
 mod tests;
@@ -18,3 +20,4 @@ pub use clean_shutdown::{
 pub(crate) use damaged_logs::DamagedLogs;
 pub use isr_proposals::{IsrProposals, IsrProposalsInput, IsrProposalsOutput, PartitionAnswer};
 pub use lifecycle::{Lifecycle, LifecycleInput, LifecycleOutput, LifecycleState, may_take_roles};
+pub(crate) use unwritable_logs::{Unable, UnwritableLogs};

@@ -35,7 +35,7 @@ pub use capacity::{
     FILES_PER_REPLICA, Load, Resources, check_room, connections_max, limit_beside, replicas_max,
 };
 pub use heartbeat::{BrokerState, BrokerView, next_state};
-pub(crate) use notice::{Notice, can_spare};
+pub(crate) use notice::Notice;
 pub(crate) use recovery::paused_count;
 pub use request::{
     AlterConfigs, AlterPartition, AlteredPartition, CreateTopics, CreatedTopic, DeletedTopic,

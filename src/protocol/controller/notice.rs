@@ -1,6 +1,6 @@
-//! Two requests about a partition that Kafka does not have. They need AlterPartition's fencing by
-//! broker, leader and partition epoch, so they are sent as proposals with an empty ISR, which is
-//! invalid otherwise. The recovery state tells them apart.
+//! Three requests about a partition that Kafka does not have. They need AlterPartition's fencing by
+//! broker and partition epoch, so they are sent as proposals with an empty ISR, which is
+//! invalid otherwise. The recovery state and the leader epoch tell them apart.
 
 use super::cluster::Cluster;
 use super::election::Election;
@@ -12,6 +12,9 @@ use crate::types::{BrokerId, ErrorCode, LeaderEpoch, PartitionEpoch, TopicPartit
 /// A damaged log is deleted only while this many others are in sync: a single one may be damaged too.
 const OTHER_COPIES_MIN: usize = 2;
 
+/// The leader epoch of [`Notice::Unwritable`]. An earlier release takes that for [`Notice::Damage`].
+const UNWRITABLE: LeaderEpoch = LeaderEpoch(-1);
+
 /// What a proposal with an empty ISR asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Notice {
@@ -20,12 +23,18 @@ pub(crate) enum Notice {
     Withdrawal,
     /// The sender cannot read a part of its log.
     Damage,
+    /// The sender cannot append to its log.
+    Unwritable,
 }
 
 impl Notice {
     /// `None` for an ordinary proposal.
     pub(crate) fn of(proposal: &IsrProposal) -> Option<Notice> {
-        let notice = if proposal.recovering { Notice::Damage } else { Notice::Withdrawal };
+        let notice = match proposal.recovering {
+            true if proposal.leader_epoch == UNWRITABLE => Notice::Unwritable,
+            true => Notice::Damage,
+            false => Notice::Withdrawal,
+        };
         proposal.isr.is_empty().then_some(notice)
     }
 
@@ -35,19 +44,27 @@ impl Notice {
         leader_epoch: LeaderEpoch,
         partition_epoch: PartitionEpoch,
     ) -> IsrProposal {
-        let recovering = self == Notice::Damage;
+        let recovering = self != Notice::Withdrawal;
+        let leader_epoch = if self == Notice::Unwritable { UNWRITABLE } else { leader_epoch };
         IsrProposal { leader_epoch, partition_epoch, isr: Vec::new(), recovering }
     }
-}
 
-/// Whether the partition stays writable and redundant without the replica on `broker`.
-pub(crate) fn can_spare(metadata: &ClusterMetadata, id: TopicPartition, broker: BrokerId) -> bool {
-    let Some((partition, topic)) = metadata.partition(id).zip(metadata.topic(id.topic)) else {
-        return false;
-    };
-    let others = partition.isr.iter().filter(|&&member| member != broker).count();
-    let min_isr = metadata.topic_config(&topic.name).min_isr;
-    partition.leader.is_some() && others >= min_isr.max(OTHER_COPIES_MIN)
+    /// Whether the partition stays writable without the replica on `broker`, and redundant if that
+    /// one is damaged.
+    pub(crate) fn can_spare(
+        self,
+        metadata: &ClusterMetadata,
+        id: TopicPartition,
+        broker: BrokerId,
+    ) -> bool {
+        let Some((partition, topic)) = metadata.partition(id).zip(metadata.topic(id.topic)) else {
+            return false;
+        };
+        let others = partition.isr.iter().filter(|&&member| member != broker).count();
+        let min_isr = metadata.topic_config(&topic.name).min_isr;
+        let copies_min = if self == Notice::Damage { OTHER_COPIES_MIN } else { 1 };
+        partition.leader.is_some() && others >= min_isr.max(copies_min)
+    }
 }
 
 impl Cluster {
@@ -69,33 +86,38 @@ impl Cluster {
             Notice::Withdrawal if partition.leader == Some(sender) => {
                 self.write(Record::PartitionChange(PartitionChange::none(id)));
             }
-            Notice::Damage if partition.isr.contains(&sender) => self.relieve(id, sender),
-            Notice::Withdrawal | Notice::Damage => return ErrorCode::InvalidRequest,
+            Notice::Damage | Notice::Unwritable if partition.isr.contains(&sender) => {
+                self.relieve(id, sender, notice);
+            }
+            _ => return ErrorCode::InvalidRequest,
         }
         ErrorCode::InvalidUpdateVersion
     }
 
-    /// Moves leadership off a damaged replica, and removes it from the ISR if it can be spared.
-    fn relieve(&mut self, id: TopicPartition, damaged: BrokerId) {
+    /// Moves leadership off a faulty replica, and removes it from the ISR if it can be spared.
+    fn relieve(&mut self, id: TopicPartition, faulty: BrokerId, notice: Notice) {
         let Some(partition) = self.metadata.partition(id) else { return };
+        // No follower can join a leader whose log is not open, so the ELR has to take over.
+        let is_last = notice == Notice::Unwritable && partition.isr == [faulty];
+        let candidates = if is_last { &partition.elr } else { &partition.isr };
         let may_lead = |replica: &BrokerId| {
-            let broker = self.metadata.broker(*replica).filter(|broker| broker.is_active());
-            partition.isr.contains(replica)
-                && broker.is_some_and(|broker| broker.has_online(partition.directory_of(*replica)))
+            candidates.contains(replica) && self.is_online(partition, *replica)
         };
-        // In rotation, so that an intact replica gets its turn if several are damaged.
-        let from_damaged = partition.replicas.iter().cycle().skip_while(|&&it| it != damaged);
-        let mut successors = from_damaged.take(partition.replicas.len()).skip(1).copied();
-        let leader = partition.leader.filter(|&leader| leader != damaged);
+        // In rotation, so that a sound replica gets its turn if several are faulty.
+        let from_faulty =
+            partition.replicas.iter().cycle().skip_while(|&&replica| replica != faulty);
+        let mut successors = from_faulty.take(partition.replicas.len()).skip(1).copied();
+        let leader = partition.leader.filter(|&leader| leader != faulty);
         let Some(leader) = leader.or_else(|| successors.find(may_lead)).filter(may_lead) else {
             return;
         };
         let mut targets = Targets::of(partition, Election::Chosen(leader));
-        if can_spare(&self.metadata, id, damaged) {
-            targets.isr.retain(|&member| member != damaged);
+        if is_last || notice.can_spare(&self.metadata, id, faulty) {
+            targets.isr.retain(|&member| member != faulty);
         }
         if self.change_partition(id, targets, None).is_some_and(|change| change.leader.is_none()) {
-            // A new leader epoch fences the fetches that claim the log which is about to be deleted.
+            // A new leader epoch fences the fetches that claim the log which is about to be deleted,
+            // and keeps the high watermark from waiting for a replica that was caught up until now.
             let change =
                 PartitionChange { leader: Some(Some(leader)), ..PartitionChange::none(id) };
             self.write(Record::PartitionChange(change));

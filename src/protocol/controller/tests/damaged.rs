@@ -218,6 +218,27 @@ fn a_replica_that_cannot_read_its_log_stops_leading_and_leaves_the_isr_if_it_can
 }
 
 #[test]
+fn a_replica_that_cannot_append_hands_over_and_leaves_the_isr_down_to_min_isr() {
+    // Min ISR, ISR, ELR, sender; then leader and ISR.
+    for (min_isr, isr, elr, sender, expected) in [
+        ("2", &[1, 2, 3][..], &[][..], 2, (3, vec![1, 3])),
+        ("3", &[1, 2, 3], &[], 2, (3, vec![1, 2, 3])),
+        ("1", &[1, 2], &[], 2, (1, vec![1])),
+        ("1", &[1, 2], &[], 1, (2, vec![2])),
+        ("1", &[2], &[], 2, (2, vec![2])),
+        ("2", &[2], &[3], 2, (3, vec![3])),
+    ] {
+        let mut world = world(2, min_isr, &[Given { isr, elr, leader: Some(2), ..LAST }]);
+        world.heartbeat(BACK, false, false);
+        send(&mut world, sender, Notice::Unwritable);
+        let partition = world.partition(0);
+        let [now, _] = members(partition);
+        assert_eq!((partition.leader.unwrap().0, now), expected, "{min_isr} {isr:?} {sender}");
+        assert!(!partition.recovering);
+    }
+}
+
+#[test]
 fn only_the_leaders_withdrawal_raises_the_partition_epoch_and_only_once() {
     let mut world = world(2, "2", &[Given { isr: &[2, 3], elr: &[], leader: Some(2), ..LAST }]);
     let before = world.partition(0).clone();
