@@ -14,6 +14,7 @@ use crate::measure::traffic::Traffic;
 use crate::object_storage;
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::controller::Resources;
+use crate::protocol::metadata::{ClusterMetadata, Record};
 use crate::storage::{Contents, SegmentSummary, StorageError};
 use crate::types::{
     BrokerEpoch, Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId, TopicPartition,
@@ -76,6 +77,13 @@ pub trait ShardEnv {
     fn last_replica_added_at(&self) -> Offset {
         Offset::ZERO
     }
+
+    /// On shard 0: keeps a copy of `metadata`, which the broker is about to act on. `added` holds
+    /// the records since the last call, unless a snapshot has replaced them.
+    fn copy_metadata(&mut self, _metadata: &ClusterMetadata, _added: Option<&[(Offset, Record)]>) {}
+
+    /// On shard 0: stores that the logs are ahead of that copy.
+    fn set_metadata_outdated(&mut self) {}
 
     /// [`Log::start_writes`], for an environment whose logs are committed together.
     ///

@@ -46,8 +46,7 @@ pub enum HostError {
     /// this broker's replicas.
     #[error("metadata log: {0}; a newer release wrote it, so upgrade this broker")]
     UnknownRecord(String),
-    /// The controllers' metadata log is shorter than what this broker has read, or lacks its
-    /// registration.
+    /// A snapshot of the metadata lacks this running broker's registration.
     #[error(
         "the controllers' metadata log does not continue the one that this broker has read; they \
          may have lost their data: check their data directories, then restart the broker"

@@ -2,6 +2,7 @@
 
 use super::message::{Message, Part, PartitionRequest, PartitionResponse, Sender};
 use super::remote_wal::{Reply, Routed, StoreEvent, route};
+use super::roles::NO_EPOCH;
 use super::{Context, Host, ShardEnv, cx};
 use crate::engine::Io;
 use crate::protocol::partition::Input;
@@ -50,10 +51,12 @@ impl<P: ShardEnv> Host<P> {
     fn deliver_other(&mut self, io: &mut dyn Io, message: Message) {
         match message {
             Message::Listen(address) => self.listen(io, address),
+            Message::Registered(NO_EPOCH) => self.on_halt(io),
             Message::Registered(epoch) => {
                 self.shard.registered(epoch);
                 self.on_store_event(io, StoreEvent::Registered);
             }
+            Message::Metadata(_) if self.shard.is_halted => {}
             Message::Metadata(records) => {
                 self.roles.apply(cx!(self, io), &mut self.replicas, &records);
                 self.following.close_moved(cx!(self, io));

@@ -35,6 +35,7 @@ mod log_dirs;
 mod log_info;
 mod mail;
 mod message;
+pub(crate) mod metadata_copy;
 mod offsets;
 mod produce;
 mod producer_ids;
@@ -382,7 +383,9 @@ impl<P: ShardEnv> Host<P> {
         frame: Bytes,
         received: MonotonicTime,
     ) {
-        if self.must_hold(connection) {
+        if self.must_close(connection) {
+            io.close(connection);
+        } else if self.must_hold(connection) {
             self.hold(io, connection, frame, received);
         } else if let Some(client) = self.clients.slot(connection) {
             if let Some(frame) = self.clients.admit(cx!(self, io), client, frame, received) {

@@ -65,6 +65,10 @@ pub struct Shard {
     pub(super) failure: Option<HostError>,
     /// The logs are about to close, and take no more records.
     pub(super) is_stopping: bool,
+    /// See `roles::halting`.
+    pub(super) is_halted: bool,
+    /// On shard 0: the epoch of the last clean stop, if there is no copy of the metadata to check.
+    pub(super) unverified_stop: Option<BrokerEpoch>,
     pub(super) damaged: DamagedLogs,
     pub(super) unwritable: UnwritableLogs,
     /// Emptied record lists of sent fetch responses, which reads reuse instead of allocating.
@@ -90,6 +94,8 @@ impl Shard {
             epoch: None,
             failure: None,
             is_stopping: false,
+            is_halted: false,
+            unverified_stop: None,
             now: MonotonicTime::ZERO,
             spare_records: Spares::default(),
             spare_steps: Spares::default(),
@@ -189,7 +195,8 @@ impl Shard {
     pub(super) fn registered(&mut self, epoch: BrokerEpoch) {
         match self.epoch {
             Some(from) if from != epoch => self.fail(HostError::EpochChanged { from, to: epoch }),
-            _ => self.epoch = Some(epoch),
+            Some(_) => {}
+            None => (self.epoch, self.is_halted) = (Some(epoch), false),
         }
     }
 

@@ -101,7 +101,8 @@ impl Stopping {
             return;
         }
         self.state = State::Finished;
-        if let Some(epoch) = cx.shard.epoch
+        // A halted broker has not opened all its logs.
+        if let Some(epoch) = cx.shard.epoch.filter(|_| !cx.shard.is_halted)
             && let Err(error) = cx.env.mark_clean(epoch, &self.closed_logs)
         {
             cx.shard.fail(error);

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::Warn;
 use super::capacity::{self, OpenReplica, OpenReplicas};
+use super::stored_logs::STRAY_DIRECTORY;
 use crate::config::node::LogConfig;
 use crate::engine::{Io, OperationId};
 use crate::host::{self, LogRead, ReadRange};
@@ -20,18 +21,47 @@ pub(crate) struct Log {
     open: OpenReplicas,
     counted: Option<OpenReplica>,
     has_refused: bool,
+    /// Records below this offset may have been committed under metadata that the controllers lack.
+    pub(super) unverified_end: Offset,
     warn: Warn,
 }
 
 impl Log {
     pub(super) fn new(log: PartitionLog, config: LogConfig, open: OpenReplicas, warn: Warn) -> Log {
         let counted = log.has_files().then(|| open.one());
-        Log { log, config, open, counted, has_refused: false, warn }
+        Log { log, config, open, counted, has_refused: false, unverified_end: Offset::ZERO, warn }
     }
 
     /// For the simulator's negative controls.
     pub(crate) fn partition_log(&self) -> &PartitionLog {
         &self.log
+    }
+
+    /// Keeps a copy of the unverified records from `offset` on, which are about to be dropped.
+    fn keep_unverified(&mut self, offset: Offset) {
+        if offset >= self.unverified_end {
+            return;
+        }
+        self.unverified_end = offset;
+        let directory = self.log.directory();
+        let name = format!("truncated-{}", uuid::Uuid::new_v4().simple());
+        let copy = directory.with_file_name(STRAY_DIRECTORY).join(name);
+        match storage::copy_log_from(directory, offset, &copy) {
+            Ok(()) => (self.warn)(format_args!(
+                "{}: the records from offset {offset} on are kept in {}, which can be removed \
+                 unless the controllers were restored from a backup",
+                directory.display(),
+                copy.display()
+            )),
+            Err(error) => {
+                // A partial copy would hold on to the space that the log needs.
+                let _ = std::fs::remove_dir_all(&copy);
+                (self.warn)(format_args!(
+                    "{}: truncated without a copy: {error}",
+                    directory.display()
+                ));
+            }
+        }
     }
 
     /// Logs once why it takes no records.
@@ -154,10 +184,12 @@ impl host::Log for Log {
     }
 
     fn truncate(&mut self, io: &mut dyn Io, to: Offset) -> Result<Offset, StorageError> {
+        self.keep_unverified(to);
         self.log.truncate(io, to)
     }
 
     fn restart(&mut self, io: &mut dyn Io, at: Offset) -> Result<(), StorageError> {
+        self.keep_unverified(at);
         self.log.restart(io, at)
     }
 

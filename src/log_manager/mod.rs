@@ -2,11 +2,12 @@
 //! broker's limits. The broker's process and the simulator both implement the storage half of
 //! [`crate::host::ShardEnv`] with it.
 //!
-//! `log` adapts a partition log to the host, `stored_logs` keeps those that are not open, and
-//! `capacity` counts open files.
+//! `log` adapts a partition log to the host, `stored_logs` keeps those that are not open,
+//! `metadata_copy` the metadata that they belong to, and `capacity` counts open files.
 
 mod capacity;
 mod log;
+mod metadata_copy;
 mod stored_logs;
 
 use std::collections::BTreeSet;
@@ -17,6 +18,8 @@ use std::{fmt, io};
 
 pub(crate) use self::capacity::{OpenReplicas, resources};
 pub(crate) use self::log::Log;
+use self::metadata_copy::MetadataCopy;
+pub(crate) use self::metadata_copy::earlier_run;
 use self::stored_logs::StoredLogs;
 use crate::config::node::BrokerConfig;
 use crate::engine::{Io, OperationId};
@@ -38,6 +41,9 @@ pub(crate) struct LogManager {
     config: Arc<BrokerConfig>,
     storage: ShardStorage,
     stored: StoredLogs,
+    metadata: MetadataCopy,
+    /// The directory had no copy of the metadata, so a restore may go unnoticed.
+    pub(crate) is_unverified: bool,
     /// Of all shards.
     open: OpenReplicas,
     /// Replicas that a limit has kept from being opened.
@@ -55,7 +61,17 @@ impl LogManager {
         warn: Warn,
     ) -> LogManager {
         let (stored, unserved) = (StoredLogs::new(&config.data_dir, warn), BTreeSet::new());
-        LogManager { config, storage, stored, open, unserved, retry_at: None, warn }
+        LogManager {
+            config,
+            storage,
+            stored,
+            metadata: MetadataCopy::Inherited,
+            is_unverified: false,
+            open,
+            unserved,
+            retry_at: None,
+            warn,
+        }
     }
 
     pub(crate) fn open_replicas(&self) -> &OpenReplicas {
@@ -95,7 +111,11 @@ impl LogManager {
             (self.warn)(format_args!("{}: opened, and served from now on", directory.display()));
         }
         self.report_truncation(&directory, &recovery);
-        Ok(Opened::Log(Log::new(log, config, self.open.clone(), self.warn)))
+        let mut log = Log::new(log, config, self.open.clone(), self.warn);
+        if self.is_unverified {
+            log.unverified_end = recovery.log_end_offset;
+        }
+        Ok(Opened::Log(log))
     }
 
     /// Clears the way for the log.

@@ -13,7 +13,7 @@ use crate::storage::{self, StorageError};
 use crate::types::{Offset, PartitionId, TopicPartition};
 
 /// Holds the logs of replicas that the controllers do not know, by topic id and partition.
-const STRAY_DIRECTORY: &str = "stray";
+pub(super) const STRAY_DIRECTORY: &str = "stray";
 /// With a metadata offset, the name of an empty file: every replica that a reassignment added to
 /// this broker was added below the highest such offset.
 const ADDED_PREFIX: &str = "replica-added-at.";

@@ -17,7 +17,7 @@
 //! | rolling and shortening | `segments`, `segment`, `cut`, `retention`, `delete`, `unwritten` |
 //! | background threads | `background`, `queue`, `tasks`, `preparer`, `allocation`, `space`, `reserve`, `reclaim`, `recycle` |
 //! | start and stop | `open`, `recovery`, `scan`, `group_scan`, `rest`, `leftovers`, `close`, `stored_files`, `versions` |
-//! | small files | `index`, `checkpoint`, `log_start`, `producer_state` |
+//! | small files | `index`, `checkpoint`, `log_start`, `producer_state`, `metadata_file` |
 //! | simulated disk | `simulated`, `substitute` |
 
 mod aligned;
@@ -43,6 +43,7 @@ mod leftovers;
 mod log;
 mod log_start;
 mod lookalike;
+mod metadata_file;
 mod mode;
 mod open;
 mod preparer;
@@ -78,12 +79,13 @@ mod tests;
 
 pub use close::close_all;
 pub use contents::Contents;
-pub(crate) use delete::{move_log, remove_log};
+pub(crate) use delete::{copy_log_from, move_log, remove_log};
 pub(crate) use device::sync_directory;
 pub use device::{DirectIo, direct_io};
 pub use disk_faults::{DiskFault, DiskFaults};
 pub use error::StorageError;
 pub use log::{LogStats, PartitionLog, active_segment_start, forget_oldest, memory_bytes};
+pub(crate) use metadata_file::{METADATA_COPY_FILE, MetadataFile, OUTDATED_METADATA_FILE};
 pub use mode::{default_route, validate};
 pub use preparer::Preparer;
 pub use read::{DiskRead, Read};

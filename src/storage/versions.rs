@@ -8,7 +8,7 @@ use super::checkpoint::{EPOCHS_FILE, METADATA_FILE, METADATA_VERSION, RECOVERY_P
 use super::close::CLEAN_SHUTDOWN_FILE;
 use super::journal::location::Location;
 use super::segment::list_names;
-use super::{StorageError, index, is_log, log_start, producer_state};
+use super::{METADATA_COPY_FILE, StorageError, index, is_log, log_start, producer_state};
 use crate::types::Format;
 
 /// Each begins with a line that holds its version.
@@ -28,6 +28,7 @@ pub(crate) fn check_versions(
 ) -> Result<(), StorageError> {
     // Whoever claims the directory reports what is wrong with it.
     let Ok(names) = list_names(data_directory) else { return Ok(()) };
+    check_text(&data_directory.join(METADATA_COPY_FILE))?;
     let logs = names.iter().map(|name| data_directory.join(name));
     logs.filter(|directory| is_log(directory)).try_for_each(|log| check_log(&log))?;
     Location::find(data_directory, journal_directory)?.check_versions()

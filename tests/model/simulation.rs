@@ -47,8 +47,8 @@ fn groups_keep_their_promises_and_settle() {
 /// than min ISR replicas had an unclean shutdown.
 #[test]
 fn the_legacy_gate_loses_acknowledged_records() {
-    // The model finds it within seconds; here seed 2591 shows it.
-    let failure = sim::find(2591..4591, Profile::LegacyGate, "acknowledged_survives");
+    // The model finds it within seconds; here seed 6746 shows it.
+    let failure = sim::find(6746..8746, Profile::LegacyGate, "acknowledged_survives");
     report(&failure.expect("no seed found the counterexample").to_string());
 }
 

@@ -45,6 +45,7 @@ mod releases;
 mod remote_wal;
 mod replacements;
 mod rest;
+mod restores;
 mod retention;
 mod runs;
 #[path = "../support/s3.rs"]

@@ -131,7 +131,8 @@ fn move_replica(cluster: &Cluster, from: i32, to: i32) {
     wait("the removal of the old replica", || !has_files(cluster, from));
 }
 
-/// If the partition begins on broker 2, the backup even records its removal from there.
+/// If the partition begins on broker 2, the backup even records its removal from there. The brokers
+/// have nothing that shows the restore, as after a kill of an early release.
 #[test]
 fn a_controller_restored_from_a_backup_costs_no_broker_its_records() {
     for first in [1, 2] {
@@ -155,8 +156,14 @@ fn a_controller_restored_from_a_backup_costs_no_broker_its_records() {
         cluster.kill_controllers();
         fs::remove_dir_all(&directory).unwrap();
         fs::rename(&backup, &directory).unwrap();
+        (1..=2).for_each(|id| fs::remove_file(cluster.data_dir(id).join("metadata-copy")).unwrap());
         cluster.restart_controller(0);
-        (1..=2).for_each(|id| cluster.restart_broker(id));
+        cluster.restart_broker(1);
+        // The restored log grows past the reassignment that broker 2 remembers.
+        let filler =
+            format!("topics --create --topic filler --replica-assignment {}", ["1"; 50].join(","));
+        wait_for("a topic", || try_command_json(cluster.address(1), &words(&filler)));
+        cluster.restart_broker(2);
         wait("the decision on the log", || !has_files(&cluster, 2));
         assert_eq!(stray_batches(&cluster, 2), 1);
 

@@ -334,6 +334,7 @@ fn a_newer_format_is_refused_by_name_and_nothing_is_changed() {
         ("broker-1", ".kafka_cleanshutdown", json, "clean shutdown marker version 99"),
         (PARTITION, "00000000000000000000.index", &b"AKIX\0\0\0\x63"[..], "index version 99"),
         (PARTITION, "leader-epoch-checkpoint", &b"99\n"[..], "checkpoint version 99"),
+        ("broker-1", "metadata-copy", &b"99\n"[..], "checkpoint version 99"),
         ("controller-100", "meta.properties", properties, "data directory version 99"),
         (METADATA_LOG, "quorum-state", json, "quorum state version 99"),
         (METADATA_LOG, "9.checkpoint", &control[..], "control record version 99"),

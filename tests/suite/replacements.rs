@@ -205,8 +205,11 @@ fn a_foreign_controller_is_ignored_and_an_empty_one_costs_no_log() {
         }
         cluster.restart_controller(0);
         cluster.restart_broker(1);
+        if !is_restored {
+            wait("the report", || cluster.said_by_broker(1).contains("does not continue"));
+        }
         assert_eq!(try_command_json(cluster.address(1), &describe).is_some(), is_restored);
-        wait("the log to move", || cluster.data_dir(1).join("t-0").exists() == is_restored);
+        assert!(cluster.data_dir(1).join("t-0").exists());
     }
     assert_eq!(values(cluster.address(1)), ["kept"]);
 }

@@ -1,11 +1,12 @@
 //! Follows the metadata log with long-polled fetches, and reloads it from the controller's snapshot
-//! after falling behind its start.
+//! after falling behind its start. Each fetch names the timeline of the last record read, so that a
+//! controller whose log does not continue that record serves nothing.
 
 use bytes::Bytes;
 
 use crate::host::error::HostError;
 use crate::host::shard::Shard;
-use crate::protocol::metadata::Record;
+use crate::protocol::metadata::{MetadataMark, Record, Timeline};
 use crate::record;
 use crate::types::{ErrorCode, Offset, PartitionId, TopicId};
 use crate::wire::{
@@ -21,12 +22,24 @@ const VERSION: i16 = 17;
 pub(super) struct Position {
     /// Offset after the last record passed to the shards.
     pub(super) end: Offset,
+    /// The timeline of that record.
+    timeline: Timeline,
     /// While reloading: the records from the beginning of the log so far.
     reloaded: Option<Vec<(Offset, Record)>>,
 }
 
 impl Position {
-    pub(super) const START: Position = Position { end: Offset::ZERO, reloaded: None };
+    pub(super) const START: Position =
+        Position { end: Offset::ZERO, timeline: Timeline::FIRST, reloaded: None };
+
+    pub(super) fn mark(&self) -> MetadataMark {
+        MetadataMark { timeline: self.timeline, end: self.end }
+    }
+
+    /// A new connection may lead to another log, which has to be checked before it is reloaded.
+    pub(super) fn cancel_reload(&mut self) {
+        self.reloaded = None;
+    }
 
     pub(super) fn fetch_offset(&self) -> Offset {
         self.reloaded.as_deref().map_or(self.end, end_of)
@@ -49,6 +62,8 @@ impl Position {
             records = self.reloaded.take_if(|reloaded| end_of(reloaded) >= self.end)?;
         }
         self.end = records.last()?.0.plus(1);
+        let begun = records.iter().rev().find_map(|(_, record)| Timeline::begun_by(record));
+        self.timeline = begun.unwrap_or(self.timeline);
         Some(records)
     }
 }
@@ -67,29 +82,33 @@ pub(super) enum FetchOutcome {
     NotActive,
     /// The controller belongs to another cluster.
     Foreign,
+    /// The controller's log does not continue what this broker has read.
+    Diverged,
     /// A malformed response, or an unexpected error.
     Invalid,
 }
 
-/// A long-polled fetch at `from`.
-pub(super) fn request(shard: &Shard, from: Offset) -> Bytes {
-    fetch(shard, from, WAIT_MS, BYTES_MAX)
+/// A long-polled fetch at `position`.
+pub(super) fn request(shard: &Shard, position: &Position) -> Bytes {
+    let timeline = position.reloaded.is_none().then_some(position.timeline);
+    fetch(shard, (timeline, position.fetch_offset()), WAIT_MS, BYTES_MAX)
 }
 
-/// A fetch that is answered at once, only to have the controller compare cluster ids.
-pub(super) fn probe(shard: &Shard, from: Offset) -> Bytes {
-    fetch(shard, from, 0, 1)
+/// A fetch that is answered at once, only to have the controller check the cluster id and `mark`.
+pub(super) fn probe(shard: &Shard, mark: MetadataMark) -> Bytes {
+    fetch(shard, (Some(mark.timeline), mark.end), 0, 1)
 }
 
-/// Whether the response to [`probe`] is from a controller of this cluster; `None` if it is malformed.
-pub(super) fn is_own_cluster(frame: Bytes) -> Option<bool> {
-    let response = wire::parse_response(ApiKey::Fetch, VERSION, frame);
-    let Ok((_, Response::Fetch(response))) = response else { return None };
-    Some(response.error != ErrorCode::InconsistentClusterId)
-}
-
-fn fetch(shard: &Shard, from: Offset, wait_ms: i32, bytes_max: i32) -> Bytes {
-    let partition = FetchPartition::plain(PartitionId(0), from, bytes_max);
+fn fetch(
+    shard: &Shard,
+    (timeline, from): (Option<Timeline>, Offset),
+    wait_ms: i32,
+    bytes_max: i32,
+) -> Bytes {
+    let partition = FetchPartition {
+        last_fetched_epoch: timeline.map(Timeline::to_epoch),
+        ..FetchPartition::plain(PartitionId(0), from, bytes_max)
+    };
     let topic = TopicRef::by_id(TopicId::METADATA);
     let request = FetchRequest {
         cluster_id: Some(shard.config.cluster_id.clone().into()),
@@ -103,11 +122,15 @@ fn fetch(shard: &Shard, from: Offset, wait_ms: i32, bytes_max: i32) -> Bytes {
     wire::encode_fetch_request(0, &shard.client_id, VERSION, &request)
 }
 
-/// Reads the response to a fetch at `position`.
+/// Reads the response to a fetch at `from`, by a broker that has acted on the records below `end`.
 ///
 /// # Errors
-/// Fatal: a record is unknown, or the controller's log is shorter than what this broker has read.
-pub(super) fn parse_response(frame: Bytes, position: &Position) -> Result<FetchOutcome, HostError> {
+/// Fatal: a record is unknown.
+pub(super) fn parse_response(
+    frame: Bytes,
+    from: Offset,
+    end: Offset,
+) -> Result<FetchOutcome, HostError> {
     let response = wire::parse_response(ApiKey::Fetch, VERSION, frame);
     let Ok((_, Response::Fetch(response))) = response else { return Ok(FetchOutcome::Invalid) };
     if response.error == ErrorCode::InconsistentClusterId {
@@ -116,21 +139,19 @@ pub(super) fn parse_response(frame: Bytes, position: &Position) -> Result<FetchO
     let partition = response.topics.first().and_then(|topic| topic.partitions.first());
     let Some(partition) = partition else { return Ok(FetchOutcome::Invalid) };
     match partition.error {
+        ErrorCode::None if partition.diverging.is_some() => return Ok(FetchOutcome::Diverged),
         ErrorCode::None => {}
         ErrorCode::NotLeaderOrFollower => return Ok(FetchOutcome::NotActive),
         ErrorCode::OffsetOutOfRange => {
-            let is_shorter = partition.high_watermark.is_some_and(|end| end < position.end);
-            return if is_shorter {
-                Err(HostError::MetadataPurged)
-            } else {
-                Ok(FetchOutcome::Purged)
-            };
+            // This is all that a controller of an earlier release tells.
+            let is_shorter = partition.high_watermark.is_some_and(|committed| committed < end);
+            return Ok(if is_shorter { FetchOutcome::Diverged } else { FetchOutcome::Purged });
         }
         _ => return Ok(FetchOutcome::Invalid),
     }
     let committed_end = partition.high_watermark.unwrap_or(Offset::ZERO);
     let mut records = Vec::new();
-    let Some(values) = values(&partition.records, position.fetch_offset(), committed_end) else {
+    let Some(values) = values(&partition.records, from, committed_end) else {
         return Ok(FetchOutcome::Invalid);
     };
     for (offset, value) in values {
@@ -195,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn out_of_range_is_fatal_only_beyond_the_end_of_the_log() {
+    fn out_of_range_is_a_divergence_only_beyond_the_end_of_the_log() {
         let out_of_range = |high_watermark| {
             let partition = FetchPartitionResponse {
                 error: ErrorCode::OffsetOutOfRange,
@@ -208,9 +229,9 @@ mod tests {
             let api = ApiKey::Fetch;
             let head = RequestHead { api, version: VERSION, correlation_id: 0, client_id: None };
             let frame = wire::encode_fetch_response(&head, &response).concat();
-            parse_response(frame.into(), &Position { end: Offset(10), reloaded: None })
+            parse_response(frame.into(), Offset(10), Offset(10))
         };
         assert!(matches!(out_of_range(50), Ok(FetchOutcome::Purged)));
-        assert!(matches!(out_of_range(9), Err(HostError::MetadataPurged)));
+        assert!(matches!(out_of_range(9), Ok(FetchOutcome::Diverged)));
     }
 }

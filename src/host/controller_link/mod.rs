@@ -10,6 +10,7 @@ mod machines;
 mod messages;
 mod metadata_feed;
 mod requests;
+mod trust;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -24,11 +25,13 @@ use self::metadata_feed::{FetchOutcome, Position};
 use self::requests::Pending;
 use super::env::ShardEnv;
 use super::message::{Message, ShardId, ToController};
+use super::roles::halt_outdated;
 use super::shard::Context;
 use crate::config::node::BrokerConfig;
 use crate::engine::{ConnectionId, Io};
 use crate::protocol::broker::{
-    IsrProposals, IsrProposalsInput, IsrProposalsOutput, Lifecycle, LifecycleInput, LifecycleOutput,
+    EarlierRun, IsrProposals, IsrProposalsInput, IsrProposalsOutput, Lifecycle, LifecycleInput,
+    LifecycleOutput,
 };
 use crate::protocol::controller::Registration;
 use crate::protocol::metadata;
@@ -46,6 +49,11 @@ pub struct ControllerLink {
     current: usize,
     /// Addresses at which another cluster's controller was reported.
     foreign: BTreeSet<SocketAddr>,
+    earlier_run: EarlierRun,
+    /// The offset that the last probe named.
+    probed_end: Offset,
+    /// A divergence was reported, and no probe has passed since.
+    has_diverged: bool,
     /// The last registration or heartbeat, kept to resend it after NOT_CONTROLLER.
     lifecycle_frame: Bytes,
     /// The request to resend to the next controller.
@@ -87,6 +95,9 @@ impl ControllerLink {
             current: 0,
             foreign: BTreeSet::new(),
             lifecycle_frame: Bytes::new(),
+            earlier_run: EarlierRun::Unknown,
+            probed_end: Offset::ZERO,
+            has_diverged: false,
             to_resend: None,
             registration,
             heartbeat_interval: config.heartbeat_interval,
@@ -138,6 +149,13 @@ impl ControllerLink {
 
     /// Starts registering. Called once the broker listens.
     pub(super) fn start<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, bound: SocketAddr) {
+        match self.earlier_run {
+            EarlierRun::Unknown => cx.shard.unverified_stop = self.registration.previous_epoch,
+            EarlierRun::ActedOn(_) => {}
+            EarlierRun::FoundOutdated => {
+                return halt_outdated(cx, format_args!("an earlier start found that"));
+            }
+        }
         let bound = cx.shard.config.advertised.unwrap_or(bound);
         self.registration.endpoints = vec![metadata::Endpoint::plain_text(bound)];
         let registration = self.registration.clone();
@@ -186,17 +204,17 @@ impl ControllerLink {
         connection: ConnectionId,
     ) {
         if self.requests.id() == Some(connection) {
-            // Only a registration carries the cluster id, so a registered broker probes first.
-            // Another cluster's controller would attribute its requests to a broker of its own.
-            match self.lifecycle.as_ref().and_then(Lifecycle::epoch) {
-                Some(_) => {
-                    let probe = metadata_feed::probe(cx.shard, self.position.end);
-                    cx.send_to_controller(connection, probe);
-                }
-                None => self.open_requests(cx, connection),
+            let mark = self.acted_on();
+            if mark.end == Offset::ZERO && cx.shard.epoch.is_none() {
+                // The registration carries the cluster id, and there is nothing else to check.
+                return self.open_requests(cx, connection);
             }
+            self.probed_end = mark.end;
+            let probe = metadata_feed::probe(cx.shard, mark);
+            cx.send_to_controller(connection, probe);
         } else if self.feed.id() == Some(connection) {
             self.feed = Channel::Up(connection);
+            self.position.cancel_reload();
             self.fetch_metadata(cx);
         }
     }
@@ -212,17 +230,6 @@ impl ControllerLink {
             None => self.step_lifecycle(cx, LifecycleInput::Disconnected),
         }
         self.step_proposals(cx, IsrProposalsInput::Connected);
-    }
-
-    /// Logs, once per address, that the current controller belongs to another cluster.
-    fn report_foreign<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
-        let address = self.address();
-        if self.foreign.insert(address) {
-            cx.env.log(format_args!(
-                "controllers: {address} belongs to another cluster than cluster_id = {:?} and is not used",
-                cx.shard.config.cluster_id
-            ));
-        }
     }
 
     /// Handles a closed connection; ignores those of other components.
@@ -262,13 +269,7 @@ impl ControllerLink {
         let is_valid = if self.feed.id() == Some(connection) {
             self.metadata_fetched(cx, frame)
         } else if matches!(self.requests, Channel::Connecting(probed) if probed == connection) {
-            let is_own = metadata_feed::is_own_cluster(frame);
-            match is_own {
-                Some(true) => self.open_requests(cx, connection),
-                Some(false) => self.report_foreign(cx),
-                None => {}
-            }
-            is_own == Some(true)
+            self.probed(cx, connection, frame)
         } else if self.requests.id() == Some(connection)
             && let Some(pending) = self.in_flight.pop_front()
         {
@@ -321,13 +322,14 @@ impl ControllerLink {
 
     fn fetch_metadata<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         if let Some(connection) = self.feed.up() {
-            let frame = metadata_feed::request(cx.shard, self.position.fetch_offset());
+            let frame = metadata_feed::request(cx.shard, &self.position);
             cx.send_to_controller(connection, frame);
         }
     }
 
     fn metadata_fetched<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, frame: Bytes) -> bool {
-        match metadata_feed::parse_response(frame, &self.position) {
+        match metadata_feed::parse_response(frame, self.position.fetch_offset(), self.position.end)
+        {
             Ok(FetchOutcome::Records(records)) => {
                 if let Some(records) = self.position.advance(records) {
                     let records = Arc::new(records);
@@ -351,6 +353,10 @@ impl ControllerLink {
             }
             Ok(FetchOutcome::Foreign) => {
                 self.report_foreign(cx);
+                false
+            }
+            Ok(FetchOutcome::Diverged) => {
+                self.report_diverged(cx);
                 false
             }
             Ok(FetchOutcome::Invalid) => false,

@@ -112,7 +112,7 @@ impl Following {
         replicas: &mut Replicas<P::Log>,
     ) {
         self.deadline = None;
-        if cx.shard.is_stopping {
+        if cx.shard.is_stopping || cx.shard.is_halted {
             return;
         }
         let mut index = 0;

@@ -164,7 +164,7 @@ pub enum Message {
     /// Committed metadata records with their offsets. If they begin below what was applied, they are
     /// a snapshot and replace it.
     Metadata(Arc<Vec<(Offset, Record)>>),
-    /// This broker's epoch, once registered.
+    /// This broker's epoch, once registered; -1 if it has no metadata that it may act on.
     Registered(BrokerEpoch),
     /// A partition request.
     Ask(Part, PartitionRequest),

@@ -1,10 +1,12 @@
 //! What the metadata log means for this broker: replicas to host, roles to take.
 
 mod damage;
+mod halting;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(super) use self::halting::{NO_EPOCH, RESTORE_MANUAL, halt, halt_outdated};
 use self::waiting::HeldRequests;
 use super::env::{Log, Opened, ShardEnv};
 use super::error::HostError;
@@ -15,12 +17,12 @@ use super::replicas::{Replica, Replicas, check};
 use super::shard::{Context, Shard};
 use super::slots::Slot;
 use super::trace::Trace;
-use crate::protocol::broker::{Unable, may_take_roles};
+use crate::protocol::broker::{Unable, lacks_earlier_run, may_take_roles};
 use crate::protocol::metadata::{ClusterMetadata, Record, Touched};
 use crate::protocol::partition::{
     Input, LeaderEpochs, LogState, Partition, PartitionMetadata, Settings,
 };
-use crate::types::{Offset, PartitionId, Replication, TopicId, TopicPartition};
+use crate::types::{BrokerEpoch, Offset, PartitionId, Replication, TopicId, TopicPartition};
 
 /// How far a shard has applied the metadata log to its replicas.
 #[derive(Default)]
@@ -29,6 +31,8 @@ pub(super) struct Roles {
     touched: Touched,
     /// Before `has_roles`: the last record that took each replica away from this broker.
     removals: BTreeMap<TopicPartition, Offset>,
+    /// Before `has_roles`: the epoch of this broker's last registration by another process.
+    earlier_epoch: Option<BrokerEpoch>,
     /// This process's own registration has been applied: replicas are hosted.
     has_roles: bool,
     /// Requests that arrived before `has_roles`.
@@ -54,12 +58,18 @@ impl Roles {
         records: &[(Offset, Record)],
     ) {
         let end = cx.shard.metadata.end_offset();
-        let applied = match records.first() {
-            Some((first, _)) if *first < end => self.load_snapshot(cx.shard, records),
-            _ => records.iter().try_for_each(|(offset, record)| {
+        let own = cx.shard.config.node_id;
+        let is_snapshot = records.first().is_some_and(|(first, _)| *first < end);
+        let applied = match is_snapshot {
+            true => self.load_snapshot(cx.shard, records),
+            false => records.iter().try_for_each(|(offset, record)| {
                 cx.shard.deleted_topics.observe(&cx.shard.metadata, record);
                 if !self.has_roles {
                     self.removals.extend(removed_replica(cx.shard, record).map(|id| (id, *offset)));
+                    let known = cx.shard.metadata.broker(own).map(|broker| broker.epoch);
+                    if known != cx.shard.epoch {
+                        self.earlier_epoch = known;
+                    }
                 }
                 Ok(self.touched.apply(&mut cx.shard.metadata, *offset, record)?)
             }),
@@ -67,8 +77,21 @@ impl Roles {
         if let Err(error) = applied {
             return cx.shard.fail(error);
         }
-        let own = cx.shard.config.node_id;
-        if !self.has_roles && may_take_roles(&cx.shard.metadata, own, cx.shard.epoch) {
+        let begins = !self.has_roles && may_take_roles(&cx.shard.metadata, own, cx.shard.epoch);
+        // The other shards get these records only after this call.
+        if cx.shard.is_first() && (begins || self.has_roles) {
+            cx.env.copy_metadata(&cx.shard.metadata, (!begins && !is_snapshot).then_some(records));
+        }
+        if begins && let Some(epoch) = cx.shard.epoch {
+            let (stopped, added_at) = (cx.shard.unverified_stop, cx.env.last_replica_added_at());
+            if cx.shard.is_first()
+                && lacks_earlier_run((self.earlier_epoch, epoch), stopped, added_at)
+            {
+                return halt_outdated(
+                    cx,
+                    format_args!("the last clean stop or reassignment shows that"),
+                );
+            }
             self.has_roles = true;
             let removals = std::mem::take(&mut self.removals);
             if let Err(error) = set_unknown_logs_aside(cx, &self.touched, &removals) {
@@ -80,6 +103,9 @@ impl Roles {
             self.take_roles(cx, replicas, touched);
             damage::send_notices(cx.shard);
             self.unserved.iter().for_each(|&id| cx.shard.hand_over(id, Unable::Open));
+        }
+        if cx.shard.is_halted {
+            return;
         }
         let applied = ToController::Applied(cx.shard.id, cx.shard.metadata.end_offset());
         cx.shard.post(ShardId::FIRST, Message::ToController(applied));
@@ -136,6 +162,9 @@ impl Roles {
                 hosted.extend(self.open_if_hosted(cx, replicas, id));
             }
         }
+        if cx.shard.is_halted {
+            return;
+        }
         let told = if touched.all_replicas() { replicas.slots() } else { hosted };
         for slot in told {
             step_changed(cx, replicas, slot, &touched);
@@ -150,7 +179,10 @@ impl Roles {
         id: TopicPartition,
     ) -> Option<Slot> {
         let assigned = &cx.shard.metadata.partition(id)?.replicas;
-        if cx.shard.owner_of(id) != cx.shard.id || !assigned.contains(&cx.shard.config.node_id) {
+        if cx.shard.is_halted
+            || cx.shard.owner_of(id) != cx.shard.id
+            || !assigned.contains(&cx.shard.config.node_id)
+        {
             return None;
         }
         let slot = replicas.slot(id).or_else(|| open(cx, replicas, id));
@@ -251,6 +283,12 @@ fn open<P: ShardEnv>(
     }
     let opened = cx.env.open_log(id, name, cx.io);
     let Opened::Log(log) = check(cx.shard, opened)? else { return None };
+    if let Some(&(written, _)) = log.contents().epochs.last()
+        && written > cx.shard.metadata.partition(id)?.leader_epoch
+        && may_take_roles(&cx.shard.metadata, cx.shard.config.node_id, Some(epoch))
+    {
+        halt_outdated(cx, format_args!("leader epoch {written} in {} shows that", log.name()));
+    }
     let state = LogState {
         log_start_offset: log.log_start_offset(),
         log_end_offset: log.contents().log_end_offset,

@@ -38,13 +38,14 @@ use super::logging::warn;
 use crate::config::node::BrokerConfig;
 use crate::engine::{self, EngineError, Limits, LoopOptions};
 use crate::host::{ControllerLink, Host, HostError, Message, ShardId, registration};
-use crate::log_manager::OpenReplicas;
+use crate::log_manager::{self, OpenReplicas};
 use crate::measure::traffic::Traffic;
 use crate::measure::{clock, threads};
 use crate::node::clean_shutdown::{self, LastStop, LastStopError};
 use crate::node::data_directory::{self, DataDirectoryError, Owner};
 use crate::object_storage::bucket::Bucket;
 use crate::object_storage::service::{Buckets, Service, wait_for};
+use crate::protocol::broker::EarlierRun;
 use crate::protocol::controller::Registration;
 use crate::protocol::metadata::{DirectoryId, IncarnationId};
 use crate::storage::{self, Preparer, ShardStorage, StorageError, StorageOptions};
@@ -116,6 +117,8 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
     storage::check_versions(&config.data_dir, config.storage.journal_directory.as_deref())?;
     let owner = Owner { role: "broker", node: config.node_id, cluster_id: &config.cluster_id };
     let data_directory = data_directory::claim(&config.data_dir, owner)?;
+    let earlier_run = log_manager::earlier_run(&config.data_dir, |line| warn(line))
+        .map_err(|source| BrokerError::DataDirectory { path: config.data_dir.clone(), source })?;
     let cpus = cpus(&config)?;
     let engine = engine_of(&config);
     if engine == Engine::Epoll && config.named_engine().is_none() {
@@ -180,18 +183,19 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
             ShardId::FIRST => {
                 let registration = registration_of(&config, data_directory.id)?;
                 let link = ControllerLink::new(&config, registration, CONTROLLER_SILENCE_MAX);
-                (Some(link), metrics)
+                (Some(link.after(earlier_run)), metrics)
             }
             _ => (None, None),
         };
         let sink = events.as_ref().map_or_else(EventSink::discarding, EventWriter::sink);
         let (config, open) = (config.clone(), open_replicas.clone());
         let peers: Vec<Mailbox> = mailboxes.iter().map(Mailbox::batching).collect();
-        let process = Process::new(config.clone(), peers.clone(), storage, open)
+        let mut process = Process::new(config.clone(), peers.clone(), storage, open)
             .with_metrics(metrics)
             .with_traffic(traffic.clone())
             .with_store(store.clone(), mailboxes[index].clone())
             .with_events(sink);
+        process.storage.is_unverified = earlier_run == EarlierRun::Unknown;
         let mailbox = mailboxes[index].clone();
         let publisher = config.metrics_listen.map(|_| Publisher::new(gauges[index].clone()));
         let (disk_faults, ended) = (disk_faults.clone(), ended.clone());

@@ -20,6 +20,7 @@ use crate::object_storage;
 use crate::object_storage::service::{Reply, Service};
 use crate::protocol::broker::VouchedLog;
 use crate::protocol::controller::Resources;
+use crate::protocol::metadata::{ClusterMetadata, Record};
 use crate::storage::{self, ShardStorage, StorageError, reserve};
 use crate::types::{BrokerEpoch, MonotonicTime, Offset, TopicPartition};
 
@@ -148,6 +149,14 @@ impl ShardEnv for Process {
 
     fn last_replica_added_at(&self) -> Offset {
         self.storage.last_replica_added_at()
+    }
+
+    fn copy_metadata(&mut self, metadata: &ClusterMetadata, added: Option<&[(Offset, Record)]>) {
+        self.storage.copy_metadata(metadata, added);
+    }
+
+    fn set_metadata_outdated(&mut self) {
+        self.storage.set_metadata_outdated();
     }
 
     fn set_stored_log_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {

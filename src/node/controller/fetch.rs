@@ -16,6 +16,7 @@ use tokio::sync::watch;
 
 use super::describe_quorum::Observers;
 use super::raft::Quorum;
+use crate::protocol::metadata::MetadataMark;
 use crate::types::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionId, TopicId};
 use crate::wire::{
     CurrentLeader, FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopic,
@@ -45,6 +46,15 @@ impl MetadataReader {
             Ok(asked) => asked,
             Err(error) => return FetchResponse { error, session_id: 0, topics: vec![] },
         };
+        if self.active.borrow().is_some()
+            && let Some(mark) =
+                MetadataMark::of_fetch(asked.1.last_fetched_epoch, asked.1.fetch_offset)
+            && let Some(diverging) = self.quorum.voter.divergence(mark)
+        {
+            let mut response = self.response(asked.0, asked.1.partition, Ok(Bytes::new()));
+            response.topics[0].partitions[0].diverging = Some(diverging);
+            return response;
+        }
         let records = match self.check(asked.0, asked.1) {
             Ok(epoch) => {
                 if let Some(replica) = request.replica {

@@ -19,6 +19,7 @@ mod fetch;
 mod metadata_log;
 mod metrics;
 mod raft;
+mod rebuild;
 mod replica_logs;
 mod seed;
 mod shell;
@@ -169,6 +170,7 @@ async fn serve(
     raft::check_versions(&config.data_dir).map_err(QuorumError::from)?;
     let owner = Owner { role: "controller", node: config.node_id, cluster_id: &config.cluster_id };
     let _data_directory = data_directory::claim(&config.data_dir, owner)?;
+    rebuild::from_copy(&config).map_err(QuorumError::from)?;
     let (quorum, recovery) = Quorum::start(&config).await?;
     let active = Rc::new(watch::Sender::new(None));
     let (queue, asked) = mpsc::channel(QUEUE_LENGTH);

@@ -64,5 +64,5 @@ pub fn seed(
     }
     debug_assert!(metadata.end_offset() > Offset::ZERO);
     data_directory::claim(data_dir, Owner { role: "controller", node, cluster_id })?;
-    Ok(seed_snapshot(data_dir, node, &metadata)?)
+    Ok(seed_snapshot(data_dir, &[node], &metadata)?)
 }

@@ -10,7 +10,7 @@ use super::partition_change::{Rules, Targets, partition_change};
 use super::{Output, Registration, Settings};
 use crate::protocol::metadata::{
     BrokerRegistration, BrokerRegistrationChange, ClusterMetadata, DirectoryId, ELR_FEATURE,
-    PartitionChange, PartitionRegistration, Record, topic_config,
+    PartitionChange, PartitionRegistration, Record, Timeline, topic_config,
 };
 use crate::types::{BrokerEpoch, BrokerId, ErrorCode, Offset, TopicPartition};
 
@@ -24,6 +24,8 @@ pub(super) struct Cluster {
     /// Records not yet emitted for appending.
     batch: Vec<Record>,
     changes: Changes,
+    /// Begins with the first record, so that a takeover costs no commit of its own.
+    pub(super) new_timeline: Option<Timeline>,
 }
 
 /// What has changed since the recovery manager last looked.
@@ -67,11 +69,21 @@ impl Cluster {
         log_end_offset: Offset,
     ) -> Cluster {
         let changes = Changes { all: true, ..Changes::default() };
-        Cluster { settings, metadata, next_offset: log_end_offset, batch: Vec::new(), changes }
+        Cluster {
+            settings,
+            metadata,
+            next_offset: log_end_offset,
+            batch: Vec::new(),
+            changes,
+            new_timeline: None,
+        }
     }
 
     /// Applies a record at once and queues it for appending.
     pub(super) fn write(&mut self, record: Record) {
+        if let Some(timeline) = self.new_timeline.take() {
+            self.write(timeline.record(self.next_offset));
+        }
         let applied = self.metadata.apply(self.next_offset, &record);
         assert!(applied.is_ok(), "decided on a record that does not fit: {applied:?}");
         self.next_offset = self.next_offset.plus(1);

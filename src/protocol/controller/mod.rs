@@ -52,7 +52,7 @@ use self::cluster::Cluster;
 use self::heartbeat::Sessions;
 use self::recovery::Recovery;
 use self::topic_rules::TopicRules;
-use super::metadata::{ClusterMetadata, Endpoint, PartitionRegistration, Record};
+use super::metadata::{ClusterMetadata, Endpoint, PartitionRegistration, Record, Timeline};
 use crate::types::{BrokerId, MonotonicTime, Offset, TopicPartition};
 
 /// Matches a response to its request; chosen by the shell, unique among pending requests.
@@ -140,6 +140,18 @@ impl Controller {
         now: MonotonicTime,
         out: &mut Vec<Output>,
     ) -> Controller {
+        Controller::start_on(None, settings, metadata, log_end_offset, now, out)
+    }
+
+    /// As [`Controller::start`]. Its records begin `timeline`, by which brokers notice a restore.
+    pub(crate) fn start_on(
+        timeline: Option<Timeline>,
+        settings: Settings,
+        metadata: ClusterMetadata,
+        log_end_offset: Offset,
+        now: MonotonicTime,
+        out: &mut Vec<Output>,
+    ) -> Controller {
         let mut controller = Controller {
             sessions: Sessions::restart(&metadata, settings.session_timeout, now),
             recovery: Recovery::start_over(now),
@@ -148,6 +160,7 @@ impl Controller {
             committed_end: log_end_offset,
             waiting: VecDeque::new(),
         };
+        controller.cluster.new_timeline = timeline;
         controller.cluster.finalize_first_features();
         controller.append_batch(out);
         controller.recovery.drive(now, &mut controller.cluster, out);

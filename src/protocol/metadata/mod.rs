@@ -4,10 +4,12 @@
 mod cluster;
 mod described;
 pub(crate) mod log_policy;
+mod outdated;
 mod page;
 mod record;
 mod registration;
 mod snapshot;
+mod timeline;
 pub mod topic_config;
 mod touched;
 
@@ -22,6 +24,7 @@ pub use record::{
     PartitionChange, Record, RegisterBroker,
 };
 pub use registration::{BrokerRegistration, PartitionRegistration};
+pub(crate) use timeline::{MetadataMark, Timeline};
 pub use topic_config::{ConfigError, TopicConfig};
 pub use touched::Touched;
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::cluster::{ApplyError, ClusterMetadata};
 use super::record::Record;
 use super::registration::PartitionRegistration;
+use super::timeline::Timeline;
 use crate::protocol::partition::{Input, PartitionMetadata, Settings};
 use crate::types::{Compat, FetchPipeline, Offset, ServeFollowers, TopicId, TopicPartition};
 
@@ -89,6 +90,7 @@ impl Touched {
             | Record::BrokerRegistrationChange(_) => self.brokers = true,
             Record::Partition(id, _) => _ = self.partitions.insert(*id),
             Record::PartitionChange(change) => _ = self.partitions.insert(change.id),
+            Record::Config { .. } if Timeline::begun_by(record).is_some() => {}
             // The defaults of topic settings depend on the feature level.
             Record::Config { .. } | Record::FeatureLevel { .. } => self.settings = true,
             Record::ClearElr { .. } => {

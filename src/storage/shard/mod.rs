@@ -117,6 +117,10 @@ impl ShardStorage {
         }
     }
 
+    pub(crate) fn preparer(&self) -> &Preparer {
+        &self.preparer
+    }
+
     /// Whether a full disk has kept the start from completing: logs may lack what a journal holds.
     pub(crate) fn awaits_space(&self) -> bool {
         self.startup.is_some()

@@ -154,19 +154,20 @@ fn files(directory: &Path) -> Result<Vec<PathBuf>, MetadataLogError> {
     Ok(paths)
 }
 
-/// Writes a snapshot of `metadata` into a new data directory for the single voter `node`. Returns
+/// Writes a snapshot of `metadata` into a new data directory of one of `voters`. Returns
 /// the file's path.
 ///
 /// # Errors
 /// [`MetadataLogError::Io`].
 pub fn seed_snapshot(
     data_dir: &Path,
-    node: BrokerId,
+    voters: &[BrokerId],
     metadata: &ClusterMetadata,
 ) -> Result<PathBuf, MetadataLogError> {
     let directory = metadata_log::directory(data_dir)?;
     let id = EntryId { epoch: LeaderEpoch(1), index: 1 };
-    let voters = BTreeSet::from([u64::try_from(node.0).unwrap_or_default()]);
+    let voters =
+        BTreeSet::from_iter(voters.iter().map(|node| u64::try_from(node.0).unwrap_or_default()));
     let membership = Membership::new(vec![voters], ());
     let membership = StoredMembership::new(Some(LogId::default()), membership);
     let snapshot = Snapshot::of(metadata, log_id(id), membership);

@@ -14,7 +14,7 @@ use super::vote::VoteFile;
 use super::{LogId, NodeId, StoredMembership};
 use crate::node::controller::metadata_log::{self, MetadataLog, MetadataLogError, Recovery};
 use crate::node::controller::metrics::Metrics;
-use crate::protocol::metadata::ClusterMetadata;
+use crate::protocol::metadata::{ClusterMetadata, MetadataMark};
 use crate::types::{LeaderEpoch, MonotonicTime, Offset};
 
 /// How far committed entries are applied here.
@@ -108,6 +108,14 @@ impl Voter {
             return Err(MetadataLogError::Emptied { path: log.active_path().to_owned() });
         }
         Ok(())
+    }
+
+    /// See [`ClusterMetadata::divergence`].
+    pub(in crate::node::controller) fn divergence(
+        &self,
+        mark: MetadataMark,
+    ) -> Option<(LeaderEpoch, Offset)> {
+        self.state.borrow().metadata.divergence(mark)
     }
 
     /// Makes everything pushed durable.

@@ -26,7 +26,7 @@ use crate::node::logging;
 use crate::protocol::controller::{
     Controller, Input, Output, Request, RequestId, Response, Settings,
 };
-use crate::protocol::metadata::Record;
+use crate::protocol::metadata::{Record, Timeline};
 use crate::types::{LeaderEpoch, MonotonicTime, Offset};
 use crate::wire::encode_metadata_batch;
 
@@ -192,7 +192,9 @@ impl Shell {
         logging::info(format_args!("active controller in epoch {epoch}, at metadata offset {end}"));
         let mut outputs = Vec::new();
         let settings = self.settings.clone();
-        let controller = Controller::start(settings, metadata, end, clock::now(), &mut outputs);
+        let timeline = Some(Timeline::new(uuid::Uuid::new_v4().as_fields().0));
+        let controller =
+            Controller::start_on(timeline, settings, metadata, end, clock::now(), &mut outputs);
         let mut machine = Machine {
             epoch,
             controller,

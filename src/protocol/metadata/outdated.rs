@@ -1,0 +1,29 @@
+//! Makes metadata usable that is known to lack an unknown number of changes.
+
+use std::sync::Arc;
+
+use super::ClusterMetadata;
+
+/// Added to offsets and leader epochs, to pass those that were lost. Derived: a change every second
+/// takes 194 days to use it up, and an epoch has room for 127 such steps.
+const STEP: i32 = 1 << 24;
+/// Producer ids are handed out a thousand per record.
+const PRODUCER_ID_STEP: i64 = 1000 * STEP as i64;
+
+impl ClusterMetadata {
+    /// Keeps topics, assignments and settings. No broker is registered and no replica is eligible,
+    /// so that an unclean recovery compares the logs of all replicas.
+    pub(crate) fn distrust(&mut self) {
+        self.last_offset = Some(self.end_offset().plus(STEP.into()));
+        self.next_producer_id = self.next_producer_id.saturating_add(PRODUCER_ID_STEP);
+        self.brokers.clear();
+        for topic in self.topics.values_mut() {
+            for partition in Arc::make_mut(topic).partitions.values_mut() {
+                (partition.leader, partition.recovering) = (None, false);
+                (partition.isr, partition.elr) = (Vec::new(), Vec::new());
+                partition.last_known_elr.clone_from(&partition.replicas);
+                partition.leader_epoch.0 = partition.leader_epoch.0.saturating_add(STEP);
+            }
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Controllers that are restored from a backup, and the ways back to service.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use ackmark::storage::StoredBatches;
+use ackmark::types::{Acks, DurabilityMode};
+
+use crate::client::{committed_values, produce, try_command_json, wait_for};
+use crate::cluster::{Cluster, Shape, wait};
+
+const COPY: &str = "metadata-copy";
+const OUTDATED: &str = "metadata-copy.outdated";
+
+fn administer(cluster: &Cluster, line: &str) {
+    wait_for(line, || try_command_json(cluster.address(2), &Vec::from_iter(line.split(' '))));
+}
+
+fn append(cluster: &Cluster, topic: &str, value: &str) {
+    wait_for(value, || {
+        (1..=2).find_map(|id| produce(cluster.address(id), topic, Acks::All, value).ok())
+    });
+}
+
+/// Reads the topic, in which a retry may have repeated a record, and appends to it.
+fn assert_serves(cluster: &Cluster, topic: &str, expected: &[&str]) {
+    wait(&format!("{expected:?} in {topic}"), || {
+        let values = (1..=2).find_map(|id| committed_values(cluster.address(id), topic));
+        let mut values = values.unwrap_or_default();
+        values.dedup();
+        values == expected
+    });
+    append(cluster, topic, "last");
+}
+
+/// Stops the controllers, passes each one's data directory to `change`, and starts them.
+fn with_controllers_down(cluster: &mut Cluster, change: impl Fn(&PathBuf)) {
+    let directories = cluster.kill_controllers();
+    directories.iter().for_each(change);
+    (0..directories.len()).for_each(|index| cluster.restart_controller(index));
+}
+
+/// A cluster whose backup has the topic `t` on brokers 1 and 2, with one record.
+fn backed_up(controllers: usize) -> Cluster {
+    let shape = Shape { controllers, shards: 2, ..Shape::plain(DurabilityMode::Fsync) };
+    let mut cluster = Cluster::start(shape);
+    administer(
+        &cluster,
+        "topics --create --topic t --replica-assignment 1:2 --config min.insync.replicas=1",
+    );
+    append(&cluster, "t", "early");
+    with_controllers_down(&mut cluster, |data| {
+        let copied =
+            Command::new("cp").arg("-a").arg(data).arg(data.with_extension("backup")).status();
+        assert!(copied.unwrap().success());
+    });
+    cluster
+}
+
+fn restore(cluster: &mut Cluster) {
+    with_controllers_down(cluster, |data| {
+        fs::remove_dir_all(data).unwrap();
+        fs::rename(data.with_extension("backup"), data).unwrap();
+    });
+}
+
+fn rebuild(cluster: &mut Cluster, copy: &Path) {
+    with_controllers_down(cluster, |data| {
+        fs::remove_dir_all(data).unwrap();
+        fs::create_dir(data).unwrap();
+        fs::copy(copy, data.join(copy.file_name().unwrap())).unwrap();
+    });
+}
+
+fn leave_one_copy(cluster: &Cluster) {
+    administer(cluster, "reassign-partitions --topic t --partition 0 --replicas 2");
+    wait("the removal", || !cluster.data_dir(1).join("t-0").exists());
+}
+
+/// Kills the brokers, and leaves their directories as an earlier release would.
+fn kill_without_copies(cluster: &mut Cluster) {
+    for id in 1..=3 {
+        cluster.kill_broker(id);
+        fs::remove_file(cluster.data_dir(id).join(COPY)).unwrap();
+    }
+}
+
+#[test]
+fn brokers_ignore_restored_controllers_until_those_are_rebuilt_from_a_copy() {
+    for (controllers, restarted) in [(1, 1..=3), (3, 1..=1)] {
+        let mut cluster = backed_up(controllers);
+        leave_one_copy(&cluster);
+        administer(&cluster, "topics --create --topic later --replica-assignment 1");
+        append(&cluster, "later", "late");
+        restarted.clone().for_each(|id| cluster.kill_broker(id));
+        restore(&mut cluster);
+        restarted.for_each(|id| cluster.restart_broker(id));
+        let offset = |id: &i32| {
+            wait_for("the report", || {
+                let log = cluster.said_by_broker(*id);
+                log.split_once("acted on up to offset ")?.1.split_once(':')?.0.parse::<i64>().ok()
+            })
+        };
+        let copy = cluster.data_dir((1..=3).max_by_key(offset).unwrap()).join(COPY);
+        assert!(produce(cluster.address(1), "t", Acks::Leader, "refused").is_err());
+        rebuild(&mut cluster, &copy);
+        assert_serves(&cluster, "t", &["early"]);
+        assert_serves(&cluster, "later", &["late"]);
+        assert!((1..=3).all(|id| cluster.is_running(id)));
+    }
+}
+
+#[test]
+fn a_log_that_is_ahead_of_the_metadata_halts_its_broker_until_the_logs_are_compared() {
+    let mut cluster = backed_up(1);
+    for id in [1, 2, 1, 2] {
+        cluster.stop_broker(id);
+        cluster.restart_broker(id);
+        wait("the ISR", || cluster.partitions(id, "t")[0]["isr"].as_array().unwrap().len() == 2);
+    }
+    cluster.stop_broker(1);
+    append(&cluster, "t", "late");
+    cluster.restart_broker(1);
+    kill_without_copies(&mut cluster);
+    restore(&mut cluster);
+    let outdated = cluster.data_dir(2).join(OUTDATED);
+    for evidence in ["leader epoch", "an earlier start"] {
+        cluster.restart_broker(2);
+        wait(evidence, || cluster.said_by_broker(2).contains(evidence) && outdated.exists());
+        assert!(produce(cluster.address(2), "t", Acks::Leader, "refused").is_err());
+        cluster.stop_broker(2);
+    }
+    rebuild(&mut cluster, &outdated);
+    fs::remove_file(outdated).unwrap();
+    (1..=3).for_each(|id| cluster.restart_broker(id));
+    assert_serves(&cluster, "t", &["early", "late"]);
+}
+
+#[test]
+fn a_directory_that_cannot_show_the_restore_keeps_what_it_truncates() {
+    let mut cluster = backed_up(1);
+    leave_one_copy(&cluster);
+    kill_without_copies(&mut cluster);
+    restore(&mut cluster);
+    cluster.restart_broker(1);
+    wait("the empty leader", || {
+        let elect = "elect-leaders --election-type unclean --topic t --partition 0";
+        try_command_json(cluster.address(1), &Vec::from_iter(elect.split(' ')));
+        committed_values(cluster.address(1), "t").is_some()
+    });
+    cluster.restart_broker(2);
+    wait("the copy", || cluster.said_by_broker(2).contains("are kept in"));
+    let kept = fs::read_dir(cluster.data_dir(2).join("stray")).unwrap().next().unwrap().unwrap();
+    assert_eq!(StoredBatches::open(&kept.path()).unwrap().map(Result::unwrap).count(), 1);
+}
