@@ -22,8 +22,8 @@ use crate::engine::Io;
 use crate::host::{self, ControllerLink, Host, HostError, Message, Opened, ShardEnv, ShardId};
 use crate::measure::traffic::Traffic;
 use crate::object_storage;
-use crate::protocol::broker::VouchedLog;
-use crate::protocol::metadata::{DirectoryId, IncarnationId};
+use crate::protocol::broker::{EarlierRun, VouchedLog};
+use crate::protocol::metadata::{ClusterMetadata, DirectoryId, IncarnationId, Record};
 use crate::protocol::partition::Partition;
 use crate::protocol::remote_wal::event::METADATA_TOPIC;
 use crate::storage::StorageError;
@@ -139,6 +139,14 @@ impl ShardEnv for SimEnv {
 
     fn last_replica_added_at(&self) -> Offset {
         self.stored.as_ref().map_or(Offset::ZERO, |stored| stored.logs.last_replica_added_at())
+    }
+
+    fn copy_metadata(&mut self, metadata: &ClusterMetadata, added: Option<&[(Offset, Record)]>) {
+        self.stored.iter_mut().for_each(|stored| stored.logs.copy_metadata(metadata, added));
+    }
+
+    fn set_metadata_outdated(&mut self) {
+        self.stored.iter_mut().for_each(|stored| stored.logs.set_metadata_outdated());
     }
 
     fn start_writes(
@@ -357,7 +365,9 @@ impl Broker {
         let incarnation = IncarnationId((id | u128::from(self.starts)).to_be_bytes());
         let mut registration = host::registration(&self.config, incarnation, self.directory());
         registration.previous_epoch = previous_epoch;
+        let earlier_run = self.machine.as_ref().map_or(EarlierRun::Unknown, Machine::earlier_run);
         ControllerLink::new(&self.config, registration, self.controller_silence_max)
+            .after(earlier_run)
     }
 
     /// The id of its current disk.

@@ -1,7 +1,8 @@
 //! Simulates a cluster deterministically. The real [`crate::host`] and controller state machine
 //! exchange frames in virtual time, under delays, broken connections, power failures, kills, cut
 //! links and controller failovers. The [`invariants`] are checked after every event, and the
-//! cluster must heal once faults stop.
+//! cluster must heal once faults stop. On real storage it must then stay live under one lasting
+//! fault, and survive controllers that are restored from a backup.
 //!
 //! Only the environment is simulated: logs (`log` on `disk`, or real ones in `stored`), the engine
 //! (`io`) and the network (`agenda`).

@@ -107,6 +107,7 @@ impl Log for SimLog {
         fn truncate(io: &mut dyn Io, to: Offset) -> Stored<Offset>;
         fn restart(io: &mut dyn Io, at: Offset) -> Stored<()>;
         fn advance_log_start(io: &mut dyn Io, to: Offset) -> Stored<()>;
+        fn has_space() -> bool;
         fn roll();
         fn set_segment_bytes(bytes: Option<u64>);
         fn set_flush(flush: Option<Flush>) -> bool;

@@ -77,3 +77,21 @@ fn defect_of_a_change_that_is_reported_before_it_is_stored_is_found() {
     let failure = first_failure(stored::Defect::ReportedBeforeStored);
     assert_eq!(failure.invariant, "reported_offsets_survive", "{}", failure.what);
 }
+
+#[test]
+fn defect_of_trusting_restored_controllers_is_found() {
+    let failure = first_failure(stored::Defect::TrustedRestore);
+    assert!(failure.invariant.starts_with("restore_"), "{failure}");
+}
+
+#[test]
+fn defect_of_a_full_leader_that_keeps_leading_is_found() {
+    let failure = first_failure(stored::Defect::NoHandover);
+    assert_eq!(failure.invariant, "writes_despite_fault", "{}", failure.what);
+}
+
+#[test]
+fn defect_of_a_follower_that_restarts_for_ever_is_found() {
+    let failure = first_failure(stored::Defect::FetchAfterRestart);
+    assert_eq!(failure.invariant, "joins_despite_fault", "{}", failure.what);
+}

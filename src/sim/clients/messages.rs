@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kafka_protocol::messages::InitProducerIdRequest;
+use kafka_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsTopic,
+};
+use kafka_protocol::messages::{DeleteRecordsRequest, InitProducerIdRequest, TopicName};
 
 use super::{Note, PendingRequest, TOPIC_NAME};
 use crate::types::{Acks, BrokerId, ErrorCode, LeaderEpoch, Offset, TopicPartition};
@@ -17,6 +20,7 @@ const PRODUCE_VERSION: i16 = 12;
 const FETCH_VERSION: i16 = 17;
 const LIST_OFFSETS_VERSION: i16 = 7;
 const INIT_PRODUCER_ID_VERSION: i16 = 4;
+const DELETE_RECORDS_VERSION: i16 = 2;
 const FETCH_BYTES_MAX: i32 = 1 << 20;
 
 const PRODUCE_TIMEOUT: Duration = Duration::from_millis(400);
@@ -44,6 +48,17 @@ pub(super) fn latest_request(id: TopicPartition) -> Bytes {
     encode(LIST_OFFSETS_VERSION, &wire::latest_offset_request(TOPIC_NAME, id.partition))
 }
 
+pub(super) fn delete_request(id: TopicPartition, before: Offset) -> Bytes {
+    let partition = DeleteRecordsPartition::default()
+        .with_partition_index(id.partition.0)
+        .with_offset(before.0);
+    let topic = DeleteRecordsTopic::default()
+        .with_name(TopicName(TOPIC_NAME.into()))
+        .with_partitions(vec![partition]);
+    let request = DeleteRecordsRequest::default().with_topics(vec![topic]);
+    encode(DELETE_RECORDS_VERSION, &Request::DeleteRecords(request))
+}
+
 fn encode(version: i16, request: &Request) -> Bytes {
     wire::encode_request(0, CLIENT_ID, version, request).expect("a request of this version")
 }
@@ -63,6 +78,7 @@ pub(super) fn decode_response(asked: PendingRequest, frame: Bytes) -> Option<Res
         PendingRequest::Produce(_) => (ApiKey::Produce, PRODUCE_VERSION),
         PendingRequest::ProducerId(_) => (ApiKey::InitProducerId, INIT_PRODUCER_ID_VERSION),
         PendingRequest::Fetch(..) => (ApiKey::Fetch, FETCH_VERSION),
+        PendingRequest::DeleteRecords => (ApiKey::DeleteRecords, DELETE_RECORDS_VERSION),
         PendingRequest::Latest(_) => (ApiKey::ListOffsets, LIST_OFFSETS_VERSION),
     };
     wire::parse_response(api, version, frame).ok().map(|(_, response)| response)

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use self::idempotent::Idempotent;
-use self::messages::{fetch_request, latest_request, produce_request};
+use self::messages::{delete_request, fetch_request, latest_request, produce_request};
 pub use self::payloads::{Payloads, name_of};
 use super::broker::Broker;
 use super::disk;
@@ -94,6 +94,7 @@ enum PendingRequest {
     /// A consumer's fetch, with its request number.
     Fetch(TopicPartition, u64),
     Latest(TopicPartition),
+    DeleteRecords,
     /// An InitProducerId request of the producer with this index.
     ProducerId(usize),
 }
@@ -251,6 +252,24 @@ impl Clients {
         let number = self.start_batch(io.now(), partition, acks, record_count);
         let batch = self.builder.finish();
         self.send(io, leader, Sent { partition, number, acks, producer: None }, batch);
+    }
+
+    /// Asks `leader` to delete the records below `before`, without waiting for its followers.
+    pub fn delete_records(
+        &mut self,
+        io: &mut SimIo<'_>,
+        partition: TopicPartition,
+        before: Offset,
+        leader: BrokerId,
+    ) {
+        if self.connected(io, leader).is_some() {
+            self.send_request(
+                io,
+                leader,
+                delete_request(partition, before),
+                PendingRequest::DeleteRecords,
+            );
+        }
     }
 
     /// Whether an idempotent producer has batches that are not acknowledged.

@@ -2,6 +2,7 @@
 //! simulated: committed records survive a restart and uncommitted ones are lost. Frames are handled
 //! by the real `host::controller_api`.
 
+mod backups;
 mod snapshot;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -14,13 +15,14 @@ use self::snapshot::Snapshot;
 use super::invariants::Cause;
 use super::io::SimIo;
 use super::stats::Stats;
+use super::stored::Defect;
 use crate::engine::{ConnectionId, Event, Io};
 use crate::host::controller_api::{self, Asked, not_controller, replica_logs};
 use crate::protocol::controller::{
-    Controller, Input, Output, QueryId, ReplicaLogs, ReplicaLogsAnswer, Request, RequestId,
+    Controller, Input, Notice, Output, QueryId, ReplicaLogs, ReplicaLogsAnswer, Request, RequestId,
     Response, Settings,
 };
-use crate::protocol::metadata::{ClusterMetadata, Record};
+use crate::protocol::metadata::{ClusterMetadata, MetadataMark, Record, Timeline};
 use crate::types::{BrokerId, ErrorCode, LeaderEpoch, MonotonicTime, Offset};
 use crate::wire::{
     self, FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopicResponse, Listener,
@@ -34,6 +36,9 @@ pub struct Controllers {
     machine: Controller,
     log: Vec<Record>,
     committed_end: Offset,
+    /// Every offset at which the committed log has ended.
+    commits: Vec<Offset>,
+    defect: Option<Defect>,
     snapshot: Snapshot,
     /// The voter that is active.
     active: u8,
@@ -94,7 +99,7 @@ pub struct Outbox<'a> {
 
 impl Controllers {
     /// Voters with an empty metadata log, before any of them takes over.
-    pub fn new(settings: Settings, splits_fetches: bool) -> Controllers {
+    pub fn new(settings: Settings, splits_fetches: bool, defect: Option<Defect>) -> Controllers {
         let (metadata, start) = (ClusterMetadata::default(), MonotonicTime::ZERO);
         let unheard = &mut Vec::new();
         Controllers {
@@ -103,6 +108,8 @@ impl Controllers {
             log: Vec::new(),
             committed_end: Offset::ZERO,
             snapshot: Snapshot::default(),
+            commits: Vec::new(),
+            defect,
             active: 0,
             life: 0,
             served: BTreeMap::new(),
@@ -144,8 +151,10 @@ impl Controllers {
         let metadata = self.committed_metadata();
         let (settings, end) = (self.settings.clone(), self.committed_end);
         let mut outputs = Vec::new();
-        self.machine = Controller::start(settings, metadata, end, out.io.now(), &mut outputs);
         self.life += 1;
+        let timeline = Some(Timeline::new((self.life as u32) << 2));
+        self.machine =
+            Controller::start_on(timeline, settings, metadata, end, out.io.now(), &mut outputs);
         self.active = voter;
         self.queries.clear();
         for waiting in std::mem::take(&mut self.waiting).into_values() {
@@ -267,13 +276,17 @@ impl Controllers {
         let is_active = served.voter == self.active;
         let committed = &self.log[..index(self.committed_end)];
         let news = committed.get(index(from)..).filter(|news| is_active && !news.is_empty());
-        if is_active && news.is_none() && *deadline > out.io.now() {
+        let mark = MetadataMark::of_fetch(asked.last_fetched_epoch, from)
+            .filter(|_| is_active && self.defect != Some(Defect::TrustedRestore));
+        let diverging = mark.and_then(|mark| self.metadata().divergence(mark));
+        if is_active && news.is_none() && diverging.is_none() && *deadline > out.io.now() {
             return;
         }
         let news =
             news.map(|news| if self.splits_fetches { before_registration(news) } else { news });
         let batch = |news| wire::encode_metadata_batch(news, from, LeaderEpoch(0), 0);
         let records = match is_active {
+            true if diverging.is_some() => Ok(Vec::new()),
             true => {
                 self.snapshot.fetch(from).unwrap_or_else(|| Ok(Vec::from_iter(news.map(batch))))
             }
@@ -283,6 +296,7 @@ impl Controllers {
             error: records.as_ref().err().copied().unwrap_or(ErrorCode::None),
             high_watermark: Some(self.committed_end),
             log_start_offset: Some(Offset::ZERO),
+            diverging,
             records: records.unwrap_or_default(),
             ..FetchPartitionResponse::empty(asked.partition)
         };
@@ -294,7 +308,16 @@ impl Controllers {
     }
 
     /// Passes a request to the state machine. Operator requests have no `waiting` client.
-    pub fn ask(&mut self, body: Request, waiting: Option<Waiting>, out: &mut Outbox<'_>) {
+    pub fn ask(&mut self, mut body: Request, waiting: Option<Waiting>, out: &mut Outbox<'_>) {
+        if self.defect == Some(Defect::NoHandover)
+            && let Request::AlterPartition(request) = &mut body
+        {
+            for (_, proposal) in &mut request.proposals {
+                // The controller ignores a notice of an earlier epoch.
+                proposal.partition_epoch.0 -=
+                    i32::from(Notice::of(proposal) == Some(Notice::Unwritable));
+            }
+        }
         if let Request::RegisterBroker(registration) = &body {
             let known = self.metadata().broker(registration.broker).map(|known| known.epoch);
             if known.is_none() || registration.previous_epoch != known {
@@ -322,6 +345,7 @@ impl Controllers {
     /// The log is committed up to `end`.
     pub fn commit(&mut self, end: Offset, out: &mut Outbox<'_>) {
         self.committed_end = self.committed_end.max(end);
+        self.commits.push(self.committed_end);
         self.step(Input::Committed { end }, out);
         self.poll_all_parked(out);
     }

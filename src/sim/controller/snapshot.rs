@@ -26,6 +26,10 @@ impl Snapshot {
         self.batches = metadata.to_records().into_iter().map(batch).collect();
     }
 
+    pub(super) fn discard(&mut self) {
+        self.end = None;
+    }
+
     /// The response to a fetch at `from`; `None` if the log still has that offset.
     pub(super) fn fetch(&mut self, from: Offset) -> Option<Result<Vec<Bytes>, ErrorCode>> {
         self.end.filter(|end| from < *end)?;

@@ -42,8 +42,16 @@ pub(super) const KILLED_BEFORE_CUT: &str = "kills before a truncation or restart
 pub(super) const KILLED_BEFORE_START: &str = "kills before a log start was stored";
 pub(super) const MOVED_TO_ONE_REPLICA: &str = "reassignments to a single replica";
 pub(super) const MOVE_CANCELLED: &str = "reassignments cancelled";
+pub(super) const LASTING_FULL_DISK: &str = "partitions live beside a full disk";
+pub(super) const LASTING_SLOW_SYNCS: &str = "partitions live beside slow syncs";
+pub(super) const LASTING_DELETIONS: &str = "partitions live under constant deletions";
+pub(super) const CONTROLLERS_RESTORED: &str = "controllers restored from a backup";
 
-pub(super) const OF_STORAGE: [&str; 19] = [
+pub(super) const OF_STORAGE: [&str; 23] = [
+    LASTING_FULL_DISK,
+    LASTING_SLOW_SYNCS,
+    LASTING_DELETIONS,
+    CONTROLLERS_RESTORED,
     KILLED_BEFORE_CUT,
     KILLED_BEFORE_START,
     MOVED_TO_ONE_REPLICA,

@@ -48,6 +48,10 @@ impl Log for StoredLog {
         self.log.make_files()
     }
 
+    fn has_space(&mut self) -> bool {
+        !self.shared.is_on_reserve.get()
+    }
+
     fn append(
         &mut self,
         batch: &Bytes,
@@ -208,6 +212,10 @@ impl Log for StoredLog {
     }
 
     fn undurable_bytes(&self) -> usize {
+        if self.shared.defect == Some(Defect::FetchAfterRestart) && self.log.has_pending_cut() {
+            // The bound on memory then holds the fetch back.
+            return 1 << 40;
+        }
         self.log.undurable_bytes()
     }
 

@@ -1,6 +1,6 @@
 //! A broker's drive and background jobs, across its processes.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::rc::Rc;
@@ -9,13 +9,16 @@ use std::sync::Arc;
 use super::place::{self, LoopFiles, StoredPlace};
 use super::{Defect, StorageRun, survivors};
 use crate::config::node::BrokerConfig;
-use crate::log_manager::{LogManager, OpenReplicas};
+use crate::host::metadata_copy;
+use crate::log_manager::{self, LogManager, OpenReplicas};
+use crate::protocol::broker::EarlierRun;
+use crate::protocol::metadata::ClusterMetadata;
 use crate::sim::disk::Disk;
 use crate::sim::invariants::Violation;
 use crate::sim::retention::Archive;
 use crate::sim::scenarios;
 use crate::sim::stats::Stats;
-use crate::storage::simulated::{Drive, Jobs};
+use crate::storage::simulated::{Drive, Jobs, must};
 use crate::storage::{self, ShardStorage, StorageError, StorageOptions};
 use crate::types::{LogLayout, Offset, TopicPartition};
 
@@ -40,6 +43,8 @@ pub(crate) struct Shared {
     pub(super) drive: Drive,
     pub(super) archive: Archive,
     pub(super) defect: Option<Defect>,
+    /// Small files still fit, but logs refuse records, as while a broker's reserve is in use.
+    pub(super) is_on_reserve: Cell<bool>,
     /// Logs as they were before a truncation, restart, deletion or crash. The files are updated in
     /// the background, so a crash can restore any of these states.
     pub(super) superseded: RefCell<BTreeMap<TopicPartition, Vec<Disk>>>,
@@ -84,6 +89,7 @@ impl Machine {
             drive,
             archive,
             defect: run.defect,
+            is_on_reserve: Cell::default(),
             superseded: RefCell::default(),
             reported: RefCell::default(),
             violation: RefCell::default(),
@@ -94,6 +100,19 @@ impl Machine {
 
     pub(crate) fn drive(&self) -> &Drive {
         &self.shared.drive
+    }
+
+    pub(crate) fn set_on_reserve(&self, is_on_reserve: bool) {
+        self.shared.is_on_reserve.set(is_on_reserve);
+    }
+
+    pub(crate) fn earlier_run(&self) -> EarlierRun {
+        must(log_manager::earlier_run(self.drive().path(), |line| panic!("{line}")))
+    }
+
+    /// What controllers would be rebuilt from.
+    pub(crate) fn metadata_copy(&self) -> Option<ClusterMetadata> {
+        metadata_copy::decode(&std::fs::read(self.drive().path().join(metadata_copy::FILE)).ok()?)
     }
 
     pub(crate) fn stats(&self) -> Stats {

@@ -18,7 +18,7 @@ const MS: fn(u64) -> Duration = Duration::from_millis;
 /// Holds three records of [`Payloads::bytes_max`].
 const MESSAGE_BYTES_MAX: usize = 4096;
 
-/// A deliberate storage bug, to show that the simulation finds it.
+/// A deliberate bug, to show that the simulation finds it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Defect {
     /// A log gets its files with its first batch, and not before it restarts at another offset.
@@ -29,6 +29,12 @@ pub(crate) enum Defect {
     StaleBatchEndsLog,
     /// A truncation, restart or new log start counts before its background task has run.
     ReportedBeforeStored,
+    /// Brokers act on whatever metadata log the controllers have.
+    TrustedRestore,
+    /// A replica that cannot append keeps its leadership.
+    NoHandover,
+    /// A follower fetches only once its restart is stored.
+    FetchAfterRestart,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -78,8 +78,9 @@ impl World<'_> {
 
     /// Performs the I/O that a node requested.
     pub(super) fn perform(&mut self, node: Node, actions: Vec<Action>) {
-        let (agenda, random) = (&mut self.agenda, &mut self.random);
         for action in actions {
+            let extra = self.lasting_delay(node, &action);
+            let (agenda, random) = (&mut self.agenda, &mut self.random);
             match action {
                 Action::Connect(end, socket) => {
                     agenda.open(&mut random.network, end, node, Address::of(socket));
@@ -124,7 +125,10 @@ impl World<'_> {
                 Action::Transfer(transfer) => {
                     let storage = self.storage.filter(|_| self.injects_faults);
                     let longest = storage.map_or(CALM_DELAY_MAX, |it| it.write_delay_max);
-                    agenda.add(random.disk.operation(longest), Event::Transfer(node, transfer));
+                    agenda.add(
+                        extra + random.disk.operation(longest),
+                        Event::Transfer(node, transfer),
+                    );
                 }
                 Action::Read(operation) => {
                     let result = if self.injects_faults && self.faults.fires(Fault::ReadError) {

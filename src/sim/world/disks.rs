@@ -43,8 +43,9 @@ impl World<'_> {
         }
         let storage = self.storage.filter(|_| self.injects_faults);
         let longest = storage.map_or(CALM_DELAY_MAX, |storage| storage.job_delay_max);
+        let extra = self.lasting_job_delay(index);
         for number in jobs {
-            self.agenda.add(self.random.disk.operation(longest), Event::Job(node, number));
+            self.agenda.add(extra + self.random.disk.operation(longest), Event::Job(node, number));
         }
     }
 
@@ -172,17 +173,22 @@ impl World<'_> {
         Ok(())
     }
 
+    /// Stops a broker, which starts again after an outage.
+    pub(super) fn stop_cleanly(&mut self, index: usize) -> Outcome {
+        let node = self.cluster.brokers[index].node();
+        self.trace.event(self.agenda.now(), || format!("{} is asked to stop", node.address));
+        self.with_shard(node, |host, io| host.on_message(io, Message::Stop))?;
+        self.run_until("stops_cleanly", STOP_WITHIN, |world| {
+            let broker = &world.cluster.brokers[index];
+            !broker.is_up() || broker.node() != node
+        })
+    }
+
     /// Stops and starts the brokers of a healed cluster in turn, so that every run compares all files
     /// with what the logs were given.
     pub(super) fn restart_cleanly(&mut self) -> Outcome {
         for index in 0..self.cluster.brokers.len() {
-            let node = self.cluster.brokers[index].node();
-            self.trace.event(self.agenda.now(), || format!("{} is asked to stop", node.address));
-            self.with_shard(node, |host, io| host.on_message(io, Message::Stop))?;
-            self.run_until("stops_cleanly", STOP_WITHIN, |world| {
-                let broker = &world.cluster.brokers[index];
-                !broker.is_up() || broker.node() != node
-            })?;
+            self.stop_cleanly(index)?;
             self.start_brokers();
             if !self.heals()? {
                 return not_in_time("heals", &self.cluster);

@@ -9,9 +9,11 @@ mod brokers;
 mod connections;
 mod controller;
 mod disks;
+mod liveness;
 mod outages;
 mod recovery;
 mod replacements;
+mod restore;
 mod store;
 
 use std::time::Duration;
@@ -30,7 +32,7 @@ use super::random::Streams;
 use super::retention::Archive;
 use super::scenarios;
 use super::stats::Stats;
-use super::stored::StorageRun;
+use super::stored::{Defect, StorageRun};
 use super::trace::Trace;
 use super::witness::Witness;
 use crate::engine;
@@ -53,6 +55,10 @@ pub(super) struct World<'t> {
     injects_faults: bool,
     has_load: bool,
     has_reassigned: bool,
+    /// The fault that stays, and the broker that has it.
+    lasting: Option<(liveness::Lasting, BrokerId)>,
+    /// While the controllers run on a backup: what the replicas must keep.
+    restored: Option<Vec<restore::Committed>>,
     stats: Stats,
     trace: &'t mut Trace,
 }
@@ -83,6 +89,7 @@ impl<'t> World<'t> {
                 controllers: Controllers::new(
                     options.controller.clone(),
                     options.faults.early_roles,
+                    storage.and_then(|storage| storage.defect),
                 ),
                 brokers,
             },
@@ -92,6 +99,8 @@ impl<'t> World<'t> {
             injects_faults: false,
             has_load: false,
             has_reassigned: false,
+            lasting: None,
+            restored: None,
             storage,
             stats: Stats::default(),
             trace,
@@ -147,7 +156,18 @@ impl<'t> World<'t> {
         self.reaches_within(self.storage.map_or(Duration::ZERO, |storage| storage.idle), |_| {
             false
         })?;
-        self.recover()
+        self.recover()?;
+        // That defect also keeps followers from running ahead, which a lasting fault would find first.
+        if self.storage.is_none_or(|run| run.defect == Some(Defect::ReportedBeforeStored)) {
+            return Ok(());
+        }
+        if self.random.faults.chance(300) {
+            self.survive_restore()?;
+        } else {
+            self.stay_live()?;
+        }
+        self.heal()?;
+        self.write_everywhere()
     }
 
     /// Runs until `is_done` holds. Exceeding `limit` violates the invariant `what`.
@@ -251,6 +271,10 @@ impl<'t> World<'t> {
 
     /// Checks the invariants. This is called after every event.
     fn check(&mut self, cause: Cause) -> Outcome {
+        if let Some(committed) = &self.restored {
+            // The other invariants take the controllers' metadata for the truth.
+            return restore::check(committed, &self.cluster);
+        }
         self.witness.look(cause, &self.cluster, &mut self.clients)
     }
 }

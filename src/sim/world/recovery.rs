@@ -32,13 +32,7 @@ impl World<'_> {
         for index in 0..self.cluster.brokers.len() {
             self.free_space(self.cluster.brokers[index].id());
         }
-        self.start_brokers();
-        if !self.heals()? {
-            self.elect_uncleanly_where_leaderless()?;
-            if !self.heals()? {
-                return not_in_time("heals", &self.cluster);
-            }
-        }
+        self.heal()?;
         if self.storage.is_some() {
             self.restart_cleanly()?;
         }
@@ -47,6 +41,18 @@ impl World<'_> {
         self.run_until("retention_bounds_logs", EXPIRE_WITHIN, Self::are_logs_bounded)?;
         let all_go = self.reaches_within(DELETE_WITHIN, |world| world.store.is_empty())?;
         expect(all_go, "no_object_stays", || self.store.names())
+    }
+
+    /// Starts all brokers, and requires every partition to become whole.
+    pub(super) fn heal(&mut self) -> Outcome {
+        self.start_brokers();
+        if !self.heals()? {
+            self.elect_uncleanly_where_leaderless()?;
+            if !self.heals()? {
+                return not_in_time("heals", &self.cluster);
+            }
+        }
+        Ok(())
     }
 
     fn are_logs_bounded(&self) -> bool {
@@ -116,7 +122,7 @@ impl World<'_> {
 
     /// Checks that each partition commits and serves one more `acks=all` write. The write is
     /// retried, since a late ISR change may fail it.
-    fn write_everywhere(&mut self) -> Outcome {
+    pub(super) fn write_everywhere(&mut self) -> Outcome {
         let ids = self.witness.partitions();
         for _ in 0..WRITE_ATTEMPTS {
             let goal = self.clients.acknowledged + ids.len() as u64;

@@ -48,6 +48,10 @@ pub(crate) struct OpenFiles {
 }
 
 impl OpenFiles {
+    pub(crate) fn is_read(&self, transfer: Transfer) -> bool {
+        matches!(self.pending.get(&transfer), Some(Pending::Read { .. }))
+    }
+
     pub(crate) fn new(drive: Drive) -> OpenFiles {
         let (files, pending) = (BTreeMap::new(), BTreeMap::new());
         OpenFiles { drive, files, pending, next_number: 0, recycled_count: 0 }
