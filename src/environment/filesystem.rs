@@ -87,6 +87,16 @@ pub struct NotEnoughSpace {
 }
 
 impl FilesystemFacts {
+    /// Whether a write over a written block of a new file in this directory allocates another block.
+    pub(super) fn copies_on_write(&self) -> bool {
+        let mut options = self.mount.iter().flat_map(|mount| mount.options.split(','));
+        let directory = std::fs::File::open(&self.directory).ok();
+        let flags = directory.and_then(|directory| rustix::fs::ioctl_getflags(directory).ok());
+        matches!(self.kind, Some("btrfs" | "zfs" | "bcachefs"))
+            && !options.any(|option| matches!(option, "nodatacow" | "nocow"))
+            && !flags.is_some_and(|flags| flags.contains(rustix::fs::IFlags::NOCOW))
+    }
+
     /// Reads the facts of `directory`. To learn alignment and preallocation it makes a small file
     /// there and removes it; where that fails those facts stay unknown.
     pub fn capture(directory: &Path) -> FilesystemFacts {

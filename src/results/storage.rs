@@ -84,6 +84,22 @@ impl Storage {
         Some(path.to_owned())
     }
 
+    /// Brokers count a write to a used file position as an overwrite, but a copy-on-write file
+    /// system allocates for it. `copies_on_write` has an entry for each of their directories.
+    pub(crate) fn correct_overwrites(&mut self, copies_on_write: &[bool]) {
+        let overwrites = self.count(Counter::Overwrites).unwrap_or(0);
+        if overwrites == 0 || !copies_on_write.contains(&true) {
+            return;
+        }
+        if copies_on_write.contains(&false) {
+            self.write_path = Some("mixed".to_owned());
+            return;
+        }
+        self.counts.insert(Counter::Overwrites.name().to_owned(), 0);
+        *self.counts.entry(Counter::AllocatingWrites.name().to_owned()).or_default() += overwrites;
+        self.write_path = Some("allocating".to_owned());
+    }
+
     /// The sum of a cell's `repeats`, with the ratios; `sent` gives the encoded size of a record.
     pub(crate) fn merged(repeats: &[Storage], sent: &Counts) -> Option<Storage> {
         let (first, rest) = repeats.split_first()?;
@@ -136,6 +152,23 @@ mod tests {
         assert_eq!(path(&[(9, true)]).unwrap(), "mixed");
         assert_eq!(path(&[(9, false), (0, true)]).unwrap(), "mixed");
         assert_eq!(path(&[(0, false)]), None);
+    }
+
+    #[test]
+    fn a_copy_on_write_file_system_never_overwrites() {
+        for (copies, path, overwrites) in [
+            ([false, false], "overwrite", 9),
+            ([true, false], "mixed", 9),
+            ([true, true], "allocating", 0),
+        ] {
+            let counts = [("overwrites".to_owned(), 9), ("allocating_writes".to_owned(), 1)].into();
+            let mut storage =
+                Storage { counts, write_path: Some("overwrite".to_owned()), ..Storage::default() };
+            storage.correct_overwrites(&copies);
+            assert_eq!(storage.write_path.as_deref(), Some(path));
+            assert_eq!(storage.count(Counter::Overwrites), Some(overwrites));
+            assert_eq!(storage.count(Counter::AllocatingWrites), Some(10 - overwrites));
+        }
     }
 
     #[test]

@@ -30,6 +30,8 @@ pub(crate) struct Directory {
     pub(crate) drives: Vec<String>,
     pub(crate) capacity_bytes: Option<u64>,
     pub(crate) drops_flushes: bool,
+    /// Whether the file system allocates new blocks for every write.
+    pub(crate) copies_on_write: bool,
     /// Why trial syncs were not shown to reach the medium.
     pub(crate) doubt: Option<String>,
     /// For the result.
@@ -69,6 +71,7 @@ impl Directory {
         Directory {
             capacity_bytes,
             drops_flushes: device.is_some_and(|device| device.drops_flushes()),
+            copies_on_write: filesystem.copies_on_write(),
             doubt: if flushes { try_flushes(folder) } else { None },
             facts,
             ..Directory::locate(folder)

@@ -13,7 +13,7 @@ use crate::measure::stalls::log_waits::LogWaits;
 use crate::measure::storage::stalls::StalledRead;
 use crate::measure::storage::{LogWait, StorageReport};
 use crate::results::storage::{Counter, Storage, StorageMark};
-use crate::types::MonotonicTime;
+use crate::types::{LogLayout, MonotonicTime};
 
 use super::machine::Watch;
 use crate::scenario::load::BlockRun;
@@ -130,6 +130,8 @@ impl BlockRun<'_, '_> {
             ..Storage::default()
         };
         storage.write_path = storage.observed_write_path(has_allocated);
+        let has_journal = storage.log_layout == LogLayout::Journal.name();
+        storage.correct_overwrites(&self.run.measurements.devices.copy_on_write(has_journal));
         let overwrites = storage.count(Counter::Overwrites);
         self.run.measurements.storage[cell.index].push(storage);
         overwrites

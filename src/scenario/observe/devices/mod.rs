@@ -169,6 +169,15 @@ impl Devices {
         self.hosts.iter().flat_map(|host| host.volumes.iter().map(move |volume| (host, volume)))
     }
 
+    /// For each directory that commit groups are written to, whether its file system copies on write.
+    pub(crate) fn copy_on_write(&self, has_journal: bool) -> Vec<bool> {
+        let volumes = || self.volumes().map(|(_, volume)| volume);
+        let is_apart = has_journal && volumes().any(Volume::is_journals);
+        let is_written =
+            |volume: &&Volume| if is_apart { volume.is_journals() } else { volume.brokers > 0 };
+        volumes().filter(is_written).map(|volume| volume.probe.copies_on_write).collect()
+    }
+
     /// Creates a folder in `directory` with the same name as the run's `first` folder.
     fn make_folder(&mut self, directory: &Path, first: &Path) -> Result<PathBuf, RunError> {
         let path = directory.join(first.file_name().unwrap_or_default());
