@@ -41,6 +41,19 @@ impl Demand {
     }
 }
 
+/// How long this machine's CPUs have been idle on average, waits for I/O included.
+pub(crate) fn idle_time() -> Option<Duration> {
+    parse_idle_time(&text::read("/proc/stat")?)
+}
+
+/// The fourth and fifth figure of a CPU's line count idle time in ticks of 10 ms.
+fn parse_idle_time(stat: &str) -> Option<Duration> {
+    let mut lines = stat.lines().take_while(|line| line.starts_with("cpu"));
+    let fields = lines.next()?.split_whitespace().skip(4).take(2);
+    let ticks = fields.map(|field| field.parse::<u64>().ok()).sum::<Option<u64>>()?;
+    Duration::from_millis(10 * ticks).checked_div(lines.count() as u32)
+}
+
 fn threads(pid: u32) -> impl Iterator<Item = fs::DirEntry> {
     fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten()
 }
@@ -55,6 +68,12 @@ fn runnable(schedstat: &str) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn idle_time_is_that_of_the_average_cpu() {
+        let stat = "cpu  9 9 9 100 40 9\ncpu0 0\ncpu1 0\nintr 5\n";
+        assert_eq!(parse_idle_time(stat), Some(Duration::from_millis(700)));
+    }
 
     #[test]
     fn waiting_for_a_cpu_counts_and_new_threads_do_not() {

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::driver::{Phase, Progress};
 use crate::environment::cpu_time;
-use crate::environment::demand::Demand;
+use crate::environment::demand::{Demand, idle_time};
 use crate::environment::host_facts::kernel_id;
 use crate::system::embedded::Cluster;
 use crate::system::hosts::{Hosts, prefix};
@@ -35,6 +35,8 @@ struct Sample {
     at: Duration,
     used: Vec<(String, Duration)>,
     threads: Vec<(String, Demand)>,
+    /// The idle time of the driver's machine, if threads are sampled.
+    idle: Option<Duration>,
 }
 
 impl CpuUse {
@@ -61,7 +63,8 @@ impl CpuUse {
         let threads = sampled.map(|(name, pid)| (name.to_owned(), Demand::of(pid))).collect();
         let used =
             processes().filter_map(|(name, pid)| Some((name.to_owned(), cpu_time(pid)?))).collect();
-        let sample = Sample { at: now.elapsed, used, threads };
+        let idle = self.samples_threads.then(idle_time).flatten();
+        let sample = Sample { at: now.elapsed, used, threads, idle };
         self.first.get_or_insert_with(|| sample.clone());
         self.last = Some(sample);
         if let Some((hosts, cluster)) = self.hosts.as_ref().zip(cluster) {
@@ -74,7 +77,7 @@ impl CpuUse {
     pub(crate) fn finish(&mut self) {
         let sample = |pending: Pending| {
             let NodesUse { at, used, threads } = pending.wait().ok()?;
-            Some(Sample { at, used, threads })
+            Some(Sample { at, used, threads, idle: None })
         };
         let mut requests = std::mem::take(&mut self.requests).into_iter();
         let pairs = requests.next().into_iter().flatten().zip(requests.flatten());
@@ -96,6 +99,9 @@ impl CpuUse {
         process["measured_cpus"] = own.cpus(name).into();
         if let Some(share) = own.busiest_thread(name) {
             process["busiest_thread_runnable"] = share.into();
+        }
+        if let Some(share) = own.machine_busy() {
+            process["machine_busy_share"] = share.into();
         }
         let mut shares: BTreeMap<&str, f64> = BTreeMap::new();
         for (kernel, cpus, host) in &all {
@@ -131,6 +137,14 @@ impl CpuUse {
         Some(used.as_secs_f64() / passed.as_secs_f64())
     }
 
+    /// The share of the machine's CPU time that was not idle. Unlike the processes' own times, it
+    /// includes the kernel threads that do their I/O.
+    fn machine_busy(&self) -> Option<f64> {
+        let (first, last) = self.first.as_ref().zip(self.last.as_ref())?;
+        let idle = last.idle?.saturating_sub(first.idle?);
+        Some((1.0 - idle.div_duration_f64(last.at.checked_sub(first.at)?)).max(0.0))
+    }
+
     /// The share of the sampled time in which the busiest thread of `name` was runnable.
     fn busiest_thread(&self, name: &str) -> Option<f64> {
         let (first, last) = self.first.as_ref().zip(self.last.as_ref())?;
@@ -148,7 +162,7 @@ mod tests {
 
     fn sample(at_ms: u64, used_ms: u64) -> Sample {
         let used = vec![("broker-1".to_owned(), Duration::from_millis(used_ms))];
-        Sample { at: Duration::from_millis(at_ms), used, threads: Vec::new() }
+        Sample { at: Duration::from_millis(at_ms), used, threads: Vec::new(), idle: None }
     }
 
     #[test]
