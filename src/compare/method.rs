@@ -28,7 +28,7 @@ fn batches_as_kafka(cell: &Cell) -> bool {
 }
 
 /// Whether `key` differs only because one of the results comes from a survey's unbroken runs and
-/// the other from the slices that these replaced.
+/// the other from a method that these replaced.
 pub(super) fn explains(key: &str, base: &RunResult, new: &RunResult) -> bool {
     const SIZES: [&str; 6] = [
         "load.duration",
@@ -38,10 +38,9 @@ pub(super) fn explains(key: &str, base: &RunResult, new: &RunResult) -> bool {
         "cluster.memory_bytes_max",
         "cluster.message_bytes_max",
     ];
-    let is_unbroken = |result: &RunResult| result.cells.iter().any(Cell::is_unbroken_run);
-    SIZES.contains(&key)
-        && base.workload.name == new.workload.name
-        && is_unbroken(base) != is_unbroken(new)
+    let [base_method, new_method] = [base, new]
+        .map(|result| result.cells.iter().find(|cell| cell.is_unbroken_run()).map(Cell::method));
+    SIZES.contains(&key) && base.workload.name == new.workload.name && base_method != new_method
 }
 
 /// What the cell called `name` ran with in the releases that did not record it.
@@ -89,6 +88,12 @@ mod tests {
         new.cells[0].set_method(crate::results::method::UNBROKEN_RUN);
         assert_eq!(obstacles(&base, &new), obstacles(&base, &base));
         assert!(changes(&base, &new)[0].what.ends_with("unbroken run"));
+
+        let mut shrunken = base.clone();
+        shrunken.workload.cluster.insert("segment_bytes".to_owned(), json!(1 << 20));
+        shrunken.cells[0].set_method(crate::results::method::SHRUNKEN_RUN);
+        assert_eq!(obstacles(&shrunken, &new), obstacles(&base, &base));
+        assert_eq!(changes(&shrunken, &new).len(), 1);
     }
 
     #[test]

@@ -29,29 +29,18 @@ pub(crate) struct Sequential {
     pub(crate) bytes_max: u64,
 }
 
+/// What the writers of one replica did.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Written {
-    /// What every replica can write at the same time, flush included.
+    /// The rate includes the final flush.
     pub(crate) bytes_per_s: f64,
-    /// By all writers.
     pub(crate) bytes: u64,
 }
 
-impl Written {
-    /// Combines devices that wrote at the same time: the slowest one sets the rate.
-    pub(crate) fn together(devices: impl IntoIterator<Item = Written>) -> Written {
-        let both = |a: Written, b: Written| Written {
-            bytes_per_s: a.bytes_per_s.min(b.bytes_per_s),
-            bytes: a.bytes + b.bytes,
-        };
-        devices.into_iter().reduce(both).unwrap_or_default()
-    }
-}
-
 impl Sequential {
-    /// `folders` has an entry per replica; replicas on one file system split its rate. The files
-    /// stay in `folders`.
-    pub(crate) fn run(&self, folders: &[PathBuf]) -> io::Result<Written> {
+    /// `folders` and the result have an entry per replica; replicas on one file system split its
+    /// rate. The files stay in `folders`.
+    pub(crate) fn run(&self, folders: &[PathBuf]) -> io::Result<Vec<Written>> {
         let mut files = Vec::new();
         for folder in folders.iter().cycle().take(folders.len() * self.writers_per_replica as usize)
         {
@@ -72,12 +61,14 @@ impl Sequential {
             }
             io::Result::Ok(())
         })?;
-        Ok(Written::together(devices.values().map(|writers| {
+        let of_replica = |folder: &PathBuf| {
+            let writers = devices.get(&folder.metadata()?.dev()).ok_or(io::ErrorKind::NotFound)?;
             let bytes: u64 = writers.iter().map(|(bytes, _)| bytes).sum();
             let took = writers.iter().map(|(_, took)| took.as_secs_f64()).fold(0.0, f64::max);
-            let replicas = writers.len() as f64 / self.writers_per_replica as f64;
-            Written { bytes_per_s: bytes as f64 / took / replicas, bytes }
-        })))
+            let bytes = bytes * self.writers_per_replica / writers.len() as u64;
+            Ok(Written { bytes_per_s: bytes as f64 / took, bytes })
+        };
+        folders.iter().map(of_replica).collect()
     }
 
     /// A writer's file, and the most that it may write.
@@ -133,6 +124,6 @@ mod tests {
             bytes_max: 9 * 4096,
         };
         let written = probe.run(&vec![root.path().to_owned(); 3]).expect("room");
-        assert_eq!(written.bytes, 3 * 8 * 4096);
+        assert_eq!(Vec::from_iter(written.iter().map(|replica| replica.bytes)), [8 * 4096; 3]);
     }
 }

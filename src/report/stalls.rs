@@ -79,11 +79,13 @@ pub(crate) fn table(cells: &[(&str, &Cell)], rows: usize) -> Option<Table> {
     Some(table.titled(title).with_note(advice.join("\n")))
 }
 
-/// Latency by the second, with the flags of [`table`]; `None` below two seconds.
-pub(crate) fn chart(cell: &Cell) -> Option<Picture> {
-    let view = timeline::view(cell, 1)?;
+/// Latency by the second, with the flags of [`table`]; `None` below two seconds. The charts of
+/// all `compared` cells have the same latency axis.
+pub(crate) fn chart(cell: &Cell, compared: &[&Cell], limit_ns: Option<u64>) -> Option<Picture> {
+    let view = timeline::view_beside(cell, 1, compared, limit_ns)?;
     let lines = [("p50", "p50"), ("p99", "p99"), ("point max", "slowest record")];
     let mut legend = Vec::from(lines.map(|(class, name)| (class.to_owned(), name.to_owned())));
+    legend.extend(limit_ns.map(|_| (timeline::LIMIT_CLASS.to_owned(), "p99 limit".to_owned())));
     for (class, kind) in view.storage_legend {
         legend.push((format!("point storage {class}"), kind.to_owned()));
     }

@@ -8,8 +8,10 @@ const FACTOR: &str = "method";
 
 /// Slices on one topic whose logs existed before the first.
 pub(crate) const STANDING_TOPIC: &str = "standing topic";
-/// Runs that are long enough for rolls, write-back and retention.
-pub(crate) const UNBROKEN_RUN: &str = "unbroken run";
+/// One run without a break, with retention and the segment size that the user would run.
+pub(crate) const UNBROKEN_RUN: &str = "full-size unbroken run";
+/// The same in release 5c88aec4, which shrank the segments until every log rolled.
+pub(crate) const SHRUNKEN_RUN: &str = "unbroken run";
 
 impl RunResult {
     /// Whether the driver's machine denied io_uring.
@@ -25,7 +27,7 @@ impl Cell {
     }
 
     pub(crate) fn is_unbroken_run(&self) -> bool {
-        self.method() == Some(UNBROKEN_RUN)
+        matches!(self.method(), Some(UNBROKEN_RUN | SHRUNKEN_RUN))
     }
 
     pub(crate) fn set_method(&mut self, method: &str) {

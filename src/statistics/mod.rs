@@ -3,12 +3,14 @@
 //! - [`mean_interval`] is for one value per repeat.
 //! - [`bootstrap`] is for a figure that is computed from several repeats together, such as a p99.
 //! - [`biweight`] is for many short rounds, of which a few may have stalled.
+//! - [`poisson_sum`] is for a total that a few large events make up, such as late records.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 pub(crate) mod biweight;
 pub mod bootstrap;
 pub(crate) mod median;
+pub(crate) mod poisson_sum;
 
 use statrs::distribution::{ContinuousCDF, StudentsT};
 use statrs::statistics::Statistics;
@@ -26,6 +28,28 @@ pub(crate) fn mean_interval(values: &[f64]) -> Option<(f64, f64)> {
     }
     let logs = Vec::from_iter(values.iter().map(|value| value.ln()));
     arithmetic_interval(&logs).map(|(low, high)| (low.exp(), high.exp()))
+}
+
+/// The factor within which another run's mean is expected, given the `parts` of this run.
+pub(crate) fn repeat_factor(parts: &[f64]) -> Option<f64> {
+    let count = parts.len() as f64;
+    let spread = parts.iter().std_dev() / parts.iter().mean();
+    // Both runs contribute their variance.
+    Some((t_95(count - 1.0)? * spread * (2.0 / count).sqrt()).exp())
+        .filter(|factor| factor.is_finite())
+}
+
+/// The 95 % bound of the difference between two single values that have the same mean, from the
+/// spread within each of the `groups`.
+pub(crate) fn chance_difference(groups: &[&[f64]]) -> Option<f64> {
+    let freedom: f64 = groups.iter().map(|group| group.len() as f64 - 1.0).sum();
+    let squares = |group: &&[f64]| group.iter().population_variance() * group.len() as f64;
+    Some(t_95(freedom)? * (2.0 * groups.iter().map(squares).sum::<f64>() / freedom).sqrt())
+}
+
+/// Combines two independent errors. `f64::hypot` would need glibc 2.35.
+pub(crate) fn in_quadrature(one: f64, other: f64) -> f64 {
+    (one * one + other * other).sqrt()
 }
 
 fn arithmetic_interval(values: &[f64]) -> Option<(f64, f64)> {

@@ -3,16 +3,20 @@
 //! The lengths follow from the request alone, so that equal requests give comparable results. Only
 //! a cap on writes makes them depend on the drive.
 
+use serde::{Deserialize, Serialize};
+
 use super::need::Need;
 use super::schedule::{Cost, LARGE_BUDGET, Step};
+use super::stored::Record;
 
 /// A verdict needs a run of at least this length.
 pub(super) const VERDICT_S_MIN: f64 = 10.0;
 /// A shorter run says no more about a tail than a slice does.
 const TAIL_S_MIN: f64 = 2.0;
-/// Of the budget, for the runs that decide a verdict.
+/// The shares of the budget and of the cap on writes that go to the runs that decide a verdict.
 const VERDICT_SHARE: f64 = 2.0 / 3.0;
-/// For the first probes and for storing the results.
+const VERDICT_BYTES_SHARE: f64 = 0.8;
+/// The time for the first probes and for storing the results.
 const FIXED_S: f64 = 4.0;
 /// Starting a cluster, creating its topic and collecting the evidence of one run.
 pub(super) const RUN_OVERHEAD_S: f64 = 0.5;
@@ -22,7 +26,7 @@ const FIRST_ROUND_S: f64 = 20.0;
 const THROUGHPUT_ROUND_S: f64 = 90.0;
 const WARM_UP_SHARE: f64 = 0.1;
 const WARM_UP_S_MAX: f64 = 2.0;
-/// Of the steady state's time, for starting, warming up and deleting.
+/// The time that the steady state takes for starting, warming up and deleting.
 const STEADY_OVERHEAD_S: f64 = 5.0;
 const STEADY_S_MIN: f64 = 5.0;
 /// A steady run writes this multiple of the drives' caches: they must be full before its last window
@@ -32,12 +36,22 @@ const STEADY_CACHE_FILLS: f64 = 2.5;
 #[derive(Clone, Debug)]
 pub(super) struct Budget {
     pub(super) total: Cost,
-    /// Those asked for, and the unbroken runs that give their tails.
+    /// The steps asked for, and the unbroken runs that give their tails.
     pub(super) steps: Vec<Step>,
     /// The part of the total that is set aside for the steady state alone.
     steady_extra_bytes: f64,
+    /// How many tenths of their usual bytes the unbroken runs may write.
+    run_tenths: u8,
     /// The cap on writes that would reach steady state, if the present one cannot.
     pub(super) cap_for_steady_state: Option<f64>,
+}
+
+/// How `--max-write` limits the runs of a verdict.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct WriteCap {
+    pub(super) bytes: f64,
+    /// What all replicas are planned to write in a second of such a run.
+    pub(super) run_bytes_per_s: f64,
 }
 
 pub(super) fn warm_up_s(run_s: f64) -> f64 {
@@ -55,12 +69,27 @@ pub(super) fn verdict_s(budget_s: f64, modes: usize) -> f64 {
     (VERDICT_SHARE * budget_s / modes as f64 + 1e-6).min(fitting).floor()
 }
 
-/// The least budget in which each deciding mode runs for `run_s`, as one would type it; `None`
-/// above two hours.
-pub(super) fn for_verdict(need: &Need, run_s: f64) -> Option<String> {
+/// The flag for a cap of at least `bytes`.
+pub(super) fn max_write(bytes: f64) -> String {
+    format!("--max-write {}GB", (bytes / 1e9).ceil())
+}
+
+/// The flags that the survey of `record` must raise for each deciding mode to run for `run_s`.
+/// `None` if that takes more than two hours.
+pub(super) fn flags_for_run(record: &Record, need: &Need, run_s: f64) -> Option<String> {
+    let (modes, run_s) = (need.durability.len(), run_s.ceil());
     let mut budgets = (10..120).step_by(10).chain((120..=7_200).step_by(60));
-    let seconds = budgets.find(|it| verdict_s(f64::from(*it), need.durability.len()) >= run_s)?;
-    Some(if seconds < 120 { format!("{seconds}s") } else { format!("{}m", seconds / 60) })
+    let seconds = budgets.find(|seconds| verdict_s(f64::from(*seconds), modes) >= run_s)?;
+    let cap = record.write_cap.and_then(|cap| {
+        let load_s = modes as f64 * (run_s + warm_up_s(run_s));
+        Some(load_s * cap.run_bytes_per_s / VERDICT_BYTES_SHARE).filter(|bytes| *bytes > cap.bytes)
+    });
+    let budget =
+        (cap.is_none() || verdict_s(record.budget_s, modes) < run_s).then(|| match seconds {
+            ..120 => format!("--budget {seconds}s"),
+            _ => format!("--budget {}m", seconds / 60),
+        });
+    Some(Vec::from_iter(budget.into_iter().chain(cap.map(max_write))).join(" "))
 }
 
 impl Budget {
@@ -70,7 +99,7 @@ impl Budget {
         let mut steps = asked.to_vec();
         steps.extend(has_half.then_some(Step::HalfTails));
         steps.extend((asked.contains(&Step::Light) && has_time).then_some(Step::LightTails));
-        Budget { total, steps, steady_extra_bytes: 0.0, cap_for_steady_state: None }
+        Budget { total, steps, steady_extra_bytes: 0.0, run_tenths: 10, cap_for_steady_state: None }
     }
 
     /// Gives the steady state what the cap allows beyond `default_bytes`, until it outlasts caches of
@@ -93,6 +122,13 @@ impl Budget {
         self.cap_for_steady_state = (sufficient > total).then_some(sufficient);
     }
 
+    /// Gives the unbroken runs fewer bytes, and returns whether they had any left.
+    pub(super) fn shorten_runs(&mut self) -> bool {
+        let had_bytes = self.run_tenths > 0;
+        self.run_tenths = self.run_tenths.saturating_sub(1);
+        had_bytes
+    }
+
     fn steady_s(&self) -> f64 {
         let share = if self.is_only(Step::Steady) { 0.95 } else { 0.28 };
         share * self.total.seconds - STEADY_OVERHEAD_S
@@ -103,7 +139,7 @@ impl Budget {
     }
 
     fn is_only(&self, step: Step) -> bool {
-        self.steps.iter().all(|it| *it == step)
+        self.steps.iter().all(|own| *own == step)
     }
 
     /// What one repeat of a step of unbroken runs may write.
@@ -111,14 +147,15 @@ impl Budget {
         let beside_steady = if self.has(Step::Steady) { 0.6 } else { 1.0 };
         let share = match step {
             _ if self.is_only(step) => 0.8,
-            Step::Need => 0.8,
+            Step::Need => VERDICT_BYTES_SHARE,
             Step::Steady => 0.3,
             Step::HalfTails => 0.35 * beside_steady,
             Step::Throughput => 0.3 * beside_steady,
             _ => 0.05,
         };
         let extra = if step == Step::Steady { self.steady_extra_bytes } else { 0.0 };
-        share * (self.total.bytes - self.steady_extra_bytes) + extra
+        f64::from(self.run_tenths) / 10.0 * share * (self.total.bytes - self.steady_extra_bytes)
+            + extra
     }
 
     /// The length of each of the `runs` of `step`, which write `bytes_per_s`. `None` if the step has
@@ -148,7 +185,7 @@ impl Budget {
             Step::Throughput => Some(run_s.round().clamp(1.0, 60.0)),
             Step::Steady => Some(run_s.floor().max(STEADY_S_MIN)),
             Step::Need => Some(run_s.floor().max(1.0)),
-            _ => Some(run_s.round()).filter(|it| *it >= TAIL_S_MIN),
+            _ => Some(run_s.round()).filter(|seconds| *seconds >= TAIL_S_MIN),
         }
     }
 }

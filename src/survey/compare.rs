@@ -2,17 +2,21 @@
 
 use serde::Serialize;
 
-use super::estimate::Estimate;
+use super::figure::Figure;
+use super::findings::{Findings, stalls};
 use super::page::pictures;
 use super::questions::{answer, drive, rate_text, verdict};
 use super::screen::DETAILS_WIDTH;
+use super::segments;
 use super::stored::Survey;
-use super::summary::{Entry, Summary, Table, number};
+use super::summary::{Column, Entry, Metric, Summary, Table, number};
 use super::workloads::Part;
+use crate::config::units::show_size;
 use crate::report::document::{self, Block};
 
 const UNEQUAL_LOADS: &str = "unequal loads";
-const LEGEND: &str = "A change is marked if each figure lies outside the other's range.";
+const LEGEND: &str = "A change is marked if each figure lies outside the other's range. \
+    ~: decided by few stalls; ?: very noisy; +: or more.";
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Comparison {
@@ -22,6 +26,9 @@ pub(crate) struct Comparison {
     conditions: Vec<Condition>,
     tables: Vec<Figures>,
     cautions: Vec<String>,
+    conclusion: String,
+    #[serde(skip)]
+    findings: [Findings; 2],
 }
 
 /// A fact about the drive or the load of each survey.
@@ -43,30 +50,36 @@ struct Figures {
 #[derive(Debug, Serialize)]
 struct Pair {
     row: String,
-    column: &'static str,
+    column: Column,
     base: Entry,
     new: Entry,
-    /// New over base; null for text and for a range wider than 3x.
+    /// New over base; null for text.
     ratio: Option<f64>,
     differs: bool,
     /// Why the two figures are not of the same thing; then they never count as different.
     unlike: Option<&'static str>,
+    /// Whether the new survey is the slower one, if the pair shows that either is.
+    #[serde(skip)]
+    is_slower: Option<bool>,
 }
 
 /// Ratios within `same_within` of 1 are no change.
 pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparison {
     let [one, other] = [base, new].map(answer);
     let shared = |(question, table): (&'static str, &Table)| {
-        let (_, twin) = tables(&other).find(|(_, it)| it.id == table.id)?;
-        let figures =
-            pairs(table, twin, same_within, |column| unlike([base, new], table.id, column));
+        let (_, twin) = tables(&other).find(|(_, twin)| twin.id == table.id)?;
+        let figures = pairs(table, twin, same_within, [base, new]);
         (!figures.is_empty()).then_some(Figures { id: table.id, question, figures })
     };
     let tables = Vec::from_iter(tables(&one).filter_map(shared));
     let mut cautions = Vec::new();
     if base.record.need != new.record.need {
         cautions.push("the surveys were given different needs".to_owned());
-    } else if tables.iter().flat_map(|it| &it.figures).any(|it| it.unlike == Some(UNEQUAL_LOADS)) {
+    } else if tables
+        .iter()
+        .flat_map(|table| &table.figures)
+        .any(|pair| pair.unlike == Some(UNEQUAL_LOADS))
+    {
         cautions.push(
             "each survey chose its own loads and sizes, so some figures are of unequal loads; \
              for equal ones, run the second with --rates-from"
@@ -78,6 +91,16 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
     {
         cautions.push(format!("the engines differ: base has {base}; new has {new}"));
     }
+    let segment_bytes = |survey: &Survey| {
+        stalls::runs(survey).find_map(|(part, _)| segments::bytes_of(survey.result(part)?))
+    };
+    if let [Some(base), Some(new)] = [base, new].map(segment_bytes)
+        && base != new
+    {
+        let [base, new] = [base, new].map(show_size);
+        cautions
+            .push(format!("the tails are of other segment sizes: base has {base}; new has {new}"));
+    }
     if base.record.method != new.record.method {
         cautions.push(
             "change of method: only one survey has unbroken runs and standing topics".to_owned(),
@@ -86,13 +109,16 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
         cautions.push("only one survey has a bare writer: their methods may differ".to_owned());
     }
     for (side, own, theirs) in [("base", &one, &other), ("new", &other, &one)] {
-        let whose = |it: &String| if theirs.cautions.contains(it) { "both" } else { side };
-        let own = own.cautions.iter().filter(|it| side == "base" || whose(it) == side);
-        cautions.extend(own.map(|it| format!("{}: {it}", whose(it))));
+        let whose =
+            |caution: &String| if theirs.cautions.contains(caution) { "both" } else { side };
+        let own = own.cautions.iter().filter(|caution| side == "base" || whose(caution) == side);
+        cautions.extend(own.map(|caution| format!("{}: {caution}", whose(caution))));
     }
     let conditions = conditions([(base, &one), (new, &other)]);
-    let [base, new] = [&one, &other].map(|it| format!("{}; {}", it.host, it.setup));
-    Comparison { base, new, conditions, tables, cautions }
+    let [base, new] = [&one, &other].map(|summary| format!("{}; {}", summary.host, summary.setup));
+    let conclusion = conclusion(&tables, [&one, &other]);
+    let findings = [one.findings, other.findings];
+    Comparison { base, new, conditions, tables, cautions, conclusion, findings }
 }
 
 fn engines(survey: &Survey) -> Option<String> {
@@ -111,76 +137,152 @@ fn conditions(sides: [(&Survey, &Summary); 2]) -> Vec<Condition> {
             ("drive", Some(drive::heading(survey))),
             ("unsynced", speed(record.disk_speed())),
             ("with fsync", speed(drive::synced_speed(record))),
-            ("one sync", record.drive.syncs_per_s.map(|it| number(1e3 / it) + " ms")),
+            ("one sync", record.drive.sync_ms().map(|ms| number(ms) + " ms")),
+            (
+                "syncs of all replicas",
+                record.drive.syncs_per_s.map(|rate| number(1e3 / rate) + " ms"),
+            ),
             ("slowdown", drive::slowdown(record)),
             ("light load", rate(survey, Part::Light)),
             ("half load", rate(survey, Part::Half)),
             ("need", record.need.as_ref().map(verdict::load)),
-            ("verdict", summary.verdict.as_ref().map(|it| it.outcome.name().to_owned())),
+            ("verdict", summary.verdict.as_ref().map(|verdict| verdict.outcome.name().to_owned())),
         ]
     });
     let both =
         base.into_iter().zip(new).map(|((name, base), (_, new))| Condition { name, base, new });
-    both.filter(|it| it.base.is_some() || it.new.is_some()).collect()
+    both.filter(|condition| condition.base.is_some() || condition.new.is_some()).collect()
 }
 
-/// Why the figures in `column` of the table `id` cannot be compared, if so.
-fn unlike(surveys: [&Survey; 2], id: &str, column: &str) -> Option<&'static str> {
-    let part = match id {
-        "throughput" => Part::PeakSynced,
-        "verdict" => Part::Need,
-        "rejoin_ms" => Part::Gate,
-        "partitions_ms" => Part::Partitions,
-        _ if column.starts_with("light") => Part::Light,
-        _ => Part::Half,
-    };
-    let [base, new] = surveys.map(|survey| {
-        let factors = &survey.cells(part).first()?.factors;
-        Some((factors.rate_per_s, factors.record_bytes, factors.partitions, &factors.acks))
+/// The rate of `part` in each survey, and whether the loads are otherwise equal.
+fn rates(surveys: [&Survey; 2], part: Part) -> Option<([Option<u64>; 2], bool)> {
+    let [base, new] = surveys.map(|survey| Some(&survey.cells(part).first()?.factors));
+    let [base, new] = [base?, new?].map(|factors| {
+        (factors.rate_per_s, (factors.record_bytes, factors.partitions, &factors.acks))
     });
-    let is_unbroken = ["throughput", "verdict", "p90_ms"].contains(&id) || column.ends_with("p99");
-    match base.zip(new) {
-        Some((base, new)) if base != new => Some(UNEQUAL_LOADS),
-        _ => (is_unbroken && surveys[0].record.method != surveys[1].record.method)
-            .then_some("other method"),
-    }
+    Some(([base.0, new.0], base.1 == new.1))
+}
+
+/// Whether the figures of `column` come from slices in only one of the surveys.
+fn has_other_method([base, new]: [&Survey; 2], column: Column) -> bool {
+    let is_unbroken = matches!(
+        column.basis,
+        Some((Metric::P90 | Metric::P99, _) | (_, Part::PeakSynced | Part::Need))
+    );
+    is_unbroken && base.record.method != new.record.method
 }
 
 fn tables(summary: &Summary) -> impl Iterator<Item = (&'static str, &Table)> {
-    let all =
-        summary.sections.iter().flat_map(|it| it.tables.iter().map(|table| (it.question, table)));
+    let all = summary
+        .sections
+        .iter()
+        .flat_map(|section| section.tables.iter().map(|table| (section.question, table)));
     all.filter(|(_, table)| table.is_main)
 }
 
-fn pairs(
-    base: &Table,
-    new: &Table,
-    same_within: f64,
-    unlike: impl Fn(&str) -> Option<&'static str>,
-) -> Vec<Pair> {
+fn pairs(base: &Table, new: &Table, same_within: f64, surveys: [&Survey; 2]) -> Vec<Pair> {
     let mut pairs = Vec::new();
     for row in &base.rows {
-        let Some(twin) = new.rows.iter().find(|it| it.label == row.label) else { continue };
-        for (column, (base, new)) in base.columns.iter().zip(row.entries.iter().zip(&twin.entries))
-        {
-            if matches!((base, new), (Entry::Missing, Entry::Missing)) {
-                continue;
-            }
-            let [one, other] = [base, new].map(|it| it.estimate().filter(|it| !it.is_too_noisy()));
-            let both = one.zip(other).filter(|(one, _)| one.median > 0.0);
-            let ratio = both.map(|(one, other)| other.median / one.median);
-            let is_outside = |it: Estimate, of: Estimate| {
-                of.range.is_some_and(|(low, high)| !(low..=high).contains(&it.median))
-            };
-            let unlike = unlike(column);
-            let differs = unlike.is_none()
-                && both.is_some_and(|(a, b)| is_outside(a, b) && is_outside(b, a))
-                && ratio.is_some_and(|ratio| (ratio - 1.0).abs() > same_within);
-            let (row, base, new) = (row.label.clone(), base.clone(), new.clone());
-            pairs.push(Pair { row, column, base, new, ratio, differs, unlike });
+        let Some(twin) = new.rows.iter().find(|twin| twin.label == row.label) else { continue };
+        for (column, entries) in base.columns.iter().zip(row.entries.iter().zip(&twin.entries)) {
+            pairs.extend(Pair::of(&row.label, *column, entries, same_within, surveys));
         }
     }
     pairs
+}
+
+impl Pair {
+    fn of(
+        row: &str,
+        column: Column,
+        (base, new): (&Entry, &Entry),
+        same_within: f64,
+        surveys: [&Survey; 2],
+    ) -> Option<Pair> {
+        let (metric, part) = column.basis.filter(|_| !base.is_missing() || !new.is_missing())?;
+        let both = base.figure().zip(new.figure()).filter(|(base, _)| base.value() > 0.0);
+        let ratio = both.map(|(base, new)| new.value() / base.value());
+        let is_outside = |figure: Figure, of: Figure| {
+            of.estimate.range.is_some_and(|(low, high)| !(low..=high).contains(&figure.value()))
+        };
+        let change = ratio.filter(|ratio| {
+            (ratio - 1.0).abs() > same_within
+                && both.is_some_and(|(a, b)| is_outside(a, b) && is_outside(b, a))
+        });
+        let ([base_rate, new_rate], is_alike) = rates(surveys, part).unwrap_or(([None; 2], true));
+        let has_other_method = has_other_method(surveys, column);
+        let unlike = match is_alike && base_rate == new_rate {
+            true => has_other_method.then_some("other method"),
+            false => Some(UNEQUAL_LOADS),
+        };
+        // Unequal rates do not explain a higher latency on the side with the lower rate.
+        let is_slower = change.map(|ratio| (ratio > 1.0) != (metric == Metric::Throughput)).filter(
+            |is_slower| {
+                is_alike
+                    && !has_other_method
+                    && (base_rate == new_rate || *is_slower == (new_rate < base_rate))
+            },
+        );
+        let differs = unlike.is_none() && change.is_some();
+        let (row, base, new) = (row.to_owned(), base.clone(), new.clone());
+        Some(Pair { row, column, base, new, ratio, differs, unlike, is_slower })
+    }
+}
+
+/// Says in which kinds of figure the new survey is slower or faster, and by how much at most.
+fn conclusion(tables: &[Figures], summaries: [&Summary; 2]) -> String {
+    const KINDS: [(Metric, &str); 5] = [
+        (Metric::P50, "p50s"),
+        (Metric::P90, "p90s"),
+        (Metric::P99, "p99s"),
+        (Metric::Throughput, "throughputs"),
+        (Metric::RejoinTime, "rejoin times"),
+    ];
+    let pairs =
+        || tables.iter().flat_map(|table| &table.figures).filter(|pair| pair.ratio.is_some());
+    let sentence = |(is_slower, word): (bool, &str)| {
+        let clauses = KINDS.into_iter().filter_map(|(metric, name)| {
+            let own =
+                pairs().filter(|pair| pair.column.basis.is_some_and(|(own, _)| own == metric));
+            let changed = own.clone().filter(|pair| pair.is_slower == Some(is_slower));
+            let factors =
+                changed.clone().filter_map(|pair| pair.ratio).map(|ratio| ratio.max(1.0 / ratio));
+            let most = number(factors.reduce(f64::max)?);
+            Some(format!("{} of {} {name} (up to {most}x)", changed.count(), own.count()))
+        });
+        let clauses = Vec::from_iter(clauses);
+        (!clauses.is_empty())
+            .then(|| format!("The new survey is {word} in {}.", clauses.join(", ")))
+    };
+    let mut sentences =
+        Vec::from_iter([(true, "slower"), (false, "faster")].into_iter().filter_map(sentence));
+    let has_ranges = |pair: &Pair| {
+        [&pair.base, &pair.new]
+            .iter()
+            .all(|entry| entry.figure().is_some_and(|figure| figure.estimate.range.is_some()))
+    };
+    let open = pairs()
+        .filter(|pair| pair.is_slower.is_none() && (pair.unlike.is_some() || !has_ranges(pair)))
+        .count();
+    let all = pairs().count();
+    if sentences.is_empty() && open < all {
+        sentences.push("Neither survey is faster beyond the ranges of its figures.".to_owned());
+    }
+    if all == 0 {
+        sentences.push("The surveys have no figure in common.".to_owned());
+    } else if open > 0 {
+        sentences.push(format!("{open} of {all} figures cannot be judged: they lack a range, or differ in load or method."));
+    }
+    if let [Some(base), Some(new)] =
+        summaries.map(|summary| Some(summary.verdict.as_ref()?.outcome.name()))
+    {
+        sentences.push(format!(
+            "The verdict was {} and is {}.",
+            base.to_uppercase(),
+            new.to_uppercase()
+        ));
+    }
+    sentences.join(" ")
 }
 
 impl Comparison {
@@ -189,7 +291,8 @@ impl Comparison {
     }
 
     pub(crate) fn page(&self, base: &Survey, new: &Survey) -> String {
-        let chart = pictures::by_load(&[(", base", base), (", new", new)]);
+        let [before, after] = &self.findings;
+        let chart = pictures::by_load(&[(", base", base, before), (", new", new, after)]);
         document::page("Two surveys compared", &self.blocks(chart.map(Block::from)))
     }
 
@@ -206,6 +309,7 @@ impl Comparison {
             ("new:".into(), self.new.clone()),
         ]));
         blocks.push(Block::Warnings(self.cautions.clone()));
+        blocks.push(Block::Headline(self.conclusion.clone()));
         blocks
     }
 }
@@ -218,14 +322,20 @@ impl Figures {
                 .map(Entry::texts)
                 .map(|(text, aside)| document::Entry { aside, ..text.into() });
             let change = match (pair.unlike, pair.ratio) {
-                (Some(why), _) => why.to_owned(),
+                (Some(why), Some(ratio)) => format!("{}x, {why}", number(ratio)),
+                (Some(why), None) => why.to_owned(),
                 (None, Some(ratio)) if !pair.differs => format!("{}x", number(ratio)),
                 (None, Some(ratio)) => {
                     format!("{}x {}", number(ratio), if ratio > 1.0 { "HIGHER" } else { "LOWER" })
                 }
                 (None, None) => String::new(),
             };
-            table.push([format!("{}: {}", pair.row, pair.column).into(), base, new, change.into()]);
+            table.push([
+                format!("{}: {}", pair.row, pair.column.heading).into(),
+                base,
+                new,
+                change.into(),
+            ]);
         }
         let unit = match self.id {
             "p90_ms" => " (p90, ms)",

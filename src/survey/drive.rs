@@ -5,19 +5,23 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::plan::REPLICAS;
+use crate::statistics::chance_difference;
 use crate::statistics::median::{lower_median, median};
 
 /// A drive has slowed down if so many samples in a row are slow.
 pub(super) const SLOW_SAMPLES: usize = 4;
-/// A sample is slow below this share of the earlier ones' median. A virtual disk's speed varies
-/// by a third from one probe to the next.
-const SLOW_SHARE: f64 = 0.55;
+/// Two speeds differ only if one is below this share of the other. It follows from the 10 % within
+/// which `make calibrate` requires each to be right.
+const SLOW_SHARE: f64 = 0.8;
+/// A drive is named for its syncs if they take this multiple of another drive's.
+const SLOW_SYNC_FACTOR: f64 = 2.0;
 
-/// Speeds are those of one replica while all three write.
+/// Speeds are those of the slowest replica while all three write.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Drive {
-    /// Of the first broker's host, as in a result.
+    /// The first broker's host, as a result describes it.
     pub(super) environment: Value,
     /// Whether a data directory is memory, so that no disk was measured.
     pub(super) is_memory: bool,
@@ -25,15 +29,43 @@ pub(super) struct Drive {
     pub(super) probes: Vec<Sample>,
     /// Sequential writes with each mode's syncs, in each round of the throughput workloads.
     pub(super) synced_bytes_per_s: BTreeMap<String, Vec<f64>>,
-    /// Small synced appends, one at a time.
+    /// Small synced appends of each replica, one at a time.
     pub(super) syncs_per_s: Option<f64>,
     /// The bytes that the survey had written when a run at full speed slowed down.
     pub(super) slowed_at_bytes: Vec<f64>,
+    /// Each drive by itself. Earlier releases did not store them.
+    pub(super) devices: Vec<Device>,
+}
+
+/// One drive under the brokers.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Device {
+    /// The kernel's name for it, if it has one.
+    pub(super) name: Option<String>,
+    /// The replicas on it, from 0.
+    pub(super) replicas: Vec<usize>,
+    /// What it wrote for all of them together, in each of [`Drive::probes`].
+    pub(super) bytes_per_s: Vec<f64>,
+    /// A small write and its fdatasync, with no other writer on the drive.
+    pub(super) sync_ms: f64,
+}
+
+impl Device {
+    /// `nvme2n1 (broker 3)`
+    pub(super) fn label(&self) -> String {
+        let ids = Vec::from_iter(self.replicas.iter().map(|replica| (replica + 1).to_string()));
+        let noun = if ids.len() == 1 { "broker" } else { "brokers" };
+        format!("{} ({noun} {})", self.name.as_deref().unwrap_or("the drive"), ids.join(", "))
+    }
+
+    fn speed(&self) -> f64 {
+        median(self.bytes_per_s.iter().copied()).unwrap_or(0.0)
+    }
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Sample {
-    /// By the whole survey until then.
+    /// What the whole survey had written until then.
     pub(super) written_bytes: f64,
     pub(super) bytes_per_s: f64,
 }
@@ -49,20 +81,64 @@ pub(super) struct Slowdown {
 }
 
 impl Drive {
+    /// Adds a probe, given the speed of each replica.
+    pub(super) fn add_probe(&mut self, written_bytes: f64, speeds: &[f64]) {
+        let bytes_per_s = speeds.iter().copied().fold(f64::INFINITY, f64::min);
+        self.probes.push(Sample { written_bytes, bytes_per_s });
+        for device in &mut self.devices {
+            device.bytes_per_s.push(device.replicas.iter().map(|replica| speeds[*replica]).sum());
+        }
+    }
+
+    /// How many replicas share the drive that leaves each the least, of `devices` drives in all.
+    pub(super) fn copies(&self, devices: usize) -> usize {
+        let each = |device: &&Device| device.speed() / device.replicas.len() as f64;
+        let limiting = self.devices.iter().min_by(|a, b| each(a).total_cmp(&each(b)));
+        limiting
+            .map_or((REPLICAS as usize).div_ceil(devices.max(1)), |device| device.replicas.len())
+    }
+
+    /// One writer's sync on the drive where it takes longest.
+    pub(super) fn sync_ms(&self) -> Option<f64> {
+        self.devices.iter().map(|device| device.sync_ms).reduce(f64::max)
+    }
+
+    /// Each drive that syncs far more slowly than another, or wrote less than it in each of the
+    /// latest probes, together with that other drive.
+    pub(super) fn slow_devices(&self) -> impl Iterator<Item = (&Device, &Device)> {
+        self.devices.iter().filter_map(|slow| {
+            let is_faster = |fast: &&Device| {
+                let pairs = slow.bytes_per_s.iter().zip(&fast.bytes_per_s);
+                let mut latest = pairs.rev().take(SLOW_SAMPLES);
+                latest.all(|(slow, fast)| *slow < SLOW_SHARE * fast)
+                    || slow.sync_ms > SLOW_SYNC_FACTOR * fast.sync_ms
+            };
+            Some((slow, self.devices.iter().find(is_faster)?))
+        })
+    }
+
     /// The median speed before any slowdown.
     pub(super) fn bytes_per_s(&self) -> Option<f64> {
-        self.slowdown().map(|it| it.from_bytes_per_s).or(speed(&self.probes))
+        self.slowdown().map(|slowdown| slowdown.from_bytes_per_s).or(speed(&self.probes))
     }
 
     pub(super) fn fastest_bytes_per_s(&self) -> f64 {
-        self.probes.iter().map(|it| it.bytes_per_s).fold(0.0, f64::max)
+        self.probes.iter().map(|probe| probe.bytes_per_s).fold(0.0, f64::max)
     }
 
     /// Whether further probes must tell if the last one was slow by chance.
     pub(super) fn is_in_doubt(&self) -> bool {
-        let stays_slow =
-            |at: usize| self.probes[at..].iter().all(|it| is_slow(it, &self.probes[..at]));
-        self.slowdown().is_none() && (2..self.probes.len()).any(stays_slow)
+        let stays_slow = |at: usize| {
+            let (before, after) = self.probes.split_at(at);
+            let is_lowest = |sample: &Sample| {
+                before.iter().filter(|earlier| earlier.bytes_per_s <= sample.bytes_per_s).count()
+                    <= at / 4
+            };
+            after.iter().all(|sample| is_slow(sample, before) && is_lowest(sample))
+        };
+        let count = self.probes.len();
+        let start = (2..count).find(|at| stays_slow(*at));
+        self.slowdown().is_none() && start.is_some_and(|at| count - at < SLOW_SAMPLES)
     }
 
     pub(super) fn slowdown(&self) -> Option<Slowdown> {
@@ -75,15 +151,21 @@ impl Drive {
     }
 }
 
-/// The first lasting fall in `samples`. Deleting data may let a drive recover, so it need not last
-/// to the end.
+/// The first lasting fall in `samples` that their spread does not explain. Deleting data may let a
+/// drive recover, so it need not last to the end.
 pub(super) fn slowdown(samples: &[Sample]) -> Option<Slowdown> {
     (2..samples.len()).find_map(|at| {
         let (before, after) = samples.split_at(at);
-        let slow = &after[..after.iter().take_while(|it| is_slow(it, before)).count()];
-        Some(Slowdown {
-            to_bytes_per_s: speed(slow).filter(|_| slow.len() >= SLOW_SAMPLES)?,
-            from_bytes_per_s: speed(before)?,
+        let slow = &after[..after.iter().take_while(|sample| is_slow(sample, before)).count()];
+        let to_bytes_per_s = speed(slow).filter(|_| slow.len() >= SLOW_SAMPLES)?;
+        let from_bytes_per_s = speed(before)?;
+        // The change may lie within the first slow sample.
+        let [fast_logs, slow_logs] = [before, &slow[1..]]
+            .map(|group| Vec::from_iter(group.iter().map(|sample| sample.bytes_per_s.ln())));
+        let by_chance = chance_difference(&[&fast_logs, &slow_logs])?;
+        ((from_bytes_per_s / to_bytes_per_s).ln() > by_chance).then_some(Slowdown {
+            from_bytes_per_s,
+            to_bytes_per_s,
             between_bytes: (before.last()?.written_bytes, slow[0].written_bytes),
             has_recovered: slow.len() < after.len(),
         })
@@ -91,10 +173,10 @@ pub(super) fn slowdown(samples: &[Sample]) -> Option<Slowdown> {
 }
 
 fn is_slow(sample: &Sample, earlier: &[Sample]) -> bool {
-    lower_median(earlier.iter().map(|it| it.bytes_per_s))
+    lower_median(earlier.iter().map(|probe| probe.bytes_per_s))
         .is_some_and(|usual| sample.bytes_per_s < SLOW_SHARE * usual)
 }
 
 fn speed(samples: &[Sample]) -> Option<f64> {
-    median(samples.iter().map(|it| it.bytes_per_s))
+    median(samples.iter().map(|probe| probe.bytes_per_s))
 }

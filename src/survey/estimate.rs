@@ -4,21 +4,23 @@ use serde::{Deserialize, Serialize};
 
 pub(super) use crate::statistics::biweight::ROUNDS_MIN;
 use crate::statistics::biweight::biweight;
-use crate::statistics::t_95;
+use crate::statistics::{in_quadrature, repeat_factor};
 
-/// A figure whose range is wider than this factor is shown as its range alone.
+/// A figure whose range is wider than this factor is marked as uncertain. It is a convention
+/// that `too_noisy` in `survey.json` follows.
 pub(super) const SPAN_MAX: f64 = 3.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Estimate {
-    /// The typical value, usually a biweight mean. `survey.json` stores it under this name.
-    pub(super) median: f64,
+    /// A biweight mean of rounds, a mean or a quantile.
+    #[serde(rename = "median")]
+    pub(super) value: f64,
     pub(super) range: Option<(f64, f64)>,
     pub(super) rounds: usize,
 }
 
 impl Estimate {
-    /// Of a quantity that cannot be negative; its noise is taken as multiplicative.
+    /// Estimates a quantity that cannot be negative; its noise is taken as multiplicative.
     pub(super) fn of(rounds: &[Option<f64>]) -> Option<Estimate> {
         if rounds.iter().flatten().any(|value| *value <= 0.0) {
             return Some(Estimate::signed(rounds)?.map(|value| value.max(0.0)));
@@ -32,42 +34,38 @@ impl Estimate {
     fn signed(rounds: &[Option<f64>]) -> Option<Estimate> {
         let values: Vec<f64> =
             rounds.iter().flatten().copied().filter(|value| value.is_finite()).collect();
-        let (median, range) = biweight(&values).filter(|_| 2 * values.len() > rounds.len())?;
-        Some(Estimate { median, range, rounds: values.len() })
+        let (value, range) = biweight(&values).filter(|_| 2 * values.len() > rounds.len())?;
+        Some(Estimate { value, range, rounds: values.len() })
     }
 
     /// A `mean` that counts every stall, with a range from the spread of the `parts` of its run.
     pub(super) fn of_mean(mean: f64, parts: &[f64]) -> Estimate {
-        let n = parts.len() as f64;
-        let t = t_95(n - 1.0).filter(|_| parts.len() >= ROUNDS_MIN);
-        let own = parts.iter().sum::<f64>() / n;
-        let spread =
-            (parts.iter().map(|it| (it / own - 1.0).powi(2)).sum::<f64>() / (n - 1.0)).sqrt();
-        let factor = t.map(|t| (t * spread * (2.0 / n).sqrt()).exp());
-        let range = factor.filter(|it| it.is_finite()).map(|it| (mean / it, mean * it));
-        Estimate { median: mean, range, rounds: parts.len() }
+        let factor = repeat_factor(parts).filter(|_| parts.len() >= ROUNDS_MIN);
+        let range = factor.map(|factor| (mean / factor, mean * factor));
+        Estimate { value: mean, range, rounds: parts.len() }
     }
 
     pub(super) fn map(self, change: impl Fn(f64) -> f64) -> Estimate {
         let range = self.range.map(|(low, high)| (change(low), change(high)));
-        Estimate { median: change(self.median), range, ..self }
+        Estimate { value: change(self.value), range, ..self }
     }
 
     /// The ratio to an independent figure.
     pub(super) fn over(self, other: Estimate) -> Estimate {
-        let median = self.median / other.median;
+        let value = self.value / other.value;
         let range = self.range.zip(other.range).map(|(own, theirs)| {
-            let both = |a: f64, b: f64| (a / self.median).ln().hypot((b / other.median).ln()).exp();
-            (median / both(own.0, theirs.1), median * both(own.1, theirs.0))
+            let both =
+                |a: f64, b: f64| in_quadrature((a / self.value).ln(), (b / other.value).ln()).exp();
+            (value / both(own.0, theirs.1), value * both(own.1, theirs.0))
         });
-        Estimate { median, range, rounds: self.rounds.min(other.rounds) }
+        Estimate { value, range, rounds: self.rounds.min(other.rounds) }
     }
 
     /// With an independent error of ±`half_width`, a natural logarithm, in its range.
     pub(super) fn widened(self, half_width: f64) -> Estimate {
-        let factor = |bound: f64| (bound / self.median).ln().hypot(half_width).exp();
-        let widen = |(low, high)| (self.median / factor(low), self.median * factor(high));
-        match half_width > 0.0 && self.median > 0.0 {
+        let factor = |bound: f64| in_quadrature((bound / self.value).ln(), half_width).exp();
+        let widen = |(low, high)| (self.value / factor(low), self.value * factor(high));
+        match half_width > 0.0 && self.value > 0.0 {
             true => Estimate { range: self.range.map(widen), ..self },
             false => self,
         }

@@ -5,20 +5,23 @@
 
 use std::time::Duration;
 
-use super::budget::{self, VERDICT_S_MIN};
+use super::bottleneck::{Bottleneck, Wait};
+use super::budget::{self, VERDICT_S_MIN, warm_up_s};
 use super::need::{Finding, Need, Outcome};
-use super::plan::SEGMENT_MIB_MAX;
-use super::slices::disturbance;
+use super::plan::REPLICAS;
+use super::rolls::Rolls;
+use super::segments;
+use super::slices::{LATE_TIMER, OTHER_CPU, OTHER_WRITES};
 use super::stored::Record;
 use super::summary::number;
 use super::tail::{Tail, records_by_second};
-use super::workloads::MODES;
 use crate::results::observed::keeps_up;
 use crate::results::schema::{Cell, Repeat, Status};
 use crate::results::stalls::Cause;
+use crate::types::DurabilityMode;
 
 /// A p99 is within its limit if at most this share of the records exceeds it.
-const LATE_SHARE_MAX: f64 = 0.01;
+pub(super) const LATE_SHARE_MAX: f64 = 0.01;
 /// A smaller backlog, in seconds of load, may be a passing stall.
 const BACKLOG_S_MIN: f64 = 0.5;
 /// Write-back has fallen behind if so much more of the run's length is needed to finish it.
@@ -27,7 +30,10 @@ const WRITE_BACK_SHARE_MAX: f64 = 0.05;
 pub(super) const ON_DISK_SHARE_MIN: f64 = 0.9;
 /// The multiples of a run's length that are tried in the search for one that would decide.
 const LONGER: [f64; 7] = [1.5, 2.0, 3.0, 5.0, 10.0, 20.0, 40.0];
-const LESS_LOAD: &str = "a lower rate, more --partitions, or faster drives";
+/// A drive is full from this share of its probed speed on, which is known within 10 %.
+const FULL_SHARE: f64 = 0.9;
+/// An `acks=all` record wakes the leader twice, a follower twice and the driver once.
+const WAKE_UPS_PER_WRITE: f64 = 5.0;
 
 pub(super) struct Run<'a> {
     pub(super) need: &'a Need,
@@ -36,7 +42,9 @@ pub(super) struct Run<'a> {
     pub(super) repeat: &'a Repeat,
     pub(super) tail: Tail<'a>,
     pub(super) planned_s: f64,
-    pub(super) segment_bytes: u64,
+    pub(super) rolls: Rolls,
+    /// What the records around the p99 mostly waited for.
+    pub(super) wait: Option<Wait>,
 }
 
 impl Run<'_> {
@@ -54,8 +62,10 @@ impl Run<'_> {
             self.replicas(),
             self.rate(),
         ];
-        match checks.into_iter().flatten().max_by_key(|it| it.outcome) {
-            Some(finding) if finding.outcome == Outcome::Fails => self.excuse().unwrap_or(finding),
+        match checks.into_iter().flatten().max_by_key(|finding| finding.outcome) {
+            Some(finding) if finding.outcome == Outcome::Fails => {
+                self.excuse().unwrap_or_else(|| finding.advising(self.advice()))
+            }
             finding => finding.unwrap_or_else(|| Finding::holds("it keeps up")),
         }
     }
@@ -65,10 +75,51 @@ impl Run<'_> {
         self.cell.cause_of_late(Duration::try_from_secs_f64(self.need.p99_ms? / 1e3).ok()?)
     }
 
-    /// The segments' size as a share of the default, if the survey made them smaller.
-    pub(super) fn segment_scale(&self) -> Option<f64> {
-        let scale = self.segment_bytes as f64 / (u64::from(SEGMENT_MIB_MAX) << 20) as f64;
-        (scale < 1.0 && !self.record.settings.contains_key("segment_bytes")).then_some(scale)
+    /// Why the run fell behind or had late records; `None` if it did neither.
+    pub(super) fn bottleneck(&self) -> Option<Bottleneck> {
+        let fails = |check: Option<Finding>| {
+            self.repeat.status == Status::Complete
+                && check.is_some_and(|finding| finding.outcome == Outcome::Fails)
+        };
+        let is_behind = fails(self.rate()) || fails(self.replicas());
+        let is_late = self.need.p99_ms.is_some_and(|ms| self.tail.records.share_above(ms) > 0.0);
+        if fails(self.write_back()) || ((is_behind || is_late) && self.fills_drive()) {
+            Some(Bottleneck::Bandwidth)
+        } else if is_behind {
+            // Behind a full window every send is late, whatever holds the brokers up.
+            Some(Bottleneck::Backlog(self.wait.filter(|wait| *wait != Wait::LateSends)))
+        } else {
+            is_late.then(|| {
+                self.cause().map_or(Bottleneck::UsualLatency(self.wait), Bottleneck::Stalls)
+            })
+        }
+    }
+
+    /// What the drive writes for each replica, after any lasting slowdown.
+    fn drive_bytes_per_s(&self) -> f64 {
+        let slowdown = self.record.drive.slowdown().filter(|slowdown| !slowdown.has_recovered);
+        slowdown
+            .map(|slowdown| slowdown.to_bytes_per_s)
+            .or(self.record.disk_speed())
+            .unwrap_or(f64::INFINITY)
+    }
+
+    /// A journal and zero-filling write every byte twice. Padding does not count, because it shrinks as
+    /// commit groups grow.
+    fn writes_per_byte(&self) -> f64 {
+        let again = [("log_layout", "journal"), ("segment_preparation", "zero-fill")];
+        1.0 + again.iter().filter(|(key, value)| self.record.has_setting(key, value)).count() as f64
+    }
+
+    fn fills_drive(&self) -> bool {
+        self.writes_per_byte() * self.need.bytes_per_s >= FULL_SHARE * self.drive_bytes_per_s()
+    }
+
+    fn advice(&self) -> String {
+        let acknowledged = self.repeat.achieved_per_s * f64::from(self.need.record_bytes);
+        let carried = acknowledged.min(self.drive_bytes_per_s() / self.writes_per_byte());
+        let bottleneck = self.bottleneck().unwrap_or(Bottleneck::Bandwidth);
+        bottleneck.advice(self.record, carried, self.tail.records.quantile_ms(1.0 - LATE_SHARE_MAX))
     }
 
     fn length(&self) -> Option<Finding> {
@@ -91,7 +142,7 @@ impl Run<'_> {
         let has_grown = least(&backlog[backlog.len() * 3 / 4..]) > least(&backlog) + BACKLOG_S_MIN;
         let tolerated_s = self.need.p99_ms.map_or(0.0, |ms| ms / 1e3).max(BACKLOG_S_MIN);
         if repeat.measured_s < self.planned_s || (has_grown && !keeps_up(share)) {
-            return Some(Finding::fails(reason).advising(LESS_LOAD));
+            return Some(Finding::fails(reason));
         }
         let waiting_s = (1.0 - share) * repeat.measured_s;
         (has_grown || (!keeps_up(share) && waiting_s > tolerated_s)).then(|| {
@@ -104,23 +155,22 @@ impl Run<'_> {
     /// once the leader has dropped them.
     fn replicas(&self) -> Option<Finding> {
         let Run { cell, repeat, .. } = self;
-        if cell.isr.iter().flat_map(|it| &it.partitions).any(|it| it.shrinks > 0) {
-            return Some(Finding::fails("a follower fell out of the ISR").advising(LESS_LOAD));
+        if cell.isr.iter().flat_map(|isr| &isr.partitions).any(|partition| partition.shrinks > 0) {
+            return Some(Finding::fails("a follower fell out of the ISR"));
         }
         if cell.differs_in("replication_factor") {
             return Some(Finding::inconclusive("not all replicas were in sync at the end"));
         }
         let seconds = |ns: Option<&u64>| ns.map(|ns| *ns as f64 / 1e9);
-        let last_s = seconds(cell.periods.last().and_then(|it| it.consumed.ns.get("p50")));
+        let last_s = seconds(cell.periods.last().and_then(|period| period.consumed.ns.get("p50")));
         let is_behind = repeat.counts.consumed_records < repeat.counts.acknowledged_records
-            || last_s.is_some_and(|it| it > BACKLOG_S_MIN);
+            || last_s.is_some_and(|seconds| seconds > BACKLOG_S_MIN);
         if self.need.acks != "1" || !is_behind {
             return None;
         }
         let commit_s = seconds(repeat.committed.percentiles_ns.get("p50")).unwrap_or(0.0);
         Some(match cell.differs_in("followers") || commit_s > 2.0 * BACKLOG_S_MIN {
-            true => Finding::fails("the followers fell behind, and consumers with them")
-                .advising(LESS_LOAD),
+            true => Finding::fails("the followers fell behind, and consumers with them"),
             false => Finding::inconclusive("the followers were not seen to keep up")
                 .advising(self.longer(2.0)),
         })
@@ -128,28 +178,39 @@ impl Run<'_> {
 
     /// The page cache takes more than the disk for as long as memory lasts.
     fn write_back(&self) -> Option<Finding> {
-        let left_s =
-            self.record.need_write_back_s.filter(|_| self.cell.factors.durability == MODES[0])?;
+        let left_s = self
+            .record
+            .need_write_back_s
+            .filter(|_| self.cell.factors.durability == DurabilityMode::PageCache.name())?;
         // The active segments are dirty in any case. A disk that just keeps up takes as long to
         // write them as they took to fill.
-        let active_bytes = self.segment_bytes as f64 * f64::from(self.cell.factors.partitions);
-        let usual_s = (active_bytes / self.need.bytes_per_s).min(self.planned_s) + BACKLOG_S_MIN;
+        let active_bytes =
+            self.rolls.segment_bytes as f64 * f64::from(self.cell.factors.partitions);
+        let load_s = self.planned_s + warm_up_s(self.planned_s);
+        let usual_s = (active_bytes / self.need.bytes_per_s).min(load_s) + BACKLOG_S_MIN;
         let is_beyond = self.need.bytes_per_s > self.record.drive.fastest_bytes_per_s();
         if left_s > usual_s + WRITE_BACK_SHARE_MAX * self.planned_s {
             let reason = format!("its write-back ended {} s after the load", number(left_s));
-            return Some(Finding::fails(reason).advising(LESS_LOAD));
+            return Some(Finding::fails(reason));
         }
-        let on_disk = self.cell.storage.as_ref().and_then(|it| it.device_bytes_per_replicated_byte);
+        let on_disk =
+            self.cell.storage.as_ref().and_then(|storage| storage.device_bytes_per_replicated_byte);
         let reason = "the page cache took more than the disk was seen to write";
-        match (is_beyond, on_disk.is_some_and(|it| it < ON_DISK_SHARE_MIN)) {
-            (true, true) => Some(Finding::fails(reason).advising(LESS_LOAD)),
+        match (is_beyond, on_disk.is_some_and(|share| share < ON_DISK_SHARE_MIN)) {
+            (true, true) => Some(Finding::fails(reason)),
             (false, false) => None,
-            _ => Some(Finding::inconclusive(reason).advising("--set retention_bytes=-1")),
+            (true, false) => Some(Finding::inconclusive(reason).advising(self.advice())),
+            (false, true) => {
+                Some(Finding::inconclusive(reason).advising("--set retention_bytes=-1"))
+            }
         }
     }
 
     fn drive(&self) -> Option<Finding> {
-        self.record.drive.slowdown().filter(|it| it.to_bytes_per_s < self.need.bytes_per_s)?;
+        self.record
+            .drive
+            .slowdown()
+            .filter(|slowdown| slowdown.to_bytes_per_s < self.need.bytes_per_s)?;
         Some(
             Finding::inconclusive("the drive later became too slow for it")
                 .advising(self.longer(3.0)),
@@ -167,21 +228,18 @@ impl Run<'_> {
             share => format!("{} % of the records took over {limit_ms} ms", number(100.0 * share)),
         };
         if late.at_least(1.0) > LATE_SHARE_MAX {
-            let cause = self.cause();
-            let has_more_rolls =
-                self.segment_scale().is_some_and(|it| it * late.share() <= LATE_SHARE_MAX);
-            if has_more_rolls
-                && matches!(cause, Some(Cause::RollFlush | Cause::SegmentWait | Cause::Discard))
-            {
-                let reason = format!("{reason}, perhaps only with small segments");
-                return Some(
-                    Finding::inconclusive(reason)
-                        .advising("--set segment_bytes=64MiB and a larger --budget"),
+            let has_more_rolls = self.rolls.scale * late.share() <= LATE_SHARE_MAX
+                && matches!(
+                    self.cause(),
+                    Some(Cause::RollFlush | Cause::SegmentWait | Cause::Discard)
                 );
-            }
-            let advice =
-                cause.map_or("a lower rate, a higher --p99 or another mode", Cause::advice);
-            return Some(Finding::fails(reason).advising(advice));
+            return Some(match has_more_rolls {
+                true => {
+                    Finding::inconclusive(format!("{reason}, perhaps only with small segments"))
+                        .advising(self.more_space())
+                }
+                false => Finding::fails(reason),
+            });
         }
         if !self.tail.records.supports(1.0 - LATE_SHARE_MAX) {
             return Some(
@@ -189,10 +247,27 @@ impl Run<'_> {
                     .advising(self.longer(2.0)),
             );
         }
-        if decides(1.0) {
+        let unseen = self.rolls.unseen_late_share(limit_ms);
+        if late.at_most(1.0) + unseen <= LATE_SHARE_MAX {
             return Some(Finding::holds(reason));
         }
+        let for_rolls = self.rolls.sufficient_run_s() / self.planned_s;
+        if decides(1.0) {
+            let reason = format!(
+                "{reason}, but segment rolls may make {} % more late",
+                number(100.0 * unseen)
+            );
+            return Some(Finding::inconclusive(reason).advising(match self.rolls.is_shrunken() {
+                true => self.more_space(),
+                false => self.longer(for_rolls.max(2.0)),
+            }));
+        }
         let scale = LONGER.into_iter().find(|scale| decides(*scale)).unwrap_or(f64::INFINITY);
+        let scale = if late.share() + unseen > LATE_SHARE_MAX && unseen > late.share() {
+            scale.max(for_rolls)
+        } else {
+            scale
+        };
         Some(
             Finding::inconclusive(format!("{reason}, in too few stalls to be sure"))
                 .advising(self.longer(scale)),
@@ -205,20 +280,53 @@ impl Run<'_> {
         if self.repeat.acknowledged.min_ns.is_some_and(|ns| !self.need.allows(ns as f64 / 1e6)) {
             return None;
         }
-        if self.cell.differs_in("driver") || self.cause() == Some(Cause::Driver) {
+        let (bottleneck, seen) = (self.bottleneck()?, &self.repeat.contamination);
+        let is_driver_late = self.cell.differs_in("driver") || self.cause() == Some(Cause::Driver);
+        if is_driver_late && bottleneck != Bottleneck::Bandwidth {
             let finding = Finding::inconclusive("the load generator itself was late");
             return Some(finding.advising("more --driver-threads, or brokers on other --hosts"));
         }
-        (disturbance(&self.repeat.contamination, true) > 1.0).then(|| {
-            Finding::inconclusive("it fell short while other processes used the machine")
-                .advising("stop them and repeat")
-        })
+        // Other processes excuse only the waits that they can have caused.
+        let (by_cpu, by_writes) = match bottleneck {
+            Bottleneck::UsualLatency(Some(Wait::Distance | Wait::Linger))
+            | Bottleneck::Stalls(Cause::BrokerStopped | Cause::FileSystemFrozen) => (false, false),
+            Bottleneck::Stalls(Cause::CpuContention | Cause::CpuQuota | Cause::BrokerBusy) => {
+                (true, false)
+            }
+            Bottleneck::Backlog(_) => (true, true),
+            Bottleneck::UsualLatency(_) | Bottleneck::Stalls(Cause::Unknown) => {
+                (self.may_have_waited_for_cpu(), true)
+            }
+            Bottleneck::Bandwidth | Bottleneck::Stalls(_) => (false, true),
+        };
+        ((by_cpu && OTHER_CPU.level(seen) > 1.0) || (by_writes && OTHER_WRITES.level(seen) > 1.0))
+            .then(|| {
+                Finding::inconclusive("it fell short while other processes used the machine")
+                    .advising("stop them and repeat")
+            })
+    }
+
+    /// Late wake-ups also lengthen a wait for the disk. Two controls rule that out: a timer that was
+    /// never late enough, and a drive whose syncs alone exceed the limit.
+    fn may_have_waited_for_cpu(&self) -> bool {
+        let Some(limit_ms) = self.need.p99_ms.filter(|_| self.wait == Some(Wait::Disk)) else {
+            return true;
+        };
+        let delay_ms = WAKE_UPS_PER_WRITE * LATE_TIMER.amount(&self.repeat.contamination) / 1e3;
+        // A record waits for the sync in progress, and then for its own.
+        self.record.drive.sync_ms().is_none_or(|ms| 2.0 * ms <= limit_ms)
+            && self.tail.records.share_above(limit_ms + delay_ms) <= LATE_SHARE_MAX
+    }
+
+    fn more_space(&self) -> String {
+        let logs = REPLICAS * self.cell.factors.partitions * self.need.durability.len() as u32;
+        let bytes = segments::free_bytes_needed(self.record, logs);
+        format!("a volume with {} GB free, for segments of full size", (bytes / 1e9).ceil())
     }
 
     fn longer(&self, scale: f64) -> String {
-        match budget::for_verdict(self.need, scale * self.planned_s) {
-            Some(budget) => format!("--budget {budget}"),
-            None => "a wider margin: no budget decides a load so close to its limit".to_owned(),
-        }
+        budget::flags_for_run(self.record, self.need, scale * self.planned_s).unwrap_or_else(|| {
+            "a wider margin: no budget decides a load so close to its limit".to_owned()
+        })
     }
 }

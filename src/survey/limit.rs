@@ -1,7 +1,13 @@
 //! Names what limited a cell that ran flat out, from what was observed during it.
+//!
+//! The bounds are fitted on throttled disks and starved processes. `make calibrate` checks them.
 
+use serde::Deserialize;
+
+use super::slices::OTHER_CPU;
 use crate::measure::stage::Stage;
 use crate::results::schema::{Cell, Repeat};
+use crate::types::DurabilityMode;
 use crate::types::cold::ColdSort;
 
 /// A thread or the CPUs count as saturated from this share on.
@@ -40,7 +46,16 @@ impl Limit {
     }
 }
 
-/// Of one round; `None` where it could not be observed.
+/// The figures of a node's `process` in a result that bear on the limit.
+#[derive(Debug, Deserialize)]
+struct Process {
+    measured_cpus: Option<f64>,
+    host_cpu_share: Option<f64>,
+    machine_busy_share: Option<f64>,
+    busiest_thread_runnable: Option<f64>,
+}
+
+/// What one round showed; `None` where it could not be observed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Evidence {
     pub(super) is_synced: bool,
@@ -48,7 +63,7 @@ pub(super) struct Evidence {
     pub(super) is_memory: bool,
     /// Acknowledged bytes over what the disk writes alone.
     pub(super) of_disk: Option<f64>,
-    /// Of the page cache: the share of the time that went to write-back after the load had ended.
+    /// The share of a page-cache run that went to write-back after the load had ended.
     pub(super) writing_back: Option<f64>,
     /// Share of the time that the busiest thread ran or waited for a CPU.
     pub(super) broker_thread: Option<f64>,
@@ -58,6 +73,8 @@ pub(super) struct Evidence {
     /// Shares of all CPUs; if apart, what the run used of the busiest machine of each.
     pub(super) broker_cpus: Option<f64>,
     pub(super) driver_cpus: Option<f64>,
+    /// The share of a single machine's CPUs that the run took, with the kernel threads that did its I/O.
+    pub(super) machine_cpus: Option<f64>,
     /// Share of a follower's fetch cycle spent writing and syncing, over all rounds.
     pub(super) syncing: Option<f64>,
     /// Over hosts: the share of that cycle, or of a produce request if larger, spent in transit.
@@ -71,28 +88,38 @@ impl Evidence {
         cpus: Option<f64>,
         of_disk: Option<f64>,
     ) -> Evidence {
-        let over = |name: &str, key: &str, combine: fn(f64, f64) -> f64| {
-            let nodes = repeat.nodes.iter().filter(|node| node.name.starts_with(name));
-            nodes.filter_map(|node| node.process[key].as_f64()).reduce(combine)
-        };
-        let of_host = |name: &str| over(name, "host_cpu_share", f64::max);
+        let over =
+            |name: &str, figure: fn(Process) -> Option<f64>, combine: fn(f64, f64) -> f64| {
+                let nodes = repeat.nodes.iter().filter(|node| node.name.starts_with(name));
+                nodes
+                    .filter_map(|node| figure(Process::deserialize(&node.process).ok()?))
+                    .reduce(combine)
+            };
+        let of_host = |name: &str| over(name, |process| process.host_cpu_share, f64::max);
         let share = |name: &str| {
-            of_host(name).or_else(|| Some(over(name, "measured_cpus", |a, b| a + b)? / cpus?))
+            of_host(name).or_else(|| {
+                Some(over(name, |process| process.measured_cpus, |a, b| a + b)? / cpus?)
+            })
         };
-        let stage = |name: &str| cell.stages.iter().find(|it| it.name == name)?.latency.mean_ns;
-        let others = ["follower_fetch_transfer", "follower_append", "acknowledge_transfer"];
+        let stage = |stage: Stage| {
+            cell.stages.iter().find(|known| known.name == stage.name())?.latency.mean_ns
+        };
+        let others = [Stage::FetchTransfer, Stage::FollowerAppend, Stage::AcknowledgeTransfer];
         let others: f64 = others.into_iter().filter_map(stage).sum();
+        let foreign = OTHER_CPU.amount(&repeat.contamination) / 100.0;
         Evidence {
-            is_synced: cell.factors.durability != "page-cache",
+            is_synced: cell.factors.durability != DurabilityMode::PageCache.name(),
             is_memory: false,
             of_disk,
             writing_back: None,
-            broker_thread: over("broker", "busiest_thread_runnable", f64::max),
-            driver_thread: over("driver", "busiest_thread_runnable", f64::max),
+            broker_thread: over("broker", |process| process.busiest_thread_runnable, f64::max),
+            driver_thread: over("driver", |process| process.busiest_thread_runnable, f64::max),
             is_apart: of_host("driver").is_some(),
             broker_cpus: share("broker"),
             driver_cpus: share("driver"),
-            syncing: stage("follower_sync").map(|sync| sync / (sync + others)),
+            machine_cpus: over("broker", |process| process.machine_busy_share, f64::max)
+                .map(|busy| busy - foreign),
+            syncing: stage(Stage::FollowerSync).map(|sync| sync / (sync + others)),
             in_transit: in_transit(stage).filter(|_| !cell.links.is_empty()),
         }
     }
@@ -116,6 +143,7 @@ impl Evidence {
             (true, false) => Limit::BrokerCpu,
             (false, true) => Limit::Driver,
             _ if !self.is_memory && reaches(self.of_disk, DISK_BOUND) => Limit::Disk,
+            _ if reaches(self.machine_cpus, SATURATED) => larger_user,
             // A starved thread also makes transfers and syncs look slow.
             _ if self.broker_thread.is_none() => Limit::Unclear,
             _ if reaches(self.in_transit, NETWORK_BOUND) => Limit::Network,
@@ -127,8 +155,8 @@ impl Evidence {
 }
 
 /// Computes [`Evidence::in_transit`] from the stages' means.
-fn in_transit(mean_ns: impl Fn(&str) -> Option<f64>) -> Option<f64> {
-    let sum = |stages: &[Stage]| stages.iter().filter_map(|it| mean_ns(it.name())).sum::<f64>();
+fn in_transit(mean_ns: impl Fn(Stage) -> Option<f64>) -> Option<f64> {
+    let sum = |stages: &[Stage]| stages.iter().filter_map(|stage| mean_ns(*stage)).sum::<f64>();
     let fetching = sum(&[Stage::FetchTransfer, Stage::AcknowledgeTransfer]);
     let cycle =
         fetching + sum(&[Stage::FollowerAppend, Stage::FollowerSync, Stage::EventLoopStall]);
@@ -172,7 +200,7 @@ mod tests {
                 is_synced: true,
                 broker_thread: Some(broker_thread),
                 syncing: Some(sync / (sync + transfer)),
-                in_transit: in_transit(|stage| match stage {
+                in_transit: in_transit(|stage| match stage.name() {
                     "schedule_lag" => Some(9_000.0),
                     "send" => Some(send),
                     "follower_fetch_transfer" => Some(transfer),

@@ -3,15 +3,18 @@
 //!
 //! [`plan`] sizes the load, [`workloads`] writes it as TOML, [`budget`] sets the length of the
 //! unbroken runs and [`schedule`] fills the rest with rounds. [`run`] measures and [`stored`] saves;
-//! only these two do I/O. [`questions`] turns results into a [`summary`]. Medians are an
-//! [`estimate`] of the undisturbed [`slices`]; a [`tail`], a throughput with its [`limit`] and the
-//! [`judge`]'s verdict on a [`need`] come from unbroken runs. [`screen`], [`page`] and [`compare`]
-//! format summaries.
+//! only these two do I/O. [`findings`] computes every [`figure`] once. Medians are an [`estimate`] of
+//! the undisturbed [`slices`]; a [`tail`], a throughput with its [`limit`] and the [`judge`]'s verdict
+//! on a [`need`] come from unbroken runs. [`questions`] arranges the findings in the tables of a
+//! [`summary`], and [`screen`], [`page`] and [`compare`] format both.
 
+mod bottleneck;
 mod budget;
 pub(crate) mod compare;
 mod drive;
 mod estimate;
+mod figure;
+mod findings;
 mod judge;
 mod limit;
 pub(crate) mod need;
@@ -21,10 +24,12 @@ pub(crate) mod plan;
 mod pool;
 pub(crate) mod questions;
 mod results;
+mod rolls;
 pub(crate) mod run;
 pub(crate) mod schedule;
 pub(crate) mod screen;
 mod search;
+mod segments;
 pub(crate) mod settings;
 mod slices;
 pub(crate) mod stored;

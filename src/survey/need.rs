@@ -13,7 +13,7 @@ const UNBATCHED_PER_S_MAX: u64 = 2_000;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Need {
-    /// Of record values, each counted once.
+    /// It counts the value of each record once.
     pub(crate) bytes_per_s: f64,
     pub(crate) p99_ms: Option<f64>,
     pub(crate) partitions: Option<u32>,
@@ -26,7 +26,7 @@ pub(crate) struct Need {
     pub(crate) durability: Vec<String>,
 }
 
-/// From best to worst.
+/// Outcomes are ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Outcome {
@@ -94,6 +94,6 @@ impl Need {
     }
 
     pub(super) fn is_decided_by(&self, mode: &str) -> bool {
-        self.durability.iter().any(|it| it == mode)
+        self.durability.iter().any(|name| name == mode)
     }
 }

@@ -11,7 +11,7 @@ use crate::results::measured::Measured;
 
 /// The shortest pause. A leader drops a follower within 1.5 times the lag limit.
 pub(crate) const AWAY_MIN: Duration = Duration::from_millis(200);
-/// From the start of the measured part to the first pause.
+/// The time from the start of the measured part to the first pause.
 pub(super) const LEAD_MS: u16 = 30;
 const POINTS: u64 = 150;
 
@@ -32,7 +32,7 @@ impl Outage {
         Outage { lag_ms: 80 * scale, away_ms, period_ms: away_ms + 120 * scale }
     }
 
-    /// Of a survey that did not store its own.
+    /// The outage of a survey that did not store its own.
     pub(super) fn implied(plan: &Plan) -> Outage {
         let outage = Outage::new(plan, AWAY_MIN, Duration::ZERO);
         Outage { period_ms: outage.away_ms * 5 / 2, ..outage }

@@ -5,12 +5,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::budget::Budget;
-use super::schedule::Step;
 
 pub(super) const REPLICAS: u32 = 3;
 /// Rates in a plan count records of this size.
 pub(super) const RECORD_BYTES: f64 = 1024.0;
-/// Per replica. Below it, windows are smaller and timeouts longer.
+/// Below this speed per replica, windows are smaller and timeouts longer.
 const SLOW_DISK_BYTES_PER_S: f64 = 25e6;
 /// Roughly the most that one shard copies into the page cache.
 const SHARD_BYTES_PER_S: f64 = 1e9;
@@ -29,13 +28,11 @@ const LIGHT_PER_S: u32 = 2_000;
 /// A record that three replicas sync can cost 0.7 ms of CPU time. At a higher rate requests queue for
 /// a CPU, and the load is no longer light.
 const LIGHT_PER_CPU_S: f64 = 500.0;
-/// Segments that each log is to fill in an unbroken run, so that half of it runs with retention.
-const SEGMENTS_PER_RUN: f64 = 6.0;
 /// The brokers' default.
-pub(super) const SEGMENT_MIB_MAX: u16 = 64;
+pub(super) const DEFAULT_SEGMENT_MIB: u16 = 64;
 /// Slices differ from each other far more than their halves do, so many short ones say most.
 const SLICE_MS_MIN: u16 = 100;
-/// Of the lesser of what the CPUs and the disk can do alone.
+/// The guessed throughput, as a share of what the CPUs or the disk can do alone. It only sizes runs.
 const PEAK_SHARE: f64 = 0.7;
 
 /// What a plan depends on.
@@ -43,16 +40,16 @@ const PEAK_SHARE: f64 = 0.7;
 pub(super) struct Host {
     /// Physical cores that this process may use.
     pub(super) cores: u32,
-    /// Those of them that are not the efficiency cores of a hybrid CPU.
+    /// The cores that are not the efficiency cores of a hybrid CPU.
     pub(super) fast_cores: u32,
     /// Whether some are isolated, where only pinning spreads the threads.
     pub(super) has_isolated: bool,
     /// Logical CPUs, or fewer under a quota.
     pub(super) cpus: f64,
     pub(super) memory_bytes: u64,
-    /// In the fullest data directory.
+    /// The free space in the fullest data directory.
     pub(super) free_bytes: u64,
-    /// Per replica.
+    /// What the disk writes for each replica.
     pub(super) disk_bytes_per_s: f64,
     /// Small synced appends per replica, one at a time.
     pub(super) syncs_per_s: f64,
@@ -65,8 +62,6 @@ pub(super) struct Host {
 pub(crate) struct Sizes {
     pub(crate) shards: Option<u8>,
     pub(crate) driver_threads: Option<u8>,
-    /// Those of a need.
-    pub(crate) partitions: Option<u32>,
 }
 
 /// Everything that the workloads are generated from. Surveys with equal plans can be compared.
@@ -81,8 +76,8 @@ pub(crate) struct Plan {
     /// Measured time of a slice of latency.
     #[serde(default = "slice_ms_min")]
     pub(super) slice_ms: u16,
-    /// Of the runs at full speed.
-    #[serde(default = "segment_mib_max")]
+    /// The default segment size. Earlier releases chose a smaller one for the runs at full speed.
+    #[serde(default = "default_segment_mib")]
     pub(super) segment_mib: u16,
     /// The most that is offered to the page cache; `None` for full windows.
     pub(super) page_cache_per_s: Option<u32>,
@@ -101,8 +96,8 @@ fn light_per_s_max() -> u32 {
     LIGHT_PER_S
 }
 
-fn segment_mib_max() -> u16 {
-    SEGMENT_MIB_MAX
+fn default_segment_mib() -> u16 {
+    DEFAULT_SEGMENT_MIB
 }
 
 impl Host {
@@ -126,8 +121,7 @@ impl Host {
 }
 
 impl Plan {
-    /// Plans a survey of so many durability `modes`.
-    pub(super) fn new(host: &Host, budget: &Budget, sizes: Sizes, modes: usize) -> Plan {
+    pub(super) fn new(host: &Host, budget: &Budget, sizes: Sizes) -> Plan {
         let cores = host.cores.min(host.cpus as u32).max(1);
         // A driver thread takes two cores with its consumer, and two are for the controller and the
         // kernel. The shards get the rest, except efficiency cores.
@@ -145,10 +139,6 @@ impl Plan {
             SLICE_WAITS * 1e3 * host.round_trip.as_secs_f64().max(1.0 / host.syncs_per_s);
         let slice_scale = (minutes / 10.0).max(waits_ms / f64::from(SLICE_MS_MIN));
         let slow_disk = host.disk_bytes_per_s < SLOW_DISK_BYTES_PER_S;
-        let partitions = sizes.partitions.unwrap_or(REPLICAS * u32::from(shards));
-        let peak = host.peak(shards);
-        let peak_s =
-            budget.run_s(Step::Throughput, modes, f64::from(REPLICAS) * peak).unwrap_or(1.0);
         let has_own_cores = cores >= 8 && cores == host.cores && u32::from(shards) <= spare;
         Plan {
             shards,
@@ -158,7 +148,7 @@ impl Plan {
             cell_ms: (cell_s * 10.0).round() as u16 * 100,
             slice_ms: SLICE_MS_MIN
                 * slice_scale.clamp(if slow_disk { 3.0 } else { 1.0 }, 10.0) as u16,
-            segment_mib: segment_mib(peak * peak_s / f64::from(partitions)).max(2),
+            segment_mib: DEFAULT_SEGMENT_MIB,
             page_cache_per_s: (host.absorbed(shards) > bearable)
                 .then(|| two_digits(bearable / RECORD_BYTES)),
             light_per_s_max: host.light_per_s(),
@@ -170,8 +160,8 @@ impl Plan {
     /// The runs at full speed keep their own sizes unless the drives are alike.
     pub(super) fn with_loads_of(self, earlier: Plan, speedup: Option<f64>) -> Plan {
         let Plan { slow_disk, segment_mib, page_cache_per_s, .. } = self;
-        match speedup.is_some_and(|it| it.max(1.0 / it) <= SIMILAR_SPEED) {
-            true => earlier,
+        match speedup.is_some_and(|factor| factor.max(1.0 / factor) <= SIMILAR_SPEED) {
+            true => Plan { segment_mib, ..earlier },
             false => Plan { slow_disk, segment_mib, page_cache_per_s, ..earlier },
         }
     }
@@ -207,12 +197,6 @@ impl Plan {
     pub(super) fn partitions_rate(&self) -> u32 {
         (self.half_rate() / 5).clamp(1, LIGHT_PER_S) * u32::from(self.shards)
     }
-}
-
-/// The default segment size, or a smaller one if a log that gets `log_bytes` in a run would
-/// otherwise not roll often enough.
-pub(super) fn segment_mib(log_bytes: f64) -> u16 {
-    1 << ((log_bytes / SEGMENTS_PER_RUN) as u64 >> 20).clamp(1, SEGMENT_MIB_MAX.into()).ilog2()
 }
 
 /// Rounded down to two significant digits; at least 1.

@@ -10,8 +10,8 @@ use crate::statistics::bootstrap;
 
 /// A percentile needs so many batches beyond it.
 const BEYOND_MIN: f64 = 10.0;
-/// Stands for a record that was never acknowledged: the driver waits at least so long for one.
-const MISSING_NS: u64 = 5_000_000_000;
+/// Ranks a record that was never acknowledged behind all others.
+const MISSING_NS: u64 = u64::MAX;
 
 pub(super) struct Pool {
     /// Latency, slice and records, the slowest first.
@@ -28,7 +28,7 @@ impl Pool {
         for (index, slice) in slices.into_iter().enumerate() {
             let stored = slice.latency.histogram_v2_deflate_base64.as_deref();
             let histogram = stored.and_then(|text| LatencyHistogram::from_base64(text).ok());
-            let mut buckets = histogram.map(|it| it.buckets()).unwrap_or_default();
+            let mut buckets = histogram.map(|histogram| histogram.buckets()).unwrap_or_default();
             buckets.push((MISSING_NS, slice.missing_records));
             pool.totals.push(buckets.iter().map(|(_, records)| records).sum());
             pool.buckets.extend(buckets.into_iter().map(|(ns, records)| (ns, index, records)));
@@ -62,6 +62,13 @@ impl Pool {
         (1.0 - quantile) * self.batches as f64 >= BEYOND_MIN - 1e-6
     }
 
+    /// Whether the quantile falls among the records that were never acknowledged.
+    pub(super) fn is_unanswered_at(&self, quantile: f64) -> bool {
+        self.missing_share() > 1.0 - quantile
+    }
+
+    /// Where it is [unanswered](Pool::is_unanswered_at), the slowest acknowledged record gives a lower
+    /// bound.
     pub(super) fn quantile_ms(&self, quantile: f64) -> Option<f64> {
         self.weighted_ms(quantile, &vec![1; self.totals.len()])
     }
@@ -71,20 +78,20 @@ impl Pool {
         let all: u64 = self.totals.iter().zip(weights).map(|(total, weight)| total * weight).sum();
         let allowed = ((1.0 - quantile) * all as f64 + 1e-6) as u64;
         let mut slower = 0;
-        let (ns, ..) = self.buckets.iter().find(|(_, slice, records)| {
+        let (ns, ..) = self.buckets.iter().find(|(ns, slice, records)| {
             slower += records * weights[*slice];
-            slower > allowed
+            slower > allowed && *ns != MISSING_NS
         })?;
         Some(*ns as f64 / 1e6)
     }
 
-    /// In ms. As in [`Estimate::of`], the range is for another survey's figure.
+    /// The quantile in ms. As in [`Estimate::of`], the range is for another survey's figure.
     pub(super) fn estimate(&self, quantile: f64) -> Option<Estimate> {
-        let median = self.quantile_ms(quantile).filter(|_| self.supports(quantile))?;
+        let value = self.quantile_ms(quantile).filter(|_| self.supports(quantile))?;
         let rounds = self.totals.len();
-        let figure = |weights: &[u64]| self.weighted_ms(quantile, weights).unwrap_or(median);
+        let figure = |weights: &[u64]| self.weighted_ms(quantile, weights).unwrap_or(value);
         let (low, high) = bootstrap::prediction_interval(rounds, &figure);
-        let range = (rounds >= ROUNDS_MIN).then_some((low.min(median), high.max(median)));
-        Some(Estimate { median, range, rounds })
+        let range = (rounds >= ROUNDS_MIN).then_some((low.min(value), high.max(value)));
+        Some(Estimate { value, range, rounds })
     }
 }

@@ -46,7 +46,7 @@ pub(crate) enum Step {
     Rebuild,
 }
 
-/// Of one repeat of a step, or of all so far.
+/// What one repeat of a step takes, or all so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Cost {
     pub(super) seconds: f64,
@@ -172,12 +172,12 @@ impl Step {
 #[derive(Debug)]
 struct Account {
     step: Step,
-    /// Of the time.
+    /// Its share of the rounds' time.
     share: f64,
     units_min: u32,
     units: u32,
     spent: Cost,
-    /// Of one repeat, until there has been one.
+    /// The expected cost of one repeat, until there has been one.
     guess: Cost,
 }
 
@@ -202,7 +202,7 @@ pub(super) struct Schedule {
     accounts: Vec<Account>,
     allowed: Cost,
     round_s: f64,
-    /// From 1.
+    /// Rounds count from 1.
     round: usize,
     turn: usize,
 }
@@ -246,18 +246,18 @@ impl Schedule {
     /// The next step that can end within `left`, and its round.
     pub(super) fn next(&mut self, left: Duration) -> Option<(usize, Step)> {
         let level = self.level();
-        let written: f64 = self.accounts.iter().map(|it| it.spent.bytes).sum();
+        let written: f64 = self.accounts.iter().map(|account| account.spent.bytes).sum();
         let bytes_left = self.allowed.bytes - written;
-        let fits = |it: &Account| {
-            let unit = it.unit();
-            let is_owed = it.units < it.units_min;
-            let has_share = it.share > 0.0 && it.spent.bytes + unit.bytes <= level;
+        let fits = |account: &Account| {
+            let unit = account.unit();
+            let is_owed = account.units < account.units_min;
+            let has_share = account.share > 0.0 && account.spent.bytes + unit.bytes <= level;
             (is_owed || has_share)
-                && it.units < UNITS_MAX
+                && account.units < UNITS_MAX
                 && unit.seconds <= left.as_secs_f64()
                 && unit.bytes <= bytes_left
         };
-        self.accounts.iter().find(|it| fits(it))?;
+        self.accounts.iter().find(|account| fits(account))?;
         loop {
             let it = &self.accounts[self.turn];
             let due_s = it.share * self.round_s * self.round as f64;
@@ -272,7 +272,7 @@ impl Schedule {
     }
 
     pub(super) fn record(&mut self, step: Step, cost: Cost) {
-        for it in self.accounts.iter_mut().filter(|it| it.step == step) {
+        for it in self.accounts.iter_mut().filter(|account| account.step == step) {
             it.units += 1;
             it.spent = it.spent.plus(cost);
         }
@@ -280,27 +280,34 @@ impl Schedule {
 
     /// What the next repeat of `step` is expected to cost.
     pub(super) fn unit(&self, step: Step) -> Cost {
-        self.accounts.iter().find(|it| it.step == step).map(Account::unit).unwrap_or_default()
+        self.accounts
+            .iter()
+            .find(|account| account.step == step)
+            .map(Account::unit)
+            .unwrap_or_default()
     }
 
     /// Drops a step that has nothing left to measure.
     pub(super) fn end(&mut self, step: Step) {
-        for it in self.accounts.iter_mut().filter(|it| it.step == step) {
+        for it in self.accounts.iter_mut().filter(|account| account.step == step) {
             (it.share, it.units_min) = (0.0, 0);
         }
     }
 
     pub(super) fn revise(&mut self, guess: impl Fn(Step) -> Cost) {
-        self.accounts.iter_mut().for_each(|it| it.guess = guess(it.step));
+        self.accounts.iter_mut().for_each(|account| account.guess = guess(account.step));
     }
 
     pub(super) fn steps(&self) -> impl Iterator<Item = Step> {
-        self.accounts.iter().map(|it| it.step)
+        self.accounts.iter().map(|account| account.step)
     }
 
     /// The steps that have not had the repeat that they are owed.
     pub(super) fn missed(&self) -> impl Iterator<Item = Step> {
-        self.accounts.iter().filter(|it| it.units < it.units_min).map(|it| it.step)
+        self.accounts
+            .iter()
+            .filter(|account| account.units < account.units_min)
+            .map(|account| account.step)
     }
 
     pub(super) fn is_short_of_bytes(&self) -> bool {
@@ -309,7 +316,7 @@ impl Schedule {
 
     /// What all repeats of `step` will cost, if it is part of the rounds.
     pub(super) fn expected(&self, step: Step) -> Option<Cost> {
-        let it = self.accounts.iter().find(|it| it.step == step)?;
+        let it = self.accounts.iter().find(|account| account.step == step)?;
         let bytes =
             it.wanted_bytes(self.allowed.seconds).min(self.level()).max(it.wanted_bytes(0.0));
         Some(Cost { seconds: it.unit().seconds * bytes / it.unit().bytes, bytes })
@@ -317,26 +324,28 @@ impl Schedule {
 
     /// What all rounds will write.
     pub(super) fn expected_bytes(&self) -> f64 {
-        let wanted = self.accounts.iter().map(|it| it.wanted_bytes(self.allowed.seconds));
+        let wanted = self.accounts.iter().map(|account| account.wanted_bytes(self.allowed.seconds));
         wanted.sum::<f64>().min(self.allowed.bytes)
     }
 
     /// What the slices of one round write, which stays on the disk until the round ends.
     pub(super) fn round_bytes(&self) -> f64 {
-        let slices = self.accounts.iter().filter(|it| it.step != Step::Throughput);
-        slices.map(|it| it.wanted_bytes(self.round_s)).sum()
+        let slices = self.accounts.iter().filter(|account| account.step != Step::Throughput);
+        slices.map(|account| account.wanted_bytes(self.round_s)).sum()
     }
 
-    /// What they write if every step runs as seldom as it can.
-    pub(super) fn least_bytes(&self) -> f64 {
-        self.accounts.iter().map(|it| it.wanted_bytes(0.0)).sum()
+    /// By how much the rounds exceed what they may write, even if every step runs as seldom as it can.
+    pub(super) fn missing_bytes(&self) -> f64 {
+        self.accounts.iter().map(|account| account.wanted_bytes(0.0)).sum::<f64>()
+            - self.allowed.bytes
     }
 
     /// The most that one step may write. Those that write little keep all they want, and the others
     /// divide the rest equally.
     fn level(&self) -> f64 {
-        let mut wanted =
-            Vec::from_iter(self.accounts.iter().map(|it| it.wanted_bytes(self.allowed.seconds)));
+        let mut wanted = Vec::from_iter(
+            self.accounts.iter().map(|account| account.wanted_bytes(self.allowed.seconds)),
+        );
         wanted.sort_by(f64::total_cmp);
         let mut left = self.allowed.bytes;
         for (index, bytes) in wanted.iter().enumerate() {

@@ -39,7 +39,9 @@ fn has_headroom(rate_per_s: f64, peak_per_s: f64) -> bool {
 }
 
 fn achieved_share(slices: &[&Slice]) -> Option<Estimate> {
-    Estimate::of(&Vec::from_iter(slices.iter().map(|it| Some(it.achieved_per_s / it.rate_per_s))))
+    Estimate::of(&Vec::from_iter(
+        slices.iter().map(|slice| Some(slice.achieved_per_s / slice.rate_per_s)),
+    ))
 }
 
 /// The slices of one mode by rate, on rungs above and below the need, which is rung 0.
@@ -78,8 +80,9 @@ impl<'a> Ladder<'a> {
             let kept = Vec::from_iter(undisturbed(&all).into_iter().flatten());
             let rate_per_s = need.rate(number) as f64;
             let keeps_up = achieved_share(&kept)
-                .is_some_and(|share| carries(share.median, rate_per_s, peak_per_s));
-            let p99_ms = Pool::of(kept.iter().copied()).quantile_ms(0.99);
+                .is_some_and(|share| carries(share.value, rate_per_s, peak_per_s));
+            let records = Pool::of(kept.iter().copied());
+            let p99_ms = records.quantile_ms(0.99).filter(|_| !records.is_unanswered_at(0.99));
             let rung = Rung {
                 rate_per_s,
                 slices: kept.into_iter().cloned().collect(),
@@ -92,7 +95,7 @@ impl<'a> Ladder<'a> {
         let rungs: BTreeMap<i32, Rung> = by_rung.into_iter().map(rung).cold_collect();
         let top = need.rung(peak_per_s.max(1.0)).floor() as i32;
         // The need has the longest run, so its side decides.
-        let (floor, ceiling) = match rungs.get(&0).is_some_and(|it| it.passes) && top >= 0 {
+        let (floor, ceiling) = match rungs.get(&0).is_some_and(|rung| rung.passes) && top >= 0 {
             true => (-1, top + 1),
             false => (top.min(0) - RUNGS_BELOW - 1, top.min(0) + 1),
         };
@@ -102,7 +105,7 @@ impl<'a> Ladder<'a> {
     /// The highest rung that passed, and the next one above it that was tried.
     fn bracket(&self) -> (i32, i32) {
         let mut searched = self.rungs.range(self.floor + 1..self.ceiling);
-        let low = searched.clone().rfind(|(_, it)| it.passes).map_or(self.floor, |(at, _)| *at);
+        let low = searched.clone().rfind(|(_, rung)| rung.passes).map_or(self.floor, |(at, _)| *at);
         (low, searched.find(|(at, _)| **at > low).map_or(self.ceiling, |(at, _)| *at))
     }
 
@@ -113,14 +116,17 @@ impl<'a> Ladder<'a> {
             return Some(self.need.rate(low.midpoint(high)));
         }
         let ends = [high, low].into_iter().filter(|at| ![0, self.floor, self.ceiling].contains(at));
-        let fewest = ends.min_by_key(|at| self.rungs.get(at).map_or(0, |it| it.trials))?;
+        let fewest = ends.min_by_key(|at| self.rungs.get(at).map_or(0, |rung| rung.trials))?;
         Some(self.need.rate(fewest))
     }
 
     /// The highest rate that passed and the lowest above it that did not.
     pub(super) fn found(&self) -> (Option<&Rung>, Option<&Rung>) {
         let (low, high) = self.bracket();
-        (self.rungs.get(&low).filter(|it| it.passes), self.rungs.get(&high).filter(|it| !it.passes))
+        (
+            self.rungs.get(&low).filter(|rung| rung.passes),
+            self.rungs.get(&high).filter(|rung| !rung.passes),
+        )
     }
 
     /// Whether no rung is left between what passed and what did not.

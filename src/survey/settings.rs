@@ -56,7 +56,7 @@ pub(crate) fn key(typed: &str) -> Result<&'static str, String> {
         Some("threads") => "use --driver-threads".to_owned(),
         _ => format!(
             "the key must be one of {}",
-            Vec::from_iter(settable().map(|it| it.1)).join(", ")
+            Vec::from_iter(settable().map(|entry| entry.1)).join(", ")
         ),
     })
 }

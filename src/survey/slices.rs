@@ -14,7 +14,7 @@ const KEPT_MIN: usize = 3;
 /// What a slice can be disturbed by.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cause {
-    /// In a repeat's `contamination`.
+    /// Its key in a repeat's `contamination`.
     pub(super) key: &'static str,
     pub(super) limit: f64,
     /// The key that names the process.
@@ -38,31 +38,28 @@ pub(super) const THROTTLED: Cause = Cause {
     words: "the control group's CPU quota throttled the processes",
     is_foreign: false,
 };
-pub(super) const CAUSES: [Cause; 5] = [
-    Cause {
-        key: "other_cpu_percent",
-        limit: 10.0,
-        culprit: Some("other_cpu_process"),
-        words: "other processes used over 10 % of the CPUs",
-        is_foreign: true,
-    },
-    Cause {
-        key: "other_write_bytes_per_s",
-        limit: 10e6,
-        culprit: Some("other_write_process"),
-        words: "other processes wrote over 10 MB/s to the disk",
-        is_foreign: true,
-    },
-    STOLEN,
-    THROTTLED,
-    Cause {
-        key: "timer_late_us",
-        limit: 20_000.0,
-        culprit: None,
-        words: "a timer was over 20 ms late",
-        is_foreign: false,
-    },
-];
+pub(super) const OTHER_CPU: Cause = Cause {
+    key: "other_cpu_percent",
+    limit: 10.0,
+    culprit: Some("other_cpu_process"),
+    words: "other processes used over 10 % of the CPUs",
+    is_foreign: true,
+};
+pub(super) const OTHER_WRITES: Cause = Cause {
+    key: "other_write_bytes_per_s",
+    limit: 10e6,
+    culprit: Some("other_write_process"),
+    words: "other processes wrote over 10 MB/s to the disk",
+    is_foreign: true,
+};
+pub(super) const LATE_TIMER: Cause = Cause {
+    key: "timer_late_us",
+    limit: 20_000.0,
+    culprit: None,
+    words: "a timer was over 20 ms late",
+    is_foreign: false,
+};
+pub(super) const CAUSES: [Cause; 5] = [OTHER_CPU, OTHER_WRITES, STOLEN, THROTTLED, LATE_TIMER];
 
 /// A repeat of a cell, a run of the bare writer, or a trial of the search.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -83,8 +80,9 @@ impl Slice {
     /// The repeats of a paced cell; `None` for one that did not run to its end.
     pub(super) fn all(cell: Option<&Cell>) -> Vec<Option<Slice>> {
         let Some(cell) = cell else { return Vec::new() };
-        let slice =
-            |it: &Repeat| (it.status == Status::Complete).then(|| Slice::of_repeat(cell, it));
+        let slice = |repeat: &Repeat| {
+            (repeat.status == Status::Complete).then(|| Slice::of_repeat(cell, repeat))
+        };
         cell.repeats.iter().map(slice).collect()
     }
 
@@ -95,7 +93,11 @@ impl Slice {
             durability: cell.factors.durability.clone(),
             rate_per_s: cell.rate.asked_per_s.unwrap_or(0.0),
             achieved_per_s: repeat.achieved_per_s,
-            missing_records: missing(&repeat.counts),
+            missing_records: match repeat.status {
+                Status::Complete => missing(&repeat.counts),
+                // Nobody waited for the records that were in flight at an interrupt.
+                _ => repeat.counts.failed_records,
+            },
             latency: repeat.acknowledged.clone(),
             slowest_stage: slowest.map(|(name, _)| name.clone()),
             contamination: repeat.contamination.clone(),
@@ -126,9 +128,14 @@ fn missing(counts: &Counts) -> u64 {
 }
 
 impl Cause {
-    /// As a multiple of its limit.
+    /// What was seen of it, in the unit of its key.
+    pub(super) fn amount(&self, contamination: &Value) -> f64 {
+        contamination[self.key].as_f64().unwrap_or(0.0)
+    }
+
+    /// The amount as a multiple of its limit.
     pub(super) fn level(&self, contamination: &Value) -> f64 {
-        contamination[self.key].as_f64().unwrap_or(0.0) / self.limit
+        self.amount(contamination) / self.limit
     }
 
     pub(super) fn applies(&self, is_flat_out: bool) -> bool {
@@ -145,7 +152,7 @@ pub(super) fn disturbance(contamination: &Value, is_flat_out: bool) -> f64 {
 /// Which of a cell's slices count: the undisturbed ones or, if those are too few, the least
 /// disturbed.
 pub(super) fn kept<'a>(all: impl Iterator<Item = &'a Value>, is_flat_out: bool) -> Vec<bool> {
-    let levels = Vec::from_iter(all.map(|it| disturbance(it, is_flat_out)));
+    let levels = Vec::from_iter(all.map(|seen| disturbance(seen, is_flat_out)));
     let mut sorted = levels.clone();
     sorted.sort_by(f64::total_cmp);
     let fewest = (levels.len() / KEPT_MIN).max(KEPT_MIN);
@@ -155,6 +162,7 @@ pub(super) fn kept<'a>(all: impl Iterator<Item = &'a Value>, is_flat_out: bool) 
 
 /// The slices that count, in their places, so that those of one round can be paired.
 pub(super) fn undisturbed(slices: &[Option<Slice>]) -> Vec<Option<&Slice>> {
-    let mut kept = kept(slices.iter().flatten().map(|it| &it.contamination), false).into_iter();
+    let mut kept =
+        kept(slices.iter().flatten().map(|slice| &slice.contamination), false).into_iter();
     slices.iter().map(|slice| slice.as_ref().filter(|_| kept.next() == Some(true))).collect()
 }

@@ -7,13 +7,15 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
+use super::budget::WriteCap;
 use super::drive::Drive;
+use super::findings::verdict::Verdict;
 use super::need::{Finding, Need};
 use super::outage::{Outage, Timeline};
 use super::page;
 use super::plan::{Plan, RECORD_BYTES};
 use super::slices::Slice;
-use super::summary::{Summary, Verdict};
+use super::summary::Summary;
 use super::workloads::Part;
 use crate::config::workload::{PRESET, Preset};
 use crate::results::folder::{self, LoadError, WriteError};
@@ -59,10 +61,10 @@ pub(crate) struct Record {
     /// The bare writer's slices, by the name of the workload that it ran beside.
     #[serde(default)]
     pub(super) bare: BTreeMap<String, Vec<Slice>>,
-    /// Of the search for the highest rate.
+    /// The slices of the search for the highest rate.
     #[serde(default)]
     pub(super) trials: Vec<Slice>,
-    /// By all replicas and probes.
+    /// What all replicas and probes wrote.
     #[serde(default)]
     pub(super) written_bytes: Option<u64>,
     #[serde(default)]
@@ -78,6 +80,9 @@ pub(crate) struct Record {
     /// The verdict, if it was known without running the load.
     #[serde(default)]
     pub(super) foregone: Option<Finding>,
+    /// Set in a survey with a need.
+    #[serde(default)]
+    pub(super) write_cap: Option<WriteCap>,
     /// A verdict from slices is shown as it was stored, since no rule here can judge them.
     #[serde(default, skip_serializing)]
     pub(super) summary: StoredSummary,
@@ -150,13 +155,18 @@ impl Record {
             drive: Drive::default(),
             need_write_back_s: None,
             foregone: None,
+            write_cap: None,
             summary: StoredSummary::default(),
         }
     }
 
     /// Whether the user set `preset=fast`.
     pub(super) fn is_fast(&self) -> bool {
-        self.settings.get(PRESET).is_some_and(|it| it.eq_ignore_ascii_case(Preset::Fast.name()))
+        self.has_setting(PRESET, Preset::Fast.name())
+    }
+
+    pub(super) fn has_setting(&self, key: &str, value: &str) -> bool {
+        self.settings.get(key).is_some_and(|set| set.eq_ignore_ascii_case(value))
     }
 
     pub(super) fn record_bytes(&self) -> u32 {
@@ -174,6 +184,11 @@ impl Record {
     /// What the disks write alone for each replica, without syncs.
     pub(super) fn disk_speed(&self) -> Option<f64> {
         self.drive.bytes_per_s().or_else(|| median(self.disk_bytes_per_s.iter().copied()))
+    }
+
+    /// How many replicas share the drive that limits the cluster.
+    pub(super) fn copies(&self) -> usize {
+        self.drive.copies(self.devices)
     }
 
     pub(super) fn outage(&self) -> Outage {
@@ -251,6 +266,11 @@ impl Survey {
     /// Whether it has neither a result nor a verdict.
     pub(crate) fn is_empty(&self) -> bool {
         self.results.is_empty() && self.record.foregone.is_none()
+    }
+
+    /// Whether the brokers ran on other machines than the driver.
+    pub(super) fn is_on_hosts(&self) -> bool {
+        self.results.first().is_some_and(|result| result.environment["hosts"].is_array())
     }
 
     pub(super) fn result(&self, part: Part) -> Option<&RunResult> {

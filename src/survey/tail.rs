@@ -1,24 +1,19 @@
 //! The tail of an unbroken run: the share of its records over a limit, and how sure that share is.
 //!
-//! Late records come in stalls, so the stalls are the independent events. Their number is taken as
-//! Poisson distributed, and their weighted sum is bounded by Fay and Feuer's gamma interval. Unlike
-//! resampling, that has an answer when there were few stalls or none.
-
-use statrs::distribution::{ContinuousCDF, Gamma};
+//! Late records come in stalls, so the stalls are the independent events.
 
 use super::estimate::Estimate;
 use super::pool::Pool;
 use super::slices::Slice;
 use crate::results::schema::{Cell, Interval, Repeat};
+use crate::statistics::poisson_sum;
 
-/// The chance that the true share lies beyond one of its bounds.
-const ERROR: f64 = 0.05;
 /// The lower bound is also tried without up to so many of the largest stalls.
 const DROPPED_MAX: usize = 3;
 /// The ends of a quantile's range are searched in steps of this factor.
 const STEP: f64 = 1.03;
-/// Every second survey meets a longer stall than this one did. Ranges allow for this factor.
-const UNSEEN_STALL_FACTOR: f64 = 2.0;
+/// A quantile is decided by few stalls if they can change it by this factor.
+const DECIDING_FACTOR: f64 = 2.0;
 /// No workload runs longer, whatever a stored result claims.
 const SECONDS_MAX: u64 = 86_400;
 
@@ -38,9 +33,9 @@ pub(super) struct Late {
 }
 
 impl<'a> Tail<'a> {
-    /// Of the first repeat of a paced cell.
+    /// Takes the first repeat of a paced cell.
     pub(super) fn of(cell: &'a Cell) -> Option<Tail<'a>> {
-        let repeat = cell.repeats.first().filter(|it| it.counts.due_records > 0)?;
+        let repeat = cell.repeats.first().filter(|repeat| repeat.counts.due_records > 0)?;
         let records = Pool::of([&Slice::of_repeat(cell, repeat)]);
         Some(Tail { records, seconds: &repeat.intervals, length_s: repeat.measured_s })
     }
@@ -77,64 +72,69 @@ impl<'a> Tail<'a> {
 
     /// The quantile in ms, with the limits that this run can neither confirm nor refute as its range.
     pub(super) fn bounded(&self, quantile: f64) -> Option<Estimate> {
-        self.estimate(quantile, 1.0, 0.0)
+        self.estimate(quantile, 1.0)
     }
 
-    /// The quantile in ms, with the range in which to expect another run's. `stall_ms` is the
-    /// longest stall that any run on this drive met.
-    pub(super) fn predicted(&self, quantile: f64, stall_ms: f64) -> Option<Estimate> {
+    /// The quantile in ms, with the range in which to expect another run's.
+    pub(super) fn predicted(&self, quantile: f64) -> Option<Estimate> {
         let late_ms = (1.0 - quantile) * self.length_s * 1e3;
-        let takes_several_stalls = late_ms > 2.0 * stall_ms.max(self.worst_ms());
+        let takes_several_stalls = late_ms > 2.0 * self.worst_ms();
         let observed = takes_several_stalls.then(|| self.by_seconds(quantile)).flatten();
         // Half the length has twice the variance: that of this run and of the other.
-        observed.or_else(|| self.estimate(quantile, 0.5, UNSEEN_STALL_FACTOR * stall_ms))
+        observed.or_else(|| self.estimate(quantile, 0.5))
+    }
+
+    /// Whether the quantile would halve without the two largest stalls, or double if the largest
+    /// had come twice.
+    pub(super) fn is_decided_by_few_stalls(&self, quantile: f64) -> bool {
+        let Some(ms) = self.records.quantile_ms(quantile) else { return false };
+        let [lower, higher] = [ms / DECIDING_FACTOR, ms * DECIDING_FACTOR].map(|ms| self.late(ms));
+        let is_usual = self.records.quantile_ms(0.5).is_some_and(|p50| p50 > ms / DECIDING_FACTOR);
+        let without = lower.stalls.iter().skip(2).sum::<f64>();
+        let with = higher.share() + higher.stalls.first().unwrap_or(&0.0);
+        (!is_usual && without <= 1.0 - quantile) || with > 1.0 - quantile
     }
 
     /// Takes the range from how much the late share differs between the seconds. Lateness that
     /// comes in most of them varies far less than a Poisson count of those seconds would.
     fn by_seconds(&self, quantile: f64) -> Option<Estimate> {
-        let median =
+        let value =
             self.records.quantile_ms(quantile).filter(|_| self.records.supports(quantile))?;
-        let whole = self.seconds.iter().filter(|it| it.second < self.length_s as u64);
-        let shares = Vec::from_iter(whole.map(|it| late_share(it, median * 1e6)));
-        let is_common = 2 * shares.iter().filter(|it| **it > 0.0).count() > shares.len();
+        let whole = self.seconds.iter().filter(|second| second.second < self.length_s as u64);
+        let shares = Vec::from_iter(whole.map(|second| late_share(second, value * 1e6)));
+        let is_common = 2 * shares.iter().filter(|share| **share > 0.0).count() > shares.len();
         let (fewest, most) = Estimate::of_mean(1.0 - quantile, &shares).range?;
         let at = |share: f64| self.records.quantile_ms((1.0 - share).max(0.5));
         let range = Some((at(most)?, at(fewest)?));
-        is_common.then_some(Estimate { median, range, rounds: self.seconds.len() })
+        is_common.then_some(Estimate { value, range, rounds: self.seconds.len() })
     }
 
-    fn estimate(&self, quantile: f64, scale: f64, stall_ms: f64) -> Option<Estimate> {
-        let median =
+    fn estimate(&self, quantile: f64, scale: f64) -> Option<Estimate> {
+        let value =
             self.records.quantile_ms(quantile).filter(|_| self.records.supports(quantile))?;
         let allowed = 1.0 - quantile;
-        let (fastest, slowest) = (self.records.quantile_ms(0.5)?, self.worst_ms().max(stall_ms));
-        let may_exceed = |ms: f64| {
-            let late = self.late(ms);
-            let unseen = (stall_ms - ms).max(0.0) / 1e3 / self.length_s;
-            late.at_most(scale).max(late.share() + unseen) > allowed
-        };
-        let (mut low, mut high) = (median, median);
+        let (fastest, slowest) = (self.records.quantile_ms(0.5)?, self.worst_ms());
+        let (mut low, mut high) = (value, value);
         while low > fastest && self.late(low).at_least(scale) <= allowed {
             low = (low / STEP).max(fastest);
         }
-        while high > 0.0 && high < slowest && may_exceed(high) {
+        while high > 0.0 && high < slowest && self.late(high).at_most(scale) > allowed {
             high = (high * STEP).min(slowest);
         }
-        Some(Estimate { median, range: Some((low, high)), rounds: self.seconds.len() })
+        Some(Estimate { value, range: Some((low, high)), rounds: self.seconds.len() })
     }
 }
 
 /// The records that were acknowledged in each whole second of a run.
 pub(super) fn records_by_second(repeat: &Repeat) -> impl Iterator<Item = f64> {
     (0..(repeat.measured_s as u64).min(SECONDS_MAX)).map(|second| {
-        let found = repeat.intervals.binary_search_by_key(&second, |it| it.second);
+        let found = repeat.intervals.binary_search_by_key(&second, |second| second.second);
         found.map_or(0.0, |at| repeat.intervals[at].records as f64)
     })
 }
 
 /// Estimates the share of a second's records that exceeded `limit_ns`.
-fn late_share(second: &Interval, limit_ns: f64) -> f64 {
+pub(super) fn late_share(second: &Interval, limit_ns: f64) -> f64 {
     let Some(worst) = second.max_ns.map(|ns| ns as f64).filter(|ns| *ns > limit_ns) else {
         return 0.0;
     };
@@ -159,27 +159,14 @@ impl Late {
     /// The upper bound after a run like this one, `scale` times as long. It allows for one more
     /// stall of the largest size.
     pub(super) fn at_most(&self, scale: f64) -> f64 {
-        let largest =
-            self.stalls.first().map_or(self.batch, |it| it.max(self.batch)) / scale.max(1.0);
-        let variance = squares(&self.stalls) / scale + largest * largest;
-        gamma_quantile(self.share() + largest, variance, 1.0 - ERROR).min(1.0)
+        let largest = self.stalls.first().map_or(self.batch, |stall| stall.max(self.batch));
+        poisson_sum::upper_bound(&self.stalls, largest, scale).min(1.0)
     }
 
     /// The lower bound, likewise. A huge stall adds more variance than weight, and must not hide
     /// that the others already exceed a limit.
     pub(super) fn at_least(&self, scale: f64) -> f64 {
         let subsets = (0..=DROPPED_MAX).filter_map(|dropped| self.stalls.get(dropped..));
-        let bound = |it: &[f64]| gamma_quantile(it.iter().sum(), squares(it) / scale, ERROR);
-        subsets.map(bound).fold(0.0, f64::max)
+        subsets.map(|stalls| poisson_sum::lower_bound(stalls, scale)).fold(0.0, f64::max)
     }
-}
-
-fn squares(values: &[f64]) -> f64 {
-    values.iter().map(|it| it * it).sum()
-}
-
-fn gamma_quantile(mean: f64, variance: f64, probability: f64) -> f64 {
-    // A shape below one stands for less than one event.
-    let shape = (mean * mean / variance).clamp(1.0, 100.0);
-    Gamma::new(shape, 1.0).map_or(0.0, |it| it.inverse_cdf(probability) * mean / shape)
 }

@@ -6,27 +6,27 @@ use std::time::Duration;
 use super::budget::warm_up_s;
 use super::need::Need;
 use super::outage::{LEAD_MS, Outage};
-use super::plan::{Plan, RECORD_BYTES, REPLICAS, SEGMENT_MIB_MAX, segment_mib};
+use super::plan::{Plan, RECORD_BYTES, REPLICAS};
+use super::segments::{self, LogSizes, MIB, SPACE_DIVISOR};
 use super::settings::is_of_load;
 use super::stored::Record;
 use crate::scenario::session::{Cutoff, Method};
-use crate::types::DurabilityMode;
+use crate::types::DurabilityMode::{self, Direct, DirectDsync, DirectFsync, Fsync, PageCache};
 
 /// The modes that every survey compares.
-pub(super) const MODES: [&str; 3] = ["page-cache", "fsync", "direct-dsync"];
-/// Those that a need may name.
-pub(crate) const ALL_MODES: [DurabilityMode; 5] = [
-    DurabilityMode::PageCache,
-    DurabilityMode::Fsync,
-    DurabilityMode::Direct,
-    DurabilityMode::DirectFsync,
-    DurabilityMode::DirectDsync,
-];
+pub(super) const MODES: [DurabilityMode; 3] = [PageCache, Fsync, DirectDsync];
+/// The modes in which both followers are paused.
+pub(super) const OUTAGE_MODES: [DurabilityMode; 2] = [PageCache, Fsync];
+/// The modes that a need may name.
+pub(crate) const ALL_MODES: [DurabilityMode; 5] =
+    [PageCache, Fsync, Direct, DirectFsync, DirectDsync];
 /// A paced run retains at least so many seconds, so that a stall does not make its consumer miss
-/// records; a short one, a fifth of its length.
+/// records; a short one, a third of its length.
 const RETAINED_S: f64 = 10.0;
-/// Beside what it retains, a log has at most so many segments.
-const SPARE_SEGMENTS: u64 = 3;
+/// What a write that reaches the device is padded by, or rewrites.
+pub(super) const BLOCK_BYTES: f64 = 4096.0;
+/// A log recycles from its fourth segment on, so the presets' logs fill so many.
+const PRESET_SEGMENTS: f64 = 6.0;
 pub(super) const MANY_PARTITIONS: u32 = 300;
 /// The round trip between zones where distance is emulated.
 pub(super) const ZONE_RTT_MS: u8 = 1;
@@ -34,6 +34,11 @@ pub(super) const ZONE_RTT_MS: u8 = 1;
 pub(super) const LINGER: Duration = Duration::from_millis(1);
 /// The slices of each preset. The first half of them only fills the logs.
 pub(super) const PRESET_SLICES: usize = 20;
+
+/// The mode that results call `name`, if a survey can measure it.
+pub(super) fn mode_named(name: &str) -> Option<DurabilityMode> {
+    ALL_MODES.into_iter().find(|mode| mode.name() == name)
+}
 
 /// One workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,8 +75,8 @@ pub(super) enum Part {
 /// What a workload depends on besides the record. None of it is taken from an earlier survey.
 #[derive(Clone, Debug)]
 pub(super) struct Site {
-    /// Those that the disks support.
-    pub(super) modes: Vec<&'static str>,
+    /// The modes that the disks support.
+    pub(super) modes: Vec<DurabilityMode>,
     pub(super) free_bytes: u64,
     /// The measured length of each unbroken run.
     pub(super) run_s: f64,
@@ -127,17 +132,18 @@ impl Part {
         }
     }
 
-    /// Those of `available` that it may measure.
+    /// The `available` modes that it may measure.
     pub(super) fn modes(
         self,
         need: Option<&Need>,
-        available: &[&'static str],
-    ) -> Vec<&'static str> {
-        let decides = |mode: &str| need.is_some_and(|need| need.is_decided_by(mode));
-        let is_own = |mode: &&str| match self {
-            Part::PeakCached => *mode == MODES[0],
-            Part::PeakSynced => *mode != MODES[0],
-            Part::Preset => *mode == MODES[1],
+        available: &[DurabilityMode],
+    ) -> Vec<DurabilityMode> {
+        let decides =
+            |mode: &DurabilityMode| need.is_some_and(|need| need.is_decided_by(mode.name()));
+        let is_own = |mode: &DurabilityMode| match self {
+            Part::PeakCached => *mode == PageCache,
+            Part::PeakSynced => *mode != PageCache,
+            Part::Preset => *mode == Fsync,
             Part::Need | Part::Rebuild => decides(mode),
             Part::OtherModes => !decides(mode),
             _ => true,
@@ -153,21 +159,21 @@ impl Part {
             (Part::PeakCached, _) => file.peak(record, site, modes, plan.page_cache_per_s),
             (Part::LightTails, _) => {
                 file.light(plan, modes, "[1, \"all\"]");
-                file.sustained(site, f64::from(plan.light_rate()) * RECORD_BYTES);
+                file.sustained(record, site, 2 * modes.len());
             }
             (Part::HalfTails, _) => {
                 file.loaded(plan, modes, plan.half_rate(), "[1, \"all\"]");
-                file.sustained(site, f64::from(plan.half_rate()) * RECORD_BYTES);
+                file.sustained(record, site, 2 * modes.len());
             }
             (Part::Light, _) => file.light(plan, modes, "[1, \"all\"]"),
             (Part::Half, _) => file.loaded(plan, modes, plan.half_rate(), "[1, \"all\"]"),
-            (Part::Preset, _) => file.presets(plan, site, modes),
+            (Part::Preset, _) => file.presets(record, site, modes),
             (Part::Heavy, _) => file.loaded(plan, modes, plan.heavy_rate(), "\"all\""),
             (Part::Gate, _) => file.outages(record, "hwm_gate = [\"kip966\"]", 2),
             (Part::NoGate, _) => file.outages(record, "hwm_gate = [\"legacy\"]", 1),
             (Part::NoWait, _) => file.outages(record, "isr_wait = [\"none\"]", 1),
             (Part::OneFollower, _) => {
-                file.light(plan, &MODES[..1], "\"all\"");
+                file.light(plan, &[PageCache], "\"all\"");
                 file.pause_followers(record, 1, 2);
             }
             (Part::Distant, _) => {
@@ -175,22 +181,23 @@ impl Part {
                 file.across_zones();
             }
             (Part::DistantGate, _) => {
-                file.light(plan, &MODES[..1], "1");
+                file.light(plan, &[PageCache], "1");
                 file.pause_followers(record, 2, 2);
                 file.across_zones();
             }
             (Part::Partitions, _) => file.many_partitions(plan),
-            (Part::Steady, _) => file.steady(plan, site),
+            (Part::Steady, _) => file.steady(record, site),
             (Part::Need | Part::OtherModes, Some(need)) => {
                 file.need(record, need, modes);
-                file.sustained(site, need.bytes_per_s);
+                file.sustained(record, site, modes.len());
             }
             (Part::Search, Some(need)) => file.need(record, need, modes),
             (Part::Rebuild, Some(need)) => file.rebuild(record, need, modes),
             (Part::Need | Part::OtherModes | Part::Search | Part::Rebuild, None) => {}
         }
-        let File { mut keys, fixed, matrix, faults, partitions, threads, warmup_ms, duration } =
-            file;
+        let File {
+            mut keys, fixed, matrix, faults, partitions, threads, warmup_ms, duration, ..
+        } = file;
         keys.extend(record.settings.iter().map(|(key, value)| (key.as_str(), value.clone())));
         // A load without a schedule has no arrivals, and a key of the matrix has no single value.
         let is_unpaced = fixed.contains_key("mode");
@@ -219,9 +226,9 @@ impl Part {
 /// The contents of each table, and the values that every workload sets.
 #[derive(Default)]
 struct File<'a> {
-    /// Of `[cluster]` and `[load]`. The user's settings override them.
+    /// The keys of `[cluster]` and `[load]`. The user's settings override them.
     keys: BTreeMap<&'a str, String>,
-    /// Those that make the workload what it is. They override the user's settings.
+    /// The keys that make the workload what it is. They override the user's settings.
     fixed: BTreeMap<&'a str, String>,
     matrix: String,
     faults: String,
@@ -229,6 +236,8 @@ struct File<'a> {
     threads: u8,
     warmup_ms: u16,
     duration: String,
+    /// The records and the most batches per second that each log gets under a paced load.
+    log_rates: (f64, f64),
 }
 
 impl<'a> File<'a> {
@@ -260,48 +269,74 @@ impl<'a> File<'a> {
         self.duration = format!("{duration_ms}ms");
     }
 
-    /// Retains `segments_min` or `log_bytes` of each log, within a quarter of `free_bytes`.
-    fn retains(&mut self, free_bytes: u64, segment_mib: u16, segments_min: u64, log_bytes: f64) {
-        let room_mib = (free_bytes >> 22) / u64::from(REPLICAS * self.partitions[0]);
-        let fitting_mib = (room_mib / (segments_min + SPARE_SEGMENTS)).min(segment_mib.into());
-        let segment_mib: u64 = 1 << fitting_mib.max(1).ilog2();
-        let room = (room_mib / segment_mib).saturating_sub(SPARE_SEGMENTS);
-        let segments = ((log_bytes as u64 >> 20) / segment_mib).min(room).max(segments_min);
-        if segment_mib == 1 {
+    fn measures(&mut self, modes: &[DurabilityMode]) {
+        let names = Vec::from_iter(modes.iter().map(|mode| mode.name()));
+        self.matrix += &format!("durability = {names:?}\n");
+    }
+
+    /// Sets the `wanted` sizes, or smaller ones that keep the logs of one cell within `room_bytes`.
+    /// Each log gets `written_bytes`.
+    fn retains(&mut self, wanted: LogSizes, room_bytes: u64, written_bytes: f64) {
+        let sizes =
+            wanted.within(room_bytes / u64::from(REPLICAS * self.partitions[0]), written_bytes);
+        if sizes.segment_bytes == MIB {
             // The default is a few bytes larger than such a segment.
             self.set("message_bytes_max", "1MiB");
         }
-        self.set("segment_bytes", format!("{segment_mib}MiB"));
-        self.set("retention_bytes", format!("{}MiB", segments * segment_mib));
+        self.set("segment_bytes", format!("{}MiB", sizes.segment_bytes / MIB));
+        self.set("retention_bytes", format!("{}MiB", sizes.retention_bytes / MIB));
     }
 
-    /// The logs of each mode stay until all modes have run.
-    fn unbroken(&mut self, site: &Site, segment_mib: u16, log_bytes: f64) {
+    /// Retains two segments of a load without a schedule.
+    fn retains_segments(&mut self, record: &Record, room_bytes: u64) {
+        let segment_bytes = segments::wanted_bytes(record);
+        let wanted = LogSizes { segment_bytes, retention_bytes: segment_bytes.saturating_mul(2) };
+        self.retains(wanted, room_bytes, f64::INFINITY);
+    }
+
+    fn unbroken(&mut self, site: &Site) {
         self.warmup_ms = (1e3 * warm_up_s(site.run_s)).round() as u16;
         self.duration = format!("{}s", site.run_s);
-        self.retains(site.free_bytes / site.modes.len() as u64, segment_mib, 2, log_bytes);
     }
 
-    /// Makes a paced load one run through rolls, write-back and retention.
-    fn sustained(&mut self, site: &Site, bytes_per_s: f64) {
+    /// Makes a paced load one unbroken run with retention. The logs of its `cells` stay until all have
+    /// run.
+    fn sustained(&mut self, record: &Record, site: &Site, cells: usize) {
         self.keys.remove("memory_bytes_max");
-        let per_log = bytes_per_s / f64::from(self.partitions[0]);
-        let retained = per_log * RETAINED_S.min(site.run_s / 5.0);
-        self.unbroken(site, segment_mib(per_log * site.run_s), retained);
+        self.unbroken(site);
+        let (records_per_s, batches_per_s) = self.log_rates;
+        let bytes_per_s =
+            records_per_s * f64::from(record.record_bytes()) + batches_per_s * BLOCK_BYTES;
+        let wanted = LogSizes {
+            segment_bytes: segments::wanted_bytes(record),
+            retention_bytes: (bytes_per_s * RETAINED_S.min(site.run_s / 3.0)) as u64,
+        };
+        let written_bytes = match record.has_setting("segment_preparation", "zero-fill") {
+            true => f64::INFINITY,
+            false => bytes_per_s * (site.run_s + warm_up_s(site.run_s)),
+        };
+        self.retains(wanted, site.free_bytes / SPACE_DIVISOR / cells.max(1) as u64, written_bytes);
     }
 
-    fn peak(&mut self, record: &Record, site: &Site, modes: &[&str], cap_per_s: Option<u32>) {
+    fn peak(
+        &mut self,
+        record: &Record,
+        site: &Site,
+        modes: &[DurabilityMode],
+        cap_per_s: Option<u32>,
+    ) {
         let plan = &record.plan;
-        self.unbroken(site, plan.segment_mib, 0.0);
+        self.unbroken(site);
+        self.retains_segments(record, site.free_bytes / 4 / site.modes.len() as u64);
         let scale = RECORD_BYTES / f64::from(record.record_bytes());
         self.flat_out(plan, modes, cap_per_s.map(|rate| (f64::from(rate) * scale).ceil() as u64));
     }
 
-    fn flat_out(&mut self, plan: &Plan, modes: &[&str], cap_per_s: Option<u64>) {
+    fn flat_out(&mut self, plan: &Plan, modes: &[DurabilityMode], cap_per_s: Option<u64>) {
         let window = if plan.slow_disk { 4 } else { 32 };
         self.set("batch_bytes", "64KiB");
         self.set("in_flight_max", window);
-        self.matrix += &format!("durability = {modes:?}\n");
+        self.measures(modes);
         match cap_per_s {
             Some(rate) => {
                 self.set("linger", "1ms");
@@ -312,38 +347,49 @@ impl<'a> File<'a> {
     }
 
     /// The default window is large enough for no send to wait for a response.
-    fn paced(&mut self, modes: &[&str], rate: u64, acks: &str, linger: Duration) {
+    fn paced(&mut self, modes: &[DurabilityMode], rate: u64, acks: &str, linger: Duration) {
         // Several clusters stand at once, and each touches its memory as it starts.
         self.set("memory_bytes_max", "64MiB");
         self.set("batch_bytes", "512KiB");
         self.set("linger", format!("{}us", linger.as_micros()));
-        self.matrix += &format!("durability = {modes:?}\nrate = [{rate}]\nacks = {acks}\n");
+        self.measures(modes);
+        self.matrix += &format!("rate = [{rate}]\nacks = {acks}\n");
+        let records_per_s = rate as f64 / f64::from(self.partitions[0]);
+        self.log_rates = (records_per_s, records_per_s.min(1.0 / linger.as_secs_f64()));
     }
 
-    /// On one shard, whatever the host: spread over many, each request would find its shard asleep.
-    fn light(&mut self, plan: &Plan, modes: &[&str], acks: &str) {
+    /// Light load runs on one shard: spread over many, each request would find its shard asleep.
+    fn light(&mut self, plan: &Plan, modes: &[DurabilityMode], acks: &str) {
+        (self.partitions, self.threads) = (vec![REPLICAS], 1);
         self.paced(modes, plan.light_rate().into(), acks, Duration::ZERO);
         self.set("shards", 1);
         self.set("memory_bytes_max", "16MiB");
-        (self.partitions, self.threads) = (vec![REPLICAS], 1);
+
         self.lasts(plan.slice_ms / 4, plan.light_slice_ms());
     }
 
-    fn loaded(&mut self, plan: &Plan, modes: &[&str], rate: u32, acks: &str) {
+    fn loaded(&mut self, plan: &Plan, modes: &[DurabilityMode], rate: u32, acks: &str) {
         self.paced(modes, rate.into(), acks, LINGER);
         self.lasts(plan.slice_ms * 2 / 5, plan.slice_ms);
     }
 
-    /// Segments are scaled so that each log fills six. It can recycle from its fourth on.
-    fn presets(&mut self, plan: &Plan, site: &Site, modes: &[&str]) {
+    /// Only medians are taken from it, so its segments may shrink until the logs recycle them.
+    fn presets(&mut self, record: &Record, site: &Site, modes: &[DurabilityMode]) {
+        let plan = &record.plan;
         self.paced(modes, plan.half_rate().into(), "\"all\"", LINGER);
         self.matrix += "preset = [\"default\", \"fast\"]\n";
         let slice_s = site.run_s / PRESET_SLICES as f64;
         let slice_ms = (1e3 * slice_s) as u16;
         self.lasts(slice_ms / 5, slice_ms - slice_ms / 5);
-        let per_log = f64::from(plan.half_rate()) * RECORD_BYTES / f64::from(self.partitions[0]);
-        let segment_mib = segment_mib(per_log * site.run_s);
-        self.retains(site.free_bytes / 2, segment_mib, 1, 2.0 * per_log * slice_s);
+        let per_log = self.log_rates.0 * RECORD_BYTES;
+        let segment_bytes = segments::rounded_down((per_log * site.run_s / PRESET_SEGMENTS) as u64)
+            .min(segments::wanted_bytes(record));
+        let retention_bytes = segment_bytes.max((2.0 * per_log * slice_s) as u64);
+        self.retains(
+            LogSizes { segment_bytes, retention_bytes },
+            site.free_bytes / 8,
+            f64::INFINITY,
+        );
     }
 
     /// Every path crosses a zone, so that no figure depends on which broker leads.
@@ -354,7 +400,7 @@ impl<'a> File<'a> {
     }
 
     fn outages(&mut self, record: &Record, rule: &str, count: u16) {
-        self.light(&record.plan, &MODES[..2], "[1, \"all\"]");
+        self.light(&record.plan, &OUTAGE_MODES, "[1, \"all\"]");
         self.pause_followers(record, 2, count);
         self.matrix += &format!("{rule}\n");
     }
@@ -386,15 +432,15 @@ impl<'a> File<'a> {
         self.matrix += &format!("rate = [{}]\n", plan.partitions_rate());
     }
 
-    fn steady(&mut self, plan: &Plan, site: &Site) {
-        self.flat_out(plan, &["fsync"], None);
-        self.retains(site.free_bytes, SEGMENT_MIB_MAX, 2, 0.0);
+    fn steady(&mut self, record: &Record, site: &Site) {
+        self.flat_out(&record.plan, &[Fsync], None);
+        self.retains_segments(record, site.free_bytes / 4);
         (self.warmup_ms, self.duration) = (250, "steady".to_owned());
         self.fix("duration_max", format!("{}s", site.run_s));
         self.set("steady_round", format!("{}s", (site.run_s as u64 / 10).clamp(1, 60)));
     }
 
-    fn need(&mut self, record: &Record, need: &Need, modes: &[&str]) {
+    fn need(&mut self, record: &Record, need: &Need, modes: &[DurabilityMode]) {
         self.paced(modes, need.records_per_s(), &format!("{:?}", need.acks), need.linger());
         let slice_ms = (record.budget_s * 1e3 / 180.0).clamp(500.0, 10_000.0) as u16;
         // Until the first responses arrive, less is acknowledged than is sent.
@@ -403,7 +449,7 @@ impl<'a> File<'a> {
     }
 
     /// The broker is away for longer than its session, so the outage is over when it starts again.
-    fn rebuild(&mut self, record: &Record, need: &Need, modes: &[&str]) {
+    fn rebuild(&mut self, record: &Record, need: &Need, modes: &[DurabilityMode]) {
         self.need(record, need, modes);
         self.lasts(500, (record.budget_s * 1e3 / 36.0).clamp(4_000.0, 60_000.0) as u16);
         self.fix("session_timeout", "1s");

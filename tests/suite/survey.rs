@@ -70,6 +70,27 @@ fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
 }
 
 #[test]
+fn a_small_cap_on_writes_shortens_the_runs_at_earlier_rates() {
+    let root = tempfile::tempdir().unwrap();
+    let plan = json!({"shards": 1, "driver_threads": 1, "pin": false, "slow_disk": false,
+        "cell_ms": 1_000, "half_per_s": 400_000});
+    let earlier = json!({"survey_version": 1, "started_at": "", "budget_s": 55, "plan": plan,
+        "devices": 1, "disk_bytes_per_s": [], "notes": [], "results": []});
+    fs::write(root.path().join("survey.json"), earlier.to_string()).unwrap();
+    let mut process = Command::new(env!("CARGO_BIN_EXE_ackmark"))
+        .args(["survey", ".", "--budget", "55s", "--max-write", "4GB", "--rates-from", "."])
+        .current_dir(root.path())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut said = String::new();
+    BufReader::new(process.stderr.as_mut().unwrap()).read_line(&mut said).unwrap();
+    kill_process(Pid::from_child(&process), Signal::INT).unwrap();
+    process.wait_with_output().unwrap();
+    assert!(said.starts_with("This takes 55s"), "{said}");
+}
+
+#[test]
 fn bad_arguments_are_refused_before_anything_is_measured() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path().to_str().unwrap();
@@ -113,6 +134,9 @@ fn a_limit_below_any_round_trip_fails() {
         verdict("--need 200/s --p99 10us --budget 16s --record-bytes 8KiB");
     let verdict = &stored(&survey)["summary"]["verdict"];
     assert_eq!(verdict["need"]["bytes_per_s"], 1_638_400.0);
+    assert_eq!(verdict["modes"][1]["run"]["segment_bytes"], 64 << 20);
+    let tables = &stored(&survey)["summary"]["sections"][1]["tables"];
+    assert_eq!([&tables[0]["id"], &tables[1]["id"]], ["throughput", "evidence_percent"]);
     assert_eq!(
         (output.status.code(), &verdict["outcome"]),
         (Some(1), &json!("fails")),
@@ -124,8 +148,10 @@ fn a_limit_below_any_round_trip_fails() {
 
 #[test]
 fn an_easy_load_holds_through_retention_and_can_be_gated() {
-    let (output, survey, folder) =
-        verdict("--need 120/s --p99 4s --budget 24s --record-bytes 8KiB --partitions 1");
+    let (output, survey, folder) = verdict(
+        "--need 120/s --p99 4s --budget 24s --record-bytes 8KiB --partitions 1 \
+         --set segment_bytes=2MiB",
+    );
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     let run = &stored(&survey)["summary"]["verdict"]["modes"][1]["run"];
     assert_eq!(run["measured_s"], 16.0, "{run}");

@@ -111,10 +111,10 @@ impl TuningFlags {
     pub(super) fn options(&self, need: Option<Need>) -> Options {
         let settings = self.set.iter().cloned().collect();
         let linger_us = settings::duration(&settings, "linger").map(|it| it.as_micros() as u64);
-        let partitions = need.as_ref().and_then(|need| need.partitions);
+
         Options {
             need: need.map(|need| Need { linger_us, ..need }),
-            sizes: Sizes { shards: self.shards, driver_threads: self.driver_threads, partitions },
+            sizes: Sizes { shards: self.shards, driver_threads: self.driver_threads },
             write_bytes_max: self.max_write,
             outage: self.outage.unwrap_or_default(),
             settings,

@@ -26,7 +26,7 @@ use crate::survey::{self, questions, screen};
 #[derive(Debug, Args)]
 pub struct SurveyArguments {
     /// Directories on the disks to measure. The three brokers take them in turn; a fourth is the
-    /// controller's. Everything written there is deleted
+    /// controller's. The survey removes its own files and touches no others
     #[arg(value_name = "DIR", required_unless_present = "hosts", num_args = 1..=4)]
     directories: Vec<PathBuf>,
     /// Run the nodes over ssh on the hosts in this file and measure their disks instead of DIR; the

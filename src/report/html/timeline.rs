@@ -22,6 +22,9 @@ const POINTS_MIN: usize = 24;
 const STORAGE_ROWS: [(&str, &str, f64); 3] =
     [("rolls", "c2", 0.02), ("checkpoints", "c3", 0.05), ("deletions", "max", 0.08)];
 
+/// The CSS classes of the line at a latency limit.
+pub(crate) const LIMIT_CLASS: &str = "c3 d1";
+
 /// The chart and its events in words.
 pub struct TimelineView {
     /// p50, p99 and the slowest record, by the second.
@@ -61,6 +64,16 @@ struct Point {
 
 /// A cell, one of `cells`, over time; `None` if it has fewer than two seconds in all.
 pub fn view(cell: &Cell, cells: usize) -> Option<TimelineView> {
+    view_beside(cell, cells, &[], None)
+}
+
+/// As [`view`], on a latency axis that also holds the cells in `others`, and with a line at `limit_ns`.
+pub(crate) fn view_beside(
+    cell: &Cell,
+    cells: usize,
+    others: &[&Cell],
+    limit_ns: Option<u64>,
+) -> Option<TimelineView> {
     let count: usize = cell.repeats.iter().map(|repeat| repeat.intervals.len()).sum();
     if count < 2 {
         return None;
@@ -75,7 +88,10 @@ pub fn view(cell: &Cell, cells: usize) -> Option<TimelineView> {
         .map(|(repeat, start_s)| thinned(&repeat.intervals, *start_s, seconds_per_point))
         .collect();
     let x = LinearScale { high: starts.last().copied().unwrap_or(0.0).max(1.0) };
-    let y = LogScale::of(values(&points).map(|value| value as f64))?;
+    let seconds =
+        others.iter().flat_map(|other| &other.repeats).flat_map(|repeat| &repeat.intervals);
+    let shared = seconds.flat_map(|second| [second.p50_ns, second.p99_ns, second.max_ns]).flatten();
+    let y = LogScale::of(values(&points).chain(shared).chain(limit_ns).map(|value| value as f64))?;
     let line = |class: &str, of: fn(&Point) -> Option<u64>| {
         let place =
             |point: &Point| of(point).map(|value| (x.share(point.at_s), y.share(value as f64)));
@@ -121,6 +137,11 @@ pub fn view(cell: &Cell, cells: usize) -> Option<TimelineView> {
         ],
         marks,
     };
+    chart.lines.extend(limit_ns.map(|ns| Line {
+        class: LIMIT_CLASS.to_owned(),
+        path: path([0.0, 1.0].into_iter().map(|at| Some((at, y.share(ns as f64))))),
+        values: String::new(),
+    }));
     let mut storage_legend = Vec::new();
     for (kind, class, height) in STORAGE_ROWS {
         let times = storage_marks(cell, kind, &starts, seconds_per_point);

@@ -84,27 +84,39 @@ impl SharedHosts {
         self.places().filter_map(|place| Some(space(place)?.free_bytes)).min()
     }
 
-    pub(crate) fn sequential(&self, probe: Sequential) -> Result<Written, RunError> {
-        Ok(Written::together(self.at_once(|folders| HostRequest::Sequential { folders, probe })?))
+    /// Runs `probe` in the directories of `replicas`, and returns their results in that order.
+    pub(crate) fn sequential(
+        &self,
+        probe: Sequential,
+        replicas: &[usize],
+    ) -> Result<Vec<Written>, RunError> {
+        Ok(self.at_once(replicas, |folders| HostRequest::Sequential { folders, probe })?)
     }
 
     pub(crate) fn bare(&self, load: BareLoad) -> Result<Vec<ReplicaWrites>, RunError> {
-        let writes: Vec<Vec<ReplicaWrites>> =
-            self.at_once(|folders| HostRequest::Bare { folders, load })?;
-        Ok(writes.into_iter().flatten().collect())
+        let replicas = Vec::from_iter(0..self.replicas);
+        Ok(self.at_once(&replicas, |folders| HostRequest::Bare { folders, load })?)
     }
 
-    /// Sends each host the `request` for the directories of its replicas.
+    /// Sends each host the `request` for its directories of `replicas`, which are in ascending order.
+    /// Returns a response for each of those.
     fn at_once<T: DeserializeOwned>(
         &self,
+        replicas: &[usize],
         request: impl Fn(Vec<usize>) -> HostRequest,
     ) -> Result<Vec<T>, HostError> {
         let send = |machine: &Machine| {
-            let own = self.places().filter(|(it, _)| std::ptr::eq(*it, machine));
-            machine.remote.send(&request(own.map(|(_, folder)| folder).collect()))
+            let is_own = |replica: &usize| std::ptr::eq(self.hosts.place(*replica).0, machine);
+            let own = Vec::from_iter(replicas.iter().copied().filter(is_own));
+            let folders = own.iter().map(|replica| self.hosts.place(*replica).1).collect();
+            (!own.is_empty()).then(|| (own, machine.remote.send(&request(folders))))
         };
-        let pending = Vec::from_iter(self.hosts.machines().iter().take(self.replicas).map(send));
-        pending.into_iter().map(|it| it.wait_for("write to its data directory")).collect()
+        let mut responses = BTreeMap::new();
+        for (own, pending) in Vec::from_iter(self.hosts.machines().iter().filter_map(send)) {
+            let each: Vec<T> = pending.wait_for("write to its data directory")?;
+            responses.extend(own.into_iter().zip(each));
+        }
+        Ok(responses.into_values().collect())
     }
 
     pub(crate) fn write_back(&self) -> Result<(), RunError> {

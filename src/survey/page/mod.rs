@@ -19,7 +19,7 @@ const METHOD: [&str; 2] = [
      is Tukey's biweight mean of their logarithms; with their spread s, its range is ± t(97.5 \
      %, n − 1) · s · √(2 / n), and wider where neighbouring slices resemble each other. Below \
      eight slices it includes them all. For a tail it treats the stalls of the run as Poisson \
-     events, and allows for the longest stall of any run at that load. The \
+     events; it cannot allow for a longer stall than that run met. The \
      ranges of latencies and throughputs also include the host's drift: twice the standard \
      deviation of a steady cell's p50 between the fifths of the survey. Larger changes between \
      surveys are not covered. Where two ranges overlap widely, the difference may be noise. In \
@@ -29,12 +29,12 @@ const METHOD: [&str; 2] = [
 pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
     let started_at = survey.record.started_at.replace('T', " ").replace('Z', " UTC");
     let mut blocks = vec![Block::note(format!("{started_at} · {}", drive::heading(survey)))];
-    blocks.extend(screen::findings(survey, summary));
+    blocks.extend(screen::findings(survey, summary, 0));
     blocks.push(Block::Warnings(cautions::urgent(survey)));
     let mut stalls = Vec::from_iter(screen::worst_stalls(survey));
-    stalls.push(Block::Gallery(pictures::over_time(survey).map(Block::from).collect()));
+    stalls.push(Block::Gallery(pictures::over_time(survey).into_iter().map(Block::from).collect()));
     blocks.push(Block::section("Stalls, and latency over time", stalls));
-    for gallery in pictures::of(survey) {
+    for gallery in pictures::of(survey, &summary.findings) {
         let pictures = Block::Gallery(gallery.pictures.into_iter().map(Block::from).collect());
         blocks.push(Block::section(gallery.title, vec![Block::note(gallery.note), pictures]));
     }

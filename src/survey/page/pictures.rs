@@ -5,17 +5,15 @@ use crate::report::html::chart::{
     Chart, Line, LinearScale, LogScale, Mark, Tick, dots, path, round_latency,
 };
 use crate::report::stalls;
-use crate::survey::estimate::Estimate;
+use crate::survey::figure::Figure;
+use crate::survey::findings::latency::{CURVE_DECADES, Load};
+use crate::survey::findings::{Findings, verdict};
 use crate::survey::outage::{Point, Timeline};
 use crate::survey::plan::REPLICAS;
-use crate::survey::questions::durability::{ALL, LOADS, ONE, Series, Writer};
-use crate::survey::questions::{drift, mode_label, tails, verdict};
+use crate::survey::questions::{labelled_runs, mode_label};
 use crate::survey::stored::Survey;
-use crate::survey::workloads::{MODES, Part};
-
-/// Of the percentile curves: tenfold steps towards 100 %, and points in each.
-const DECADES: u32 = 3;
-const POINTS_PER_DECADE: u32 = 6;
+use crate::survey::workloads::{ALL_MODES, MODES};
+use crate::types::{Acks, DurabilityMode};
 
 /// Charts under one heading.
 pub(super) struct Gallery {
@@ -40,17 +38,20 @@ struct Axis {
     share: Box<dyn Fn(f64) -> f64>,
 }
 
-pub(super) fn of(survey: &Survey) -> Vec<Gallery> {
+pub(super) fn of(survey: &Survey, findings: &Findings) -> Vec<Gallery> {
     let mut galleries = vec![
         Gallery {
             title: "Latency against throughput",
             note: "A line that turns upwards has met the mode's limit. Vertical bars are ranges.",
-            pictures: Vec::from_iter(by_load(&[("", survey)])),
+            pictures: Vec::from_iter(by_load(&[("", survey, findings)])),
         },
         Gallery {
             title: "Latency by percentile",
-            note: "A line ends where its range becomes wider than 3x.",
-            pictures: LOADS.into_iter().filter_map(|it| by_percentile(survey, it)).collect(),
+            note: "A line ends where fewer than ten batches lie beyond it.",
+            pictures: Load::MAIN
+                .into_iter()
+                .filter_map(|load| by_percentile(findings, load))
+                .collect(),
         },
         Gallery {
             title: "One outage",
@@ -65,9 +66,15 @@ pub(super) fn of(survey: &Survey) -> Vec<Gallery> {
 }
 
 /// The latency of each paced unbroken run, with its stalls and storage events.
-pub(super) fn over_time(survey: &Survey) -> impl Iterator<Item = Picture> {
-    let runs = tails::runs(survey).into_iter();
-    runs.filter_map(|(title, cell)| Some(Picture { title, ..stalls::chart(cell)? }))
+pub(in crate::survey) fn over_time(survey: &Survey) -> Vec<Picture> {
+    let (titles, cells): (Vec<_>, Vec<_>) = labelled_runs(survey).into_iter().unzip();
+    let limit_ns =
+        survey.record.need.as_ref().and_then(|need| need.p99_ms).map(|ms| (ms * 1e6) as u64);
+    let runs = titles.into_iter().zip(&cells);
+    runs.filter_map(|(title, cell)| {
+        Some(Picture { title, ..stalls::chart(cell, &cells, limit_ns)? })
+    })
+    .collect()
 }
 
 impl Curve {
@@ -84,10 +91,11 @@ impl Axis {
         Axis { title, ticks, share: Box::new(move |value| scale.share(value)) }
     }
 
-    /// For the y values of `curves`, which are in ms.
+    /// Makes an axis for the y values of `curves`, which are in ms.
     fn latency(curves: &[Curve]) -> Option<Axis> {
-        let points = curves.iter().flat_map(|it| &it.points).map(|(_, ms)| *ms);
-        let ends = curves.iter().flat_map(|it| &it.ranges).flat_map(|(_, it)| [it.0, it.1]);
+        let points = curves.iter().flat_map(|curve| &curve.points).map(|(_, ms)| *ms);
+        let ends =
+            curves.iter().flat_map(|curve| &curve.ranges).flat_map(|(_, range)| [range.0, range.1]);
         let scale = LogScale::of(points.chain(ends).map(|ms| ms * 1e6))?;
         let ticks = scale.y_ticks(round_latency).into_iter().map(flipped).collect();
         Some(Axis {
@@ -129,40 +137,34 @@ fn picture(title: String, x: &Axis, y: Axis, curves: &[Curve], marks: Vec<Mark>)
             marks,
         },
         title,
-        legend: curves.iter().map(|it| (it.class.clone(), it.name.clone())).collect(),
+        legend: curves.iter().map(|curve| (curve.class.clone(), curve.name.clone())).collect(),
     }
 }
 
-/// The slices of `mode` at each rate that was measured, ascending.
-fn series_by_rate(survey: &Survey, mode: &str) -> Vec<Series> {
-    match &survey.record.need {
-        Some(need) => {
-            let ladder = verdict::ladder(survey, need, mode);
-            ladder.rungs().map(|rung| Series::from(rung.slices.clone())).collect()
-        }
-        None => [Part::Light, Part::Half, Part::Heavy]
-            .map(|it| Series::of(survey, it, mode, ALL))
-            .into(),
+/// Each rate at which `mode` was measured, in records per second and ascending, with its p50.
+fn p50_by_rate(survey: &Survey, findings: &Findings, mode: DurabilityMode) -> Vec<(f64, Figure)> {
+    if let Some(need) = &survey.record.need {
+        return verdict::p50_by_rate(survey, need, mode.name());
     }
+    let point = |load: Load| {
+        let rate = survey.cells(load.slices()).first()?.rate.asked_per_s?;
+        Some((rate, findings.latency(load, mode, Acks::All)?.p50?))
+    };
+    [Load::Light, Load::Half, Load::Heavy].into_iter().filter_map(point).collect()
 }
 
 /// The median against the load, for surveys with a suffix for their legend. Later ones are dashed.
-pub(in crate::survey) fn by_load(surveys: &[(&str, &Survey)]) -> Option<Picture> {
+pub(in crate::survey) fn by_load(surveys: &[(&str, &Survey, &Findings)]) -> Option<Picture> {
     let mut curves = Vec::new();
-    for (dashes, (suffix, survey)) in surveys.iter().enumerate() {
-        let (record, drift) = (&survey.record, drift::of(survey));
-        let others = record.modes.iter().map(String::as_str).filter(|it| !MODES.contains(it));
+    for (dashes, (suffix, survey, findings)) in surveys.iter().enumerate() {
+        let others = ALL_MODES.into_iter().filter(|mode| !MODES.contains(mode));
         for (index, mode) in MODES.into_iter().chain(others).enumerate() {
-            let figure = |series: &Series| {
-                let p50 = series.p50()?.widened(drift);
-                (!p50.is_too_noisy())
-                    .then_some((record.megabytes(series.slices.first()?.rate_per_s), p50))
-            };
-            let figures: Vec<(f64, Estimate)> =
-                series_by_rate(survey, mode).iter().filter_map(figure).collect();
-            let points = figures.iter().map(|(at, it)| (*at, it.median)).collect();
-            let ranges = figures.iter().filter_map(|(at, it)| Some((*at, it.range?))).collect();
-            let name = format!("{}{suffix}", mode_label(mode));
+            let figures =
+                p50_by_rate(survey, findings, mode).into_iter().filter(|(_, p50)| !p50.too_noisy);
+            let figures = figures.map(|(rate, p50)| (survey.record.megabytes(rate), p50.estimate));
+            let points = figures.clone().map(|(at, p50)| (at, p50.value)).collect();
+            let ranges = figures.filter_map(|(at, p50)| Some((at, p50.range?))).collect();
+            let name = format!("{}{suffix}", mode_label(mode.name()));
             curves.push(Curve {
                 ranges,
                 has_dots: true,
@@ -171,7 +173,10 @@ pub(in crate::survey) fn by_load(surveys: &[(&str, &Survey)]) -> Option<Picture>
         }
     }
     curves.retain(|curve| !curve.points.is_empty());
-    let x = Axis::linear("offered MB/s", curves.iter().flat_map(|it| &it.points).map(|it| it.0));
+    let x = Axis::linear(
+        "offered MB/s",
+        curves.iter().flat_map(|curve| &curve.points).map(|point| point.0),
+    );
     let need = surveys.first()?.1.record.need.as_ref();
     let at = need.map(|need| (x.share)(need.bytes_per_s / 1e6));
     let mark = at.map(|at| Mark { from: at, to: at, label: "need".to_owned(), level: 0 });
@@ -179,35 +184,26 @@ pub(in crate::survey) fn by_load(surveys: &[(&str, &Survey)]) -> Option<Picture>
     Some(picture(title, &x, Axis::latency(&curves)?, &curves, Vec::from_iter(mark)))
 }
 
-fn by_percentile(survey: &Survey, (load, part): (&str, Part)) -> Option<Picture> {
-    let curve = |index: usize, writer: Writer| {
-        let point = |step: u32| {
-            let decades = f64::from(step) / f64::from(POINTS_PER_DECADE);
-            let figure =
-                tails::quantile(survey, part, MODES[index], writer, 1.0 - 10_f64.powf(-decades));
-            Some((decades, figure.sharp()?))
-        };
-        let points =
-            (POINTS_PER_DECADE / 3..=DECADES * POINTS_PER_DECADE).map_while(point).collect();
-        let (dashes, acks) = if writer == ALL { (0, "all") } else { (1, "1") };
-        Curve::new(
-            format!("m{index} d{dashes}"),
-            format!("{}, acks={acks}", mode_label(MODES[index])),
-            points,
-        )
-    };
-    let all = (0..MODES.len()).flat_map(|index| [ALL, ONE].map(|it| curve(index, it)));
-    let curves = Vec::from_iter(all.filter(|curve| !curve.points.is_empty()));
-    let share = |decades: f64| decades / f64::from(DECADES);
+fn by_percentile(findings: &Findings, load: Load) -> Option<Picture> {
+    let mut curves = Vec::new();
+    for (index, mode) in MODES.into_iter().enumerate() {
+        for (dashes, acks) in [Acks::All, Acks::Leader].into_iter().enumerate() {
+            let name = format!("{}, acks={acks}", mode_label(mode.name()));
+            let points = findings.latency(load, mode, acks)?.tail.curve.clone();
+            curves.push(Curve::new(format!("m{index} d{dashes}"), name, points));
+        }
+    }
+    curves.retain(|curve| !curve.points.is_empty());
+    let share = |decades: f64| decades / f64::from(CURVE_DECADES);
     let named = [(2_f64.log10(), "p50"), (1.0, "p90"), (2.0, "p99"), (3.0, "p99.9")];
     let ticks = named.map(|(decades, label)| Tick { at: share(decades), label: label.to_owned() });
     let x = Axis { title: "percentile (log)", ticks: ticks.into(), share: Box::new(share) };
-    let title = format!("At {load} load");
+    let title = format!("At {} load", load.name());
     Some(picture(title, &x, Axis::latency(&curves)?, &curves, Vec::new()))
 }
 
 fn outage(timeline: &Timeline) -> Vec<Picture> {
-    let end_ms = timeline.points.last().map_or(0.0, |it| it.at_ms);
+    let end_ms = timeline.points.last().map_or(0.0, |point| point.at_ms);
     let x = Axis::linear("ms", [end_ms / 1.05].into_iter());
     let (from, to) = ((x.share)(timeline.paused_ms), (x.share)(timeline.resumed_ms));
     let draw = |title: &str, y: Axis, curves: &[Curve]| {
@@ -215,7 +211,7 @@ fn outage(timeline: &Timeline) -> Vec<Picture> {
         picture(title.to_owned(), &x, y, curves, vec![paused])
     };
     let curve = |class: &str, name: &str, of: fn(&Point) -> Option<f64>| {
-        let points = timeline.points.iter().filter_map(|it| Some((it.at_ms, of(it)?)));
+        let points = timeline.points.iter().filter_map(|point| Some((point.at_ms, of(point)?)));
         Curve::new(class, name, points.collect())
     };
     let ends = timeline.isr_sizes.iter().skip(1).map(|(at, _)| *at).chain([end_ms]);
@@ -226,14 +222,14 @@ fn outage(timeline: &Timeline) -> Vec<Picture> {
         Curve::new("max d2", "min ISR", vec![(0.0, 2.0), (end_ms, 2.0)]),
     ];
     let offsets = [
-        curve("m0", "acknowledged", |it| Some(it.acknowledged as f64)),
-        curve("m1", "high watermark", |it| Some(it.committed as f64)),
+        curve("m0", "acknowledged", |point| Some(point.acknowledged as f64)),
+        curve("m1", "high watermark", |point| Some(point.committed as f64)),
     ];
     let waits = [
-        curve("m0", "until acknowledged", |it| it.acknowledged_after_ms),
-        curve("m1", "until visible", |it| it.committed_after_ms),
+        curve("m0", "until acknowledged", |point| point.acknowledged_after_ms),
+        curve("m1", "until visible", |point| point.committed_after_ms),
     ];
-    let records = Axis::linear("records", offsets[0].points.iter().map(|it| it.1));
+    let records = Axis::linear("records", offsets[0].points.iter().map(|point| point.1));
     let mut pictures = vec![
         draw("ISR size", Axis::linear("replicas", [f64::from(REPLICAS)].into_iter()), &sizes),
         draw("High watermark", records, &offsets),

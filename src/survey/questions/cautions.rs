@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::{counted, is_flat_out, is_marked, mode_label};
+use super::{counted, mode_label};
 use crate::results::schema::Cell;
+use crate::survey::figure::Figure;
+use crate::survey::findings::{is_flat_out, is_marked};
 use crate::survey::slices::{CAUSES, Cause, STOLEN, THROTTLED, disturbance, kept};
 use crate::survey::stored::{Method, Survey};
 use crate::survey::summary::{Entry, Section};
@@ -26,23 +28,27 @@ const URGENT: [&str; 8] = [
 /// The share of disturbed slices from which the screen says so.
 const DISTURBED_SHARE_NOTED: f64 = 0.1;
 
-/// Those that belong on the screen, in few words, the most important first.
+/// The cautions that belong on the screen, in few words, the most important first.
 pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
     let mut cautions = grave(survey);
     let cells = || survey.results.iter().flat_map(|result| &result.cells);
-    let all = Vec::from_iter(cells().flat_map(|it| &it.repeats).map(|it| &it.contamination));
-    let unbroken = || cells().filter(|it| it.is_unbroken_run()).flat_map(|it| &it.repeats);
+    let all =
+        Vec::from_iter(cells().flat_map(|cell| &cell.repeats).map(|repeat| &repeat.contamination));
+    let unbroken = || cells().filter(|cell| cell.is_unbroken_run()).flat_map(|cell| &cell.repeats);
     for cause in &CAUSES {
         let is_hit = |seen: &Value| cause.level(seen) > 1.0;
-        let is_common = all.iter().filter(|it| is_hit(it)).count() as f64
+        let is_common = all.iter().filter(|seen| is_hit(seen)).count() as f64
             > DISTURBED_SHARE_NOTED * all.len() as f64;
         // The other causes show in the stalls, or as a lack of CPU time below.
-        if cause.applies(true) && (is_common || unbroken().any(|it| is_hit(&it.contamination))) {
+        if cause.applies(true)
+            && (is_common || unbroken().any(|repeat| is_hit(&repeat.contamination)))
+        {
             cautions.push(format!("{}{}", cause.words, culprit(cause, &all)));
         }
     }
     cautions.extend(of_cpu_time(survey));
-    let hot = cells().flat_map(|it| &it.warnings).find(|it| it.ends_with("overheated"));
+    let hot =
+        cells().flat_map(|cell| &cell.warnings).find(|warning| warning.ends_with("overheated"));
     cautions.extend(hot.cloned());
     let shown = [
         Part::Light,
@@ -53,12 +59,14 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
         Part::Preset,
         Part::Partitions,
     ];
-    let marked = shown.into_iter().flat_map(|it| survey.cells(it)).find(|it| is_marked(Some(it)));
-    cautions
-        .extend(marked.map(|it| format!("*: did not run as asked ({})", it.marks().join(", "))));
-    let warnings = || survey.results.iter().flat_map(|it| &it.warnings);
+    let marked =
+        shown.into_iter().flat_map(|part| survey.cells(part)).find(|cell| is_marked(Some(cell)));
+    cautions.extend(
+        marked.map(|cell| format!("*: did not run as asked ({})", cell.marks().join(", "))),
+    );
+    let warnings = || survey.results.iter().flat_map(|result| &result.warnings);
     let short = |start: &&str| {
-        let warning = warnings().find(|it| it.starts_with(start))?;
+        let warning = warnings().find(|warning| warning.starts_with(start))?;
         match *start {
             "virtual machine" => Some("a virtual disk may ignore flushes"),
             _ => warning.trim_start_matches("oversubscribed: ").split([',', ':']).next(),
@@ -66,7 +74,7 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
     };
     cautions.extend(
         Some(Vec::from_iter(URGENT.iter().filter_map(short)).join("; "))
-            .filter(|it| !it.is_empty()),
+            .filter(|line| !line.is_empty()),
     );
     cautions
 }
@@ -74,9 +82,10 @@ pub(in crate::survey) fn urgent(survey: &Survey) -> Vec<String> {
 /// What puts all figures in doubt.
 fn grave(survey: &Survey) -> Vec<String> {
     let record = &survey.record;
-    let mut warnings = survey.results.iter().flat_map(|it| &it.warnings);
-    let epoll = warnings.find(|it| it.starts_with("engine epoll"));
-    let mut cautions = Vec::from_iter(epoll.and_then(|it| it.split(':').next()).map(str::to_owned));
+    let mut warnings = survey.results.iter().flat_map(|result| &result.warnings);
+    let epoll = warnings.find(|warning| warning.starts_with("engine epoll"));
+    let mut cautions =
+        Vec::from_iter(epoll.and_then(|warning| warning.split(':').next()).map(str::to_owned));
     cautions.extend_from_slice(&record.notes);
     if record.method == Method::Slices {
         cautions.push(
@@ -98,14 +107,16 @@ fn grave(survey: &Survey) -> Vec<String> {
 
 /// Whether it is about the errors that the survey's own faults are meant to cause.
 fn is_provoked(cell: &Cell, warning: &str) -> bool {
-    let is_refusal =
-        ["NOT_ENOUGH_REPLICAS", "NOT_LEADER", "DISCONNECTED"].iter().any(|it| warning.contains(it));
+    let is_refusal = ["NOT_ENOUGH_REPLICAS", "NOT_LEADER", "DISCONNECTED"]
+        .iter()
+        .any(|code| warning.contains(code));
     !cell.is_steady() && is_refusal
 }
 
 /// All cautions, and the runs' other warnings.
 pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<String>) {
-    let warnings: BTreeSet<&String> = survey.results.iter().flat_map(|it| &it.warnings).collect();
+    let warnings: BTreeSet<&String> =
+        survey.results.iter().flat_map(|result| &result.warnings).collect();
     let (urgent, others): (Vec<String>, _) = warnings
         .into_iter()
         .cloned()
@@ -114,16 +125,16 @@ pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<Str
     cautions.extend(disturbances(survey));
     cautions.extend(of_unbroken_runs(survey));
     cautions.extend(of_cells(survey));
-    if main_entries(sections).any(Entry::is_marked) {
+    if main_figures(sections).any(|figure| figure.marked) {
         cautions.push("*: that cell has one of the warnings above".to_owned());
     }
     cautions.extend(urgent);
     (cautions, others)
 }
 
-pub(super) fn main_entries(sections: &[Section]) -> impl Iterator<Item = &Entry> {
-    let tables = sections.iter().flat_map(|it| &it.tables).filter(|it| it.is_main);
-    tables.flat_map(|table| &table.rows).flat_map(|row| &row.entries)
+pub(super) fn main_figures(sections: &[Section]) -> impl Iterator<Item = Figure> {
+    let tables = sections.iter().flat_map(|section| &section.tables).filter(|table| table.is_main);
+    tables.flat_map(|table| &table.rows).flat_map(|row| &row.entries).filter_map(Entry::figure)
 }
 
 /// The loads whose throughput, tails or verdict were measured with too little CPU time. Stalls do
@@ -137,8 +148,9 @@ fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = String> {
     ];
     [STOLEN, THROTTLED].into_iter().filter_map(move |cause| {
         let is_hit = |parts: &[Part]| {
-            let mut runs = parts.iter().flat_map(|it| survey.cells(*it)).flat_map(|it| &it.repeats);
-            runs.any(|it| cause.level(&it.contamination) > 1.0)
+            let mut runs =
+                parts.iter().flat_map(|part| survey.cells(*part)).flat_map(|cell| &cell.repeats);
+            runs.any(|repeat| cause.level(&repeat.contamination) > 1.0)
         };
         let hit = LOADS.into_iter().filter_map(|(load, parts)| is_hit(parts).then_some(load));
         let hit = Vec::from_iter(hit);
@@ -151,8 +163,8 @@ fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = String> {
 /// What disturbed the unbroken runs, which are never set aside.
 fn of_unbroken_runs(survey: &Survey) -> Option<String> {
     let cells = survey.results.iter().flat_map(|result| &result.cells);
-    let runs = cells.filter(|it| it.is_unbroken_run()).flat_map(|it| &it.repeats);
-    let all = Vec::from_iter(runs.map(|it| &it.contamination));
+    let runs = cells.filter(|cell| cell.is_unbroken_run()).flat_map(|cell| &cell.repeats);
+    let all = Vec::from_iter(runs.map(|repeat| &repeat.contamination));
     let causes = Vec::from_iter(CAUSES.iter().filter_map(|cause| describe(cause, &all)));
     let runs = counted(all.len(), "unbroken run");
     (!causes.is_empty()).then(|| format!("of {runs}, {}", causes.join("; ")))
@@ -163,17 +175,21 @@ fn disturbances(survey: &Survey) -> Option<String> {
     let cells = survey.results.iter().flat_map(|result| &result.cells);
     let mut series: Vec<(Vec<&Value>, bool)> = cells
         .filter(|cell| !cell.is_unbroken_run())
-        .map(|cell| (cell.repeats.iter().map(|it| &it.contamination).collect(), is_flat_out(cell)))
+        .map(|cell| {
+            (cell.repeats.iter().map(|repeat| &repeat.contamination).collect(), is_flat_out(cell))
+        })
         .collect();
-    for (slices, mode) in survey.record.bare.values().flat_map(|it| MODES.map(|mode| (it, mode))) {
-        let own = slices.iter().filter(|it| it.durability == mode);
-        series.push((own.map(|it| &it.contamination).collect(), false));
+    for (slices, mode) in
+        survey.record.bare.values().flat_map(|slices| MODES.map(|mode| (slices, mode)))
+    {
+        let own = slices.iter().filter(|slice| slice.durability == mode.name());
+        series.push((own.map(|slice| &slice.contamination).collect(), false));
     }
     let (mut all, mut set_aside, mut disturbed) = (Vec::new(), 0, 0);
     for (slices, is_flat_out) in &series {
         let kept = kept(slices.iter().copied(), *is_flat_out);
         set_aside += kept.iter().filter(|is_kept| !**is_kept).count();
-        disturbed += slices.iter().filter(|it| disturbance(it, *is_flat_out) > 1.0).count();
+        disturbed += slices.iter().filter(|seen| disturbance(seen, *is_flat_out) > 1.0).count();
         all.extend(slices);
     }
     let causes = Vec::from_iter(CAUSES.iter().filter_map(|cause| describe(cause, &all)));
@@ -191,14 +207,14 @@ fn disturbances(survey: &Survey) -> Option<String> {
 
 /// `other processes used … in 12 (mostly make)`
 fn describe(cause: &Cause, slices: &[&Value]) -> Option<String> {
-    let hit = slices.iter().filter(|it| cause.level(it) > 1.0).count();
+    let hit = slices.iter().filter(|seen| cause.level(seen) > 1.0).count();
     (hit > 0).then(|| format!("{} in {hit}{}", cause.words, culprit(cause, slices)))
 }
 
 fn culprit(cause: &Cause, slices: &[&Value]) -> String {
-    let hit = slices.iter().filter(|it| cause.level(it) > 1.0);
+    let hit = slices.iter().filter(|seen| cause.level(seen) > 1.0);
     let mut culprits: BTreeMap<&str, usize> = BTreeMap::new();
-    for name in hit.filter_map(|it| it[cause.culprit?].as_str()) {
+    for name in hit.filter_map(|seen| seen[cause.culprit?].as_str()) {
         *culprits.entry(name).or_default() += 1;
     }
     let culprit = culprits.into_iter().max_by_key(|(_, count)| *count);
@@ -213,7 +229,7 @@ fn of_cells(survey: &Survey) -> Vec<String> {
         for cell in &result.cells {
             let name =
                 format!("{} acks={}", mode_label(&cell.factors.durability), cell.factors.acks);
-            for warning in cell.warnings.iter().filter(|it| !is_provoked(cell, it)) {
+            for warning in cell.warnings.iter().filter(|warning| !is_provoked(cell, warning)) {
                 let kind = warning.replace(|c: char| c.is_ascii_digit(), "");
                 let (_, parts) = kinds.entry(kind).or_insert((warning, BTreeMap::new()));
                 parts.entry(part).or_default().push(name.clone());

@@ -2,67 +2,86 @@
 
 use serde_json::Value;
 
-use super::is_on_hosts;
 use crate::statistics::median::median;
+use crate::survey::drive::Device;
 use crate::survey::plan::REPLICAS;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::number;
-use crate::survey::workloads::MODES;
+use crate::types::DurabilityMode;
 
 pub(in crate::survey) fn environment(survey: &Survey) -> &Value {
-    survey.results.first().map_or(&survey.record.drive.environment, |it| &it.environment)
+    survey.results.first().map_or(&survey.record.drive.environment, |result| &result.environment)
 }
 
-/// `nvme0n1 (MODEL), 960 GB xfs; 16 CPUs; 3 brokers on 1 drive`
+/// `nvme0n1 (MODEL), 960 GB xfs; 16 CPUs; 3 brokers share it`
 pub(in crate::survey) fn heading(survey: &Survey) -> String {
     let facts = environment(survey);
-    let known = |pointer: &str| facts.pointer(pointer)?.as_str().filter(|it| *it != "unknown");
+    let known = |pointer: &str| facts.pointer(pointer)?.as_str().filter(|text| *text != "unknown");
     let model = known("/device/model").or(known("/device/driver")).unwrap_or("unknown model");
     let device =
         known("/device/name").map(|name| format!("{name} ({model}), ")).unwrap_or_default();
-    let size =
-        facts["filesystem"]["total_bytes"].as_f64().map(|it| format!("{} GB ", number(it / 1e9)));
-    let hosts = facts["hosts"].as_array().filter(|_| is_on_hosts(survey));
+    let size = facts["filesystem"]["total_bytes"]
+        .as_f64()
+        .map(|bytes| format!("{} GB ", number(bytes / 1e9)));
+    let hosts = facts["hosts"].as_array().filter(|_| survey.is_on_hosts());
     format!(
         "{device}{}{}; {}{} CPUs; 3 brokers {}",
         size.unwrap_or_default(),
         known("/filesystem/kind").unwrap_or("unknown file system"),
-        hosts.map(|it| format!("{} hosts of ", it.len())).unwrap_or_default(),
+        hosts.map(|hosts| format!("{} hosts of ", hosts.len())).unwrap_or_default(),
         facts["cpu"]["allowed_count"],
         match survey.record.devices {
             1 => "share it".to_owned(),
-            devices => format!("on {devices} drives"),
+            devices => format!("on it and {} more", devices - 1),
         },
     )
 }
 
-/// Converts the speed of one replica to that of the drive with the most replicas.
+/// Converts the speed of one replica to that of the drive that limits the cluster.
 pub(in crate::survey) fn megabytes(record: &Record, per_replica: f64) -> String {
-    let sharing = (REPLICAS as usize).div_ceil(record.devices.max(1));
-    number(per_replica * sharing as f64 / 1e6)
+    number(per_replica * record.copies() as f64 / 1e6)
 }
 
-/// For each replica, with a sync after every MiB.
+/// Converts what the survey wrote in all to the GB that this drive got.
+pub(in crate::survey) fn gigabytes(record: &Record, written_bytes: f64) -> String {
+    number(written_bytes * record.copies() as f64 / f64::from(REPLICAS) / 1e9)
+}
+
+/// The speed of one replica, with a sync after every MiB.
 pub(in crate::survey) fn synced_speed(record: &Record) -> Option<f64> {
-    median(record.drive.synced_bytes_per_s.get(MODES[1])?.iter().copied())
+    median(record.drive.synced_bytes_per_s.get(DurabilityMode::Fsync.name())?.iter().copied())
 }
 
 /// `writes 1430 MB/s unsynced, 420 with fsync; one sync takes 0.36 ms`
 pub(in crate::survey) fn speeds(record: &Record) -> Option<String> {
     let unsynced = megabytes(record, record.disk_speed().filter(|_| !record.drive.is_memory)?);
-    let synced = synced_speed(record).map(|it| format!(", {} with fsync", megabytes(record, it)));
-    let sync =
-        record.drive.syncs_per_s.map(|it| format!("; one sync takes {} ms", number(1e3 / it)));
+    let synced =
+        synced_speed(record).map(|speed| format!(", {} with fsync", megabytes(record, speed)));
+    let sync = record.drive.sync_ms().map(|ms| format!("; one sync takes {} ms", number(ms)));
+    let verb = if record.devices > 1 { "at worst" } else { "writes" };
     Some(format!(
-        "writes {unsynced} MB/s unsynced{}{}",
+        "{verb} {unsynced} MB/s unsynced{}{}",
         synced.unwrap_or_default(),
         sync.unwrap_or_default()
     ))
 }
 
+/// Names each drive that is slower than another, on a line of its own.
+pub(in crate::survey) fn slow_drives(record: &Record) -> Option<String> {
+    let figures = |device: &Device| {
+        let speed = device.bytes_per_s.last().copied().unwrap_or(0.0);
+        format!("{} MB/s, sync {} ms", number(speed / 1e6), number(device.sync_ms))
+    };
+    let lines = record.drive.slow_devices().map(|(slow, fast)| {
+        format!("{}: {}, against {}", slow.label(), figures(slow), figures(fast))
+    });
+    lines.reduce(|above, line| format!("{above}.\n{line}"))
+}
+
 pub(in crate::survey) fn slowdown(record: &Record) -> Option<String> {
     let found = record.drive.slowdown()?;
-    let [after, before] = <[f64; 2]>::from(found.between_bytes).map(|bytes| number(bytes / 1e9));
+    let [after, before] =
+        <[f64; 2]>::from(found.between_bytes).map(|bytes| gigabytes(record, bytes));
     Some(format!(
         "The drive's speed fell from {} to {} MB/s after {} GB were written{}.",
         megabytes(record, found.from_bytes_per_s),

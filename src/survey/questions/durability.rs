@@ -1,22 +1,22 @@
 //! What fsync and O_DIRECT add to an acknowledgement, and how much of it a bare writer pays too.
 
-use super::{Rounds, counted, drift, find, is_marked, mode_label, preset, rate_text, tails};
-use crate::survey::estimate::Estimate;
-use crate::survey::pool::Pool;
-use crate::survey::slices::{Slice, undisturbed};
+use super::{counted, mode_label, preset, rate_text};
+use crate::survey::figure::Figure;
+use crate::survey::findings::Findings;
+use crate::survey::findings::latency::{Latency, Load, Writer};
 use crate::survey::stored::Survey;
-use crate::survey::summary::{Entry, Row, Section, Table, number, quantity};
+use crate::survey::summary::{Column, Entry, Metric, Row, Section, Table};
 use crate::survey::workloads::{MODES, Part};
+use crate::types::Acks;
+use crate::types::DurabilityMode::{self, DirectDsync, Fsync};
 
-pub(in crate::survey) const LOADS: [(&str, Part); 2] =
-    [("light", Part::Light), ("half", Part::Half)];
-pub(in crate::survey) const ALL: Writer = Writer::Acks("all");
-pub(in crate::survey) const ONE: Writer = Writer::Acks("1");
-const BY_ACKS: [(&str, Part, Writer); 4] = [
-    ("light, acks=1", Part::Light, ONE),
-    ("light, acks=all", Part::Light, ALL),
-    ("half, acks=1", Part::Half, ONE),
-    ("half, acks=all", Part::Half, ALL),
+/// The modes that are set against the page cache.
+pub(super) const SYNCED_MODES: [DurabilityMode; 2] = [Fsync, DirectDsync];
+const BY_ACKS: [(&str, Load, Acks); 4] = [
+    ("light, acks=1", Load::Light, Acks::Leader),
+    ("light, acks=all", Load::Light, Acks::All),
+    ("half, acks=1", Load::Half, Acks::Leader),
+    ("half, acks=all", Load::Half, Acks::All),
 ];
 
 const METHOD: &str = "Latency runs from the time a record was due to its acknowledgement. acks=1 \
@@ -27,109 +27,48 @@ const METHOD: &str = "Latency runs from the time a record was due to its acknowl
     of every latency. The bare writer is a thread for each replica and shard that appends and syncs \
     whatever is due, at the same pace and linger, with no broker or network; a record counts once \
     all three replicas have it. A p50 is a robust mean of the slices' medians. The higher percentiles come from one \
-    unbroken run of each cell, through rolls, write-back and retention, with segments scaled down \
-    where the load would not fill six. Light load gets such runs from --budget 10m on, or without \
+    unbroken run of each cell, with retention and segments of full size. \
+    Light load gets such runs from --budget 10m on, or without \
     half load; the bare writer gets none.";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::survey) enum Writer {
-    Acks(&'static str),
-    Bare,
-}
-
-/// The undisturbed slices of one load, mode and writer.
-pub(in crate::survey) struct Series {
-    pub(in crate::survey) slices: Vec<Slice>,
-    is_marked: bool,
-}
-
-impl Series {
-    pub(in crate::survey) fn of(survey: &Survey, part: Part, mode: &str, writer: Writer) -> Series {
-        let (all, is_marked) = match writer {
-            Writer::Acks(acks) => {
-                let cell = find(survey, part, |it| it.durability == mode && it.acks == acks);
-                (Slice::all(cell), is_marked(cell))
-            }
-            Writer::Bare => {
-                let bare = survey.record.bare.get(part.name()).into_iter().flatten();
-                (bare.filter(|it| it.durability == mode).cloned().map(Some).collect(), false)
-            }
-        };
-        Series::new(&all, is_marked)
-    }
-
-    pub(super) fn new(all: &[Option<Slice>], is_marked: bool) -> Series {
-        Series { slices: undisturbed(all).into_iter().flatten().cloned().collect(), is_marked }
-    }
-
-    pub(in crate::survey) fn p50(&self) -> Option<Estimate> {
-        Estimate::of(&self.slices.iter().map(Slice::p50_ms).collect::<Rounds>())
-    }
-
-    pub(in crate::survey) fn p99(&self) -> Option<Estimate> {
-        Pool::of(&self.slices).estimate(0.99)
-    }
-
-    pub(in crate::survey) fn entry(&self, figure: impl Fn(&Series) -> Option<Estimate>) -> Entry {
-        Entry::from(figure(self)).marked_if(self.is_marked)
-    }
-}
-
-impl From<Vec<Slice>> for Series {
-    fn from(slices: Vec<Slice>) -> Series {
-        Series { slices, is_marked: false }
-    }
-}
-
-pub(super) type Percentile = fn(&Series) -> Option<Estimate>;
-
-pub(super) fn section(survey: &Survey) -> Section {
-    let series = |part, mode: &str, writer| Series::of(survey, part, mode, writer);
-    let drift = drift::of(survey);
-    let answer = |(name, part): (&str, Part)| {
-        let clause = |mode: &&str| {
-            let ratio = quantity(&ratio(survey, part, mode, ALL).estimate()?, "x");
-            Some(format!("{ratio} with {}", mode_label(mode)))
-        };
-        let clauses = Vec::from_iter(MODES[1..].iter().filter_map(clause)).join(" and ");
-        (!clauses.is_empty()).then(|| format!("At {name} load, acks=all's p50 is {clauses}."))
+pub(super) fn section(survey: &Survey, findings: &Findings) -> Section {
+    let answer = |load: Load| {
+        Some(format!("At {} load, acks=all's p50 is {}.", load.name(), ratios(findings, load)?))
     };
-    let by_acks = |id, title: &str, modes: &[&str], of: &dyn Fn(Part, &str, Writer) -> Entry| {
-        let row = |mode: &&str| Row {
-            label: mode_label(mode).to_owned(),
-            entries: BY_ACKS.map(|(_, part, writer)| of(part, mode, writer)).into(),
+    let by_acks = |id, title: &str, metric, modes: &[DurabilityMode], of: fn(&Latency) -> Entry| {
+        let row = |&mode: &DurabilityMode| {
+            let entry =
+                |(_, load, acks)| findings.latency(load, mode, acks).map_or(Entry::Missing, of);
+            Row::new(mode_label(mode.name()), BY_ACKS.map(entry))
         };
-        let columns = BY_ACKS.map(|(name, ..)| name).into();
-        let rows = modes.iter().map(row).collect();
-        Table { id, title: title.to_owned(), columns, rows, is_main: false }
+        Table {
+            id,
+            title: title.to_owned(),
+            columns: BY_ACKS
+                .map(|(heading, load, _)| Column::of(heading, metric, load.slices()))
+                .into(),
+            rows: modes.iter().map(row).collect(),
+            is_main: metric == Metric::P90,
+        }
     };
+    let multiple = "Median latency as a multiple of the page cache's";
     Section {
         question: "What do fsync and O_DIRECT cost against the page cache?",
-        answers: LOADS.into_iter().filter_map(answer).chain(share(survey)).collect(),
+        answers: Load::MAIN.into_iter().filter_map(answer).chain(share(findings)).collect(),
         tables: vec![
-            by_acks("p50_ms", "Median latency in ms", &MODES, &|part, mode, writer| {
-                series(part, mode, writer).entry(Series::p50).widened(drift)
+            by_acks("p50_ms", "Median latency in ms", Metric::P50, &MODES, |row| row.p50.into()),
+            by_acks("p50_ratio", multiple, Metric::Other, &SYNCED_MODES, |row| row.ratio.into()),
+            by_acks("p99_ms", "99th percentile in ms", Metric::P99, &MODES, |row| {
+                row.tail.p99.into()
             }),
-            by_acks(
-                "p50_ratio",
-                "Median latency as a multiple of the page cache's",
-                &MODES[1..],
-                &|part, mode, writer| ratio(survey, part, mode, writer),
-            ),
-            by_acks("p99_ms", "99th percentile in ms", &MODES, &|part, mode, writer| {
-                tails::quantile(survey, part, mode, writer, 0.99)
+            latencies(survey, findings),
+            by_acks("p90_ms", "90th percentile in ms", Metric::P90, &MODES, |row| {
+                row.tail.p90.into()
             }),
-            latencies(survey, drift),
-            Table {
-                is_main: true,
-                ..by_acks("p90_ms", "90th percentile in ms", &MODES, &|part, mode, writer| {
-                    tails::quantile(survey, part, mode, writer, 0.9)
-                })
-            },
-            by_acks("worst_ms", "The slowest record, in ms", &MODES, &|part, mode, writer| {
-                tails::worst(survey, part, mode, writer)
+            by_acks("worst_ms", "The slowest record, in ms", Metric::Other, &MODES, |row| {
+                row.tail.worst.map(Figure::text).into()
             }),
-            preset::table(survey),
+            preset::table(survey, &findings.presets),
         ],
         method: match survey.result(Part::Preset) {
             Some(_) => format!("{METHOD} {}", preset::METHOD),
@@ -138,60 +77,57 @@ pub(super) fn section(survey: &Survey) -> Section {
     }
 }
 
-/// Of its p50 to the page cache's.
-pub(super) fn ratio(survey: &Survey, part: Part, mode: &str, writer: Writer) -> Entry {
-    let [own, cached] = [mode, MODES[0]].map(|mode| Series::of(survey, part, mode, writer));
-    let ratio = own.p50().zip(cached.p50()).map(|(own, cached)| own.over(cached));
-    Entry::from(ratio).marked_if(own.is_marked || cached.is_marked)
+/// `2.4x (2.1-2.8) with fsync and 2.6x (2.2-3.0) with O_DIRECT`
+pub(super) fn ratios(findings: &Findings, load: Load) -> Option<String> {
+    let clause = |mode: DurabilityMode| {
+        let ratio = findings.latency(load, mode, Acks::All)?.ratio?;
+        Some(format!("{} with {}", ratio.quantity("x"), mode_label(mode.name())))
+    };
+    let clauses = Vec::from_iter(SYNCED_MODES.into_iter().filter_map(clause));
+    (!clauses.is_empty()).then(|| clauses.join(" and "))
 }
 
-/// Whose latency it is.
-fn share(survey: &Survey) -> Option<String> {
-    let p50 = |writer| Series::of(survey, Part::Light, MODES[1], writer).p50();
-    let [all, bare] = [p50(ALL)?, p50(Writer::Bare)?];
-    let cell = find(survey, Part::Light, |it| it.durability == MODES[1] && it.acks == "all")?;
-    let stages = &cell.stage_bands.iter().find(|band| band.percentile == "p50")?.mean_ns;
-    // A follower fetches again only once it has synced.
-    let syncing = ["follower_fetch_wait", "follower_sync"].iter().filter_map(|it| stages.get(*it));
-    let share = syncing.sum::<u64>() as f64 / stages.values().sum::<u64>() as f64;
-    (!all.is_too_noisy() && !bare.is_too_noisy()).then(|| {
-        format!(
-            "fsync at light load takes a bare writer {} ms and the brokers {} ms. They wait for syncs \
-             for {:.0} % of that; the rest is CPU time, waits for a CPU, and the network.",
-            number(bare.median),
-            number(all.median),
-            100.0 * share,
-        )
-    })
+/// Says how much of the latency is the drive's.
+fn share(findings: &Findings) -> Option<String> {
+    let brokers = findings.latency(Load::Light, Fsync, Acks::All)?;
+    Some(format!(
+        "fsync at light load takes a bare writer {} ms and the brokers {} ms. They wait for the \
+         followers' syncs for {:.0} % of that.",
+        findings.latency(Load::Light, Fsync, Writer::Bare)?.p50?.text(),
+        brokers.p50?.text(),
+        100.0 * brokers.sync_share?,
+    ))
 }
 
-fn latencies(survey: &Survey, drift: f64) -> Table {
-    let row = |mode: &str, writer: Writer| {
-        let entries = LOADS.into_iter().flat_map(|(_, part)| {
-            let series = Series::of(survey, part, mode, writer);
-            [
-                series.entry(Series::p50).widened(drift),
-                tails::quantile(survey, part, mode, writer, 0.99),
-            ]
+fn latencies(survey: &Survey, findings: &Findings) -> Table {
+    let row = |mode: DurabilityMode, writer: Writer| {
+        let figures = Load::MAIN.into_iter().flat_map(|load| {
+            findings
+                .latency(load, mode, writer)
+                .map_or([None; 2], |latency| [latency.p50, latency.tail.p99])
         });
         let label = match writer {
-            Writer::Acks(acks) => format!("{}, acks={acks}", mode_label(mode)),
-            Writer::Bare => format!("{}, bare writer", mode_label(mode)),
+            Writer::Producer(acks) => format!("{}, acks={acks}", mode_label(mode.name())),
+            Writer::Bare => format!("{}, bare writer", mode_label(mode.name())),
         };
-        Row { label, entries: entries.collect() }
+        Row::new(label, figures)
     };
-    let rows = MODES.iter().flat_map(|mode| [ONE, ALL, Writer::Bare].map(|it| row(mode, it)));
-    let has_figure = |row: &Row| row.entries.iter().any(|it| it.estimate().is_some());
-    let [light, half] = LOADS.map(|(_, part)| rate_text(survey, part));
-    let slices = LOADS.iter().filter_map(|(_, part)| survey.cells(*part).first());
+    let rows = MODES.into_iter().flat_map(|mode| Writer::ALL.map(|writer| row(mode, writer)));
+    let [light, half] = Load::MAIN.map(|load| rate_text(survey, load.slices()));
+    let slices = Load::MAIN.iter().filter_map(|load| survey.cells(load.slices()).first());
     let slices = counted(slices.map(|cell| cell.repeats.len()).min().unwrap_or(0), "slice");
     Table {
         id: "latency_ms",
         title: format!(
             "Latency in ms at light ({light}) and half load ({half}); each p50 from {slices}"
         ),
-        columns: vec!["light, p50", "light, p99", "half, p50", "half, p99"],
-        rows: rows.filter(has_figure).collect(),
+        columns: vec![
+            Column::of("light, p50", Metric::P50, Part::Light),
+            Column::of("light, p99", Metric::P99, Part::Light),
+            Column::of("half, p50", Metric::P50, Part::Half),
+            Column::of("half, p99", Metric::P99, Part::Half),
+        ],
+        rows: rows.filter(|row| !row.is_empty()).collect(),
         is_main: true,
     }
 }

@@ -1,52 +1,43 @@
-//! Answers a survey's questions from stored results alone.
+//! Answers a survey's questions in sentences and tables, from its findings.
 
 pub(super) mod cautions;
 mod distance;
-pub(super) mod drift;
 pub(super) mod drive;
-pub(super) mod durability;
+mod durability;
 pub(super) mod isr;
 pub(super) mod preset;
-pub(super) mod scale;
-pub(super) mod tails;
-pub(super) mod throughput;
+mod scale;
+mod throughput;
 pub(super) mod verdict;
 
-use super::plan::REPLICAS;
-use super::slices::kept;
+use super::figure::Figure;
+use super::findings::{self, Findings};
 use super::stored::Survey;
 use super::summary::{Section, Summary, number};
 use super::workloads::Part;
 use crate::config::units::show_size;
 use crate::report::origin;
-use crate::results::schema::{Cell, Factors, Repeat, Status};
-
-/// A figure in each round.
-type Rounds = Vec<Option<f64>>;
+use crate::results::schema::Cell;
 
 pub(crate) fn answer(survey: &Survey) -> Summary {
-    let verdict = survey.record.need.as_ref().map(|need| verdict::of(survey, need));
-    let mut sections = match &verdict {
-        Some(verdict) => vec![verdict::section(survey, verdict), throughput::section(survey)],
-        None => vec![
-            durability::section(survey),
-            throughput::section(survey),
-            isr::section(survey),
-            scale::section(survey),
-        ],
+    let findings = Findings::of(survey);
+    let verdict =
+        survey.record.need.as_ref().map(|need| findings::verdict::of(survey, &findings, need));
+    let throughput = throughput::section(&survey.record, &findings);
+    let sections = match &verdict {
+        // Scripts find the same tables in every verdict, with nulls where nothing was measured.
+        Some(verdict) => vec![verdict::section(survey, verdict), throughput],
+        None => [
+            durability::section(survey, &findings),
+            throughput,
+            isr::section(survey, &findings.outages),
+            scale::section(survey, &findings),
+        ]
+        .map(without_empty_tables)
+        .into(),
     };
-    for section in &mut sections[usize::from(verdict.is_some())..] {
-        section.tables.retain(|table| {
-            table.rows.iter().flat_map(|row| &row.entries).any(|it| !it.is_missing())
-        });
-        if section.tables.is_empty() && section.answers.is_empty() {
-            let answers =
-                vec!["Not measured: the budget was too small, or --only left it out.".into()];
-            *section = Section { question: section.question, answers, ..Section::default() };
-        }
-    }
     let (cautions, warnings) = cautions::of(survey, &sections);
-    let place = if is_on_hosts(survey) { "--hosts FILE" } else { "DIR" };
+    let place = if survey.is_on_hosts() { "--hosts FILE" } else { "DIR" };
     let no_need =
         format!("For a verdict on your own load: ackmark survey {place} --need 50MB/s --p99 10ms");
     Summary {
@@ -59,19 +50,24 @@ pub(crate) fn answer(survey: &Survey) -> Summary {
         conclusion: verdict.as_ref().map_or(no_need, verdict::conclusion),
         verdict,
         slowdown: survey.record.drive.slowdown(),
+        findings,
     }
 }
 
-/// Whether the brokers ran on other machines than the driver.
-fn is_on_hosts(survey: &Survey) -> bool {
-    survey.results.first().is_some_and(|result| result.environment["hosts"].is_array())
+fn without_empty_tables(mut section: Section) -> Section {
+    section.tables.retain(|table| !table.is_empty());
+    if section.tables.is_empty() && section.answers.is_empty() {
+        let answers = vec!["Not measured: the budget was too small, or --only left it out.".into()];
+        return Section { question: section.question, answers, ..Section::default() };
+    }
+    section
 }
 
 /// The longest round trip between two brokers' hosts, as a clause.
 fn distance(survey: &Survey) -> Option<String> {
     let cells = survey.results.iter().flat_map(|result| &result.cells);
     let links = crate::results::clocks::merged(cells.flat_map(|cell| &cell.links));
-    let between = links.iter().filter(|link| link.from_broker.is_some() && is_on_hosts(survey));
+    let between = links.iter().filter(|link| link.from_broker.is_some() && survey.is_on_hosts());
     let ns = between.map(|link| link.round_trip_ns).max()?;
     Some(format!(", round trips of up to {} ms between them", number(ns as f64 / 1e6)))
 }
@@ -92,48 +88,35 @@ fn setup(survey: &Survey) -> String {
 }
 
 fn uncertainty(sections: &[Section]) -> String {
-    let has = |is_ranged: bool| {
-        let mut figures = cautions::main_entries(sections).filter_map(|it| it.estimate());
-        figures.any(|it| it.range.is_some() == is_ranged)
-    };
-    let sentences = [
-        (
-            true,
-            "In brackets: the range in which to expect another survey's figure. A range wider than 3x stands alone.",
-        ),
-        (false, "(?): the budget was too small to tell the uncertainty."),
+    let figures = Vec::from_iter(cautions::main_figures(sections));
+    let has =
+        |is_ranged: bool| figures.iter().any(|figure| figure.estimate.range.is_some() == is_ranged);
+    let ranges = [
+        has(true).then_some("In brackets: the range in which to expect another survey's figure"),
+        has(false).then_some("(?): the budget was too small to tell the uncertainty"),
     ];
-    Vec::from_iter(sentences.into_iter().filter(|it| has(it.0)).map(|it| it.1)).join(" ")
+    let sentences = ranges.into_iter().flatten().chain(Figure::legend(&figures));
+    Vec::from_iter(sentences.map(|sentence| format!("{sentence}."))).join(" ")
 }
 
-fn find(survey: &Survey, part: Part, is_it: impl Fn(&Factors) -> bool) -> Option<&Cell> {
-    survey.cells(part).iter().find(|cell| is_it(&cell.factors))
-}
-
-fn is_flat_out(cell: &Cell) -> bool {
-    cell.factors.load_mode == "max"
-}
-
-/// The undisturbed repeats, with their positions.
-fn counted_repeats(cell: &Cell) -> impl Iterator<Item = (usize, &Repeat)> {
-    let kept = kept(cell.repeats.iter().map(|it| &it.contamination), is_flat_out(cell));
-    cell.repeats.iter().enumerate().filter(move |(index, _)| kept[*index])
-}
-
-/// A figure of each undisturbed repeat; none where it did not run to its end.
-fn rounds(cell: Option<&Cell>, figure: impl Fn(usize, &Repeat) -> Option<f64>) -> Rounds {
-    let repeats = cell.into_iter().flat_map(counted_repeats);
-    repeats.map(|(at, it)| figure(at, it).filter(|_| it.status == Status::Complete)).collect()
-}
-
-fn is_marked(cell: Option<&Cell>) -> bool {
-    cell.is_some_and(|cell| !cell.marks().is_empty())
+/// Every paced unbroken run, with a label.
+pub(super) fn labelled_runs(survey: &Survey) -> Vec<(String, &Cell)> {
+    let runs = findings::stalls::runs(survey).map(|(part, cell)| {
+        let load = if part == Part::LightTails { ", light" } else { "" };
+        (
+            format!("{}, acks={}{load}", mode_label(&cell.factors.durability), cell.factors.acks),
+            cell,
+        )
+    });
+    runs.collect()
 }
 
 /// The rate that was asked of the cells of `part`.
 pub(super) fn rate_text(survey: &Survey, part: Part) -> String {
     let rate = survey.cells(part).first().and_then(|cell| cell.rate.asked_per_s);
-    rate.map_or("not run".to_owned(), |it| format!("{} MB/s", number(survey.record.megabytes(it))))
+    rate.map_or("not run".to_owned(), |rate| {
+        format!("{} MB/s", number(survey.record.megabytes(rate)))
+    })
 }
 
 pub(super) fn mode_label(mode: &str) -> &str {
@@ -144,12 +127,6 @@ pub(super) fn mode_label(mode: &str) -> &str {
     }
 }
 
-/// How often the brokers counted `event`, for each log and repeat.
-fn per_log(cell: &Cell, event: &str) -> f64 {
-    let count = cell.storage.as_ref().and_then(|it| it.counts.get(event)).copied().unwrap_or(0);
-    count as f64 / f64::from(REPLICAS * cell.factors.partitions) / cell.repeats.len().max(1) as f64
-}
-
-fn counted(count: usize, noun: &str) -> String {
+pub(super) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

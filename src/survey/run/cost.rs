@@ -7,13 +7,12 @@ use crate::scenario::session::Method;
 use crate::survey::budget::RUN_OVERHEAD_S;
 use crate::survey::plan::REPLICAS;
 use crate::survey::schedule::Cost;
+use crate::survey::workloads::BLOCK_BYTES;
 use crate::types::{DurabilityMode, Preparation};
 
 /// Creating a topic, draining and collecting evidence; and starting a cluster.
 const CELL_OVERHEAD_S: f64 = 0.1;
 const CLUSTER_OVERHEAD_S: f64 = 0.15;
-/// What a write that reaches the device is padded by, or rewrites.
-const BLOCK_BYTES: f64 = 4096.0;
 /// What a record takes in its batch beside its value.
 const FRAMING_BYTES: f64 = 10.0;
 
@@ -27,7 +26,7 @@ fn padding(workload: &Workload, mode: DurabilityMode) -> f64 {
     if mode == DurabilityMode::PageCache && !recycles { 0.0 } else { BLOCK_BYTES }
 }
 
-/// Of one cell. No load exceeds `peak_bytes_per_s`.
+/// Guesses the cost of one cell. No load exceeds `peak_bytes_per_s`.
 pub(super) fn of_cell(workload: &Workload, cell: &Cell, peak_bytes_per_s: f64) -> Cost {
     let per_s = cell.pacing.rate_per_s().map_or(peak_bytes_per_s, |rate| {
         let batches =
@@ -63,7 +62,7 @@ pub(super) fn retained_bytes(workload: &Workload) -> f64 {
     f64::from(logs) * workload.cluster.retention_bytes.map_or(f64::INFINITY, per_log)
 }
 
-/// By all replicas, warm-up included.
+/// What all replicas wrote, warm-up included.
 pub(super) fn written_bytes(workload: &Workload, mode: DurabilityMode, it: &Measured) -> f64 {
     let counts = &it.counts;
     let bytes =

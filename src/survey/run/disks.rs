@@ -14,32 +14,34 @@ use crate::environment::{direct_io, drop_cached, write_back};
 use crate::results::measured::latency;
 use crate::scenario::interference::Interference;
 use crate::scenario::remote::SharedHosts;
+use crate::survey::drive::Device;
 use crate::survey::plan::REPLICAS;
 use crate::survey::slices::Slice;
 use crate::types::DurabilityMode;
 
+pub(super) const ALL_REPLICAS: [usize; REPLICAS as usize] = [0, 1, 2];
 pub(super) const PROBE_LENGTH: Duration = Duration::from_millis(400);
-/// Of each of the three probes of the sync rate, of which the fastest counts.
+/// The length of each of the three probes of the sync rate, of which the fastest counts.
 const SYNC_PROBE_LENGTH: Duration = Duration::from_millis(120);
 /// What a follower fetches of a partition at once.
 const WRITE_BYTES: u64 = 1 << 20;
 const BLOCK_BYTES: u64 = 4096;
 const WRITERS_PER_REPLICA: u64 = 2;
-/// Of the cap on writes, for one probe.
+/// One probe may write this share of the cap on writes.
 const PROBE_SHARE: f64 = 0.015;
 /// The least that a probe of the speed writes.
 pub(super) const PROBE_BYTES_MIN: f64 =
     (REPLICAS as u64 * WRITERS_PER_REPLICA * WRITE_BYTES) as f64;
 
 pub(super) struct Disks {
-    /// On this machine; not measured if there are hosts.
+    /// The folders on this machine, which are not measured if there are hosts.
     paths: Vec<PathBuf>,
     /// Removes the paths when it is dropped.
     scratch: Vec<Scratch>,
     pub(super) hosts: Option<SharedHosts>,
     /// Why O_DIRECT cannot be measured, if so.
     pub(super) no_direct: Option<String>,
-    /// By the probes and the bare writer.
+    /// What the probes and the bare writer wrote.
     pub(super) written_bytes: f64,
     /// The most that one probe may write.
     pub(super) probe_bytes_max: f64,
@@ -49,15 +51,15 @@ impl Disks {
     pub(super) fn open(request: &Request) -> Result<Disks, SurveyError> {
         let Request { directories, executable, options, .. } = request;
         let scratch: Vec<Scratch> =
-            directories.iter().map(|it| Scratch::create(it)).collect::<Result<_, _>>()?;
+            directories.iter().map(|path| Scratch::create(path)).collect::<Result<_, _>>()?;
         let hosts = options.hosts.as_ref();
         let hosts =
             hosts.map(|file| SharedHosts::open(file, executable, REPLICAS as usize)).transpose()?;
         let no_direct = match &hosts {
             Some(hosts) => hosts.no_direct()?,
-            None => directories.iter().find_map(|it| Some(direct_io(it).err()?.to_string())),
+            None => directories.iter().find_map(|path| Some(direct_io(path).err()?.to_string())),
         };
-        let paths = scratch.iter().map(|it| it.path().to_owned()).collect();
+        let paths = scratch.iter().map(|scratch| scratch.path().to_owned()).collect();
         Ok(Disks { scratch, hosts, no_direct, ..Disks::unopened(paths) })
     }
 
@@ -83,24 +85,33 @@ impl Disks {
         self.paths.iter().map(PathBuf::as_path).cycle().take(REPLICAS as usize)
     }
 
-    /// Volumes on one drive count once.
-    pub(super) fn device_count(&self) -> Result<usize, SurveyError> {
+    /// The drives under the replicas, not yet probed. Volumes on one drive count once.
+    pub(super) fn devices(&self) -> Result<Vec<Device>, SurveyError> {
         let all: Vec<(&str, Directory)> = match &self.hosts {
             Some(hosts) => hosts.directories()?,
-            None => self.of_replicas().map(|it| (kernel_id(), Directory::locate(it))).collect(),
+            None => self.of_replicas().map(|path| (kernel_id(), Directory::locate(path))).collect(),
         };
-        let is_new = |at: &usize| {
-            let (kernel, directory) = &all[*at];
-            !all[..*at].iter().any(|it| it.0 == *kernel && it.1.overlaps(directory))
-        };
-        Ok((0..all.len()).filter(is_new).count())
+        let mut devices: Vec<Device> = Vec::new();
+        for (replica, (kernel, directory)) in all.iter().enumerate() {
+            let overlaps =
+                |other: &usize| all[*other].0 == *kernel && all[*other].1.overlaps(directory);
+            match devices.iter_mut().find(|device| device.replicas.iter().any(overlaps)) {
+                Some(device) => device.replicas.push(replica),
+                None => devices.push(Device {
+                    name: directory.device.clone(),
+                    replicas: vec![replica],
+                    ..Device::default()
+                }),
+            }
+        }
+        Ok(devices)
     }
 
-    /// In the fullest directory.
+    /// The free space in the fullest directory.
     pub(super) fn free_bytes(&self) -> u64 {
         let least = match &self.hosts {
             Some(hosts) => hosts.free_bytes(),
-            None => self.of_replicas().filter_map(|it| Some(Space::of(it)?.free_bytes)).min(),
+            None => self.of_replicas().filter_map(|path| Some(Space::of(path)?.free_bytes)).min(),
         };
         least.unwrap_or(u64::MAX)
     }
@@ -113,49 +124,59 @@ impl Disks {
         }
     }
 
-    /// Bytes per second and replica, with as few syncs as reach the device.
-    pub(super) fn probe(&mut self) -> Result<f64, SurveyError> {
+    /// The bytes per second of each replica, with as few syncs as reach the device.
+    pub(super) fn probe(&mut self) -> Result<Vec<f64>, SurveyError> {
         let is_direct = self.no_direct.is_none();
         let mode = if is_direct { DurabilityMode::Direct } else { DurabilityMode::Fsync };
-        self.write(mode, WRITERS_PER_REPLICA, WRITE_BYTES, PROBE_LENGTH)
+        self.write(&ALL_REPLICAS, mode, WRITERS_PER_REPLICA, WRITE_BYTES, PROBE_LENGTH)
     }
 
-    /// The same with the syncs of `mode`, and a writer for each of `logs`.
+    /// The slowest replica's speed with the syncs of `mode`, and a writer for each of `logs`.
     pub(super) fn probe_synced(
         &mut self,
         mode: DurabilityMode,
         logs: u32,
     ) -> Result<f64, SurveyError> {
         let affordable = self.probe_bytes_max as u64 / u64::from(REPLICAS) / WRITE_BYTES;
-        self.write(mode, affordable.min(logs.into()), WRITE_BYTES, PROBE_LENGTH)
+        let writers = affordable.min(logs.into());
+        let speeds = self.write(&ALL_REPLICAS, mode, writers, WRITE_BYTES, PROBE_LENGTH)?;
+        Ok(speeds.into_iter().fold(f64::INFINITY, f64::min))
     }
 
-    /// Small synced appends per second and replica, which both sync time and IOPS limit.
-    pub(super) fn probe_syncs(&mut self) -> Result<f64, SurveyError> {
-        let probe = |_| self.write(DurabilityMode::Fsync, 1, BLOCK_BYTES, SYNC_PROBE_LENGTH);
-        let rates: Vec<f64> = (0..3).map(probe).collect::<Result<_, _>>()?;
-        Ok(rates.into_iter().fold(0.0, f64::max) / BLOCK_BYTES as f64)
+    /// The small synced appends per second of each of `replicas`, which both sync time and IOPS limit.
+    pub(super) fn probe_syncs(&mut self, replicas: &[usize]) -> Result<Vec<f64>, SurveyError> {
+        let mut fastest = vec![0.0_f64; replicas.len()];
+        for _ in 0..3 {
+            let speeds =
+                self.write(replicas, DurabilityMode::Fsync, 1, BLOCK_BYTES, SYNC_PROBE_LENGTH)?;
+            for (rate, bytes_per_s) in fastest.iter_mut().zip(speeds) {
+                *rate = rate.max(bytes_per_s / BLOCK_BYTES as f64);
+            }
+        }
+        Ok(fastest)
     }
 
     fn write(
         &mut self,
+        replicas: &[usize],
         mode: DurabilityMode,
         writers_per_replica: u64,
         write_bytes: u64,
         length: Duration,
-    ) -> Result<f64, SurveyError> {
+    ) -> Result<Vec<f64>, SurveyError> {
         // The file system's journal writes a few blocks for each small sync.
         let own_share = write_bytes as f64 / (write_bytes + 4 * BLOCK_BYTES) as f64;
         let bytes_max = (own_share * self.probe_bytes_max) as u64 / u64::from(REPLICAS);
         let probe = Sequential { mode, writers_per_replica, write_bytes, length, bytes_max };
         self.write_back()?;
         let written = match &self.hosts {
-            Some(hosts) => hosts.sequential(probe)?,
-            None => probe.run(&self.folders()).map_err(SurveyError::Probe)?,
+            Some(hosts) => hosts.sequential(probe, replicas)?,
+            None => probe.run(&self.folders(replicas)).map_err(SurveyError::Probe)?,
         };
-        self.written_bytes += written.bytes as f64 / own_share;
+        self.written_bytes +=
+            written.iter().map(|replica| replica.bytes as f64).sum::<f64>() / own_share;
         self.drop_cached(mode)?;
-        Ok(written.bytes_per_s)
+        Ok(written.iter().map(|replica| replica.bytes_per_s).collect())
     }
 
     /// Frees the memory that writing in `mode` took.
@@ -177,11 +198,12 @@ impl Disks {
     fn watch_bare(&self, load: &BareLoad) -> Result<Slice, SurveyError> {
         let directories = Vec::from_iter(self.of_replicas());
         let hosts = self.hosts.as_ref();
-        let interference = Interference::start(&directories, hosts.map(|it| &it.hosts), true)
-            .map_err(SurveyError::Probe)?;
+        let interference =
+            Interference::start(&directories, hosts.map(|shared| &shared.hosts), true)
+                .map_err(SurveyError::Probe)?;
         let writes = match hosts {
             Some(hosts) => hosts.bare(*load)?,
-            None => load.run(&self.folders()).map_err(SurveyError::Probe)?,
+            None => load.run(&self.folders(&ALL_REPLICAS)).map_err(SurveyError::Probe)?,
         };
         let contamination = interference.finish();
         self.write_back()?;
@@ -198,14 +220,16 @@ impl Disks {
         })
     }
 
-    fn folders(&self) -> Vec<PathBuf> {
-        self.of_replicas().map(Path::to_owned).collect()
+    fn folders(&self, replicas: &[usize]) -> Vec<PathBuf> {
+        replicas.iter().map(|replica| self.paths[replica % self.paths.len()].clone()).collect()
     }
 
     /// Empties `folders`, the probe's and the hosts', and waits for the file systems.
     pub(super) fn delete(&self, folders: impl Iterator<Item = PathBuf>) -> Result<(), SurveyError> {
-        for folder in folders.chain(self.scratch.iter().map(|it| it.path().to_owned())) {
-            for path in fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path()) {
+        for folder in folders.chain(self.scratch.iter().map(|scratch| scratch.path().to_owned())) {
+            for path in
+                fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
+            {
                 let removed =
                     if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
                 removed.map_err(|error| SurveyError::Delete(path, error))?;
@@ -221,7 +245,7 @@ impl Disks {
             None => self
                 .scratch
                 .iter()
-                .try_for_each(|it| write_back(it.path()))
+                .try_for_each(|scratch| write_back(scratch.path()))
                 .map_err(SurveyError::Probe),
         }
     }

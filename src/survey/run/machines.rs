@@ -1,12 +1,12 @@
 //! Sizes a survey to the machines that its brokers run on.
 
-use super::disks::Disks;
+use super::disks::{ALL_REPLICAS, Disks};
 use super::feasible::is_beyond;
 use super::{Options, SurveyError};
 use crate::config::units::{self, Scalar};
 use crate::config::workload::Load;
 use crate::environment::host_facts::HostFacts;
-use crate::survey::drive::{Drive, Sample};
+use crate::survey::drive::{Device, Drive};
 use crate::survey::plan::{Host, Plan, Sizes};
 use crate::survey::settings;
 
@@ -16,26 +16,36 @@ const AGREEMENT: f64 = 2.0;
 const FIRST_PROBES_MAX: usize = 5;
 
 /// Probes the machine that a plan is made for.
-pub(super) fn probe(options: &Options, disks: &mut Disks) -> Result<(Host, Drive), SurveyError> {
+pub(super) fn probe(
+    options: &Options,
+    disks: &mut Disks,
+    mut devices: Vec<Device>,
+) -> Result<(Host, Drive), SurveyError> {
     let (free_bytes, facts) = (disks.free_bytes(), disks.facts());
-    let syncs_per_s = disks.probe_syncs()?;
+    let one_of_each = Vec::from_iter(devices.iter().map(|device| device.replicas[0]));
+    let alone = disks.probe_syncs(&one_of_each)?;
+    devices.iter_mut().zip(&alone).for_each(|(device, per_s)| device.sync_ms = 1e3 / per_s);
+    let together =
+        if one_of_each == ALL_REPLICAS { alone } else { disks.probe_syncs(&ALL_REPLICAS)? };
     let mut drive = Drive {
         environment: facts[0].environment.clone(),
-        is_memory: facts.iter().any(|it| it.environment["filesystem"]["storage_class"] == "memory"),
-        syncs_per_s: Some(syncs_per_s),
+        is_memory: facts
+            .iter()
+            .any(|host| host.environment["filesystem"]["storage_class"] == "memory"),
+        syncs_per_s: together.into_iter().reduce(f64::min),
+        devices,
         ..Drive::default()
     };
     // A stall during the probes must not size the plan, and still less fail a need.
-    let is_beyond = |drive: &Drive| options.need.as_ref().is_some_and(|it| is_beyond(it, drive));
+    let is_beyond =
+        |drive: &Drive| options.need.as_ref().is_some_and(|need| is_beyond(need, drive));
     let agree = |drive: &Drive| {
         let least = drive.fastest_bytes_per_s() / AGREEMENT;
-        let agreeing = drive.probes.iter().filter(|it| it.bytes_per_s >= least).count();
+        let agreeing = drive.probes.iter().filter(|probe| probe.bytes_per_s >= least).count();
         agreeing >= 2 && 2 * agreeing > drive.probes.len()
     };
     while drive.probes.len() < FIRST_PROBES_MAX && (!agree(&drive) || is_beyond(&drive)) {
-        drive
-            .probes
-            .push(Sample { written_bytes: disks.written_bytes, bytes_per_s: disks.probe()? });
+        drive.add_probe(disks.written_bytes, &disks.probe()?);
     }
     Ok((describe(&facts, free_bytes, &drive, options), drive))
 }
@@ -49,11 +59,14 @@ pub(super) fn describe(
 ) -> Host {
     let replicas = Vec::from_iter(facts);
     Host {
-        cores: pooled(&replicas, |it| it.topology.cores.len() as f64) as u32,
-        fast_cores: pooled(&replicas, |it| it.topology.fast_cores() as f64) as u32,
-        has_isolated: facts.iter().flat_map(|it| &it.topology.cores).any(|it| it.is_isolated),
-        cpus: pooled(&replicas, |it| it.cpus),
-        memory_bytes: pooled(&replicas, |it| it.memory_bytes as f64) as u64,
+        cores: pooled(&replicas, |host| host.topology.cores.len() as f64) as u32,
+        fast_cores: pooled(&replicas, |host| host.topology.fast_cores() as f64) as u32,
+        has_isolated: facts
+            .iter()
+            .flat_map(|host| &host.topology.cores)
+            .any(|core| core.is_isolated),
+        cpus: pooled(&replicas, |host| host.cpus),
+        memory_bytes: pooled(&replicas, |host| host.memory_bytes as f64) as u64,
         free_bytes,
         disk_bytes_per_s: drive.fastest_bytes_per_s(),
         syncs_per_s: drive.syncs_per_s.unwrap_or(f64::INFINITY),
@@ -72,7 +85,7 @@ pub(super) fn cache_bytes(options: &Options, drive: &Drive) -> f64 {
 /// What one machine would need for every broker to get as much as the one with the least has.
 fn pooled(replicas: &[&HostFacts], of: fn(&HostFacts) -> f64) -> f64 {
     let pooled = |host: &&HostFacts| {
-        let sharing = replicas.iter().filter(|it| it.kernel == host.kernel).count();
+        let sharing = replicas.iter().filter(|other| other.kernel == host.kernel).count();
         of(host) * replicas.len() as f64 / sharing as f64
     };
     replicas.iter().map(pooled).fold(f64::INFINITY, f64::min)
@@ -97,6 +110,7 @@ mod tests {
     use super::*;
     use crate::environment::cpu::examples::{graviton, isolated, laptop, server};
     use crate::survey::budget::Budget;
+    use crate::survey::drive::Sample;
     use crate::survey::schedule::{Cost, Step};
 
     #[test]
@@ -116,7 +130,7 @@ mod tests {
         ] {
             let facts = HostFacts { topology, cpus, memory_bytes: 1 << 37, ..HostFacts::default() };
             let host = describe(&[facts], 1 << 40, &drive, &Options::default());
-            let plan = Plan::new(&host, &budget, Sizes::default(), 3);
+            let plan = Plan::new(&host, &budget, Sizes::default());
             assert_eq!((plan.shards, plan.driver_threads, plan.pin), expected, "{name}");
         }
     }
@@ -129,7 +143,7 @@ mod tests {
                 cpus,
                 ..HostFacts::default()
             });
-            pooled(&facts.each_ref(), |it| it.cpus)
+            pooled(&facts.each_ref(), |host| host.cpus)
         };
         assert_eq!(cpus([("a", 8.0); 3]), 8.0);
         assert_eq!(cpus([("a", 8.0), ("b", 4.0), ("c", 64.0)]), 12.0);

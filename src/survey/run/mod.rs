@@ -17,7 +17,7 @@ use std::{io, thread};
 
 use self::disks::{Disks, PROBE_BYTES_MIN};
 use self::steps::{DELETION_SHARE, Steps};
-use super::budget::{self, Budget, VERDICT_S_MIN};
+use super::budget::{self, Budget, VERDICT_S_MIN, WriteCap, max_write};
 use super::drive::Drive;
 use super::need::Need;
 use super::outage::Outage;
@@ -34,14 +34,15 @@ use crate::measure::threads;
 use crate::results::time;
 use crate::scenario::reason::with_sources;
 use crate::scenario::run::RunError;
+use crate::types::DurabilityMode;
 
 /// The budgets that are allowed.
 pub(crate) const BUDGETS: RangeInclusive<Duration> =
     Duration::from_secs(10)..=Duration::from_secs(7_200);
-/// For each device. A 1 TB drive is rated for some 2,400 times as much.
+/// The default cap for each device. A 1 TB drive is rated for some 2,400 times as much.
 const WRITE_BYTES_MAX: f64 = 250e9;
 const WATCH_INTERVAL: Duration = Duration::from_millis(20);
-/// For stopping the clusters and storing the results.
+/// The time for stopping the clusters and storing the results.
 const WIND_DOWN: Duration = Duration::from_millis(800);
 const FIRST_PROBES_BYTES: f64 = 8.0 * PROBE_BYTES_MIN;
 /// About so many probes watch the drive between the steps.
@@ -129,15 +130,16 @@ pub(crate) fn run(
     let mut disks = Disks::open(request)?;
     // A mode that is missing is refused before the probes write.
     modes(options.need.as_ref(), &disks)?;
-    let devices = disks.device_count()?;
+    let drives = disks.devices()?;
+    let devices = drives.len();
     disks.limit_probes(write_cap(options, devices)?);
-    let (host, drive) = machines::probe(options, &mut disks)?;
+    let (host, drive) = machines::probe(options, &mut disks, drives)?;
     let steps = plan(request, disks, (&host, drive), devices, started_at)?;
     let mut runner = Runner { request, interrupt, say, started, steps };
     let measured = runner.prepare()?.map_or(Ok(()), |schedule| runner.measure(schedule));
     let error = measured.and(runner.steps.delete()).err();
     let notes = &mut runner.steps.record.notes;
-    notes.extend(error.iter().map(|it| format!("ended early: {}", with_sources(it))));
+    notes.extend(error.iter().map(|error| format!("ended early: {}", with_sources(error))));
     if interrupt.load(Ordering::Relaxed) {
         notes.push("interrupted: only finished rounds are included".to_owned());
     }
@@ -158,10 +160,10 @@ fn plan<'a>(
     let total = Cost { seconds: request.budget.as_secs_f64(), bytes: write_cap(options, devices)? };
     let mut budget = Budget::new(total, &request.steps);
     let earlier = request.earlier.as_ref().map(|(_, record)| record);
-    let shards = earlier.map(|it| it.plan.shards).or(options.sizes.shards);
+    let shards = earlier.map(|record| record.plan.shards).or(options.sizes.shards);
     let sizes = Sizes { shards, ..options.sizes };
-    let plan = machines::beside_driver(Plan::new(host, &budget, sizes, modes.len()), sizes, &disks);
-    let loads = earlier.map_or(plan, |it| it.plan);
+    let plan = machines::beside_driver(Plan::new(host, &budget, sizes), sizes, &disks);
+    let loads = earlier.map_or(plan, |record| record.plan);
     let no_direct = disks
         .no_direct
         .iter()
@@ -174,17 +176,17 @@ fn plan<'a>(
         settings: options.settings.clone(),
         need: options.need.clone(),
         outage: Some(Outage::new(&loads, options.outage, host.round_trip)),
-        modes: modes.iter().map(|mode| (*mode).to_owned()).collect(),
+        modes: modes.iter().map(|mode| mode.name().to_owned()).collect(),
         drive,
         ..Record::new(started_at, total.seconds, plan)
     };
     let peak = host.peak(plan.shards);
     let [default_bytes, cache_bytes] =
         [WRITE_BYTES_MAX, machines::cache_bytes(options, &record.drive)]
-            .map(|it| it * devices as f64);
+            .map(|bytes| bytes * devices as f64);
     budget.favour_steady_state(default_bytes, cache_bytes, f64::from(REPLICAS) * peak);
     record.notes.extend(
-        budget.cap_for_steady_state.map(|it| format!("steady state needs {}", max_write(it))),
+        budget.cap_for_steady_state.map(|bytes| format!("steady state needs {}", max_write(bytes))),
     );
     if let Some(earlier) = earlier {
         // The sizes of slices would not suit unbroken runs.
@@ -195,24 +197,21 @@ fn plan<'a>(
     Ok(Steps::new(request, disks, site, record, budget, peak))
 }
 
-fn max_write(bytes: f64) -> String {
-    format!("--max-write {}GB", (bytes / 1e9).ceil())
-}
-
 fn write_cap(options: &Options, devices: usize) -> Result<f64, SurveyError> {
-    let bytes = options.write_bytes_max.map_or(WRITE_BYTES_MAX * devices as f64, |it| it as f64);
+    let bytes =
+        options.write_bytes_max.map_or(WRITE_BYTES_MAX * devices as f64, |bytes| bytes as f64);
     if bytes < FIRST_PROBES_BYTES { Err(SurveyError::ProbeWear(bytes)) } else { Ok(bytes) }
 }
 
 /// The usual modes that these disks have, and those that the need names.
-fn modes(need: Option<&Need>, disks: &Disks) -> Result<Vec<&'static str>, SurveyError> {
+fn modes(need: Option<&Need>, disks: &Disks) -> Result<Vec<DurabilityMode>, SurveyError> {
     let mut modes = Vec::new();
     for mode in ALL_MODES {
         let name = mode.name();
         let is_named = need.is_some_and(|need| need.is_decided_by(name));
         match disks.no_direct.as_ref().filter(|_| mode.is_direct()) {
             Some(why) if is_named => return Err(SurveyError::NoDirect(name.into(), why.clone())),
-            None if is_named || MODES.contains(&name) => modes.push(name),
+            None if is_named || MODES.contains(&mode) => modes.push(mode),
             _ => {}
         }
     }
@@ -227,9 +226,10 @@ impl Runner<'_> {
         let total = self.steps.budget.total;
         self.steps.budget.steps.iter().try_for_each(|step| self.steps.parse(*step))?;
         if let Some((need, run_s)) = options.need.as_ref().zip(self.steps.run_s(Step::Need)) {
+            let (_, run_bytes_per_s) = self.steps.size(Step::Need);
             let record = &mut self.steps.record;
-            record.foregone =
-                feasible::foregone(need, &record.drive, (total.seconds, total.bytes), run_s);
+            record.write_cap = Some(WriteCap { bytes: total.bytes, run_bytes_per_s });
+            record.foregone = feasible::foregone(need, record, run_s);
             if record.foregone.is_some() {
                 return Ok(None);
             }
@@ -237,8 +237,9 @@ impl Runner<'_> {
                 record.notes.push(format!("--max-write shortened the deciding run to {run_s} s"));
             }
         }
+        let mut schedule = self.fit_writes();
         let singles = self.planned(&[&Step::FIRST[..], &Step::LAST].concat());
-        let (mut schedule, allowed) = self.schedule(&singles);
+
         let all = Vec::from_iter(singles.iter().copied().chain(schedule.steps()));
         self.steps.check_locked_memory(&all)?;
         for &step in &all {
@@ -251,29 +252,41 @@ impl Runner<'_> {
                 checked => checked?,
             }
         }
-        if options.need.is_none() && schedule.least_bytes() > allowed.bytes {
+        if options.need.is_none() && schedule.missing_bytes() > 0.0 {
             // The unbroken runs and the probes take their shares of a larger cap too.
             return Err(SurveyError::Wear(
                 total.bytes,
-                (2.0 * schedule.least_bytes()).max(total.bytes - allowed.bytes),
+                total.bytes + 2.0 * schedule.missing_bytes(),
             ));
         }
         (self.say)(&format!("{} Ctrl-C ends it early.", self.cost(&schedule, &all)));
         Ok(Some(schedule))
     }
 
-    /// The rounds, and what the steps that run once leave for them.
-    fn schedule(&self, singles: &[Step]) -> (Schedule, Cost) {
+    /// Schedules the rounds. Where the cap on writes leaves too little for the first one, the unbroken
+    /// runs are shortened, and in the end left out.
+    fn fit_writes(&mut self) -> Schedule {
+        let mut schedule = self.schedule();
+        if self.request.options.need.is_none() && schedule.missing_bytes() > 0.0 {
+            while schedule.missing_bytes() > 0.0 && self.steps.budget.shorten_runs() {
+                schedule = self.schedule();
+            }
+            self.steps.record.notes.push("--max-write shortened the unbroken runs".to_owned());
+        }
+        schedule
+    }
+
+    /// Schedules the rounds within what the steps that run once leave for them.
+    fn schedule(&self) -> Schedule {
         let (steps, total) = (&self.request.steps, self.steps.budget.total);
-        let reserved = self.reserved(singles);
+        let reserved = self.reserved(&Step::FIRST).plus(self.reserved(&Step::LAST));
         let probe_bytes = self.steps.probe_cost().bytes;
         let allowed = Cost {
             seconds: (total.seconds - reserved.seconds).max(1.0),
             bytes: self.steps.bytes_left() - reserved.bytes - WATCHING_PROBES * probe_bytes,
         };
         let has_rates = self.steps.record.plan.half_per_s.is_some();
-        let schedule = Schedule::new(steps, has_rates, allowed, |step| self.steps.guess(step));
-        (schedule, allowed)
+        Schedule::new(steps, has_rates, allowed, |step| self.steps.guess(step))
     }
 
     /// States the time, the wear and the space that `all` steps take.
@@ -295,7 +308,7 @@ impl Runner<'_> {
         )
     }
 
-    /// Those of the steps that run once that the budget has room for.
+    /// Keeps the `steps` that the budget has room for. Each of them runs once.
     fn planned(&self, steps: &[Step]) -> Vec<Step> {
         let is_planned =
             |step: &Step| self.steps.budget.has(*step) && self.steps.run_s(*step).is_some();

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::disks::Disks;
 use super::{Request, Runner, SurveyError, machines, plan, write_cap};
+use crate::config::units::show_size;
 use crate::environment::cpu::placement::Placement;
 use crate::environment::cpu::topology::Core;
 use crate::environment::host_facts::HostFacts;
@@ -15,6 +16,7 @@ use crate::report::document::{self, Block};
 use crate::survey::drive::{Drive, Sample};
 use crate::survey::plan::{Plan, REPLICAS};
 use crate::survey::schedule::Step;
+use crate::survey::segments;
 use crate::survey::summary::number;
 
 /// Stands in for the probes of each drive, unless an earlier survey is named.
@@ -22,11 +24,11 @@ const ASSUMED_BYTES_PER_S: f64 = 2e9;
 
 pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
     let Request { directories, options, .. } = request;
-    if let Some(missing) = directories.iter().find(|it| !it.is_dir()) {
+    if let Some(missing) = directories.iter().find(|directory| !directory.is_dir()) {
         return Err(SurveyError::NoDirectory(missing.clone()));
     }
     let mut disks = Disks::unopened(directories.clone());
-    let devices = disks.device_count()?;
+    let devices = disks.devices()?.len();
     disks.limit_probes(write_cap(options, devices)?);
     let (facts, (drive, assumption)) = ([HostFacts::size()], assumed_drive(request, devices));
     let host = machines::describe(&facts, disks.free_bytes(), &drive, options);
@@ -34,21 +36,25 @@ pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
     steps.budget.steps.iter().try_for_each(|step| steps.parse(*step))?;
 
     let (plan, topology) = (steps.record.plan, &facts[0].topology);
-    let is_pinned = options.settings.get("pin").map_or(plan.pin, |it| it == "true");
+    let is_pinned = options.settings.get("pin").map_or(plan.pin, |value| value == "true");
     let sizes = [
         ("usable cores", format!("{} ({} CPUs)", host.cores, host.cpus)),
         ("drives", format!("{devices} ({} GB free)", number(host.free_bytes as f64 / 1e9))),
         ("shards per broker", plan.shards.to_string()),
         ("driver threads", plan.driver_threads.to_string()),
         ("partitions", steps.record.partitions().to_string()),
-        ("segments", format!("up to {} MiB at full speed", plan.segment_mib)),
+        (
+            "segments",
+            format!("{}, if space allows", show_size(segments::wanted_bytes(&steps.record))),
+        ),
     ];
     let sizes = Block::Labelled(sizes.map(|(name, value)| (name.to_owned(), value)).into());
 
     let interrupt = &AtomicBool::new(false);
-    let runner = Runner { request, interrupt, say: &|_| {}, started: Instant::now(), steps };
+    let mut runner = Runner { request, interrupt, say: &|_| {}, started: Instant::now(), steps };
+    let schedule = runner.fit_writes();
     let (first, last) = (runner.planned(&Step::FIRST), runner.planned(&Step::LAST));
-    let (schedule, _) = runner.schedule(&[&first[..], &last[..]].concat());
+
     let all = [first, schedule.steps().collect(), last].concat();
     let cost = |step: &Step| {
         let cost = schedule.expected(*step).unwrap_or_else(|| runner.steps.guess(*step));

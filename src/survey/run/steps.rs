@@ -27,7 +27,7 @@ use crate::survey::schedule::{Cost, Step};
 use crate::survey::search::Ladder;
 use crate::survey::slices::{Slice, disturbance};
 use crate::survey::stored::{Record, Survey};
-use crate::survey::workloads::{ALL_MODES, PRESET_SLICES, Part, Site};
+use crate::survey::workloads::{PRESET_SLICES, Part, Site};
 use crate::types::cold::ColdSort;
 use crate::types::{Acks, DurabilityMode};
 
@@ -40,6 +40,8 @@ const REPEAT_STORED_IN: Duration = Duration::from_millis(2);
 
 /// Spreads the probes that confirm a slowdown beyond the stalls that follow a deletion.
 const PROBE_PAUSE: Duration = Duration::from_millis(500);
+/// A run at full speed is not cut off before it has passed its warm-up and measured two slices.
+const CUT_RUN_S_MIN: f64 = 0.3;
 /// The bare writer runs beside one repeat in so many.
 const BARE_EVERY: usize = 3;
 
@@ -111,7 +113,7 @@ impl<'a> Steps<'a> {
     }
 
     /// How many cells `step` has, and what one writes per second on average.
-    fn size(&self, step: Step) -> (usize, f64) {
+    pub(super) fn size(&self, step: Step) -> (usize, f64) {
         let (mut cells, mut bytes_per_s) = (0, 0.0);
         for (_, workload) in self.workloads(step, &self.site) {
             for cell in workload.cells() {
@@ -130,7 +132,7 @@ impl<'a> Steps<'a> {
         let least_s = PRESET_SLICES as f64 * f64::from(self.record.plan.slice_ms) / 1e3;
         self.budget
             .run_s(step, runs, bytes_per_s)
-            .filter(|it| step != Step::Preset || *it >= least_s / 2.0)
+            .filter(|seconds| step != Step::Preset || *seconds >= least_s / 2.0)
     }
 
     fn site_of(&self, step: Step) -> Site {
@@ -167,8 +169,11 @@ impl<'a> Steps<'a> {
             let workloads = self.workloads(*step, &self.site);
             let (kept, passing): (Vec<_>, Vec<_>) =
                 workloads.iter().partition(|(part, _)| part.method(0.0).keeps_clusters);
-            let kept: usize = kept.iter().map(|(_, it)| it.blocks().len() * broker_rings(it)).sum();
-            kept + passing.iter().map(|(_, it)| broker_rings(it)).max().unwrap_or(0)
+            let kept: usize = kept
+                .iter()
+                .map(|(_, workload)| workload.blocks().len() * broker_rings(workload))
+                .sum();
+            kept + passing.iter().map(|(_, workload)| broker_rings(workload)).max().unwrap_or(0)
         };
         let brokers = steps.iter().map(of_step).max().filter(|_| self.disks.hosts.is_none());
         let driver = 2 * usize::from(self.record.plan.driver_threads);
@@ -194,7 +199,17 @@ impl<'a> Steps<'a> {
             if step == Step::Throughput { self.site.modes.len() } else { 0 }
         ];
         let parts = self.workloads(step, &self.site_of(step)).into_iter().map(of_part);
-        parts.chain(probes).fold(Cost::default(), Cost::plus)
+        let mut runs = parts.fold(Cost::default(), Cost::plus);
+        if step == Step::Throughput {
+            runs.bytes = runs.bytes.min(self.throughput_bytes());
+        }
+        probes.into_iter().fold(runs, Cost::plus)
+    }
+
+    /// What one round of the runs at full speed may write before they are cut off.
+    fn throughput_bytes(&self) -> f64 {
+        let (runs, bytes_per_s) = self.size(Step::Throughput);
+        self.budget.bytes(Step::Throughput).max(runs as f64 * bytes_per_s * CUT_RUN_S_MIN)
     }
 
     pub(super) fn probe_cost(&self) -> Cost {
@@ -206,7 +221,8 @@ impl<'a> Steps<'a> {
     /// The space that one repeat of `step` takes.
     pub(super) fn occupied_bytes(&self, step: Step) -> f64 {
         let workloads = self.workloads(step, &self.site_of(step));
-        let retained: f64 = workloads.iter().map(|(_, it)| cost::retained_bytes(it)).sum();
+        let retained: f64 =
+            workloads.iter().map(|(_, workload)| cost::retained_bytes(workload)).sum();
         retained.min(self.guess(step).bytes)
     }
 
@@ -221,8 +237,8 @@ impl<'a> Steps<'a> {
             if self.bytes_left() < self.disks.probe_bytes_max {
                 break;
             }
-            let (written_bytes, bytes_per_s) = (self.written_bytes(), self.disks.probe()?);
-            self.record.drive.probes.push(Sample { written_bytes, bytes_per_s });
+            let written_bytes = self.written_bytes();
+            self.record.drive.add_probe(written_bytes, &self.disks.probe()?);
             if !self.record.drive.is_in_doubt() {
                 break;
             }
@@ -234,12 +250,12 @@ impl<'a> Steps<'a> {
     /// The median throughput of each mode so far, in records per second.
     fn peaks(&self) -> impl Iterator<Item = (DurabilityMode, f64)> {
         let sessions = Step::Throughput.parts().iter().filter_map(|part| self.sessions.get(part));
-        sessions.flat_map(|it| it.session.cells()).filter_map(|(cell, repeats)| {
-            Some((cell.durability, median(repeats.iter().map(|it| it.achieved_per_s))?))
+        sessions.flat_map(|open| open.session.cells()).filter_map(|(cell, repeats)| {
+            Some((cell.durability, median(repeats.iter().map(|repeat| repeat.achieved_per_s))?))
         })
     }
 
-    /// Of the slowest mode.
+    /// The throughput of the slowest mode.
     pub(super) fn peak_bytes_per_s(&self) -> f64 {
         let slowest =
             self.peaks().map(|(mode, rate)| self.written_back(mode, rate)).reduce(f64::min);
@@ -255,18 +271,19 @@ impl<'a> Steps<'a> {
     fn measured(&self) -> impl Iterator<Item = (&Workload, Cell, &Measured)> {
         self.sessions.values().flat_map(|open| {
             open.session.cells().flat_map(move |(cell, repeats)| {
-                repeats.iter().map(move |it| (&open.workload, cell, it))
+                repeats.iter().map(move |repeat| (&open.workload, cell, repeat))
             })
         })
     }
 
     pub(super) fn written_bytes(&self) -> f64 {
-        let cells =
-            self.measured().map(|(all, cell, it)| cost::written_bytes(all, cell.durability, it));
+        let cells = self
+            .measured()
+            .map(|(all, cell, repeat)| cost::written_bytes(all, cell.durability, repeat));
         cells.sum::<f64>() + self.trial_bytes + self.disks.written_bytes
     }
 
-    /// For deleting the data and storing the results.
+    /// The time for deleting the data and storing the results.
     pub(super) fn closing_time(&self) -> Duration {
         let mut deleting = self.deleted_at.elapsed().mul_f64(self.deletion_share);
         // Retention has deleted most of what an unbroken run wrote. Asking other hosts takes too long.
@@ -278,13 +295,13 @@ impl<'a> Steps<'a> {
     }
 
     pub(super) fn stop_clusters(&mut self) {
-        self.sessions.values_mut().for_each(|it| it.session.stop_clusters());
+        self.sessions.values_mut().for_each(|open| open.session.stop_clusters());
     }
 
     pub(super) fn delete(&mut self) -> Result<(), SurveyError> {
         self.stop_clusters();
         let (started, writing) = (Instant::now(), self.deleted_at.elapsed());
-        self.disks.delete(self.sessions.values().flat_map(|it| it.session.folders()))?;
+        self.disks.delete(self.sessions.values().flat_map(|open| open.session.folders()))?;
         self.deletion_share = started.elapsed().div_duration_f64(writing).min(1.0);
         self.deleted_at = Instant::now();
         Ok(())
@@ -311,7 +328,7 @@ impl<'a> Steps<'a> {
                 self.record
                     .drive
                     .slowed_at_bytes
-                    .extend(slowed_after.map(|it| written_before + it));
+                    .extend(slowed_after.map(|bytes| written_before + bytes));
             }
             for cell in bare_cells(part, &workload) {
                 if repeat.is_multiple_of(BARE_EVERY) && !stop.load(Ordering::Relaxed) {
@@ -329,7 +346,7 @@ impl<'a> Steps<'a> {
         if !self.record.plan.pin {
             return Ok(None);
         }
-        Confinement::to(&Topology::capture().cpus(|it| !it.is_slow)).map_err(RunError::Thread)
+        Confinement::to(&Topology::capture().cpus(|core| !core.is_slow)).map_err(RunError::Thread)
     }
 
     /// Measures what the disks alone do in each mode, for one round of the throughput workloads.
@@ -337,10 +354,9 @@ impl<'a> Steps<'a> {
         let Record { drive, disk_bytes_per_s, plan, .. } = &mut self.record;
         // The first round has the probe that sized the plan.
         if self.sessions.contains_key(&Part::PeakCached) {
-            disk_bytes_per_s.extend(drive.probes.last().map(|it| it.bytes_per_s));
+            disk_bytes_per_s.extend(drive.probes.last().map(|probe| probe.bytes_per_s));
         }
-        let is_measured = |mode: &DurabilityMode| self.site.modes.contains(&mode.name());
-        for mode in ALL_MODES.into_iter().filter(|mode| mode.is_synced()).filter(is_measured) {
+        for &mode in self.site.modes.iter().filter(|mode| mode.is_synced()) {
             let rate = self.disks.probe_synced(mode, plan.partitions())?;
             drive.synced_bytes_per_s.entry(mode.name().to_owned()).or_default().push(rate);
         }
@@ -352,12 +368,12 @@ impl<'a> Steps<'a> {
         if !self.sessions.contains_key(&part) {
             let mut site = self.site_of(step);
             if let (Part::Rebuild, Some(need)) = (part, &self.record.need) {
-                site.modes.retain(|mode| self.was_within_limit(need, mode));
+                site.modes.retain(|mode| self.was_within_limit(need, mode.name()));
             }
             if self.parts(step, &site).contains(&part) {
                 let workload = self.workload(part, &site)?;
                 let run_bytes =
-                    self.budget.bytes(step).min(self.bytes_left()) / self.size(step).0 as f64;
+                    self.throughput_bytes().min(self.bytes_left()) / self.size(step).0 as f64;
                 let method = part.method(match step {
                     Step::Throughput => cost::records_within(run_bytes, self.record.record_bytes()),
                     _ => f64::INFINITY,
@@ -393,7 +409,7 @@ impl<'a> Steps<'a> {
         for (mode, peak_per_s) in Vec::from_iter(self.peaks()) {
             let mut slices = Vec::from_iter(self.need_run(&need, mode.name()));
             slices.extend(
-                self.record.trials.iter().filter(|it| it.durability == mode.name()).cloned(),
+                self.record.trials.iter().filter(|slice| slice.durability == mode.name()).cloned(),
             );
             let next = Ladder::new(&need, slices, self.written_back(mode, peak_per_s)).next_per_s();
             let left = cost::records_within(self.bytes_left(), need.record_bytes);
@@ -427,9 +443,9 @@ impl<'a> Steps<'a> {
     fn timeline(&self) -> Option<Timeline> {
         let mut cells = self.sessions.get(&Part::Gate)?.session.cells();
         let is_it =
-            |it: &Cell| it.durability == DurabilityMode::PageCache && it.acks == Acks::Leader;
+            |cell: &Cell| cell.durability == DurabilityMode::PageCache && cell.acks == Acks::Leader;
         let (_, repeats) = cells.find(|(cell, _)| is_it(cell))?;
-        let level = |it: &Measured| disturbance(&it.contamination, false);
+        let level = |repeat: &Measured| disturbance(&repeat.contamination, false);
         let calmest = repeats.iter().min_by(|a, b| level(a).total_cmp(&level(b)))?;
         Timeline::of(calmest, self.record.outage())
     }
@@ -444,9 +460,10 @@ impl<'a> Steps<'a> {
             let times = cached.session.write_backs();
             record.write_back_s = times.iter().map(Duration::as_secs_f64).collect();
         }
-        let of_need = [Part::Need, Part::OtherModes].into_iter().filter_map(|it| sessions.get(&it));
+        let of_need =
+            [Part::Need, Part::OtherModes].into_iter().filter_map(|part| sessions.get(&part));
         record.need_write_back_s =
-            of_need.flat_map(|it| it.session.write_backs()).next().map(Duration::as_secs_f64);
+            of_need.flat_map(|open| open.session.write_backs()).next().map(Duration::as_secs_f64);
         let finished = sessions.into_iter().filter_map(|(part, Open { session, site, .. })| {
             let result = session.finish()?;
             let repeats = result.cells.iter().map(|cell| cell.repeats.len()).max()?;
@@ -467,7 +484,7 @@ fn slowed_after_bytes(open: &Open, repeat: usize) -> Option<f64> {
         total += cost::written_bytes(&open.workload, cell.durability, run);
         let record_bytes = f64::from(REPLICAS) * cell.record_bytes as f64;
         let mut written_bytes = total - record_bytes * run.counts.acknowledged_records as f64;
-        let seconds = run.intervals.iter().filter(|it| it.second < run.measured_s as u64);
+        let seconds = run.intervals.iter().filter(|second| second.second < run.measured_s as u64);
         let samples = Vec::from_iter(seconds.map(|second| {
             let bytes_per_s = record_bytes * second.records as f64;
             written_bytes += bytes_per_s;

@@ -3,9 +3,11 @@
 mod plain;
 mod verdict;
 
-use super::questions::{cautions, drive, isr, tails};
+use super::questions::{cautions, drive, isr, labelled_runs};
+use super::rolls::Rolls;
 use super::stored::Survey;
-use super::summary::{Summary, Table};
+use super::summary::{Summary, Table, number};
+use crate::config::units::show_size;
 use crate::report::document::{self, Block};
 use crate::report::stalls;
 
@@ -15,19 +17,26 @@ const LINES_MAX: usize = 24;
 pub(super) const DETAILS_WIDTH: usize = 100;
 const STALL_ROWS: usize = 10;
 
-/// The findings, with which the page begins too.
-pub(super) fn findings(survey: &Survey, summary: &Summary) -> Vec<Block> {
+/// The findings, with which the page begins too, less the `dropped` lines that matter least.
+pub(super) fn findings(survey: &Survey, summary: &Summary, dropped: usize) -> Vec<Block> {
     match &summary.verdict {
         Some(verdict) => verdict::findings(survey, summary, verdict),
-        None => plain::findings(survey, summary),
+        None => plain::findings(survey, &summary.findings, dropped),
     }
 }
 
 /// The findings, and as many cautions as fit below them.
 pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
-    let findings = document::text(&findings(survey, summary), WIDTH);
-    let top = document::hanging("", &drive::heading(survey), WIDTH) + &findings;
     let cautions = cautions::urgent(survey);
+    let heading = document::hanging("", &drive::heading(survey), WIDTH);
+    let top =
+        |dropped| heading.clone() + &document::text(&findings(survey, summary, dropped), WIDTH);
+    // One line is kept for the first caution, and one for the count of the others.
+    let fits = |top: &String| top.lines().count() + cautions.len().min(2) <= LINES_MAX;
+    let top = (0..plain::OPTIONAL_LINES)
+        .map(top)
+        .find(fits)
+        .unwrap_or_else(|| top(plain::OPTIONAL_LINES));
     let with_cautions = |count: usize| {
         let mut shown = cautions[..count].to_vec();
         let more = cautions.len() - count;
@@ -35,23 +44,27 @@ pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
         top.clone() + &document::text(&[Block::Warnings(shown)], WIDTH)
     };
     let mut screens = (1..=cautions.len()).rev().map(with_cautions);
-    screens.find(|it| it.lines().count() <= LINES_MAX).unwrap_or_else(|| with_cautions(0))
+    screens.find(|screen| screen.lines().count() <= LINES_MAX).unwrap_or_else(|| with_cautions(0))
 }
 
 /// Every answer with its tables and method.
 pub(super) fn sections(summary: &Summary) -> impl Iterator<Item = Block> {
     summary.sections.iter().map(|section| {
-        let tables = |is_main| section.tables.iter().filter(move |it| it.is_main == is_main);
+        let tables = |is_main| section.tables.iter().filter(move |table| table.is_main == is_main);
         let mut body = Vec::from_iter(section.answers.iter().map(Block::paragraph));
         let tables = tables(true).chain(tables(false));
-        body.extend(tables.filter(|it| !isr::is_superseded(section, it)).map(Table::block));
+        body.extend(
+            tables
+                .filter(|table| !table.is_empty() && !isr::is_superseded(section, table))
+                .map(Table::block),
+        );
         body.push(Block::note(&section.method));
         Block::section(section.question, body)
     })
 }
 
 pub(super) fn worst_stalls(survey: &Survey) -> Option<Block> {
-    let runs = tails::runs(survey);
+    let runs = labelled_runs(survey);
     let runs = Vec::from_iter(runs.iter().map(|(label, cell)| (label.as_str(), *cell)));
     stalls::table(&runs, STALL_ROWS).map(Block::from)
 }
@@ -82,7 +95,17 @@ fn untested(survey: &Survey) -> Option<String> {
         .filter(|_| !record.drive.is_memory && record.drive.slowdown().is_none())?
         .written_bytes;
     Some(format!(
-        "an SLC cache or burst credits that last beyond {} GB",
-        super::summary::number(bytes / 1e9)
+        "a write cache or burst credits that last beyond {} GB",
+        drive::gigabytes(record, bytes)
     ))
+}
+
+/// What is known of rolls that were not measured at their true size.
+fn unmeasured_rolls(rolls: &Rolls) -> Option<String> {
+    let why = match rolls.is_shrunken() {
+        true => format!("segments scaled down to {}", show_size(rolls.segment_bytes)),
+        false => "not met".to_owned(),
+    };
+    let [hold_ms, period_s] = [1e3 * rolls.unmeasured_hold_s()?, rolls.period_s].map(number);
+    Some(format!("{why}; may hold writes up to {hold_ms} ms every {period_s} s"))
 }

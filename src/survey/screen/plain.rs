@@ -1,143 +1,215 @@
-//! The findings of a survey without a need.
+//! The screen of a survey without a need.
 
-use super::{labelled, untested};
+use super::{labelled, unmeasured_rolls, untested};
 use crate::report::document::{Block, Table};
 use crate::statistics::median::median;
+use crate::survey::figure::Figure;
+use crate::survey::findings::Findings;
+use crate::survey::findings::latency::{Latency, Load, Writer};
+use crate::survey::findings::outages::Outages;
+use crate::survey::findings::scale::Steady;
+use crate::survey::findings::stalls::{Origin, Stalls};
+use crate::survey::judge::LATE_SHARE_MAX;
 use crate::survey::limit::Limit;
-use crate::survey::questions::durability::{ALL, LOADS, Series};
-use crate::survey::questions::throughput::Peak;
-use crate::survey::questions::{drive, isr, mode_label, preset, rate_text, scale, tails};
-use crate::survey::stored::Survey;
-use crate::survey::summary::{Entry, Summary, number};
-use crate::survey::workloads::{MANY_PARTITIONS, MODES, Part, ZONE_RTT_MS};
+use crate::survey::outage::Outage;
+use crate::survey::questions::{counted, drive, mode_label, preset, rate_text};
+use crate::survey::stored::{Record, Survey};
+use crate::survey::summary::number;
+use crate::survey::workloads::{MODES, ZONE_RTT_MS};
+use crate::types::Acks;
+use crate::types::DurabilityMode::{self, Fsync, PageCache};
 
-/// Each column's heading, and the table that has its figures.
-const FIGURES: [(&str, &str); 4] =
-    [("p50", "p50_ms"), ("p90", "p90_ms"), ("p99", "p99_ms"), ("worst", "worst_ms")];
+/// So many lines can give way on a full screen.
+pub(super) const OPTIONAL_LINES: usize = 5;
 
-pub(super) fn findings(survey: &Survey, summary: &Summary) -> Vec<Block> {
-    let slowdown = drive::slowdown(&survey.record);
-    let headlines = [cost(survey, summary), slowdown.or_else(|| capacity(survey, summary))];
-    let runs = Vec::from_iter(tails::runs(survey).into_iter().map(|(_, cell)| cell));
-    let outage = isr::sentences(&|id| summary.table(id), |it| Some(it.short()? + " ms"));
-    let outage = (!outage.is_empty()).then(|| outage.join(".\n"));
-    let (fast, scale) = (preset::gain(survey), partitions(summary));
-    // A long survey needs this line for its own findings.
-    let next = (fast.is_none() || scale.is_none())
-        .then(|| "a verdict on your own load: --need 50MB/s --p99 10ms".to_owned());
+type Column = (&'static str, fn(&Latency) -> Option<Figure>);
+
+const COLUMNS: [Column; 4] = [
+    ("p50", |latency| latency.p50),
+    ("p90", |latency| latency.tail.p90),
+    ("p99", |latency| latency.tail.p99),
+    ("worst", |latency| latency.tail.worst),
+];
+
+/// Leaves out the `dropped` lines that matter least, all of which the page has.
+pub(super) fn findings(survey: &Survey, findings: &Findings, dropped: usize) -> Vec<Block> {
+    let record = &survey.record;
+    let headlines =
+        [cost(survey, findings), drive::slowdown(record).or_else(|| capacity(record, findings))];
+    // There is room for the tail of one load.
+    let load = if survey.cells(Load::Half.slices()).is_empty() { Load::Light } else { Load::Half };
+    let mut optional: [_; OPTIONAL_LINES] = [
+        Some("a verdict on your own load: --need 50MB/s --p99 10ms".to_owned()),
+        zones(findings),
+        untested(survey),
+        preset::gain(survey, &findings.presets),
+        partitions(findings),
+    ];
+    optional[..dropped].fill(None);
+    let [next, zones, untested, fast, scale] = optional;
     vec![
         Block::group(headlines.into_iter().flatten().map(Block::Headline).collect()),
-        table(survey, summary).into(),
+        table(survey, findings, load).into(),
         labelled(vec![
-            ("Drive", drive::speeds(&survey.record)),
-            ("Tail", tails::stalls(&runs)),
+            ("Drive", drive::speeds(record)),
+            ("Slow", drive::slow_drives(record)),
+            ("Tail", findings.stalls.as_ref().map(stalls)),
+            ("Rolls", rolls(findings, load)),
             ("Fast", fast),
-            ("Zones", zones(survey)),
-            ("Outage", outage),
+            ("Zones", zones),
+            ("Outage", outage(&findings.outages, record.outage())),
             ("Scale", scale),
-            ("Long run", scale::steady(survey).map(|it| it.short())),
-            ("Untested", untested(survey)),
+            ("Long run", findings.steady.as_ref().map(long_run)),
+            ("Untested", untested),
             ("Next", next),
         ]),
     ]
 }
 
-fn cost(survey: &Survey, summary: &Summary) -> Option<String> {
-    let added = |(load, part): (&str, Part)| {
-        let p50 =
-            |mode| summary.entry("p50_ms", mode_label(mode), &format!("{load}, acks=all"))?.sharp();
-        let ms = (p50(MODES[1])? - p50(MODES[0])?).max(0.0);
-        Some(format!("{} ms at {}", number(ms), rate_text(survey, part)))
+fn cost(survey: &Survey, findings: &Findings) -> Option<String> {
+    let added = |load: Load| {
+        let p50 = |mode| findings.latency(load, mode, Acks::All)?.p50.filter(|p50| !p50.too_noisy);
+        let ms = p50(Fsync)?.value() - p50(PageCache)?.value();
+        let time = if ms > 0.0 { format!("{} ms", number(ms)) } else { "nothing".to_owned() };
+        Some(format!("{time} at {}", rate_text(survey, load.slices())))
     };
-    let added = Vec::from_iter(LOADS.into_iter().filter_map(added));
+    let added = Vec::from_iter(Load::MAIN.into_iter().filter_map(added));
     (!added.is_empty())
-        .then(|| format!("To an acks=all write, fsync adds {}.", added.join(" and ")))
+        .then(|| format!("To the p50 of acks=all, fsync adds {}.", added.join(" and ")))
 }
 
-fn capacity(survey: &Survey, summary: &Summary) -> Option<String> {
-    let most = |mode| summary.entry("throughput", mode_label(mode), "MB/s")?.value_or_range();
-    let limit = Peak::of(survey, MODES[1])?.limit().filter(|it| *it != Limit::Unclear);
-    let limit = limit.map(|it| format!(", limited by {}", it.name())).unwrap_or_default();
-    let cached = most(MODES[0]).map(|it| format!("; the page cache {it}")).unwrap_or_default();
-    Some(format!("fsync carries {} MB/s{limit}{cached}.", most(MODES[1])?))
+fn capacity(record: &Record, findings: &Findings) -> Option<String> {
+    let peak = findings.peak(Fsync)?;
+    let rate = peak.megabytes_per_s?;
+    let sum = match record.copies() {
+        1 => String::new(),
+        copies => format!(
+            " ({} on the drive, in {copies} copies)",
+            drive::megabytes(record, 1e6 * rate.value())
+        ),
+    };
+    let limit = peak.limit().filter(|limit| *limit != Limit::Unclear);
+    let limit = limit.map(|limit| format!(", limited by {}", limit.name())).unwrap_or_default();
+    Some(format!("fsync carries {} MB/s{sum}{limit}.", rate.text()))
 }
 
 /// Has only the columns and rows that were measured.
-fn table(survey: &Survey, summary: &Summary) -> Table {
-    let rows = Vec::from_iter(
-        ["all", "1"].into_iter().flat_map(|acks| MODES.map(|it| (acks, mode_label(it)))),
-    );
+fn table(survey: &Survey, findings: &Findings, tail_load: Load) -> Table {
+    let rows = [Acks::All, Acks::Leader].map(|acks| MODES.map(|mode| (acks, mode))).concat();
     let (mut table, mut columns) = (Table::new(&["", ""]), Vec::new());
-    let mut add = |group: &str, heading: &str, entries: Vec<Option<String>>| {
-        if entries.iter().any(Option::is_some) {
-            table = std::mem::take(&mut table).group(group, &[heading]);
-            columns.push(entries);
-        }
-    };
-    // There is room for the tail of one load.
-    let heavier = if survey.cells(Part::Half).is_empty() { Part::Light } else { Part::Half };
-    for (load, part) in LOADS {
-        for (heading, id) in &FIGURES[..if part == heavier { FIGURES.len() } else { 1 }] {
-            let entry = |(acks, mode): &(&str, &str)| {
-                let entry = summary.entry(id, mode, &format!("{load}, acks={acks}"))?;
-                // There is no room for ranges in every column, and a median seldom needs one.
-                if *id == "p50_ms" { entry.short() } else { entry.value_or_range() }
-            };
-            add(
-                &format!("at {}", rate_text(survey, part)),
-                heading,
-                rows.iter().map(entry).collect(),
-            );
+    let mut add =
+        |group: &str, heading: &str, of: &dyn Fn(Acks, DurabilityMode) -> Option<Figure>| {
+            let figures = Vec::from_iter(rows.iter().map(|&(acks, mode)| of(acks, mode)));
+            if figures.iter().any(Option::is_some) {
+                table = std::mem::take(&mut table).group(group, &[heading]);
+                columns.push(figures);
+            }
+        };
+    for load in Load::MAIN {
+        let group = format!("ms at {}", rate_text(survey, load.slices()));
+        for (heading, of) in &COLUMNS[..if load == tail_load { COLUMNS.len() } else { 1 }] {
+            add(&group, heading, &|acks, mode| of(findings.latency(load, mode, acks)?));
         }
     }
-    let most = |(acks, mode): &(&str, &str)| {
-        summary.entry("throughput", mode, "MB/s").filter(|_| *acks == "all")?.value_or_range()
-    };
-    add("most", "MB/s", rows.iter().map(most).collect());
-    let mut above = "";
+    add("flat out", "MB/s", &|acks, mode| {
+        findings.peak(mode).filter(|_| acks == Acks::All)?.megabytes_per_s
+    });
+    let mut above = None;
     for (at, &(acks, mode)) in rows.iter().enumerate() {
-        if columns.iter().any(|it| it[at].is_some()) {
-            let is_first = std::mem::replace(&mut above, acks) != acks;
-            let labels =
-                [if is_first { format!("acks={acks}") } else { String::new() }, mode.to_owned()];
-            table.push(
-                labels
-                    .into_iter()
-                    .chain(columns.iter().map(|it| it[at].clone().unwrap_or_default())),
-            );
+        if columns.iter().any(|column| column[at].is_some()) {
+            let group = if above.replace(acks) == Some(acks) {
+                String::new()
+            } else {
+                format!("acks={acks}")
+            };
+            let figures =
+                columns.iter().map(|column| column[at].map(Figure::text).unwrap_or_default());
+            table.push([group, mode_label(mode.name()).to_owned()].into_iter().chain(figures));
         }
     }
-    table.with_note(legend(survey, summary, heavier).unwrap_or_default())
+    let shown = Vec::from_iter(columns.into_iter().flatten().flatten());
+    table.with_note(legend(findings, tail_load, &shown))
 }
 
-fn legend(survey: &Survey, summary: &Summary, load: Part) -> Option<String> {
-    let medians = summary.table("p50_ms")?.rows.iter().flat_map(|row| &row.entries);
-    let errors =
-        medians.filter_map(Entry::estimate).filter_map(|it| Some(it.range?.1 / it.median - 1.0));
-    let error = median(errors).map(|it| format!(" A p50 repeats within {:.0} %.", 100.0 * it));
-    let run = tails::unbroken(load).and_then(|it| survey.cells(it).first()?.repeats.first());
-    let tails = match run {
-        Some(run) => format!(" Tails: runs of {:.0} s.", run.measured_s),
-        None if summary.table("p90_ms").is_some() => String::new(),
-        None => " Tails: raise --budget.".to_owned(),
+fn legend(findings: &Findings, tail_load: Load, shown: &[Figure]) -> String {
+    let rows = findings
+        .latencies
+        .iter()
+        .filter(|row| Load::MAIN.contains(&row.load) && row.writer != Writer::Bare);
+    let medians = rows.clone().filter_map(|row| row.p50);
+    let errors = medians.clone().filter_map(|p50| Some(p50.estimate.range?.1 / p50.value() - 1.0));
+    let error =
+        median(errors).map(|error| format!("p50s typically repeat within {:.0} %", 100.0 * error));
+    let mut tails = rows.filter(|row| row.load == tail_load).map(|row| &row.tail);
+    let tails = match tails.find(|tail| tail.run_s.is_some() || tail.p90.is_some()) {
+        Some(tail) => tail.run_s.map(|seconds| format!("tails from {seconds:.0} s")),
+        None => (medians.count() > 0).then(|| "tails need more --budget or --max-write".to_owned()),
     };
-    Some(format!("In ms; + means or more.{}{tails}", error.unwrap_or_default()))
+    Vec::from_iter(error.into_iter().chain(tails).chain(Figure::legend(shown).map(str::to_owned)))
+        .join("; ")
 }
 
-fn zones(survey: &Survey) -> Option<String> {
-    let p50 = |mode| Series::of(survey, Part::Distant, mode, ALL).entry(Series::p50).short();
-    let (cached, synced) = (p50(MODES[0])?, p50(MODES[1])?);
+fn stalls(Stalls { count, seconds, worst_ms, origin }: &Stalls) -> String {
+    let origin = match origin {
+        None => return format!("no stall in {seconds:.0} s"),
+        Some(Origin::Cause(cause)) => format!("main cause: {}", cause.label()),
+        Some(Origin::Stage(stage)) => format!("cause unknown, in {stage}"),
+    };
+    let stalls = counted(*count as usize, "stall");
+    format!("{stalls} of up to {} ms in {seconds:.0} s; {origin}", number(*worst_ms))
+}
+
+/// Describes the costliest rolls that were shrunken, or that were not met and could move a p99.
+fn rolls(findings: &Findings, load: Load) -> Option<String> {
+    let rows = findings.latencies.iter().filter(|row| row.load == load).filter_map(|row| {
+        let rolls = row.tail.rolls.as_ref()?;
+        let share = rolls.unseen_late_share(row.tail.p99.or(row.tail.worst)?.value());
+        let text = unmeasured_rolls(rolls)
+            .filter(|_| rolls.is_shrunken() || share > LATE_SHARE_MAX / 2.0)?;
+        Some((share, format!("{text} ({})", mode_label(row.mode.name()))))
+    });
+    rows.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, text)| text)
+}
+
+fn outage(outages: &Outages, Outage { lag_ms, away_ms, .. }: Outage) -> Option<String> {
+    let one = outages.one.writes.map(|time| {
+        format!("one follower stops: acks=all is held {} ms (lag limit {lag_ms} ms)", time.text())
+    });
+    let both = outages.both_in_page_cache().and_then(|(held, rejoin)| {
+        let Some(time) = held.writes.map(Figure::text) else {
+            return Some(format!(
+                "both stop: reads resume {} ms after one catches up",
+                rejoin.visible?.text()
+            ));
+        };
+        let share = held.controller.map(|time| format!(" (controller {} ms)", time.text()));
+        Some(format!(
+            "both stop for {away_ms} ms: acks=all is held {time} ms{}",
+            share.unwrap_or_default()
+        ))
+    });
+    one.into_iter().chain(both).reduce(|one, both| format!("{one}.\n{both}"))
+}
+
+fn zones(findings: &Findings) -> Option<String> {
+    let p50 = |mode| Some(findings.latency(Load::Distant, mode, Acks::All)?.p50?.text());
+    let (cached, synced) = (p50(PageCache)?, p50(Fsync)?);
     Some(format!(
-        "{ZONE_RTT_MS} ms apart (emulated): acks=all takes {cached} ms, with fsync {synced} ms"
+        "{ZONE_RTT_MS} ms apart (emulated): acks=all's p50 is {cached} ms, with fsync {synced} ms"
     ))
 }
 
-fn partitions(summary: &Summary) -> Option<String> {
-    let row = format!("{MANY_PARTITIONS} partitions");
-    let p50 = |column| summary.entry("partitions_ms", &row, column)?.short();
+fn partitions(findings: &Findings) -> Option<String> {
+    let [_, many] = &findings.partitions;
+    let (segments, journal) = (many.segments.p50?.text(), many.journal.p50?.text());
     Some(format!(
-        "{row} take {} ms with fsync, {} ms with a journal",
-        p50("segments, median")?,
-        p50("journal, median")?
+        "{} partitions: fsync's p50 is {segments} ms, with a journal {journal} ms",
+        many.count
     ))
+}
+
+fn long_run(Steady { seconds, gigabytes, megabytes_per_s, doubt }: &Steady) -> String {
+    let state = if doubt.is_some() { "not yet steady" } else { "steady" };
+    let (rate, gigabytes) = (megabytes_per_s.text(), number(*gigabytes));
+    format!("fsync carries {rate} MB/s after {seconds} s and {gigabytes} GB: {state}")
 }

@@ -1,22 +1,26 @@
-//! The findings of a survey with a need.
+//! The screen of a survey with a need.
 
-use super::{WIDTH, labelled, untested};
+use super::{WIDTH, labelled, unmeasured_rolls, untested};
 use crate::config::units::show_size;
-use crate::report::document::{Block, Table};
-use crate::results::stalls::Cause;
+use crate::report::document::{Block, Entry, Table};
+use crate::survey::bottleneck::Bottleneck;
+use crate::survey::figure::Figure;
+use crate::survey::findings::verdict::{ModeVerdict, UnbrokenRun, Verdict};
 use crate::survey::need::Outcome;
 use crate::survey::questions::verdict::{rebuild_text, sentence};
 use crate::survey::questions::{drive, mode_label, preset};
 use crate::survey::stored::Survey;
-use crate::survey::summary::{Entry, ModeVerdict, Summary, UnbrokenRun, Verdict, number};
+use crate::survey::summary::{Summary, number};
+use crate::survey::workloads::mode_named;
 use crate::types::cold::ColdSort;
 
 pub(super) fn findings(survey: &Survey, summary: &Summary, verdict: &Verdict) -> Vec<Block> {
     let mut modes = Vec::from_iter(&verdict.modes);
-    modes.cold_sort_by_key(|it| {
-        (!verdict.need.is_decided_by(&it.durability), it.outcome != verdict.outcome)
+    modes.cold_sort_by_key(|mode| {
+        (!verdict.need.is_decided_by(&mode.durability), mode.outcome != verdict.outcome)
     });
-    let deciding = modes.first().copied().filter(|it| verdict.need.is_decided_by(&it.durability));
+    let deciding =
+        modes.first().copied().filter(|mode| verdict.need.is_decided_by(&mode.durability));
     let mut top = vec![Block::Headline(summary.conclusion.clone())];
     top.extend(
         deciding
@@ -25,34 +29,51 @@ pub(super) fn findings(survey: &Survey, summary: &Summary, verdict: &Verdict) ->
             .chain(drive::slowdown(&survey.record))
             .map(Block::Paragraph),
     );
-    let run = deciding.and_then(|it| it.run.as_ref());
+    let run = deciding.and_then(|mode| mode.run.as_ref());
     let open = run.filter(|_| verdict.outcome != Outcome::Fails);
-    let rebuild = deciding.filter(|it| it.during_rebuild.is_some());
-    let missed = |it: &UnbrokenRun| {
-        format!("a stall rarer than one in {:.0} s may have been missed", it.rarest_stall_s)
+    let rebuild = deciding.filter(|mode| mode.during_rebuild.is_some());
+    let missed = |run: &UnbrokenRun| {
+        format!("a stall rarer than one in {:.0} s may have been missed", run.rarest_stall_s)
     };
-    let rolls = |it: &UnbrokenRun| {
-        (it.deletions_per_log < 1.0).then(|| "retention: the logs grew too slowly".to_owned())
+    let retention = |run: &UnbrokenRun| {
+        (run.deletions_per_log < 1.0).then(|| "retention: the logs grew too slowly".to_owned())
     };
-    let command =
-        preset::command(&survey.record, WIDTH).filter(|_| verdict.outcome == Outcome::Fails);
+    let bottleneck = run.and_then(|run| run.bottleneck);
+    let rolls = run
+        .and_then(|run| run.rolls.as_ref())
+        .filter(|rolls| open.is_some() || rolls.is_shrunken());
+    let command = preset::command(&survey.record, WIDTH).filter(|_| {
+        verdict.outcome == Outcome::Fails && bottleneck.is_none_or(Bottleneck::is_eased_by_fast)
+    });
     let offer = "the command below tries the preset fast, with the same guarantees";
     let mut bottom = vec![labelled(vec![
-        ("Cause", run.and_then(cause)),
-        ("Try", deciding.and_then(|it| it.advice.clone())),
-        ("Crossed", run.map(crossed)),
-        ("Rebuild", rebuild.map(|it| format!("while a replica is copied: {}", rebuild_text(it)))),
+        ("Cause", bottleneck.map(Bottleneck::words)),
+        ("Try", deciding.and_then(|mode| mode.advice.clone())),
+        ("Wrote", run.map(written)),
+        ("Rolls", rolls.and_then(unmeasured_rolls)),
+        (
+            "Rebuild",
+            rebuild.map(|mode| format!("while a replica is copied: {}", rebuild_text(mode))),
+        ),
+        ("Load", drive_load(survey, verdict)),
         ("Drive", drive::speeds(&survey.record)),
+        ("Slow", drive::slow_drives(&survey.record)),
         ("Untested", open.map(missed)),
-        ("", open.and_then(rolls)),
+        ("", open.and_then(retention)),
         ("", open.and_then(|_| untested(survey))),
-        ("Fast", command.as_ref().map(|_| offer.to_owned()).or_else(|| preset::gain(survey))),
+        (
+            "Fast",
+            command
+                .as_ref()
+                .map(|_| offer.to_owned())
+                .or_else(|| preset::gain(survey, &summary.findings.presets)),
+        ),
     ])];
     bottom.extend(command.map(Block::Verbatim));
-    vec![Block::group(top), table(summary, verdict, &modes).into(), Block::group(bottom)]
+    vec![Block::group(top), table(survey, summary, verdict, &modes).into(), Block::group(bottom)]
 }
 
-fn table(summary: &Summary, verdict: &Verdict, modes: &[&ModeVerdict]) -> Table {
+fn table(survey: &Survey, summary: &Summary, verdict: &Verdict, modes: &[&ModeVerdict]) -> Table {
     let late =
         verdict.need.p99_ms.map(|ms| format!("% over {ms} ms\n(1 allowed)")).unwrap_or_default();
     let mut table = Table::new(&[""]).words(&[""]).numbers(&[
@@ -60,47 +81,51 @@ fn table(summary: &Summary, verdict: &Verdict, modes: &[&ModeVerdict]) -> Table 
         &late,
         "p99,\nms",
         "worst,\nms",
-        "most\nMB/s",
+        "flat out,\nMB/s",
     ]);
-    for mode in modes.iter().filter(|it| it.run.is_some() || it.p99_ms.is_some()) {
-        let (label, run) = (mode_label(&mode.durability), mode.run.as_ref());
+    let mut shown = Vec::new();
+    for mode in modes.iter().filter(|mode| mode.run.is_some() || mode.p99_ms.is_some()) {
+        let run = mode.run.as_ref();
         let is_brief = run.is_some() && !verdict.need.is_decided_by(&mode.durability);
-        let late =
-            run.and_then(|it| it.late_percent).map(|it| match it.range.filter(|_| !is_brief) {
-                Some((low, high)) => {
-                    format!("{} ({}-{})", number(it.median), number(low), number(high))
-                }
-                None => number(it.median),
-            });
-        table.push([
-            Some(label.to_owned()),
-            Some(if is_brief { "brief look" } else { mode.outcome.name() }.to_owned()),
-            run.map(|it| format!("{:.0}", it.measured_s)),
-            Some(late.unwrap_or_default()),
-            mode.p99_ms.map(|it| number(it.median)),
-            run.map(|it| number(it.worst_ms)),
-            summary.entry("throughput", label, "MB/s").and_then(Entry::short),
-        ]);
+        let late = run.and_then(|run| run.late_percent).map(|percent| Entry {
+            aside: if is_brief { String::new() } else { Figure::from(percent).range_text() },
+            ..number(percent.value).into()
+        });
+        let worst = run.filter(|run| run.worst_ms > 0.0).and_then(|run| {
+            Some(Figure {
+                lower_bound: run.unanswered_percent > 0.0,
+                ..Figure::of(&[Some(run.worst_ms)])?
+            })
+        });
+        let peak = mode_named(&mode.durability)
+            .and_then(|mode| summary.findings.peak(mode)?.megabytes_per_s);
+        // The outcome already says if the load did not run as asked.
+        let figures = [mode.p99(survey).map(|p99| p99.marked_if(false)), worst, peak];
+        shown.extend(figures.into_iter().flatten());
+        let first = [
+            mode_label(&mode.durability).into(),
+            if is_brief { "brief look" } else { mode.outcome.name() }.into(),
+            run.map(|run| format!("{:.0}", run.measured_s)).into(),
+            late.unwrap_or_default(),
+        ];
+        table.push(first.into_iter().chain(figures.map(|figure| figure.map(Figure::text).into())));
     }
-    table
+    table.with_note(Vec::from_iter(Figure::legend(&shown)).join("; "))
 }
 
-fn cause(run: &UnbrokenRun) -> Option<String> {
-    run.late_percent.filter(|it| it.median > 0.0)?;
-    Some(match (&run.cause, &run.slowest_stage) {
-        (Some(cause), _) => format!("of most late records: {}", Cause::named(cause).label()),
-        (None, Some(stage)) => format!("no stalls, but the usual latency: mostly {stage}"),
-        (None, None) => "no stalls, but the usual latency".to_owned(),
-    })
+/// What the need amounts to on a drive that replicas share.
+fn drive_load(survey: &Survey, verdict: &Verdict) -> Option<String> {
+    let (copies, bytes_per_s) = (survey.record.copies(), verdict.need.bytes_per_s);
+    let (each, sum) = (number(bytes_per_s / 1e6), drive::megabytes(&survey.record, bytes_per_s));
+    (copies > 1).then(|| format!("{copies} copies of {each} MB/s are {sum} MB/s on one drive"))
 }
 
-fn crossed(run: &UnbrokenRun) -> String {
-    let scaled = format!("; segments scaled down to {}", show_size(run.segment_bytes));
+fn written(run: &UnbrokenRun) -> String {
     format!(
-        "{} GB; {:.0} rolls, {:.0} deletions a log{}",
+        "{} GB in segments of {}; {:.0} rolls and {:.0} deletions a log",
         number(run.written_bytes / 1e9),
+        show_size(run.segment_bytes),
         run.rolls_per_log.floor(),
         run.deletions_per_log.floor(),
-        if run.has_scaled_segments { &scaled } else { "" },
     )
 }

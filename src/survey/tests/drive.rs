@@ -1,5 +1,9 @@
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use rand_distr::StandardNormal;
+
 use super::{assert_says, peak, screen_of};
-use crate::survey::drive::{Drive, Sample};
+use crate::survey::drive::{Device, Drive, Sample};
 use crate::survey::workloads::Part;
 
 /// With a probe of so many MB/s after every 10 GB.
@@ -28,4 +32,44 @@ fn a_synced_mode_is_set_against_a_probe_with_its_syncs() {
     let mut survey = peak(Part::PeakSynced, 3, 2e4);
     survey.record.drive.synced_bytes_per_s.insert("direct-dsync".to_owned(), vec![25.6e6; 2]);
     assert_says(&survey, &["O_DIRECT 20 (?) 80 (?)"]);
+}
+
+#[test]
+fn the_spread_of_the_probes_decides_which_loss_is_reported() {
+    let mut random = ChaCha8Rng::seed_from_u64(1);
+    for (spread, kept, expected) in
+        [(0.05, 0.6, 980..=1_000), (0.2, 0.2, 950..=1_000), (0.05, 1.0, 0..=0), (0.2, 1.0, 0..=10)]
+    {
+        let reported = (0..1_000).filter(|_| {
+            let speeds = [1.0, 1.0, 1.0, kept, kept, kept, kept, kept]
+                .map(|share| share * (spread * random.sample::<f64, _>(StandardNormal)).exp());
+            probed(&speeds).slowdown().is_some()
+        });
+        let reported = reported.count();
+        assert!(expected.contains(&reported), "{reported} with spread {spread} and {kept} kept");
+    }
+}
+
+#[test]
+fn the_slow_one_of_several_drives_is_named_with_its_own_speed() {
+    let device = |name: &str, replicas: &[usize]| Device {
+        name: Some(name.to_owned()),
+        replicas: replicas.into(),
+        sync_ms: 1.0,
+        ..Device::default()
+    };
+    let with_speeds = |speeds: [f64; 3]| {
+        let mut survey = peak(Part::PeakSynced, 3, 2e4);
+        survey.record.devices = 2;
+        let drive = &mut survey.record.drive;
+        (drive.devices, drive.syncs_per_s) =
+            (vec![device("sda", &[0, 2]), device("sdb", &[1])], Some(500.0));
+        drive.add_probe(0.0, &speeds);
+        survey
+    };
+    assert_says(
+        &with_speeds([50e6, 20e6, 50e6]),
+        &["Slow sdb (broker 2): 20 MB/s", "at worst 20 MB/s unsynced; one sync takes 1.0 ms"],
+    );
+    assert!(!screen_of(&with_speeds([50e6, 100e6, 50e6])).contains("Slow"));
 }

@@ -1,5 +1,7 @@
 mod drive;
 mod releases;
+mod rolls;
+mod tails;
 mod verdict;
 
 use std::collections::BTreeMap;
@@ -14,6 +16,7 @@ use serde_json::json;
 use super::budget::Budget;
 use super::compare::compare;
 use super::estimate::Estimate;
+use super::findings::latency::Load;
 use super::limit::{Evidence, Limit};
 use super::need::Need;
 use super::plan::{Host, Plan, Sizes};
@@ -25,6 +28,7 @@ use super::{page, questions, screen};
 use crate::config::workload::{Preset, Workload};
 use crate::results::folder;
 use crate::results::schema::{Cell, ErrorCount, Repeat};
+use crate::types::{Acks, DurabilityMode};
 
 const BUDGET: Duration = Duration::from_secs(180);
 
@@ -34,7 +38,7 @@ fn plan(host: &Host, budget: Duration) -> Plan {
 
 fn sized(host: &Host, budget: Duration, sizes: Sizes) -> Plan {
     let total = Cost { seconds: budget.as_secs_f64(), bytes: 250e9 };
-    Plan::new(host, &Budget::new(total, &Step::within(budget)), sizes, MODES.len())
+    Plan::new(host, &Budget::new(total, &Step::within(budget)), sizes)
 }
 
 fn host(cores: u32, disk_bytes_per_s: f64) -> Host {
@@ -60,12 +64,12 @@ fn the_plan_follows_cores_quota_memory_disk_and_flags() {
     assert_eq!(size(plan(&large, BUDGET)), (14, 9, true));
     assert_eq!(size(plan(&Host { cpus: 12.0, ..large }, BUDGET)), (2, 1, false));
     assert_eq!(size(plan(&Host { memory_bytes: 4 << 30, ..large }, BUDGET)), (2, 2, true));
-    let chosen = Sizes { shards: Some(30), driver_threads: Some(2), partitions: None };
+    let chosen = Sizes { shards: Some(30), driver_threads: Some(2) };
     assert_eq!(size(sized(&large, BUDGET, chosen)), (30, 2, false));
     assert_eq!(plan(&host(64, 8e9), BUDGET).page_cache_per_s, None);
     assert_eq!(plan(&host(64, 1e8), BUDGET).page_cache_per_s, Some(140_000));
     assert_eq!(plan(&Host { free_bytes: 1 << 30, ..large }, LARGE_BUDGET).cell_ms, 300);
-    assert_eq!([1e3, 6e7, 2e9].map(super::plan::segment_mib), [1, 8, 64]);
+
     let light_rate = |cores| {
         let plan = Plan { half_per_s: Some(80_000), ..plan(&host(cores, 2e8), BUDGET) };
         plan.light_rate()
@@ -248,7 +252,7 @@ fn the_range_holds_the_next_surveys_median() {
         };
         let holds = |_: &u32| {
             let (low, high) = survey().range.expect("enough rounds");
-            (low..=high).contains(&survey().median)
+            (low..=high).contains(&survey().value)
         };
         let held = (0..1_000).filter(holds).count();
         assert!(held >= 900, "{held} of 1000 with {rounds} rounds");
@@ -300,6 +304,7 @@ fn the_limit_follows_the_evidence() {
             driver_cpus,
             syncing,
             in_transit: None,
+            machine_cpus: None,
         };
         assert_eq!(evidence.limit(), limit, "{evidence:?}");
     }
@@ -313,6 +318,14 @@ fn the_limit_follows_the_evidence() {
     let halves = Evidence { broker_cpus: Some(0.5), driver_cpus: Some(0.4), ..Evidence::default() };
     assert_eq!(halves.limit(), Limit::BrokerCpu);
     assert_eq!(Evidence { is_apart: true, ..halves }.limit(), Limit::Unclear);
+    let by_kernel = Evidence {
+        is_synced: true,
+        syncing: Some(0.9),
+        driver_cpus: Some(0.1),
+        machine_cpus: Some(0.95),
+        ..halves
+    };
+    assert_eq!(by_kernel.limit(), Limit::BrokerCpu);
 }
 
 /// Two rounds of page-cache and direct-dsync, each with acks 1 and all, as the result of `part`.
@@ -366,7 +379,7 @@ fn peak(part: Part, cell: usize, per_s: f64) -> Survey {
 }
 
 #[test]
-fn a_noisy_throughput_shows_both_bounds_so_that_it_does_not_read_as_the_lowest() {
+fn a_noisy_throughput_shows_its_value_with_a_mark() {
     let mut survey = peak(Part::PeakCached, 0, 1e5);
     let repeats = &mut survey.results[0].cells[0].repeats;
     let at = |index: usize| Repeat {
@@ -376,10 +389,9 @@ fn a_noisy_throughput_shows_both_bounds_so_that_it_does_not_read_as_the_lowest()
     };
     *repeats = (0..6).map(at).collect();
     let summary = questions::answer(&survey);
-    let entry = summary.entry("throughput", "page cache", "MB/s").expect("a figure");
-    let (low, high) = entry.estimate().and_then(|it| it.range).expect("a range");
-    let [low, high] = [low, high].map(super::summary::number);
-    assert!(screen_of(&survey).contains(&format!(" {low}-{high}")));
+    let rate = summary.findings.peaks[0].megabytes_per_s.expect("a figure");
+    assert!(screen_of(&survey).contains(" 58?\n? very noisy"));
+    assert_says(&survey, &[&format!("58? {}", rate.range_text())]);
 }
 
 #[test]
@@ -388,7 +400,7 @@ fn a_throughput_that_lacked_cpu_time_has_a_caution() {
         let mut survey = peak(Part::PeakSynced, 3, 2e4);
         for level in [0, 5_000] {
             let repeats = &mut survey.results[0].cells[0].repeats;
-            repeats.iter_mut().for_each(|it| it.contamination = json!({key: level}));
+            repeats.iter_mut().for_each(|repeat| repeat.contamination = json!({key: level}));
             assert_eq!(screen_of(&survey).contains(word), level > 0, "{key}");
         }
     }
@@ -399,7 +411,7 @@ fn tails_that_lacked_cpu_time_have_a_caution() {
     for (part, load) in [(Part::LightTails, "light"), (Part::HalfTails, "half")] {
         for percent in [5, 50] {
             let survey = survey(part, |cells| {
-                for repeat in cells.iter_mut().flat_map(|it| &mut it.repeats) {
+                for repeat in cells.iter_mut().flat_map(|cell| &mut cell.repeats) {
                     repeat.contamination = json!({"steal_percent": percent});
                 }
             });
@@ -478,22 +490,22 @@ fn the_screen_names_what_disturbed_and_leaves_those_slices_out() {
 }
 
 #[test]
-fn a_range_wider_than_three_stands_in_place_of_its_figure_and_is_not_drawn() {
+fn a_range_wider_than_three_marks_its_figure_which_is_not_drawn() {
     let survey = sliced(|index, repeat| slow_down(repeat, 1 << index));
     let summary = questions::answer(&survey);
-    let entry = summary.entry("p50_ms", "O_DIRECT", "light, acks=all").expect("a figure");
-    let (low, high) = entry.estimate().and_then(|it| it.range).expect("a range");
-    let [low, high] = [low, high].map(super::summary::number);
-    assert!(screen_of(&survey).contains(&format!(" {low}+")));
-    assert_says(&survey, &[&format!(" {low}-{high}")]);
-    assert!(page::pictures::by_load(&[("", &survey)]).is_none());
+    let latency = summary.findings.latency(Load::Light, DurabilityMode::DirectDsync, Acks::All);
+    let p50 = latency.and_then(|latency| latency.p50).expect("a figure");
+    let value = super::summary::number(p50.value());
+    assert!(screen_of(&survey).contains(&format!(" {value}?")));
+    assert_says(&survey, &[&format!(" {value}? {}", p50.range_text())]);
+    assert!(page::pictures::by_load(&[("", &survey, &summary.findings)]).is_none());
 }
 
 #[test]
 fn slices_give_no_tail() {
     let summary = questions::answer(&sliced(|_, _| {}));
-    let entry = summary.entry("latency_ms", "O_DIRECT, acks=all", "light, p99");
-    assert!(entry.is_some_and(|it| it.is_missing()));
+    let latency = summary.findings.latency(Load::Light, DurabilityMode::DirectDsync, Acks::All);
+    assert!(latency.is_some_and(|latency| latency.p50.is_some() && latency.tail.p99.is_none()));
 }
 
 #[test]
@@ -510,9 +522,13 @@ fn drift_widens_latencies_but_not_ratios() {
         let survey = sliced_into(40, |index, it| slow_down(it, 10 + 2 * u64::from(is_slow(index))));
         let summary = questions::answer(&survey);
         ["p50_ms", "p50_ratio"].map(|id| {
-            let table = summary.sections[0].tables.iter().find(|it| it.id == id).expect("a table");
-            let figure = table.rows.last().and_then(|row| row.entries[0].estimate());
-            figure.and_then(|it| it.range).map(|(low, high)| high / low).expect("a range")
+            let table =
+                summary.sections[0].tables.iter().find(|table| table.id == id).expect("a table");
+            let figure = table.rows.last().and_then(|row| row.entries[0].figure());
+            figure
+                .and_then(|figure| figure.estimate.range)
+                .map(|(low, high)| high / low)
+                .expect("a range")
         })
     };
     let [latency, ratio] = spans(|index| index % 2 == 0);
@@ -629,14 +645,20 @@ fn the_gates_headline_does_not_depend_on_the_outage() {
 }
 
 #[test]
-fn one_follower_costs_the_lag_limit_and_the_controller() {
-    use crate::results::outages::{Causes, ONE_FOLLOWER, Outage};
+fn the_screen_gives_the_whole_outage_of_one_follower() {
+    use crate::results::outages::{Causes, HoldUp, ONE_FOLLOWER, Outage};
     use crate::results::steady::{SteadyState, SteadyWindow};
 
     let survey = survey(Part::OneFollower, |cells| {
+        let writes = Some(HoldUp { held_ns: 115_000_000, ..HoldUp::default() });
         let causes = Some(Causes { queue_ns: 200_000, commit_ns: 1_100_000, ..Causes::default() });
-        let outage =
-            Outage { event: ONE_FOLLOWER.into(), recovered: true, causes, ..Outage::default() };
+        let outage = Outage {
+            event: ONE_FOLLOWER.into(),
+            recovered: true,
+            causes,
+            writes,
+            ..Outage::default()
+        };
         for cell in cells.iter_mut() {
             cell.repeats.truncate(1);
             let window = SteadyWindow { outages: vec![outage.clone()], ..SteadyWindow::default() };
@@ -645,6 +667,7 @@ fn one_follower_costs_the_lag_limit_and_the_controller() {
     });
     let summary = questions::answer(&survey);
     let screen = screen::render(&survey, &summary);
-    assert!(screen.contains("acks=all waits out the lag limit, plus 1.3 ms.\n"), "{screen}");
+    assert!(screen.contains("acks=all is held 115 ms (lag limit 80 ms).\n"), "{screen}");
+    assert_says(&survey, &["the controller's share is 1.3 ms"]);
     assert!(!screen::details(&survey, &summary).contains("From the fetch with which"));
 }

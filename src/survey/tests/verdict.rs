@@ -6,9 +6,10 @@ use super::drive::probed;
 use super::{assert_says, screen_of, survey};
 use crate::measure::histogram::LatencyHistogram;
 use crate::results::measured::latency;
-use crate::results::schema::{Cell, Counts, Interval};
+use crate::results::schema::{Cell, Counts, Interval, Status};
 use crate::results::stalls::{Cause, Stall};
 use crate::results::steady::SteadyWindow;
+use crate::survey::budget::WriteCap;
 use crate::survey::drive::Drive;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::pool::Pool;
@@ -16,7 +17,7 @@ use crate::survey::questions::answer;
 use crate::survey::run::feasible::foregone;
 use crate::survey::search::Ladder;
 use crate::survey::slices::Slice;
-use crate::survey::stored::Survey;
+use crate::survey::stored::{Record, Survey};
 use crate::survey::tail::Tail;
 use crate::survey::workloads::Part;
 
@@ -79,7 +80,7 @@ fn the_search_brackets_the_highest_rate_from_either_side_of_the_need() {
 
 /// Makes `cell` a run of 10,000 records a second that take 1 ms, except that each second begins with
 /// a pause of so many ms.
-fn fill(cell: &mut Cell, pauses_ms: &[u64]) {
+pub(super) fn fill(cell: &mut Cell, pauses_ms: &[u64]) {
     const MS: u64 = 1_000_000;
     cell.repeats.truncate(1);
     let (repeat, mut all) = (&mut cell.repeats[0], LatencyHistogram::new());
@@ -104,7 +105,7 @@ fn fill(cell: &mut Cell, pauses_ms: &[u64]) {
 }
 
 /// A verdict on `mode` within 30 ms, from 120 s with a pause of `pause_ms` once in `every_s`.
-fn verdict(mode: &str, pause_ms: u64, every_s: u64) -> Survey {
+pub(super) fn verdict(mode: &str, pause_ms: u64, every_s: u64) -> Survey {
     let mut survey = survey(Part::Need, |cells| {
         cells.truncate(1);
         mode.clone_into(&mut cells[0].factors.durability);
@@ -121,14 +122,27 @@ fn verdict(mode: &str, pause_ms: u64, every_s: u64) -> Survey {
     survey
 }
 
-fn assert_is(survey: &Survey, outcome: Outcome, phrases: &[&str]) {
+pub(super) fn assert_is(survey: &Survey, outcome: Outcome, phrases: &[&str]) {
     assert_says(survey, phrases);
-    assert_eq!(answer(survey).verdict.map(|it| it.outcome), Some(outcome), "{phrases:?}");
+    assert_eq!(answer(survey).verdict.map(|verdict| verdict.outcome), Some(outcome), "{phrases:?}");
 }
 
 fn observe(survey: &mut Survey, factor: &str) {
     let seen = json!({"factor": factor, "asked": "", "verdict": "differs", "detail": ""});
     survey.results[0].cells[0].observed.push(serde_json::from_value(seen).expect("an observation"));
+}
+
+/// Gives the run a stall of 59 ms and this `cause` in each second.
+fn blame(survey: &mut Survey, cause: Cause) {
+    let cause = cause.name().to_owned();
+    let stall = Stall { worst_ns: 59_000_000, records: 490, cause, ..Stall::default() };
+    let cell = &mut survey.results[0].cells[0];
+    cell.latency.acknowledged = cell.repeats[0].acknowledged.clone();
+    cell.steady_state.get_or_insert_default().windows = vec![SteadyWindow {
+        stalls: vec![stall; 120],
+        stall_threshold_ns: Some(10_000_000),
+        ..SteadyWindow::default()
+    }];
 }
 
 #[test]
@@ -140,15 +154,7 @@ fn stalls_that_come_with_rolls_do_not_fail_a_run_whose_segments_were_scaled_down
         (Cause::Device, Outcome::Fails),
     ] {
         let mut survey = verdict("fsync", 59, 1);
-        let cause = cause.name().to_owned();
-        let stall = Stall { worst_ns: 59_000_000, records: 490, cause, ..Stall::default() };
-        let cell = &mut survey.results[0].cells[0];
-        cell.latency.acknowledged = cell.repeats[0].acknowledged.clone();
-        cell.steady_state.get_or_insert_default().windows = vec![SteadyWindow {
-            stalls: vec![stall; 120],
-            stall_threshold_ns: Some(10_000_000),
-            ..SteadyWindow::default()
-        }];
+        blame(&mut survey, cause);
         assert_is(&survey, outcome, &["of the records took over 30 ms"]);
     }
 }
@@ -197,8 +203,8 @@ fn the_range_of_a_p90_is_narrow_and_holds_the_next_runs() {
     let cell = &mut survey.results[0].cells[0];
     let runs = Vec::from_iter((0..101).map(|_| {
         fill(cell, &[(); 9].map(|()| random.random_range(180..=260)));
-        let p90 = Tail::of(cell).and_then(|it| it.predicted(0.9, 260.0)).expect("a p90");
-        (p90.median, p90.range.expect("a range"))
+        let p90 = Tail::of(cell).and_then(|it| it.predicted(0.9)).expect("a p90");
+        (p90.value, p90.range.expect("a range"))
     }));
     let pairs = runs.iter().zip(&runs[1..]);
     let inside = pairs.filter(|((_, (low, high)), (next, _))| (low..=high).contains(&next)).count();
@@ -207,23 +213,11 @@ fn the_range_of_a_p90_is_narrow_and_holds_the_next_runs() {
 }
 
 #[test]
-fn the_range_of_a_p99_allows_for_a_longer_stall_than_any_so_far() {
-    let mut survey = verdict("fsync", 0, 1);
-    let cell = &mut survey.results[0].cells[0];
-    let mut p99 = |stall_ms| {
-        fill(cell, &[0, 0, 0, 0, stall_ms, 0, 0, 0, 0]);
-        Tail::of(cell).and_then(|it| it.predicted(0.99, 100.0)).expect("a p99")
-    };
-    let ((_, high), next) = (p99(0).range.expect("a range"), p99(180).median);
-    assert!((next..200.0).contains(&high), "{high} against {next}");
-}
-
-#[test]
 fn a_backlog_that_grows_fails_and_a_stall_at_the_end_does_not() {
     let behind = |records: fn(u64) -> u64| {
         let mut survey = verdict("fsync", 0, 1);
         let repeat = &mut survey.results[0].cells[0].repeats[0];
-        repeat.intervals.iter_mut().for_each(|it| it.records = records(it.second));
+        repeat.intervals.iter_mut().for_each(|second| second.records = records(second.second));
         repeat.achieved_per_s = (0..120).map(records).sum::<u64>() as f64 / 120.0;
         survey
     };
@@ -247,6 +241,7 @@ fn a_load_that_followers_or_write_back_do_not_keep_up_with_never_holds() {
     assert_is(&survey, Outcome::Fails, &["followers fell behind"]);
 
     let mut survey = verdict("page-cache", 0, 1);
+    super::rolls::roll_every(&mut survey, 5);
     survey.record.need_write_back_s = Some(1.0);
     assert_is(&survey, Outcome::Holds, &[]);
     survey.record.need_write_back_s = Some(30.0);
@@ -288,16 +283,22 @@ fn the_named_modes_decide_and_a_brief_look_never_holds() {
 fn what_is_known_beforehand_spends_no_budget() {
     let drive = probed(&[200.0]);
     let known = |bytes_per_s, drive: &Drive, budget_s, run_s| {
-        let finding = foregone(&Need { bytes_per_s, ..need(30.0) }, drive, (budget_s, 1e9), run_s)?;
+        let write_cap = Some(WriteCap { bytes: 1e9, run_bytes_per_s: 3.5 * bytes_per_s });
+        let record =
+            Record { drive: drive.clone(), budget_s, write_cap, ..verdict("fsync", 0, 1).record };
+        let finding = foregone(&Need { bytes_per_s, ..need(30.0) }, &record, run_s)?;
         Some(format!("{}: {}", finding.outcome.name(), finding.advice?))
     };
     assert_eq!(known(3e6, &drive, 40.0, 26.0), None);
     assert_eq!(known(20_480.0, &drive, 30.0, 20.0).as_deref(), Some("inconclusive: --budget 80s"));
     assert_eq!(known(20_480.0, &drive, 80.0, crate::survey::budget::verdict_s(80.0, 1)), None);
     assert_eq!(known(5e7, &drive, 180.0, 4.0).as_deref(), Some("inconclusive: --max-write 3GB"));
-    assert!(known(9e9, &drive, 180.0, 1.0).is_some_and(|it| it.starts_with("fails")));
+    assert!(known(9e9, &drive, 180.0, 1.0).is_some_and(|warning| warning.starts_with("fails")));
     let memory = Drive { is_memory: true, ..drive };
-    assert!(known(3e6, &memory, 180.0, 120.0).is_some_and(|it| it.starts_with("inconclusive")));
+    assert!(
+        known(3e6, &memory, 180.0, 120.0)
+            .is_some_and(|warning| warning.starts_with("inconclusive"))
+    );
 }
 
 #[test]
@@ -316,4 +317,84 @@ fn only_a_failed_verdict_without_the_preset_shows_the_command_that_tries_it() {
     failed.record.settings.insert("preset".to_owned(), "fast".to_owned());
     assert_says(&failed, &["every figure here is with --set preset=fast"]);
     assert!(!screen_of(&failed).contains("ackmark survey"));
+}
+
+#[test]
+fn advice_raises_whichever_limit_keeps_the_run_short() {
+    let mut survey = verdict("fsync", 629, 120);
+    for (budget_s, bytes, advice) in [
+        (180.0, 250e9, "--budget 30m"),
+        (3_600.0, 5e9, "--max-write 46GB"),
+        (180.0, 5e9, "--budget 30m --max-write 46GB"),
+    ] {
+        survey.record.budget_s = budget_s;
+        survey.record.write_cap = Some(WriteCap { bytes, run_bytes_per_s: 30e6 });
+        assert_is(&survey, Outcome::Inconclusive, &[&format!("Try {advice}.")]);
+    }
+}
+
+#[test]
+fn other_processes_excuse_only_the_waits_that_they_can_cause() {
+    for (cause, key, outcome) in [
+        (Cause::Device, "other_cpu_percent", Outcome::Fails),
+        (Cause::Device, "other_write_bytes_per_s", Outcome::Inconclusive),
+        (Cause::CpuContention, "other_cpu_percent", Outcome::Inconclusive),
+        (Cause::CpuContention, "other_write_bytes_per_s", Outcome::Fails),
+    ] {
+        let mut survey = verdict("fsync", 59, 1);
+        blame(&mut survey, cause);
+        survey.results[0].cells[0].repeats[0].contamination = json!({key: 1e9});
+        assert_is(&survey, outcome, &[cause.label()]);
+    }
+}
+
+#[test]
+fn a_full_drive_is_named_with_the_sum_of_its_copies() {
+    let mut survey = verdict("fsync", 900, 1);
+    survey.record.drive = probed(&[8.0, 8.0]);
+    survey.record.command = vec!["ackmark".to_owned()];
+    let phrases = [
+        "the drive's bandwidth",
+        "3 copies of 10 MB/s are 31 MB/s",
+        "a drive for each broker, or --need 4.0MB/s",
+    ];
+    assert_is(&survey, Outcome::Fails, &phrases);
+    assert!(!screen_of(&survey).contains("preset"));
+}
+
+#[test]
+fn distance_is_blamed_only_where_its_round_trips_explain_the_latency() {
+    let mut survey = verdict("fsync", 300, 1);
+    for (stage, round_trip, words) in [
+        ("follower_fetch_wait", "100ms", "mostly network round trips"),
+        ("send", "100ms", "mostly network round trips"),
+        ("follower_fetch_wait", "1ms", "mostly disk latency"),
+        ("send", "1ms", "mostly waits for a CPU"),
+    ] {
+        let bands = json!([{"percentile": "p99", "from_ns": 0, "to_ns": 0, "count": 1, "mean_ns": {stage: 1}}]);
+        survey.results[0].cells[0].stage_bands = serde_json::from_value(bands).expect("bands");
+        survey.record.settings.insert("zone_rtt".to_owned(), round_trip.to_owned());
+        assert_is(&survey, Outcome::Fails, &[words]);
+    }
+}
+
+#[test]
+fn records_without_a_response_get_no_invented_latency() {
+    let mut survey = verdict("fsync", 20, 1);
+    survey.results[0].cells[0].repeats[0].counts.unanswered_records = 1_200_000;
+    assert_is(&survey, Outcome::Fails, &["50 % of the records", " 20+ 20+ ", "+ or more"]);
+    survey.results[0].cells[0].repeats[0].status = Status::Partial;
+    assert_is(&survey, Outcome::Inconclusive, &["inconclusive 120 0 (", " 10 20 -"]);
+}
+
+#[test]
+fn a_verdict_without_a_throughput_has_its_tables_and_no_highest_rate() {
+    let summary = serde_json::to_value(answer(&verdict("fsync", 0, 1))).expect("JSON");
+    assert_eq!(summary["verdict"]["modes"][0]["is_search_unfinished"], true);
+    for (at, id) in ["throughput", "evidence_percent"].into_iter().enumerate() {
+        let table = &summary["sections"][1]["tables"][at];
+        let nulls = vec![json!(null); table["columns"].as_array().expect("columns").len()];
+        assert_eq!(table["id"], id);
+        assert_eq!(table["rows"], json!([{"label": "fsync", "entries": nulls}]));
+    }
 }

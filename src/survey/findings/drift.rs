@@ -20,16 +20,20 @@ pub(in crate::survey) fn of(survey: &Survey) -> f64 {
     let cells = [Part::Light, Part::Half].into_iter().flat_map(|part| survey.cells(part));
     let mut spreads = Vec::from_iter(cells.filter_map(spread));
     spreads.sort_by(f64::total_cmp);
-    spreads.get(spreads.len() / 4).map_or(0.0, |it| 2.0 * it)
+    spreads.get(spreads.len() / 4).map_or(0.0, |spread| 2.0 * spread)
 }
 
 /// The standard deviation of the logarithm of a cell's p50 between the periods.
 fn spread(cell: &Cell) -> Option<f64> {
-    let p50 = rounds(Some(cell), |_, it| Some(*it.acknowledged.percentiles_ns.get("p50")? as f64));
+    let p50 =
+        rounds(
+            Some(cell),
+            |_, repeat| Some(*repeat.acknowledged.percentiles_ns.get("p50")? as f64),
+        );
     let logs = Vec::from_iter(p50.into_iter().flatten().map(f64::ln));
     let start = |period: usize| period * logs.len() / PERIODS;
     let level = |period: usize| median(logs[start(period)..start(period + 1)].iter().copied());
     (logs.len() >= PERIODS * SLICES_PER_PERIOD_MIN)
         .then(|| (0..PERIODS).filter_map(level).std_dev())
-        .filter(|it| it.is_finite())
+        .filter(|value| value.is_finite())
 }

@@ -1,0 +1,30 @@
+//! Bounds of a sum of weighted events whose number is Poisson distributed.
+//!
+//! They are the gamma interval of Fay and Feuer. Unlike resampling, it has an answer when there were
+//! few events or none. `scale` asks for the bound after an observation that is so many times as long.
+
+use statrs::distribution::{ContinuousCDF, Gamma};
+
+/// The chance that the true sum lies beyond one of its bounds.
+const ERROR: f64 = 0.05;
+
+/// Allows for one more event of the weight `largest`.
+pub(crate) fn upper_bound(weights: &[f64], largest: f64, scale: f64) -> f64 {
+    let largest = largest / scale.max(1.0);
+    let variance = squares(weights) / scale + largest * largest;
+    gamma_quantile(weights.iter().sum::<f64>() + largest, variance, 1.0 - ERROR)
+}
+
+pub(crate) fn lower_bound(weights: &[f64], scale: f64) -> f64 {
+    gamma_quantile(weights.iter().sum(), squares(weights) / scale, ERROR)
+}
+
+fn squares(weights: &[f64]) -> f64 {
+    weights.iter().map(|weight| weight * weight).sum()
+}
+
+fn gamma_quantile(mean: f64, variance: f64, probability: f64) -> f64 {
+    // A shape below one stands for less than one event.
+    let shape = (mean * mean / variance).clamp(1.0, 100.0);
+    Gamma::new(shape, 1.0).map_or(0.0, |gamma| gamma.inverse_cdf(probability) * mean / shape)
+}

@@ -1,0 +1,91 @@
+//! A measured value with its range and the marks that qualify it.
+
+use serde::Serialize;
+
+use super::estimate::Estimate;
+use super::summary::number;
+
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(super) struct Figure {
+    #[serde(flatten)]
+    pub(super) estimate: Estimate,
+    pub(super) too_noisy: bool,
+    /// Whether its cell ran otherwise than its label says.
+    pub(super) marked: bool,
+    /// Whether one or two stalls decide it. Only the tail of an unbroken run has this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) few_stalls: Option<bool>,
+    /// Whether the true value is higher, because records were never acknowledged.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) lower_bound: bool,
+}
+
+impl From<Estimate> for Figure {
+    fn from(estimate: Estimate) -> Figure {
+        Figure {
+            estimate,
+            too_noisy: estimate.is_too_noisy(),
+            marked: false,
+            few_stalls: None,
+            lower_bound: false,
+        }
+    }
+}
+
+impl Figure {
+    pub(super) fn of(rounds: &[Option<f64>]) -> Option<Figure> {
+        Estimate::of(rounds).map(Figure::from)
+    }
+
+    pub(super) fn value(self) -> f64 {
+        self.estimate.value
+    }
+
+    pub(super) fn marked_if(self, marked: bool) -> Figure {
+        Figure { marked, ..self }
+    }
+
+    /// See [`Estimate::widened`].
+    pub(super) fn widened(self, half_width: f64) -> Figure {
+        let estimate = self.estimate.widened(half_width);
+        Figure { estimate, too_noisy: estimate.is_too_noisy(), ..self }
+    }
+
+    /// The ratio to an independent figure.
+    pub(super) fn over(self, other: Figure) -> Figure {
+        Figure::from(self.estimate.over(other.estimate)).marked_if(self.marked || other.marked)
+    }
+
+    /// The value with its marks.
+    pub(super) fn text(self) -> String {
+        let doubt = match self.few_stalls {
+            _ if self.lower_bound => "+",
+            Some(true) => "~",
+            None if self.too_noisy => "?",
+            _ => "",
+        };
+        format!("{}{doubt}{}", number(self.value()), if self.marked { "*" } else { "" })
+    }
+
+    /// Explains the marks of doubt that any of `figures` has.
+    pub(super) fn legend(figures: &[Figure]) -> impl Iterator<Item = &'static str> {
+        let meanings = ["~ decided by few stalls", "? very noisy", "+ or more"];
+        meanings
+            .into_iter()
+            .filter(|meaning| figures.iter().any(|figure| figure.text().contains(&meaning[..1])))
+    }
+
+    /// `(0.9-1.6)`
+    pub(super) fn range_text(self) -> String {
+        match self.estimate.range.filter(|_| !self.lower_bound) {
+            Some((low, high)) => format!("({}-{})", number(low), number(high)),
+            None => "(?)".to_owned(),
+        }
+    }
+
+    /// `1.2 ms (0.9-1.6)`, for a `unit` of `" ms"`.
+    pub(super) fn quantity(self, unit: &str) -> String {
+        let mark = if self.marked { "*" } else { "" };
+        format!("{}{unit}{mark} {}", number(self.value()), self.range_text())
+    }
+}

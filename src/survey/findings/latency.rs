@@ -1,0 +1,273 @@
+//! The latency of each load, mode and writer: the median from slices, the tail from an unbroken run.
+
+use super::{Rounds, find, has, is_marked};
+use crate::config::workload::Preset;
+use crate::measure::stage::Stage;
+use crate::results::schema::Cell;
+use crate::results::storage::Counter;
+use crate::survey::figure::Figure;
+use crate::survey::pool::Pool;
+use crate::survey::rolls::Rolls;
+use crate::survey::slices::{Slice, undisturbed};
+use crate::survey::stored::{Method, Survey};
+use crate::survey::tail::Tail;
+use crate::survey::workloads::{MODES, PRESET_SLICES, Part};
+use crate::types::{Acks, DurabilityMode};
+
+/// A percentile curve makes so many tenfold steps towards 100 %, with so many points in each.
+pub(in crate::survey) const CURVE_DECADES: u32 = 3;
+const POINTS_PER_DECADE: u32 = 6;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::survey) enum Load {
+    Light,
+    Half,
+    Heavy,
+    /// Light load across emulated zones.
+    Distant,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::survey) enum Writer {
+    Producer(Acks),
+    Bare,
+}
+
+/// Times are in ms.
+#[derive(Debug)]
+pub(in crate::survey) struct Latency {
+    pub(in crate::survey) load: Load,
+    pub(in crate::survey) mode: DurabilityMode,
+    pub(in crate::survey) writer: Writer,
+    pub(in crate::survey) p50: Option<Figure>,
+    /// The p50 over that of the page cache.
+    pub(in crate::survey) ratio: Option<Figure>,
+    /// The share of the p50 that was spent waiting for the followers' syncs.
+    pub(in crate::survey) sync_share: Option<f64>,
+    pub(in crate::survey) tail: TailLatency,
+}
+
+#[derive(Debug, Default)]
+pub(in crate::survey) struct TailLatency {
+    pub(in crate::survey) p90: Option<Figure>,
+    pub(in crate::survey) p99: Option<Figure>,
+    pub(in crate::survey) worst: Option<Figure>,
+    /// Pairs of a percentile, as its number of nines, and its latency.
+    pub(in crate::survey) curve: Vec<(f64, f64)>,
+    pub(in crate::survey) run_s: Option<f64>,
+    pub(in crate::survey) rolls: Option<Rolls>,
+}
+
+impl Load {
+    /// The loads that have every writer, and can have tails.
+    pub(in crate::survey) const MAIN: [Load; 2] = [Load::Light, Load::Half];
+
+    pub(in crate::survey) fn name(self) -> &'static str {
+        match self {
+            Load::Light | Load::Distant => "light",
+            Load::Half => "half",
+            Load::Heavy => "heavy",
+        }
+    }
+
+    pub(in crate::survey) fn slices(self) -> Part {
+        match self {
+            Load::Light => Part::Light,
+            Load::Half => Part::Half,
+            Load::Heavy => Part::Heavy,
+            Load::Distant => Part::Distant,
+        }
+    }
+
+    pub(in crate::survey) fn unbroken_runs(self) -> Option<Part> {
+        match self {
+            Load::Light => Some(Part::LightTails),
+            Load::Half => Some(Part::HalfTails),
+            Load::Heavy | Load::Distant => None,
+        }
+    }
+}
+
+impl From<Acks> for Writer {
+    fn from(acks: Acks) -> Writer {
+        Writer::Producer(acks)
+    }
+}
+
+impl Writer {
+    pub(in crate::survey) const ALL: [Writer; 3] =
+        [Writer::Producer(Acks::Leader), Writer::Producer(Acks::All), Writer::Bare];
+
+    fn cell(self, survey: &Survey, part: Part, mode: DurabilityMode) -> Option<&Cell> {
+        let Writer::Producer(acks) = self else { return None };
+        find(survey, part, |factors| has(factors, mode, acks))
+    }
+
+    fn series(self, survey: &Survey, load: Load, mode: DurabilityMode) -> Series {
+        if self != Writer::Bare {
+            return Series::of(self.cell(survey, load.slices(), mode));
+        }
+        let bare = survey.record.bare.get(load.slices().name()).into_iter().flatten();
+        let own = bare.filter(|slice| slice.durability == mode.name());
+        Series::new(&Vec::from_iter(own.cloned().map(Some)), false)
+    }
+}
+
+impl Latency {
+    pub(super) fn all(survey: &Survey, drift: f64) -> Vec<Latency> {
+        let mut all = Vec::new();
+        for load in [Load::Light, Load::Half, Load::Heavy, Load::Distant] {
+            for mode in MODES {
+                all.extend(
+                    Writer::ALL.map(|writer| Latency::of(survey, load, mode, writer, drift)),
+                );
+            }
+        }
+        all
+    }
+
+    fn of(
+        survey: &Survey,
+        load: Load,
+        mode: DurabilityMode,
+        writer: Writer,
+        drift: f64,
+    ) -> Latency {
+        let series = writer.series(survey, load, mode);
+        let (p50, cached) =
+            (series.p50(), writer.series(survey, load, DurabilityMode::PageCache).p50());
+        let tail = load.unbroken_runs().and_then(|part| match survey.record.method {
+            Method::Slices => Some(TailLatency::of_slices(&series, drift)),
+            Method::UnbrokenRuns => {
+                TailLatency::of_run(survey, part, writer.cell(survey, part, mode)?, drift)
+            }
+        });
+        Latency {
+            load,
+            mode,
+            writer,
+            p50: p50.map(|p50| p50.widened(drift)),
+            ratio: p50.zip(cached).map(|(own, cached)| own.over(cached)),
+            sync_share: writer.cell(survey, load.slices(), mode).and_then(sync_share),
+            tail: tail.unwrap_or_default(),
+        }
+    }
+}
+
+fn sync_share(cell: &Cell) -> Option<f64> {
+    let stages = &cell.stage_bands.iter().find(|band| band.percentile == "p50")?.mean_ns;
+    let ns = |stage: Stage| stages.get(stage.name()).copied().unwrap_or(0) as f64;
+    // A record that waits for the next fetch waits for the follower's whole cycle, of which the sync
+    // is one part.
+    let cycle = [
+        Stage::FetchTransfer,
+        Stage::FollowerAppend,
+        Stage::FollowerSync,
+        Stage::AcknowledgeTransfer,
+    ];
+    let syncing =
+        ns(Stage::FollowerSync) * (1.0 + ns(Stage::FetchWait) / cycle.map(ns).iter().sum::<f64>());
+    Some(syncing / stages.values().sum::<u64>() as f64).filter(|share| share.is_finite())
+}
+
+impl TailLatency {
+    fn of_run(survey: &Survey, part: Part, cell: &Cell, drift: f64) -> Option<TailLatency> {
+        let tail = Tail::of(cell)?;
+        let [p90, p99] = [0.9, 0.99].map(|quantile| {
+            Some(Figure {
+                marked: is_marked(Some(cell)),
+                few_stalls: Some(tail.is_decided_by_few_stalls(quantile)),
+                lower_bound: tail.records.is_unanswered_at(quantile),
+                ..Figure::from(tail.predicted(quantile)?.widened(drift))
+            })
+        });
+        let lower_bound = tail.records.is_unanswered_at(1.0);
+        Some(TailLatency {
+            p90,
+            p99,
+            worst: Figure::of(&[tail.records.quantile_ms(1.0)])
+                .map(|worst| Figure { lower_bound, ..worst }),
+            curve: curve(&tail.records),
+            run_s: Some(tail.length_s),
+            rolls: Rolls::of(&survey.record, survey.result(part)?, cell),
+        })
+    }
+
+    /// Only a survey of an earlier release takes its tails from slices.
+    fn of_slices(series: &Series, drift: f64) -> TailLatency {
+        let [p90, p99] =
+            [0.9, 0.99].map(|quantile| Some(series.quantile(quantile)?.widened(drift)));
+        TailLatency { p90, p99, curve: curve(&Pool::of(&series.slices)), ..TailLatency::default() }
+    }
+}
+
+/// The curve ends where too few batches lie beyond it.
+fn curve(records: &Pool) -> Vec<(f64, f64)> {
+    let point = |step: u32| {
+        let nines = f64::from(step) / f64::from(POINTS_PER_DECADE);
+        let quantile = 1.0 - 10_f64.powf(-nines);
+        let is_known = records.supports(quantile) && !records.is_unanswered_at(quantile);
+        Some((nines, records.quantile_ms(quantile).filter(|_| is_known)?))
+    };
+    (POINTS_PER_DECADE / 3..=CURVE_DECADES * POINTS_PER_DECADE).map_while(point).collect()
+}
+
+/// The undisturbed slices of one cell.
+pub(super) struct Series {
+    slices: Vec<Slice>,
+    is_marked: bool,
+}
+
+impl Series {
+    pub(super) fn of(cell: Option<&Cell>) -> Series {
+        Series::new(&Slice::all(cell), is_marked(cell))
+    }
+
+    fn new(all: &[Option<Slice>], is_marked: bool) -> Series {
+        Series { slices: undisturbed(all).into_iter().flatten().cloned().collect(), is_marked }
+    }
+
+    pub(super) fn p50(&self) -> Option<Figure> {
+        Some(p50_of(&self.slices)?.marked_if(self.is_marked))
+    }
+
+    pub(super) fn quantile(&self, quantile: f64) -> Option<Figure> {
+        let records = Pool::of(&self.slices);
+        let figure = Figure::from(records.estimate(quantile)?).marked_if(self.is_marked);
+        Some(Figure { lower_bound: records.is_unanswered_at(quantile), ..figure })
+    }
+}
+
+pub(super) fn p50_of(slices: &[Slice]) -> Option<Figure> {
+    Figure::of(&slices.iter().map(Slice::p50_ms).collect::<Rounds>())
+}
+
+/// The p50 of fsync under each preset, in ms.
+#[derive(Debug)]
+pub(in crate::survey) struct Presets {
+    pub(in crate::survey) default: Option<Figure>,
+    pub(in crate::survey) fast: Option<Figure>,
+    /// How many of the writes of `fast` went over written blocks.
+    pub(in crate::survey) overwritten_percent: Option<u64>,
+}
+
+impl Presets {
+    pub(super) fn of(survey: &Survey) -> Presets {
+        let cells = [None, Some(Preset::Fast.name())]
+            .map(|preset| find(survey, Part::Preset, |factors| factors.preset() == preset));
+        let [default, fast] = cells.map(|cell| {
+            Series::new(Slice::all(cell).get(PRESET_SLICES / 2..)?, is_marked(cell)).p50()
+        });
+        let overwritten_percent = cells[1].and_then(|cell| {
+            let storage = cell.storage.as_ref()?;
+            let overwrites = storage.count(Counter::Overwrites)?;
+            let all = overwrites.saturating_add(storage.count(Counter::AllocatingWrites)?);
+            overwrites.saturating_mul(100).checked_div(all)
+        });
+        Presets { default, fast, overwritten_percent }
+    }
+
+    pub(in crate::survey) fn ratio(&self) -> Option<Figure> {
+        Some(self.fast?.over(self.default?))
+    }
+}

@@ -1,0 +1,106 @@
+//! Computes what a survey found from its stored results, once and as typed values.
+
+pub(super) mod drift;
+pub(super) mod latency;
+pub(super) mod outages;
+pub(super) mod scale;
+pub(super) mod stalls;
+pub(super) mod throughput;
+pub(super) mod verdict;
+
+use self::latency::{Latency, Load, Presets, Writer};
+use self::outages::Outages;
+use self::scale::{Partitions, Steady};
+use self::stalls::Stalls;
+use self::throughput::Peak;
+use super::plan::REPLICAS;
+use super::slices::kept;
+use super::stored::Survey;
+use super::workloads::{ALL_MODES, Part};
+use crate::results::schema::{Cell, Factors, Repeat, Status};
+use crate::results::storage::Counter;
+use crate::types::{Acks, DurabilityMode};
+
+/// A figure in each round.
+type Rounds = Vec<Option<f64>>;
+
+/// What was not measured is `None` or absent.
+#[derive(Debug)]
+pub(super) struct Findings {
+    /// See [`drift::of`].
+    pub(super) drift: f64,
+    pub(super) latencies: Vec<Latency>,
+    pub(super) presets: Presets,
+    pub(super) stalls: Option<Stalls>,
+    pub(super) peaks: Vec<Peak>,
+    pub(super) outages: Outages,
+    /// The usual number of partitions, and many.
+    pub(super) partitions: [Partitions; 2],
+    pub(super) steady: Option<Steady>,
+}
+
+impl Findings {
+    pub(super) fn of(survey: &Survey) -> Findings {
+        let drift = drift::of(survey);
+        Findings {
+            drift,
+            latencies: Latency::all(survey, drift),
+            presets: Presets::of(survey),
+            stalls: Stalls::of(survey),
+            peaks: ALL_MODES.into_iter().filter_map(|mode| Peak::of(survey, mode, drift)).collect(),
+            outages: Outages::of(survey, drift),
+            partitions: Partitions::both(survey, drift),
+            steady: Steady::of(survey),
+        }
+    }
+
+    pub(super) fn latency(
+        &self,
+        load: Load,
+        mode: DurabilityMode,
+        writer: impl Into<Writer>,
+    ) -> Option<&Latency> {
+        let key = (load, mode, writer.into());
+        self.latencies.iter().find(|latency| (latency.load, latency.mode, latency.writer) == key)
+    }
+
+    pub(super) fn peak(&self, mode: DurabilityMode) -> Option<&Peak> {
+        self.peaks.iter().find(|peak| peak.mode == mode)
+    }
+}
+
+fn has(factors: &Factors, mode: DurabilityMode, acks: Acks) -> bool {
+    factors.durability == mode.name() && factors.acks == acks.to_string()
+}
+
+fn find(survey: &Survey, part: Part, matches: impl Fn(&Factors) -> bool) -> Option<&Cell> {
+    survey.cells(part).iter().find(|cell| matches(&cell.factors))
+}
+
+pub(super) fn is_flat_out(cell: &Cell) -> bool {
+    cell.factors.load_mode == "max"
+}
+
+/// The undisturbed repeats, with their positions.
+fn counted_repeats(cell: &Cell) -> impl Iterator<Item = (usize, &Repeat)> {
+    let kept = kept(cell.repeats.iter().map(|repeat| &repeat.contamination), is_flat_out(cell));
+    cell.repeats.iter().enumerate().filter(move |(index, _)| kept[*index])
+}
+
+/// A figure of each undisturbed repeat; none where it did not run to its end.
+fn rounds(cell: Option<&Cell>, figure: impl Fn(usize, &Repeat) -> Option<f64>) -> Rounds {
+    let repeats = cell.into_iter().flat_map(counted_repeats);
+    repeats
+        .map(|(at, repeat)| figure(at, repeat).filter(|_| repeat.status == Status::Complete))
+        .collect()
+}
+
+pub(super) fn is_marked(cell: Option<&Cell>) -> bool {
+    cell.is_some_and(|cell| !cell.marks().is_empty())
+}
+
+/// How often the brokers counted `event`, for each log and repeat.
+fn per_log(cell: &Cell, event: Counter) -> f64 {
+    let count = cell.storage.as_ref().and_then(|storage| storage.count(event)).unwrap_or(0);
+    count as f64 / f64::from(REPLICAS * cell.factors.partitions) / cell.repeats.len().max(1) as f64
+}

@@ -1,0 +1,271 @@
+//! What the min-ISR gate and the wait for the controller cost while followers leave and return.
+
+use super::{counted_repeats, find, has, rounds};
+use crate::measure::isr::{IsrEvent, IsrEventKind, IsrInterval, StallReason};
+use crate::results::outages::{self, ONE_FOLLOWER, TWO_FOLLOWERS};
+use crate::results::schema::{Cell, Factors, Repeat};
+use crate::statistics::median::median;
+use crate::survey::figure::Figure;
+use crate::survey::stored::Survey;
+use crate::survey::workloads::{OUTAGE_MODES, Part};
+use crate::types::cold::ColdSort;
+use crate::types::{Acks, DurabilityMode};
+
+/// All times are in ms.
+#[derive(Debug)]
+pub(in crate::survey) struct Outages {
+    /// One follower stops, in the page cache and under KIP-966's rules.
+    pub(in crate::survey) one: Held,
+    /// Both followers stop.
+    pub(in crate::survey) both: Vec<BothStop>,
+    pub(in crate::survey) rejoins: [Rejoin; 2],
+    /// The rejoin in the page cache across emulated zones.
+    pub(in crate::survey) distant_rejoin: Rejoin,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::survey) enum Rule {
+    Kip966,
+    NoGate,
+    NoWait,
+}
+
+/// How long an outage held clients up.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::survey) struct Held {
+    /// Consumers of `acks=1` records.
+    pub(in crate::survey) reads: Option<Figure>,
+    /// Producers under `acks=all`.
+    pub(in crate::survey) writes: Option<Figure>,
+    /// The part of `writes` that was spent waiting for the controller.
+    pub(in crate::survey) controller: Option<Figure>,
+}
+
+/// Records become visible under `acks=1`, and are acknowledged or refused under `acks=all`.
+#[derive(Debug)]
+pub(in crate::survey) struct BothStop {
+    pub(in crate::survey) mode: DurabilityMode,
+    pub(in crate::survey) rule: Rule,
+    pub(in crate::survey) held: Held,
+    pub(in crate::survey) watermark_stall: Option<Figure>,
+    pub(in crate::survey) mean_visible: Option<Figure>,
+    pub(in crate::survey) mean_acknowledged: Option<Figure>,
+    pub(in crate::survey) refused_batches: Option<Figure>,
+    pub(in crate::survey) commit: Option<Figure>,
+    pub(in crate::survey) rejoin_to_move: Option<Figure>,
+    pub(in crate::survey) worst_visible: Option<Figure>,
+    pub(in crate::survey) worst_acknowledged: Option<Figure>,
+}
+
+/// The expansion that ends an outage under KIP-966's rules, from the fetch with which the follower
+/// had caught up.
+#[derive(Debug)]
+pub(in crate::survey) struct Rejoin {
+    pub(in crate::survey) mode: DurabilityMode,
+    pub(in crate::survey) visible: Option<Figure>,
+    pub(in crate::survey) accepted: Option<Figure>,
+    pub(in crate::survey) commit: Option<Figure>,
+    /// The commit's share of `visible`.
+    pub(in crate::survey) commit_percent: Option<Figure>,
+}
+
+impl Outages {
+    pub(super) fn of(survey: &Survey, drift: f64) -> Outages {
+        let cached = DurabilityMode::PageCache;
+        let rules = [Rule::Kip966, Rule::NoGate, Rule::NoWait];
+        let one = [Acks::Leader, Acks::All]
+            .map(|acks| find(survey, Part::OneFollower, |factors| has(factors, cached, acks)));
+        Outages {
+            one: Held::of(one, ONE_FOLLOWER),
+            both: OUTAGE_MODES
+                .into_iter()
+                .flat_map(|mode| rules.map(|rule| BothStop::of(survey, mode, rule)))
+                .collect(),
+            rejoins: OUTAGE_MODES.map(|mode| Rejoin::of(survey, Part::Gate, mode, drift)),
+            distant_rejoin: Rejoin::of(survey, Part::DistantGate, cached, drift),
+        }
+    }
+
+    /// The counterpart of [`Outages::one`] when both followers stop, and the rejoin that ends it.
+    pub(in crate::survey) fn both_in_page_cache(&self) -> Option<(Held, &Rejoin)> {
+        let cached = DurabilityMode::PageCache;
+        let outage =
+            self.both.iter().find(|outage| (outage.mode, outage.rule) == (cached, Rule::Kip966))?;
+        Some((outage.held, self.rejoins.iter().find(|rejoin| rejoin.mode == cached)?))
+    }
+}
+
+impl Rule {
+    /// The values of `hwm_gate` and `isr_wait`.
+    fn factors(self) -> (&'static str, &'static str) {
+        match self {
+            Rule::Kip966 => ("kip966", "controller"),
+            Rule::NoGate => ("legacy", "controller"),
+            Rule::NoWait => ("kip966", "none"),
+        }
+    }
+}
+
+impl Held {
+    /// Takes the cells of `acks=1` and `acks=all`.
+    fn of([leader, all]: [Option<&Cell>; 2], event: &str) -> Held {
+        let figure = |cell: Option<&Cell>, ns: fn(&outages::Outage) -> Option<u64>| {
+            let outages = counted_outages(cell?).filter(|outage| outage.event == event);
+            Figure::of(&Vec::from_iter(outages.map(|outage| Some(ns(outage)? as f64 / 1e6))))
+        };
+        Held {
+            reads: figure(leader, |outage| {
+                Some(outage.reads.as_ref().filter(|_| outage.recovered)?.held_ns)
+            }),
+            writes: figure(all, |outage| {
+                Some(outage.writes.as_ref().filter(|_| outage.recovered)?.held_ns)
+            }),
+            controller: figure(all, |outage| Some(outage.causes?.controller_ns())),
+        }
+    }
+}
+
+impl BothStop {
+    fn of(survey: &Survey, mode: DurabilityMode, rule: Rule) -> BothStop {
+        let [leader, all] = [Acks::Leader, Acks::All].map(|acks| {
+            let matches = |factors: &Factors| {
+                has(factors, mode, acks)
+                    && (factors.hwm_gate.as_str(), factors.isr_wait.as_str()) == rule.factors()
+            };
+            [Part::Gate, Part::NoGate, Part::NoWait]
+                .into_iter()
+                .find_map(|part| find(survey, part, matches))
+        });
+        BothStop {
+            mode,
+            rule,
+            held: Held::of([leader, all], TWO_FOLLOWERS),
+            watermark_stall: under_min_isr(leader, stall_ms),
+            mean_visible: under_min_isr(leader, |_, repeat| Some(repeat.consumed.mean_ns? / 1e6)),
+            mean_acknowledged: under_min_isr(all, |_, repeat| {
+                Some(repeat.acknowledged.mean_ns? / 1e6)
+            }),
+            refused_batches: under_min_isr(all, refusals),
+            commit: under_min_isr(leader, |cell, repeat| {
+                interval_ms(cell, repeat, IsrInterval::AlterCommit)
+            }),
+            rejoin_to_move: under_min_isr(leader, |cell, repeat| {
+                interval_ms(cell, repeat, IsrInterval::ExpandStall)
+            }),
+            worst_visible: under_min_isr(leader, |_, repeat| {
+                Some(repeat.consumed.max_ns? as f64 / 1e6)
+            }),
+            worst_acknowledged: under_min_isr(all, |_, repeat| {
+                Some(repeat.acknowledged.max_ns? as f64 / 1e6)
+            }),
+        }
+    }
+}
+
+impl Rejoin {
+    fn of(survey: &Survey, part: Part, mode: DurabilityMode, drift: f64) -> Rejoin {
+        let (gate, _) = Rule::Kip966.factors();
+        let cells = survey.cells(part).iter();
+        let cells = cells
+            .filter(|cell| cell.factors.durability == mode.name() && cell.factors.hwm_gate == gate);
+        let repeats =
+            cells.flat_map(|cell| counted_repeats(cell).map(move |(_, repeat)| (cell, repeat)));
+        let mut events =
+            Vec::from_iter(repeats.filter_map(|(cell, repeat)| events(cell, repeat)).flatten());
+        events.cold_sort_by_key(|event| event.ended_ns());
+        let expansions = Vec::from_iter(events.into_iter().filter_map(Expansion::of));
+        let figure = |of: fn(&Expansion) -> f64| {
+            Figure::of(&Vec::from_iter(expansions.iter().map(of).map(Some)))
+        };
+        let time = |of| figure(of).map(|time| time.widened(drift));
+        let share = figure(|expansion| 100.0 * expansion.commit_ms / expansion.visible_ms);
+        Rejoin {
+            mode,
+            visible: time(|expansion| expansion.visible_ms),
+            accepted: time(|expansion| expansion.accepted_ms),
+            commit: time(|expansion| expansion.commit_ms),
+            commit_percent: share
+                .map(|share| share.estimate.map(|percent| percent.min(100.0)).into()),
+        }
+    }
+}
+
+/// One of the events that a [`Rejoin`] summarises.
+struct Expansion {
+    visible_ms: f64,
+    accepted_ms: f64,
+    commit_ms: f64,
+}
+
+impl Expansion {
+    fn of(event: &IsrEvent) -> Option<Expansion> {
+        let intervals = event.intervals();
+        let ms = |wanted| {
+            intervals
+                .iter()
+                .find(|(interval, _)| *interval == wanted)
+                .map(|(_, ns)| *ns as f64 / 1e6)
+        };
+        Some(Expansion {
+            visible_ms: ms(IsrInterval::ExpandStall)?,
+            accepted_ms: ms(IsrInterval::ExpandWait)?,
+            // It counts from the proposal, whose sending is not known if metadata overtook the response.
+            commit_ms: ms(IsrInterval::ExpandWait)? - ms(IsrInterval::ExpandDetect)?,
+        })
+    }
+}
+
+/// A figure of the rounds in which the ISR fell below its minimum.
+fn under_min_isr(cell: Option<&Cell>, of: fn(&Cell, &Repeat) -> Option<f64>) -> Option<Figure> {
+    let is_under = |event: &&IsrEvent| matches!(event.kind, IsrEventKind::UnderMinIsr { .. });
+    Figure::of(&rounds(cell, |_, repeat| {
+        events(cell?, repeat)?.into_iter().find(is_under)?;
+        of(cell?, repeat)
+    }))
+}
+
+fn counted_outages(cell: &Cell) -> impl Iterator<Item = &outages::Outage> {
+    let counted = Vec::from_iter(counted_repeats(cell).map(|(_, repeat)| repeat.repeat));
+    let windows = cell.steady_state.iter().flat_map(|state| &state.windows);
+    windows
+        .filter(move |window| counted.contains(&window.repeat))
+        .flat_map(|window| &window.outages)
+}
+
+/// The events that reach into the measured part; `None` if some are missing.
+fn events<'a>(cell: &'a Cell, repeat: &Repeat) -> Option<Vec<&'a IsrEvent>> {
+    let (isr, from_ns) = (cell.isr.as_ref()?, repeat.measured_from_ns?);
+    let is_cut = isr.left_out_events > 0 && isr.events.last()?.repeat <= repeat.repeat;
+    let own =
+        isr.events.iter().filter(|entry| entry.repeat == repeat.repeat).map(|entry| &entry.event);
+    (!is_cut && isr.lost_events == 0)
+        .then(|| own.filter(|event| event.ended_ns() >= from_ns).collect())
+}
+
+/// An outage is a pause of each follower.
+fn per_outage(repeat: &Repeat, total: f64) -> Option<f64> {
+    let outages = repeat.events.iter().filter(|event| event.kind == "pause").count() / 2;
+    (outages > 0).then(|| total / outages as f64)
+}
+
+fn stall_ms(cell: &Cell, repeat: &Repeat) -> Option<f64> {
+    let stalled = events(cell, repeat)?.into_iter().filter_map(|event| match event.kind {
+        IsrEventKind::Stall { reason, since_ns, until_ns, .. }
+            if reason != StallReason::NewLeader =>
+        {
+            Some(until_ns.saturating_sub(since_ns) as f64 / 1e6)
+        }
+        _ => None,
+    });
+    per_outage(repeat, stalled.reduce(|a, b| a + b)?)
+}
+
+fn interval_ms(cell: &Cell, repeat: &Repeat, wanted: IsrInterval) -> Option<f64> {
+    let intervals = events(cell, repeat)?.into_iter().flat_map(IsrEvent::intervals);
+    median(intervals.filter(|(interval, _)| *interval == wanted).map(|(_, ns)| ns as f64 / 1e6))
+}
+
+fn refusals(_: &Cell, repeat: &Repeat) -> Option<f64> {
+    let refused = repeat.errors.iter().filter(|(name, _)| name.starts_with("NOT_ENOUGH_REPLICAS"));
+    per_outage(repeat, refused.map(|(_, count)| count.batches as f64).sum())
+}

@@ -1,0 +1,75 @@
+//! The latency of many partitions under both log layouts, and the throughput of a long run.
+
+use super::latency::Series;
+use super::{Rounds, find};
+use crate::results::schema::Interval;
+use crate::survey::figure::Figure;
+use crate::survey::plan::REPLICAS;
+use crate::survey::stored::Survey;
+use crate::survey::workloads::{MANY_PARTITIONS, Part};
+use crate::types::LogLayout;
+
+/// The latency of fsync with so many partitions.
+#[derive(Debug)]
+pub(in crate::survey) struct Partitions {
+    pub(in crate::survey) count: u32,
+    pub(in crate::survey) segments: Percentiles,
+    pub(in crate::survey) journal: Percentiles,
+}
+
+/// Both are in ms, and come from slices.
+#[derive(Debug)]
+pub(in crate::survey) struct Percentiles {
+    pub(in crate::survey) p50: Option<Figure>,
+    pub(in crate::survey) p99: Option<Figure>,
+}
+
+impl Partitions {
+    pub(super) fn both(survey: &Survey, drift: f64) -> [Partitions; 2] {
+        [survey.record.plan.partitions(), MANY_PARTITIONS].map(|count| {
+            let [segments, journal] = [LogLayout::Segments, LogLayout::Journal].map(|layout| {
+                let series = Series::of(find(survey, Part::Partitions, |factors| {
+                    factors.partitions == count && factors.log_layout == layout.name()
+                }));
+                let [p50, p99] = [series.p50(), series.quantile(0.99)]
+                    .map(|figure| Some(figure?.widened(drift)));
+                Percentiles { p50, p99 }
+            });
+            Partitions { count, segments, journal }
+        })
+    }
+}
+
+/// The end of the long run.
+#[derive(Debug)]
+pub(in crate::survey) struct Steady {
+    pub(in crate::survey) seconds: u64,
+    pub(in crate::survey) gigabytes: f64,
+    pub(in crate::survey) megabytes_per_s: Figure,
+    /// Why it is still a burst, if it is.
+    pub(in crate::survey) doubt: Option<String>,
+}
+
+impl Steady {
+    pub(super) fn of(survey: &Survey) -> Option<Steady> {
+        let cell = survey.cells(Part::Steady).first()?;
+        let repeat = cell.repeats.first()?;
+        let seconds = repeat.measured_s as u64;
+        let tenth = (seconds / 10).max(1);
+        let rate = |back: u64| {
+            let from = seconds.checked_sub(back * tenth)?;
+            let within = |second: &&Interval| (from..from + tenth).contains(&second.second);
+            let records: f64 =
+                repeat.intervals.iter().filter(within).map(|second| second.records as f64).sum();
+            Some(survey.record.megabytes(records / tenth as f64))
+        };
+        let megabytes_per_s = Figure::of(&(1..=5).map(rate).collect::<Rounds>())?;
+        let state = cell.steady_state.as_ref()?;
+        let doubt = (state.state != "steady").then(|| state.reasons.join("; "));
+        let seconds = seconds + cell.warmup_s().unwrap_or(0.0) as u64;
+        let written =
+            cell.storage.as_ref().and_then(|repeat| repeat.counts.get("payload_bytes")).copied();
+        let written = written.unwrap_or(cell.counts.acknowledged_value_bytes * u64::from(REPLICAS));
+        Some(Steady { seconds, gigabytes: written as f64 / 1e9, megabytes_per_s, doubt })
+    }
+}

@@ -1,0 +1,111 @@
+//! What each mode carries at full speed, against the disk alone, and what limits it.
+
+use super::{Rounds, counted_repeats, find, per_log, rounds};
+use crate::results::schema::{Cell, Repeat, Status};
+use crate::results::storage::Counter;
+use crate::survey::estimate::{Estimate, paired};
+use crate::survey::figure::Figure;
+use crate::survey::judge::ON_DISK_SHARE_MIN;
+use crate::survey::limit::{Evidence, Limit, tally};
+use crate::survey::plan::REPLICAS;
+use crate::survey::segments;
+use crate::survey::stored::Survey;
+use crate::survey::tail::records_by_second;
+use crate::survey::workloads::Part;
+use crate::types::DurabilityMode::{self, PageCache};
+
+/// A throughput's range comes from at most so many parts of its runs.
+const PARTS_MAX: usize = 10;
+
+/// One mode flat out.
+#[derive(Debug)]
+pub(in crate::survey) struct Peak {
+    pub(in crate::survey) mode: DurabilityMode,
+    /// The page cache's rate includes its write-back, where that was timed.
+    pub(in crate::survey) megabytes_per_s: Option<Figure>,
+    /// What was acknowledged, without write-back.
+    pub(in crate::survey) intake_megabytes_per_s: Option<Figure>,
+    pub(in crate::survey) percent_of_disk: Option<Figure>,
+    /// There is one entry for each round.
+    pub(in crate::survey) evidence: Vec<Evidence>,
+    /// The length of the average run, what its replicas wrote and how often each log rolled.
+    pub(in crate::survey) run_s: f64,
+    pub(in crate::survey) written_bytes: f64,
+    pub(in crate::survey) rolls: f64,
+    pub(in crate::survey) segment_bytes: Option<u64>,
+}
+
+impl Peak {
+    pub(super) fn of(survey: &Survey, mode: DurabilityMode, drift: f64) -> Option<Peak> {
+        let record = &survey.record;
+        let part = if mode == PageCache { Part::PeakCached } else { Part::PeakSynced };
+        let cell = find(survey, part, |factors| factors.durability == mode.name())?;
+        let writing_back = |index: usize, repeat: &Repeat| {
+            let left_s = record.write_back_s.get(index).filter(|_| part == Part::PeakCached)?;
+            Some(left_s / (left_s + repeat.measured_s + cell.warmup_s().unwrap_or(0.0)))
+        };
+        let rate = |index: usize, repeat: &Repeat| {
+            record.megabytes(stored_per_s(cell, repeat))
+                * (1.0 - writing_back(index, repeat).unwrap_or(0.0))
+        };
+        let disk = |index: usize| record.disk_bytes_per_s.get(index).map(|bytes| bytes / 1e6);
+        // Not the quota: it is the driver's, and shows as waiting time of the threads that it holds back.
+        let cpus = survey.results.first()?.environment["cpu"]["allowed_count"].as_f64();
+        let evidence = |(index, repeat): (usize, &Repeat)| Evidence {
+            writing_back: writing_back(index, repeat),
+            is_memory: record.drive.is_memory,
+            ..Evidence::of(cell, repeat, cpus, disk(index).map(|disk| rate(index, repeat) / disk))
+        };
+        let complete =
+            counted_repeats(cell).filter(|(_, repeat)| repeat.status == Status::Complete);
+        let rates = rounds(Some(cell), |index, repeat| Some(rate(index, repeat)));
+        let alike =
+            record.drive.synced_bytes_per_s.get(mode.name()).unwrap_or(&record.disk_bytes_per_s);
+        let disks = rounds(Some(cell), |index, _| Some(alike.get(index)? / 1e6));
+        let intakes = rounds(Some(cell), |_, repeat| Some(record.megabytes(repeat.achieved_per_s)));
+        let figure = |estimate: Option<Estimate>| Some(Figure::from(estimate?.widened(drift)));
+        let runs = cell.repeats.len() as f64;
+        Some(Peak {
+            mode,
+            megabytes_per_s: figure(if cell.is_unbroken_run() {
+                mean(cell, &rates)
+            } else {
+                Estimate::of(&rates)
+            }),
+            intake_megabytes_per_s: figure(Estimate::of(&intakes)),
+            percent_of_disk: figure(Estimate::of(&paired(&rates, &disks, |a, b| 100.0 * a / b))),
+            run_s: cell.repeats.iter().map(|repeat| repeat.measured_s).sum::<f64>() / runs,
+            written_bytes: cell.counts.acknowledged_value_bytes as f64 * f64::from(REPLICAS) / runs,
+            rolls: per_log(cell, Counter::Rolls),
+            segment_bytes: segments::bytes_of(survey.result(part)?),
+            evidence: complete.map(evidence).collect(),
+        })
+    }
+
+    /// The limit of most rounds.
+    pub(in crate::survey) fn limit(&self) -> Option<Limit> {
+        tally(&self.evidence).first().map(|(limit, _)| *limit)
+    }
+}
+
+/// The records that reached the disk, per second of load.
+fn stored_per_s(cell: &Cell, repeat: &Repeat) -> f64 {
+    if !cell.is_unbroken_run() || cell.factors.durability != PageCache.name() {
+        return repeat.achieved_per_s;
+    }
+    // The write-back's time includes the records that were acknowledged after the load's end.
+    let acknowledged = repeat.counts.acknowledged_records as f64 / repeat.measured_s;
+    let on_disk =
+        cell.storage.as_ref().and_then(|storage| storage.device_bytes_per_replicated_byte);
+    acknowledged * on_disk.filter(|share| *share > 0.0 && *share < ON_DISK_SHARE_MIN).unwrap_or(1.0)
+}
+
+/// The mean of the runs' `rates`, with a range from their seconds.
+fn mean(cell: &Cell, rates: &Rounds) -> Option<Estimate> {
+    let mean = |values: &[f64]| values.iter().sum::<f64>() / values.len() as f64;
+    let seconds = counted_repeats(cell).flat_map(|(_, repeat)| records_by_second(repeat));
+    let seconds = Vec::from_iter(seconds);
+    let parts = Vec::from_iter(seconds.chunks(seconds.len().div_ceil(PARTS_MAX).max(1)).map(mean));
+    let rates = Vec::from_iter(rates.iter().flatten().copied());
+    (!rates.is_empty()).then(|| Estimate::of_mean(mean(&rates), &parts))
+}

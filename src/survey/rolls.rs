@@ -1,0 +1,142 @@
+//! Accounts for the segment rolls that a run was too short to meet at their true size and frequency.
+//!
+//! An even load fills all logs together, so they roll together, once in every period. Rolls that a
+//! run met give their cost. Otherwise it is bounded: appends wait at most until the drive has written
+//! what the rolls flush.
+
+use super::plan::REPLICAS;
+use super::segments::{self, MIB};
+use super::stored::Record;
+use super::tail::late_share;
+use crate::results::schema::{Cell, Interval, RunResult};
+use crate::results::storage::Counter;
+use crate::types::{DurabilityMode, LogLayout, Preparation};
+
+/// By default Linux writes a file back once it has been dirty for 30 s, and checks that every 5 s
+/// (`vm.dirty_expire_centisecs`, `vm.dirty_writeback_centisecs`).
+const DIRTY_S_MAX: f64 = 35.0;
+/// A roll syncs the next file, both of its names, the rolled segment, its index and the recovery
+/// point, and the directory after each of the last two.
+const SYNCS_PER_ROLL: f64 = 8.0;
+/// Paced write-back starts for each MiB, and stays one behind the appends.
+const PACED_DIRTY_BYTES: f64 = 2.0 * MIB as f64;
+
+/// The rolls of one paced unbroken run.
+#[derive(Clone, Debug)]
+pub(super) struct Rolls {
+    /// The size that the run had.
+    pub(super) segment_bytes: u64,
+    /// That size as a share of the user's; below 1 if the segments had to shrink.
+    pub(super) scale: f64,
+    /// The time in which a segment of the user's size fills.
+    pub(super) period_s: f64,
+    /// How often each log rolled early enough for the run to see the whole cost.
+    met: f64,
+    /// How long a roll of the user's size can hold appends, going by the drive's speed.
+    bound_s: f64,
+    /// The seconds of the run that its rolls can have affected.
+    affected: Vec<Interval>,
+    records_per_s: f64,
+    length_s: f64,
+}
+
+impl Rolls {
+    pub(super) fn of(record: &Record, result: &RunResult, cell: &Cell) -> Option<Rolls> {
+        let (repeat, records_per_s) = (cell.repeats.first()?, cell.rate.asked_per_s?);
+        let segment_bytes = segments::bytes_of(result)?;
+        let wanted_bytes = segments::wanted_bytes(record) as f64;
+        let partitions = f64::from(cell.factors.partitions);
+        let log_bytes_per_s = records_per_s * stored_record_bytes(cell) / partitions;
+        let (speed, syncs_per_s) = (record.disk_speed()?, record.drive.syncs_per_s);
+        let bound_s = |segment_bytes: f64| {
+            partitions * flushed_bytes(record, cell, segment_bytes, log_bytes_per_s) / speed
+                + syncs_per_s.map_or(0.0, |per_s| SYNCS_PER_ROLL / per_s)
+        };
+        // A mark gives only the second of its roll.
+        let lasts_s = 1.0 + bound_s(segment_bytes as f64);
+        let marks = cell.storage.iter().flat_map(|storage| &storage.marks);
+        let marks = Vec::from_iter(marks.filter(|mark| mark.kind == Counter::Rolls.name()));
+        let ended = marks.iter().filter(|mark| mark.second as f64 + lasts_s <= repeat.measured_s);
+        let is_affected = |interval: &&Interval| {
+            let begun = &marks[..marks.partition_point(|mark| mark.second <= interval.second)];
+            begun.last().is_some_and(|mark| (interval.second as f64) < mark.second as f64 + lasts_s)
+        };
+        // After a run without rolls, the final write-back flushed less than a roll would have.
+        let is_cached = cell.factors.durability == DurabilityMode::PageCache.name();
+        let flushed_s = record.need_write_back_s.filter(|_| is_cached && marks.is_empty());
+        Some(Rolls {
+            segment_bytes,
+            scale: (segment_bytes as f64 / wanted_bytes).min(1.0),
+            period_s: wanted_bytes / log_bytes_per_s,
+            met: ended.map(|mark| mark.count as f64).sum::<f64>()
+                / (f64::from(REPLICAS) * partitions),
+            bound_s: bound_s(wanted_bytes).max(flushed_s.unwrap_or(0.0)),
+            affected: repeat.intervals.iter().filter(is_affected).copied().collect(),
+            records_per_s,
+            length_s: repeat.measured_s,
+        })
+    }
+
+    pub(super) fn is_shrunken(&self) -> bool {
+        self.scale < 1.0
+    }
+
+    /// How long a roll of the user's size may hold appends; `None` if the run measured that.
+    pub(super) fn unmeasured_hold_s(&self) -> Option<f64> {
+        if self.met < 1.0 {
+            return Some(self.bound_s);
+        }
+        let worst_ns = self.affected.iter().filter_map(|second| second.max_ns).max().unwrap_or(0);
+        let worst_s = worst_ns as f64 / 1e9;
+        self.is_shrunken().then(|| (worst_s / self.scale).min(self.bound_s.max(worst_s)))
+    }
+
+    /// The share of all records that rolls may make later than `limit_ms` in the long run, beyond
+    /// the share that this run counted.
+    pub(super) fn unseen_late_share(&self, limit_ms: f64) -> f64 {
+        if let Some(hold_s) = self.unmeasured_hold_s() {
+            return ((hold_s - limit_ms / 1e3) / self.period_s).clamp(0.0, 1.0);
+        }
+        let late = |second: &Interval| second.records as f64 * late_share(second, limit_ms * 1e6);
+        let late_s = self.affected.iter().map(late).sum::<f64>() / self.records_per_s;
+        // The run ended within a period, so it is short of one roll at most.
+        let missed = (self.length_s / self.period_s - self.met).clamp(0.0, 1.0);
+        late_s / self.met * missed / self.length_s
+    }
+
+    /// The length of a run that meets two rolls of the user's size.
+    pub(super) fn sufficient_run_s(&self) -> f64 {
+        2.0 * self.period_s + self.bound_s
+    }
+}
+
+/// What a record takes in its segment, with its framing and padding.
+fn stored_record_bytes(cell: &Cell) -> f64 {
+    let count = |counter| Some(cell.storage.as_ref()?.count(counter)? as f64);
+    let counted = || {
+        Some(
+            (count(Counter::PayloadBytes)? + count(Counter::PaddingBytes)?)
+                / count(Counter::Records)?.max(1.0),
+        )
+    };
+    // Behind a journal, segments are written late and their counters lag.
+    counted().unwrap_or(0.0).max(cell.factors.record_bytes as f64)
+}
+
+/// The most that one log sends to the drive at once for a roll.
+fn flushed_bytes(record: &Record, cell: &Cell, segment_bytes: f64, log_bytes_per_s: f64) -> f64 {
+    let storage = cell.storage.as_ref();
+    let has_journal =
+        storage.is_some_and(|storage| storage.log_layout == LogLayout::Journal.name());
+    let is_cached = cell.factors.durability == DurabilityMode::PageCache.name();
+    let is_paced = record.has_setting("write_back", "paced")
+        || (record.is_fast() && !record.settings.contains_key("write_back"));
+    let dirty = match (has_journal, is_cached) {
+        (false, false) => 0.0,
+        (false, true) if is_paced => PACED_DIRTY_BYTES,
+        _ => log_bytes_per_s * DIRTY_S_MAX,
+    };
+    let is_filled =
+        storage.is_some_and(|storage| storage.segment_preparation == Preparation::ZeroFill.name());
+    dirty.min(segment_bytes) + if is_filled { segment_bytes } else { 0.0 }
+}

@@ -1,0 +1,81 @@
+//! Chooses the segment size and the retention of a run.
+//!
+//! A roll costs more the larger its segment is, so a run has the segments that the user would have.
+//! Where space is short, retention is cut first.
+
+use super::plan::DEFAULT_SEGMENT_MIB;
+use super::stored::Record;
+use crate::config::units::{self, Scalar};
+use crate::results::schema::RunResult;
+
+pub(super) const MIB: u64 = 1 << 20;
+/// A workload may start on a volume that is half full, so its paced runs take a third of the space.
+pub(super) const SPACE_DIVISOR: u64 = 3;
+/// Beside what it retains, a log has its oldest segment, its active one and the prepared next one.
+const SPARE_SEGMENTS: u64 = 3;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct LogSizes {
+    pub(super) segment_bytes: u64,
+    pub(super) retention_bytes: u64,
+}
+
+/// The segment size that the user set, or else the brokers' default.
+pub(super) fn wanted_bytes(record: &Record) -> u64 {
+    let set = record.settings.get("segment_bytes");
+    let set = set.and_then(|text| units::size(&Scalar::Text(text.clone())).ok());
+    set.unwrap_or(u64::from(DEFAULT_SEGMENT_MIB) * MIB)
+}
+
+/// The segment size that `result` was measured with.
+pub(super) fn bytes_of(result: &RunResult) -> Option<u64> {
+    result.workload.cluster.get("segment_bytes")?.as_u64()
+}
+
+/// The free space in which so many `logs` keep the user's segment size.
+pub(super) fn free_bytes_needed(record: &Record, logs: u32) -> f64 {
+    let log_bytes = SPARE_SEGMENTS as f64 * wanted_bytes(record) as f64 + MIB as f64;
+    SPACE_DIVISOR as f64 * f64::from(logs) * log_bytes
+}
+
+/// The largest power of two within `bytes`, but at least the smallest segment.
+pub(super) fn rounded_down(bytes: u64) -> u64 {
+    1 << bytes.max(MIB).ilog2()
+}
+
+impl LogSizes {
+    /// Cuts the sizes until a log that gets `written_bytes` in all stays within `room_bytes`.
+    pub(super) fn within(self, room_bytes: u64, written_bytes: f64) -> LogSizes {
+        let retention_bytes = self.retention_bytes.max(MIB);
+        // A young log reserves as much again as it holds.
+        if 2.0 * written_bytes <= room_bytes as f64 {
+            return LogSizes { retention_bytes, ..self };
+        }
+        let fitting = room_bytes.saturating_sub(MIB) / SPARE_SEGMENTS;
+        let segment_bytes =
+            if fitting < self.segment_bytes { rounded_down(fitting) } else { self.segment_bytes };
+        // Rounding keeps the limit the same from run to run, although the free space varies.
+        let left = rounded_down(room_bytes.saturating_sub(SPARE_SEGMENTS * segment_bytes));
+        LogSizes { segment_bytes, retention_bytes: retention_bytes.min(left) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retention_is_cut_before_segments_and_neither_if_the_whole_run_fits() {
+        let wanted = LogSizes { segment_bytes: 64 * MIB, retention_bytes: 100 * MIB };
+        for (room_mib, written_bytes, expected) in [
+            (1_000, 1e10, (64, 100)),
+            (200, 1e10, (64, 8)),
+            (120, 1e10, (32, 16)),
+            (120, 1e7, (64, 100)),
+            (0, 1e7, (1, 1)),
+        ] {
+            let sizes = wanted.within(room_mib * MIB, written_bytes);
+            assert_eq!((sizes.segment_bytes / MIB, sizes.retention_bytes / MIB), expected);
+        }
+    }
+}
