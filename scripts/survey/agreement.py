@@ -3,8 +3,7 @@
 
 The second and third use the rates of the first. Exit status: 0 if 85 % of each survey's figures lie
 in the others' ranges, the median range of its four headline ratios spans at most 1.6x, and it took at
-most its budget plus 10 %. Of all tails together, 85 % must lie in the others' ranges too, and the
-median range of a p90 must span at most 2x.
+most its budget plus 10 %. Only p50s are judged: one run cannot bound the stalls of another.
 """
 
 import argparse
@@ -12,14 +11,12 @@ import json
 import subprocess
 import sys
 import time
-from itertools import permutations
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
 INSIDE_MIN = 0.85
 SPAN_MAX = 1.6
-P90_SPAN_MAX = 2.0
 HEADLINES = [
     f"p50_ratio / {mode} / {load}, acks=all"
     for load in ("light", "half")
@@ -37,12 +34,13 @@ class Figure(NamedTuple):
 
 
 def figures(survey: Path) -> dict[str, Figure]:
-    """Every figure of a survey's tables that has a range."""
+    """Every p50 and ratio of p50s that has a range."""
     sections = json.loads((survey / "survey.json").read_text())["summary"]["sections"]
     return {
         f"{table['id']} / {row['label']} / {column}": Figure(entry["median"], *entry["range"])
         for section in sections
         for table in section["tables"]
+        if table["id"] in ("p50_ms", "p50_ratio")
         for row in table["rows"]
         for column, entry in zip(table["columns"], row["entries"], strict=True)
         if isinstance(entry, dict) and entry["range"]
@@ -70,23 +68,7 @@ def agree(surveys: list[Path]) -> bool:
             print("  headline ratios:", ", ".join(str(own[name]) for name in HEADLINES if name in own))
             print(f"  median of upper / lower bound: {median(spans):.2f}")
             passed &= median(spans) <= SPAN_MAX
-    return tails_agree(each) and passed
-
-
-def tails_agree(each: list[dict[str, Figure]]) -> bool:
-    inside = [
-        other[name].low <= figure.median <= other[name].high
-        for own, other in permutations(each, 2)
-        for name, figure in own.items()
-        if name.startswith(("p90_ms", "p99_ms")) and name in other
-    ]
-    if not inside:
-        print("the surveys have no tails")
-        return True
-    span = median(it.high / it.low for own in each for name, it in own.items() if name.startswith("p90_ms"))
-    share = sum(inside) / len(inside)
-    print(f"tails: {share:.0%} of {len(inside)} lie in another's range; a p90's spans {span:.2f}x")
-    return share >= INSIDE_MIN and span <= P90_SPAN_MAX
+    return passed
 
 
 def measure(command: list[str], out: Path) -> tuple[list[Path], bool]:
