@@ -8,7 +8,7 @@ OUT ?= results
 # How long a survey takes.
 BUDGET ?= 3m
 
-# Of everything random in `make torture`.
+# The seed of everything random in `make torture` and `make calibrate`.
 SEED ?= 1
 # The browser that `make report-check` and `make results` start.
 CHROMIUM ?= chromium
@@ -43,6 +43,7 @@ ACKMARK = target/release/ackmark
 API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
 WEED = target/seaweedfs/bin/weed
 MEASURE = ACKMARK=$(ACKMARK) scripts/results/measure.py --data "$(DATA)" --kafka "$(KAFKA)" --weed "$(WEED)" --chromium "$(CHROMIUM)" $(if $(QUICK),--quick)
+CALIBRATE = scripts/calibrate/calibrate.py --ackmark $(ACKMARK) --data "$(DATA)" --seed $(SEED) --parts
 # Read by src/main.rs. Sources unpacked inside another repository must not take its commit.
 STAMP = ACKMARK_GIT_DESCRIBE="$$(test -e .git && git describe --always --dirty --exclude='*' --abbrev=12)"
 # Test filters for the modules with uncommitted changes. Without any, all unit tests run.
@@ -285,10 +286,14 @@ zone-check: build
 event-check: build
 	scripts/event_check.py --ackmark $(ACKMARK) --data "$(DATA)" --kafka "$(KAFKA)" $(PARTS)
 
-.PHONY: stall-check
+.PHONY: calibrate stall-check
+# print reported figures beside the truth on drives of known behaviour; needs root; SEED=n, PARTS: docs/calibration.md
+calibrate: build
+	$(CALIBRATE) $(PARTS)
+
 # inject five causes of stalls and count how often each is named (one minute); needs root
 stall-check: build
-	scripts/stall_check.py --ackmark $(ACKMARK)
+	$(CALIBRATE) stalls
 
 # random faults for ten minutes: nothing acknowledged may be lost; SEED=n, PRESET=fast
 torture: build
@@ -330,11 +335,11 @@ survey-agreement: build
 
 # check that a survey names a throttled disk, a starved broker and a starved driver; needs root
 survey-limits: build
-	scripts/survey/limits.py --ackmark $(ACKMARK) --data "$(DATA)"
+	$(CALIBRATE) cgroups
 
 # check a survey's disk figure, noise report and verdicts under known conditions; needs root
 survey-answers: build
-	scripts/survey/answers.py --ackmark $(ACKMARK) --data "$(DATA)"
+	$(CALIBRATE) answers verdicts
 
 .PHONY: survey-hosts survey-long-run
 # check verdicts against ten-minute runs of the same load (32 minutes)

@@ -1,13 +1,9 @@
-#!/usr/bin/env python3
 """Inject five causes of stalls into runs, and count how often each is named.
 
 Each cause must be named for at least 9 of 10 injections, and a wrong one for at most 1. An
-injection is judged by the worst stall that overlaps it. Needs root, mkfs.ext4 and 4 GB of memory:
-it freezes and limits only a loop device and control groups that it creates and removes.
-Exit status: 0 if every target is met, 1 if one is missed, 2 for bad arguments.
+injection is judged by the worst stall that overlaps it.
 """
 
-import argparse
 import json
 import os
 import signal
@@ -22,14 +18,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from harness import Harness, Row
+from rig import IS_V2, call, in_group, memory_drive, new_group, whole_device
+
 Json = Any
 
 INJECTIONS = 10
 HOLD_S = 0.25
 PERIOD_S = 0.7
 DELETED_MIB = 256
-CGROUPS = Path("/sys/fs/cgroup")
-IS_V2 = (CGROUPS / "cgroup.controllers").exists()
 WORKLOAD = """
 name = "stalls"
 [cluster]
@@ -46,10 +43,6 @@ record_bytes = ["1KiB"]
 """
 
 
-def call(*command: str | Path) -> None:
-    subprocess.run(command, check=True)
-
-
 @dataclass
 class Rig:
     mount: Path
@@ -61,28 +54,19 @@ class Rig:
         return [
             int(pid)
             for pid in (self.cpu_group / "cgroup.procs").read_text().split()
-            if any(name.read_text() == "shard 0\n" for name in Path("/proc", pid).glob("task/*/comm"))
+            if any(
+                name.read_text() == "shard 0\n" for name in Path("/proc", pid).glob("task/*/comm")
+            )
         ]
 
     def confined(self, command: list[str]) -> list[str]:
-        join = 'echo $$ >"$1/cgroup.procs" && echo $$ >"$2/cgroup.procs" && shift 2 && exec "$@"'
-        return ["sh", "-c", join, "sh", str(self.cpu_group), str(self.io_group), *command]
+        return [*in_group(self.cpu_group), *in_group(self.io_group), *command]
 
 
 @contextmanager
-def new_rig(folder: Path) -> Iterator[Rig]:
-    image, mount, name = folder / "image", folder / "mount", f"ackmark-stalls-{os.getpid()}"
-    cpu, io = (CGROUPS / ("" if IS_V2 else controller) / name for controller in ("cpu", "blkio"))
-    with ExitStack() as cleanup:
-        mount.mkdir()
-        call("truncate", "-s", "8G", image)
-        call("mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", image)
-        call("mount", "-o", "loop,discard", image, mount)
-        cleanup.callback(call, "umount", mount)
-        for group in {cpu, io}:
-            group.mkdir()
-            cleanup.callback(group.rmdir)
-        yield Rig(mount, cpu, io)
+def new_rig() -> Iterator[Rig]:
+    with memory_drive() as mount, new_group("cpu") as cpu, ExitStack() as stack:
+        yield Rig(mount, cpu, cpu if IS_V2 else stack.enter_context(new_group("blkio")))
 
 
 def hold(apply: Callable[[Any], object], on: object, off: object) -> None:
@@ -108,8 +92,7 @@ def limit_cpu(rig: Rig, _number: int) -> None:
 
 
 def limit_disk(rig: Rig, _number: int) -> None:
-    number = rig.mount.stat().st_dev
-    device = f"{os.major(number)}:{os.minor(number)}"
+    device = whole_device(rig.mount)
     if IS_V2:
         hold((rig.io_group / "io.max").write_text, f"{device} wbps=20000", f"{device} wbps=max")
     else:
@@ -139,16 +122,15 @@ CAUSES: dict[str, Callable[[Rig, int], None]] = {
 }
 
 
-def measure(ackmark: str, settings: list[str], cause: str) -> list[Json]:
+def measure(ackmark: str, cause: str) -> list[Json]:
     """The worst stall of each injection; None where there was none."""
-    with tempfile.TemporaryDirectory(dir="/dev/shm") as name, new_rig(Path(name)) as rig:
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as name, new_rig() as rig:
         folder, spans = Path(name), []
         if cause == "discard":
             write_ballast(rig)
         (folder / "stalls.toml").write_text(WORKLOAD)
         command = [ackmark, "run", f"{folder}/stalls.toml", "--no-floors"]
         command += ["--data", str(rig.mount), "--out", f"{folder}/out"]
-        command += [f"--set={setting}" for setting in settings]
         log = folder / "log"
         with (
             log.open("w") as output,
@@ -181,29 +163,12 @@ def worst_stall(cell: Json, from_ns: int, until_ns: int) -> Json:
     return max(overlapping, key=lambda stall: stall["worst_ns"], default=None)
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--ackmark", required=True, help="the binary to check")
-    parser.add_argument("--cause", action="append", choices=CAUSES, help="inject only this cause")
-    parser.add_argument("--set", action="append", default=[], help="passed on to ackmark run")
-    arguments = parser.parse_args()
-    if os.geteuid() != 0:
-        parser.error("loop devices and control groups need root")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    status = 0
-    for cause in arguments.cause or CAUSES:
-        stalls = measure(arguments.ackmark, arguments.set, cause)
-        named = Counter(stall["cause"] if stall else "no stall" for stall in stalls)
+def check(harness: Harness) -> Iterator[Row]:
+    for cause in CAUSES:
+        named = Counter(
+            stall["cause"] if stall else "no stall" for stall in measure(harness.ackmark, cause)
+        )
         wrong = INJECTIONS - named[cause] - named["unknown"] - named["no stall"]
         is_met = named[cause] >= 0.9 * INJECTIONS and wrong <= 0.1 * INJECTIONS
-        status |= not is_met
-        counts = f"named {named[cause]} of {INJECTIONS}, wrong {wrong}"
-        print(f"{'met' if is_met else 'MISSED':6} {cause}: {counts}", flush=True)
-        for stall in stalls:
-            if not stall or stall["cause"] != cause:
-                print(f"       {stall or 'no stall'}")
-    return status
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+        reported = ", ".join(f"{name} {count}" for name, count in named.most_common())
+        yield Row(f"{INJECTIONS} injected stalls", cause, reported, is_met)

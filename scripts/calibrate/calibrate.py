@@ -1,0 +1,70 @@
+#!/usr/bin/env python3
+"""Print what ackmark reports beside the truth, under conditions that are known because they are set.
+
+Needs root, /dev/fuse, loop devices, mkfs.ext4, fio and 12 GB of memory. It limits and freezes only
+devices and control groups that it creates. Exit status: 0 if every row meets its target, 1 if one
+misses it, 2 for bad arguments.
+"""
+
+import argparse
+import os
+import shutil
+import signal
+import sys
+from pathlib import Path
+from random import Random
+
+import answers
+import drives
+import limits
+import stalls
+import verdicts
+from harness import Harness
+
+PARTS = {
+    "drives": drives.check,
+    "limits": limits.check,
+    "verdicts": verdicts.check,
+    "cgroups": limits.check_groups,
+    "stalls": stalls.check,
+    "answers": answers.check,
+}
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--parts", nargs="*", choices=PARTS, help="default: all")
+    parser.add_argument("--seed", type=int, default=1, help="draws the drives' values")
+    parser.add_argument("--ackmark", default="target/release/ackmark")
+    parser.add_argument("--data", type=Path, default=Path(), help="a directory on a real disk")
+    parser.add_argument(
+        "--screens", action="store_true", help="copy each survey's output to stderr"
+    )
+    options = parser.parse_args()
+    parts = options.parts or list(PARTS)
+    if os.geteuid() != 0:
+        parser.error("loop devices and control groups need root")
+    if {"drives", "verdicts", "answers"}.intersection(parts) and not shutil.which("fio"):
+        parser.error("the reference measurements need fio: apt-get install fio")
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    missed = 0
+    for part in parts:
+        # A part draws the same values whether it runs alone or not.
+        harness = Harness(
+            options.ackmark, options.data, Random(f"{part} {options.seed}"), options.screens
+        )
+        print(
+            f"### {part}, seed {options.seed}\n\n| Condition | Truth | Reported | Target |\n|---|---|---|---|"
+        )
+        for condition, truth, reported, is_met in PARTS[part](harness):
+            print(
+                f"| {condition} | {truth} | {reported} | {'met' if is_met else 'MISSED'} |",
+                flush=True,
+            )
+            missed += not is_met
+        print()
+    return int(missed > 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

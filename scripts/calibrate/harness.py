@@ -1,0 +1,98 @@
+"""Runs surveys for the parts of the calibration, and reads what they reported."""
+
+import json
+import re
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from random import Random
+from typing import Any, NamedTuple
+
+
+class Row(NamedTuple):
+    condition: str
+    truth: str
+    reported: str
+    is_met: bool
+
+
+class Survey(NamedTuple):
+    screen: str
+    stored: Any
+    took_s: float
+
+    def table(self, name: str) -> dict[str, list[Any]]:
+        """The entries of each row."""
+        sections = self.stored["summary"]["sections"]
+        found = next(table for part in sections for table in part["tables"] if table["id"] == name)
+        return {row["label"]: row["entries"] for row in found["rows"]}
+
+    def shown(self, pattern: str) -> float:
+        """The figure that stands on the screen in place of the # in `pattern`."""
+        found = re.search(pattern.replace("#", r"([\d.]+)"), self.screen)
+        return float(found[1] if found else "nan")
+
+    def deciding_mode(self) -> Any:
+        verdict = self.stored["summary"]["verdict"]
+        return next(
+            mode for mode in verdict["modes"] if mode["durability"] in verdict["need"]["durability"]
+        )
+
+
+@dataclass
+class Harness:
+    ackmark: str
+    # A directory on this machine's own disk.
+    data: Path
+    random: Random
+    shows_screens: bool
+
+    def survey(
+        self,
+        directories: Sequence[Path],
+        options: str,
+        wrapper: Sequence[str] = (),
+        meanwhile: Callable[[int], None] | None = None,
+    ) -> Survey:
+        """`meanwhile` is called every 10 ms with the survey's process id."""
+        with tempfile.TemporaryDirectory() as out, tempfile.TemporaryFile("w+") as output:
+            command = [*wrapper, self.ackmark, "survey", *map(str, directories), "--out", out]
+            started = time.monotonic()
+            with subprocess.Popen(
+                command + options.split(), stdout=output, stderr=output
+            ) as process:
+                try:
+                    while meanwhile and process.poll() is None:
+                        meanwhile(process.pid)
+                        time.sleep(0.01)
+                    process.wait()
+                finally:
+                    # The drives cannot be unmounted while it runs.
+                    process.terminate()
+                    process.wait()
+            took_s = time.monotonic() - started
+            output.seek(0)
+            screen = output.read()
+            if process.returncode not in (0, 1, 5):
+                sys.exit(f"survey {options} ended with status {process.returncode}:\n{screen}")
+            if self.shows_screens:
+                print(f"$ survey {options}\n{screen}", file=sys.stderr)
+            stored = next(Path(out).glob("survey/*/survey.json"))
+            return Survey(screen, json.loads(stored.read_text()), took_s)
+
+
+def fio(folder: Path, job: str) -> list[Any]:
+    """What each thread of a job of sequential writes did."""
+    command = ["fio", f"--directory={tempfile.mkdtemp(dir=folder)}", "--output-format=json"]
+    command += ["--name=reference", "--thread", "--rw=write", *job.split()]
+    done = subprocess.run(command, capture_output=True, check=True)
+    return [thread["write"] for thread in json.loads(done.stdout)["jobs"]]
+
+
+def fio_sync_ms(folder: Path) -> float:
+    """One writer's append of 4 KiB with its fdatasync."""
+    return 1e3 / float(fio(folder, "--bs=4k --size=64m --fdatasync=1 --runtime=2")[0]["iops"])

@@ -1,0 +1,118 @@
+"""A file in memory, served over FUSE, whose writes and flushes take the time that they are told to."""
+
+import errno
+import math
+import os
+import struct
+import time
+from dataclasses import dataclass
+from enum import IntEnum
+from multiprocessing.synchronize import Event
+
+# The layouts and numbers are those of linux/fuse.h, version 7.31.
+VERSION = (7, 31)
+REQUEST = struct.Struct("=IIQ24x")
+RESPONSE = struct.Struct("=IiQ")
+TRANSFER = struct.Struct("=8xQI20x")
+BIG_WRITES, MAX_PAGES, OPEN_DIRECT_IO = 1 << 5, 1 << 22, 1
+WRITE_BYTES_MAX = 1 << 20
+# A write may make up for so much lost time, so that late wake-ups do not lower the bandwidth.
+CATCH_UP_S = 0.005
+
+
+class Operation(IntEnum):
+    FORGET = 2
+    GETATTR = 3
+    OPEN = 14
+    READ = 15
+    WRITE = 16
+    RELEASE = 18
+    FSYNC = 20
+    INIT = 26
+    INTERRUPT = 36
+    BATCH_FORGET = 42
+
+
+UNANSWERED = (Operation.FORGET, Operation.INTERRUPT, Operation.BATCH_FORGET)
+
+
+@dataclass(frozen=True)
+class Behaviour:
+    """A drive that serves one request at a time."""
+
+    bytes_per_s: float = math.inf
+    flush_s: float = 0.0
+    # It stands still for the first `pause_s` of every `period_s`.
+    pause_s: float = 0.0
+    period_s: float = 1.0
+    # Once it has written `cliff_bytes`, it loses this share of its bandwidth.
+    cliff_bytes: float = math.inf
+    cliff_loss: float = 0.0
+
+
+class Medium:
+    def __init__(self, size_bytes: int, behaviour: Behaviour, formatted: Event) -> None:
+        self.size_bytes, self.behaviour, self.formatted = size_bytes, behaviour, formatted
+        self.contents = os.memfd_create("medium")
+        os.ftruncate(self.contents, size_bytes)
+        self.written_bytes, self.busy_until = 0, 0.0
+
+    def serve(self, channel: int) -> None:
+        """Responds to the kernel until the file is unmounted."""
+        buffer = memoryview(bytearray(2 * WRITE_BYTES_MAX))
+        while True:
+            try:
+                os.readv(channel, [buffer])
+            except OSError as error:
+                if error.errno in (errno.ENODEV, errno.ECONNABORTED):
+                    return
+                raise
+            length, operation, identifier = REQUEST.unpack_from(buffer)
+            if operation not in UNANSWERED:
+                body = self.respond(operation, buffer[REQUEST.size : length])
+                status, body = (-errno.ENOSYS, b"") if body is None else (0, body)
+                os.write(
+                    channel, RESPONSE.pack(RESPONSE.size + len(body), status, identifier) + body
+                )
+
+    def respond(self, operation: int, arguments: memoryview) -> bytes | None:
+        match operation:
+            case Operation.WRITE:
+                position, _ = TRANSFER.unpack_from(arguments)
+                began = time.monotonic()
+                count = os.pwrite(self.contents, arguments[TRANSFER.size :], position)
+                if self.formatted.is_set():
+                    self.occupy(began - CATCH_UP_S, self.transfer_s(count))
+                return struct.pack("=I4x", count)
+            case Operation.FSYNC:
+                self.occupy(time.monotonic(), self.behaviour.flush_s)
+                return b""
+            case Operation.READ:
+                position, count = TRANSFER.unpack_from(arguments)
+                return os.pread(self.contents, count, position)
+            case Operation.INIT:
+                pages = WRITE_BYTES_MAX // os.sysconf("SC_PAGE_SIZE")
+                flags = BIG_WRITES | MAX_PAGES
+                return struct.pack("=II4xI4xI4xH34x", *VERSION, flags, WRITE_BYTES_MAX, pages)
+            case Operation.GETATTR:
+                valid_s, inode, mode, links = 86_400, 1, 0o100600, 1
+                return struct.pack("=Q8xQQ44xII20x", valid_s, inode, self.size_bytes, mode, links)
+            case Operation.OPEN:
+                return struct.pack("=8xI4x", OPEN_DIRECT_IO)
+            case Operation.RELEASE:
+                return b""
+        return None
+
+    def transfer_s(self, count: int) -> float:
+        self.written_bytes += count
+        behaviour = self.behaviour
+        loss = behaviour.cliff_loss if self.written_bytes > behaviour.cliff_bytes else 0.0
+        return count / (behaviour.bytes_per_s * (1 - loss))
+
+    def occupy(self, earliest: float, seconds: float) -> None:
+        """Waits until a request that takes `seconds` has ended."""
+        now = time.monotonic()
+        pause_ends = now - now % self.behaviour.period_s + self.behaviour.pause_s
+        self.busy_until = max(self.busy_until, earliest, pause_ends) + seconds
+        if self.busy_until > now:
+            time.sleep(self.busy_until - now)
