@@ -9,9 +9,9 @@ use serde_json::Value;
 use crate::survey::questions::answer;
 use crate::survey::stored::Survey;
 
-/// The summary that be93aa37 stored, and the one made now from the same files.
-fn summaries(name: &str) -> (Value, Value) {
-    let folder = Path::new("fixtures/releases/be93aa37").join(name).join("survey/stored");
+/// The summary that `release` stored, and the one made now from the same files.
+fn summaries(release: &str, name: &str) -> (Value, Value) {
+    let folder = Path::new("fixtures/releases").join(release).join(name).join("survey/stored");
     let stored = fs::read(folder.join("survey.json")).unwrap();
     let mut stored: Value = serde_json::from_slice(&stored).unwrap();
     let survey = Survey::load(&folder).unwrap();
@@ -51,15 +51,22 @@ fn assert_same_figures(then: &Value, now: &Value, count: usize) {
 
 #[test]
 fn a_released_survey_keeps_every_figure() {
-    let (then, now) = summaries("surveys");
-    assert_same_figures(&then, &now, 102);
+    for (release, count) in [("be93aa37", 102), ("5c88aec4", 91)] {
+        let (then, now) = summaries(release, "surveys");
+        assert_same_figures(&then, &now, count);
+    }
 }
 
 #[test]
 fn a_released_verdict_keeps_its_outcomes_and_figures() {
-    let (then, now) = summaries("verdicts");
-    assert_same_figures(&then, &now, 20);
-    let (then, now) = (&then["verdict"], &now["verdict"]);
+    for (release, count) in [("be93aa37", 20), ("5c88aec4", 1)] {
+        let (then, now) = summaries(release, "verdicts");
+        assert_same_figures(&then, &now, count);
+        assert_same_outcomes(&then["verdict"], &now["verdict"]);
+    }
+}
+
+fn assert_same_outcomes(then: &Value, now: &Value) {
     for (key, value) in then["need"].as_object().unwrap() {
         assert_eq!(&now["need"][key], value, "{key}");
     }
