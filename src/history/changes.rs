@@ -19,7 +19,7 @@ pub const RUNS_MIN: usize = 10;
 /// Largest [`Change::probability`] of a step that is reported.
 pub const SIGNIFICANCE: f64 = 0.01;
 
-/// The least rise of a drift that is reported, in standard errors.
+/// The least rise of a drift that is reported, in standard errors. Fitted on `tests/benchmark.rs`.
 const DRIFT_DEVIATIONS: f64 = 3.8;
 
 /// A change of level.
@@ -84,7 +84,7 @@ pub(crate) fn analyse(values: &[f64], same_within: f64) -> Analysis {
         let (old, new) = (&pair[0], &pair[1]);
         let at = new.runs.start;
         let between = at as f64 - 0.5;
-        let error = (fit.variance * (old.end_variance() + new.end_variance())).sqrt();
+        let error = (fit.end_variance(old) + fit.end_variance(new)).sqrt();
         let deviations = (new.at(between) - old.at(between)).abs() / error;
         // Bonferroni's correction for the choice of the position.
         let probability = (erfc(deviations / 2_f64.sqrt()) * values.len() as f64).min(1.0);
@@ -96,7 +96,7 @@ pub(crate) fn analyse(values: &[f64], same_within: f64) -> Analysis {
         let runs = segment.runs.clone();
         let ends = (level(segment, runs.start as f64), level(segment, (runs.end - 1) as f64));
         // A line's rise has three times the variance of its end. A ramp is also held by its levels.
-        let error = (3.0 * fit.variance * segment.end_variance()).sqrt();
+        let error = (3.0 * fit.end_variance(segment)).sqrt();
         let is_clear = segment.is_joined || (ends.1 / ends.0).ln().abs() > DRIFT_DEVIATIONS * error;
         Stretch {
             runs,

@@ -12,14 +12,16 @@ use crate::measure::histogram::Percentile;
 use crate::report::document::{self, Block, Table, UNLIMITED};
 use crate::report::numbers;
 
+use super::baseline::{Rules, Sample, WINDOW};
 use super::entry::{EntryCell, Figure};
-use super::level::{Assessment, Level, Rules, Sample, WINDOW};
+use super::level::{Assessment, Level};
 use super::run::Run;
 use super::{environment, text};
 
-/// Probability that an unchanged run fails, shared among its figures.
+/// The significance level of a single run, shared among its figures. It is the conventional 1 %.
 const SIGNIFICANCE: f64 = 0.01;
 /// Run-to-run noise assumed of a short history: of a median or a rate, and of a tail or an outage.
+/// Fitted; `make history-calibration` checks it.
 const ASSUMED_NOISE: (f64, f64) = (0.05, 0.15);
 /// For lines that do not record their repeats.
 const ASSUMED_REPEATS: usize = 5;

@@ -1,66 +1,34 @@
-//! The accepted level of one figure and its run-to-run noise, found by replaying its history.
+//! Judges one figure's runs in order against its accepted level.
 //!
-//! Runs that are worse than the limit stay out of the level while they follow each other, so that
-//! repeating a regression does not make it the baseline. The level moves when a run is accepted, or
-//! after [`SEGMENT_MIN`] clearly better runs. It also follows changes within the limit, so the latest
-//! runs are held against the first runs of the level too.
+//! A run is *slow* if it is worse than the level by more than the limit. It fails in two cases:
 //!
-//! Noise need not be normal. A value that the figure has often reached and left again, such as a
-//! second mode, fails only once it lasts much longer than it did before.
+//! 1. Chance does not explain it and the slow runs before it. Their evidence, the negative logarithm
+//!    of [`Baseline::chance`], adds up as in Page's CUSUM test. They stay out of the baseline until
+//!    the figure has recovered, so that a regression cannot become its own excuse.
+//! 2. The slowdown lasts, whatever the noise. This is also measured from the best level since the
+//!    last accepted run, which catches a creep.
+//!
+//! Thresholds marked as fitted were fitted on the generators of `tests/benchmark.rs`, which checks
+//! them, and on public benchmark histories of hyper, congee and Mozilla's Talos.
 
 use crate::compare::gate::Decision;
-use crate::compare::interval::{CONFIDENCE, Estimate};
 
-use super::changes::{SEGMENT_MIN, median};
-use super::noise::{self, NORMAL_PER_MEDIAN_DEVIATION};
+use super::baseline::{Baseline, ERROR_MIN, Recorded, Rules, Sample, WINDOW};
+use super::changes::SEGMENT_MIN;
 
-/// The most recent runs that give level and noise.
-pub(super) const WINDOW: usize = 30;
-/// The latest runs give the noise instead if their variance is [`NOISE_RISE`] times the window's.
-const LATEST_RUNS: usize = 5;
-const NOISE_RISE: f64 = 3.0;
-/// A lower correlation between consecutive runs of a window may be chance.
-const CORRELATION_MIN: f64 = 0.35;
-/// Most consecutive slow runs that are tested together.
-const POOLED_RUNS_MAX: usize = 4;
-/// The first and the latest runs whose medians show a creep.
-const CREEP_RUNS: usize = 10;
-/// So many excursions within so many runs are noise; fewer may be regressions that were fixed.
-const PRECEDENTS: [(usize, usize); 2] = [(2, 40), (3, 200)];
-/// The share of an excess that an excursion must have reached to be a precedent: for a single run,
-/// and for several.
-const PRECEDENT_SHARE: (f64, f64) = (0.55, 0.75);
-/// An excursion may last about this many times as long as its precedents.
-const STAY_FACTOR: usize = 4;
-/// An excursion ends below this share of the excess.
-const RETURN_SHARE: f64 = 0.3;
-/// Degrees of freedom of [`Rules::assumed_noise`], and of a run's own error.
-const ASSUMED_FREEDOM: f64 = 4.0;
-/// The noise between runs is assumed to be at least this multiple of the error within one.
-const ASSUMED_NOISE_PER_ERROR: f64 = 2.0;
-/// The histograms' resolution.
-const ERROR_MIN: f64 = 0.0005;
-
-/// Sizes are logarithms of ratios.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Rules {
-    /// The largest regression that passes.
-    pub(super) allowed: f64,
-    /// Weighs in before a run fails, so that a few runs that happen to agree do not fail the next.
-    pub(super) assumed_noise: f64,
-    /// Probability of failing an unchanged figure.
-    pub(super) significance: f64,
-}
-
-/// One run's figure.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Sample<'a> {
-    /// Its logarithm, negated for a rate: more is worse.
-    pub(super) cost: f64,
-    /// Standard error of `cost` from the run's repeats.
-    pub(super) error: Option<f64>,
-    pub(super) commit: &'a str,
-}
+/// A slowdown lasts if this many of the latest [`LASTING_WINDOW`] runs are slow. Both are fitted.
+pub(super) const LASTING_RUNS: usize = 20;
+const LASTING_WINDOW: usize = 25;
+/// Each run takes this much off the evidence. Fitted; an unchanged run gives 1 on average.
+const ALLOWANCE: f64 = 1.4;
+/// The share of the evidence that outlives a run that is not slow. Fitted.
+const KEPT_SHARE: f64 = 0.5;
+/// The most evidence that is carried on, as a multiple of that which fails. Fitted: a fixed regression
+/// is forgotten after a few runs.
+const EVIDENCE_MAX: f64 = 3.0;
+/// A better level needs this multiple of the evidence that fails, because a wrong one would fail
+/// every later run. Derived: it takes [`SEGMENT_MIN`] clearly better runs.
+const IMPROVEMENT_EVIDENCE: f64 = SEGMENT_MIN as f64 - 0.5;
 
 /// A run against the level.
 #[derive(Clone, Copy, Debug)]
@@ -74,293 +42,200 @@ pub(super) struct Assessment<'a> {
     pub(super) noise: Option<f64>,
     /// The first commit of the slow runs that this one continues or, after a creep, of the level.
     pub(super) since: Option<&'a str>,
-    /// Whether it fails only against the first runs of the level, which `level` then describes.
+    /// Whether it fails only against the best level, which `level` then describes.
     pub(super) has_crept: bool,
-    side: Side,
 }
 
+/// Where a run lies, relative to the level plus and minus the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Side {
-    Better,
+    Fast,
     Within,
-    Worse,
+    Slow,
+}
+
+/// The level with the lowest [`Baseline::upper_bound`] since a run was accepted.
+#[derive(Clone, Copy)]
+struct Best<'a> {
+    bound: f64,
+    level: f64,
+    runs: usize,
+    commit: &'a str,
 }
 
 pub(super) struct Level<'a> {
     rules: Rules,
-    /// The runs of each level; the last is current, and the others only add to the noise estimate.
-    levels: Vec<Vec<Sample<'a>>>,
-    /// The first runs of the best level since one was accepted.
-    anchor: Vec<Sample<'a>>,
-    /// The cost of every run, failed or not.
+    baseline: Baseline<'a>,
+    best: Option<Best<'a>>,
+    /// The cost of every run since the level began.
     costs: Vec<f64>,
-    /// The latest runs, all on `side` of the limit.
-    streak: Vec<Sample<'a>>,
-    side: Side,
-    /// Whether a run of the streak failed.
-    has_failed: bool,
+    /// The latest runs, which stay out of the baseline while they may be a change.
+    pending: Vec<Recorded<'a>>,
+    /// The evidence of a regression that they carry over to the next run.
+    evidence: f64,
 }
 
 impl<'a> Level<'a> {
     pub(super) fn new(rules: Rules) -> Level<'a> {
         Level {
             rules,
-            levels: Vec::new(),
-            anchor: Vec::new(),
+            baseline: Baseline::default(),
+            best: None,
             costs: Vec::new(),
-            streak: Vec::new(),
-            side: Side::Within,
-            has_failed: false,
+            pending: Vec::new(),
+            evidence: 0.0,
         }
     }
 
     /// `None` before the first run.
     pub(super) fn assess(&self, sample: &Sample<'_>) -> Option<Assessment<'a>> {
-        let allowed = self.rules.allowed;
-        let current = self.levels.last()?;
-        let level = median_cost(current);
-        let excess = sample.cost - level;
-        let noise = self.noise(sample);
-        let side = if excess > allowed {
-            Side::Worse
-        } else if -excess > allowed && noise.is_significant(-excess, 1) {
-            Side::Better
-        } else {
-            Side::Within
-        };
-        // Nearer to the last slow run than to the level.
-        let continues = (self.side, side) == (Side::Worse, Side::Worse)
-            && self.streak.last().is_some_and(|last| excess > (last.cost - level) / 2.0);
-        let slow = if continues { &self.streak[..] } else { &[] };
-        let fails_with = |earlier: usize| {
-            let sum: f64 = latest(slow, earlier).iter().map(|run| run.cost - level).sum();
-            let mean = (sum + excess) / (earlier + 1) as f64;
-            noise.is_significant(mean, earlier + 1)
-                && !self.has_precedents(level, mean, self.runs_above(level, mean))
-        };
-        // A level of few runs may have been luck, so a failure against it is tested again.
-        let is_open = continues && self.has_failed && current.len() >= SEGMENT_MIN;
-        let has_stepped = side == Side::Worse
-            && (is_open || (0..POOLED_RUNS_MAX.min(slow.len() + 1)).any(fails_with));
-        let has_crept = !has_stepped && self.has_crept(sample, &noise);
-        let decision = if has_stepped || has_crept {
+        let Level { baseline, rules, .. } = self;
+        baseline.runs.first()?;
+        let has_stepped = self.side(sample) == Side::Slow
+            && (self.evidence + self.evidence_of(sample) > self.threshold()
+                || self.lasts(sample, baseline.level));
+        let crept_from = self.best.filter(|best| !has_stepped && self.lasts(sample, best.bound));
+        let decision = if has_stepped || crept_from.is_some() {
             Decision::Regression
-        } else if side != Side::Worse && noise.rules_out(excess) {
+        } else if baseline.rules_out_regression(sample, rules) {
             Decision::Pass
         } else {
             Decision::Inconclusive
         };
-        let (base, since) =
-            if has_crept { (&self.anchor, self.anchor.first()) } else { (current, slow.first()) };
-        Some(Assessment {
-            decision,
-            level: median_cost(base),
-            runs: base.len(),
-            noise: (noise.freedom > 0.0).then(|| noise.variance.sqrt()),
-            since: since.map(|run| run.commit),
-            has_crept,
-            side,
-        })
+        let (level, runs, since) = match crept_from {
+            Some(best) => (best.level, best.runs, Some(best.commit)),
+            None => (baseline.level, baseline.runs.len(), self.slow_since(sample)),
+        };
+        let (noise, has_crept) = (baseline.noise(), crept_from.is_some());
+        Some(Assessment { decision, level, runs, noise, since, has_crept })
     }
 
     /// The smallest excess that would fail a single run as precise as `sample`.
     pub(super) fn detectable(&self, sample: &Sample<'_>) -> f64 {
-        let (level, noise) = (median_cost(self.current()), self.noise(sample));
-        let sizes = (0..1_000).map(|step| self.rules.allowed.max(ERROR_MIN) * 1.01_f64.powi(step));
-        let mut significant = sizes.filter(|size| noise.is_significant(*size, 1));
-        significant.find(|size| !self.has_precedents(level, *size, 1)).unwrap_or(f64::INFINITY)
-    }
-
-    fn current(&self) -> &[Sample<'a>] {
-        self.levels.last().map_or(&[], Vec::as_slice)
-    }
-
-    /// The latest runs count as one observation, because noise may wander as slowly as they do.
-    fn has_crept(&self, sample: &Sample<'_>, noise: &Noise) -> bool {
-        let anchor = median_cost(&self.anchor);
-        let creep = median(latest(&self.costs, CREEP_RUNS)) - anchor;
-        // The machine may have been noisier then.
-        let squares: f64 = self.anchor.iter().map(|run| (run.cost - anchor).powi(2)).sum();
-        let variance = noise.variance.max(squares / CREEP_RUNS as f64);
-        // The creep itself correlates the runs.
-        let noise = Noise { variance, correlation: 0.0, ..*noise };
-        self.anchor.len() == CREEP_RUNS
-            && creep > self.rules.allowed
-            && sample.cost - anchor > self.rules.allowed.max(creep / 2.0)
-            && noise.is_significant(creep, 1)
-            && !self.has_precedents(anchor, creep, self.runs_above(anchor, creep))
-    }
-
-    /// The length of the excursion to `excess` that the run under assessment belongs to.
-    fn runs_above(&self, level: f64, excess: f64) -> usize {
-        1 + self
-            .costs
-            .iter()
-            .rev()
-            .take_while(|cost| **cost - level > RETURN_SHARE * excess)
-            .count()
-    }
-
-    /// Whether earlier excursions that ended explain one to `excess` that has lasted for `runs`.
-    fn has_precedents(&self, level: f64, excess: f64, runs: usize) -> bool {
-        let share = if runs == 1 { PRECEDENT_SHARE.0 } else { PRECEDENT_SHARE.1 };
-        let before = &self.costs[..self.costs.len() + 1 - self.runs_above(level, excess)];
-        PRECEDENTS.into_iter().any(|(count, within)| {
-            let excursions =
-                latest(before, within).split(|cost| cost - level <= RETURN_SHARE * excess);
-            let high = excursions.filter(|it| it.iter().any(|cost| cost - level >= share * excess));
-            let lengths = Vec::from_iter(high.map(<[f64]>::len));
-            // One that long was a level.
-            let brief = lengths.iter().filter(|length| **length < WINDOW);
-            // Single spikes excuse two runs.
-            lengths.len() >= count
-                && brief
-                    .max()
-                    .is_some_and(|longest| runs <= WINDOW.min(2 + STAY_FACTOR * (longest - 1)))
-        })
+        let fails = |excess: &f64| {
+            let sample = Sample { cost: self.baseline.level + excess, ..*sample };
+            self.evidence_of(&sample) > self.threshold()
+        };
+        let least = self.rules.allowed.max(ERROR_MIN);
+        (0..1_000).map(|step| least * 1.01_f64.powi(step)).find(fails).unwrap_or(f64::INFINITY)
     }
 
     pub(super) fn add(&mut self, sample: Sample<'a>, is_accepted: bool) {
-        let assessment = self.assess(&sample).filter(|_| !is_accepted);
-        self.costs.push(sample.cost);
-        let Some(Assessment { decision, side, has_crept, .. }) = assessment else {
-            self.streak.retain(|run| (run.cost - sample.cost).abs() <= self.rules.allowed / 2.0);
-            self.streak.push(sample);
-            self.anchor.clear();
-            return self.begin_level();
+        let Some(assessment) = self.assess(&sample).filter(|_| !is_accepted) else {
+            return self.accept(sample);
         };
-        if side != self.side {
-            // A failure that a rerun of the same commit does not repeat was noise.
-            let is_refuted = matches!(self.streak[..], [run] if run.commit == sample.commit);
-            if self.has_failed && !is_refuted {
-                self.streak.clear();
-            }
-            self.join_level();
+        let side = self.side(&sample);
+        if side != Side::Slow && self.evidence > 0.0 {
+            let kept = if self.is_established() { KEPT_SHARE } else { 0.0 };
+            self.evidence = (kept * self.evidence - ALLOWANCE).max(0.0);
+            self.settle();
+        } else if self.streak(side).is_empty() {
+            self.settle();
         }
-        self.streak.push(sample);
-        self.side = side;
-        self.has_failed |= decision == Decision::Regression && !has_crept;
+        if side == Side::Slow {
+            let evidence = self.evidence + self.gain(&sample);
+            self.evidence = evidence.clamp(0.0, EVIDENCE_MAX * self.threshold());
+        }
+        self.costs.push(sample.cost);
+        let has_failed = assessment.decision == Decision::Regression && !assessment.has_crept;
+        self.pending.push(Recorded { sample, has_failed });
         match side {
-            Side::Within => self.join_level(),
-            Side::Better if self.streak.len() >= SEGMENT_MIN => self.begin_level(),
-            Side::Better | Side::Worse => {}
+            Side::Within => self.settle(),
+            Side::Fast if self.has_improved() => {
+                self.pending = self.streak(Side::Fast).to_vec();
+                self.begin_level();
+            }
+            Side::Fast | Side::Slow => {}
         }
+    }
+
+    /// A level of very few runs may have been luck, so one return to it makes the slow runs noise.
+    fn is_established(&self) -> bool {
+        self.baseline.runs.len() >= SEGMENT_MIN
+    }
+
+    fn side(&self, sample: &Sample<'_>) -> Side {
+        match sample.cost - self.baseline.level {
+            excess if excess > self.rules.allowed => Side::Slow,
+            excess if excess < -self.rules.allowed => Side::Fast,
+            _ => Side::Within,
+        }
+    }
+
+    /// The latest pending runs that are all on `side`.
+    fn streak(&self, side: Side) -> &[Recorded<'a>] {
+        self.pending.rsplit(|run| self.side(&run.sample) != side).next().unwrap_or_default()
+    }
+
+    /// The evidence that fails a run.
+    fn threshold(&self) -> f64 {
+        -self.rules.significance.ln()
+    }
+
+    fn evidence_of(&self, sample: &Sample<'_>) -> f64 {
+        -self.baseline.chance(sample, &self.rules).ln()
+    }
+
+    /// The evidence that `sample` carries over. It is capped, because one spike says little about the
+    /// next run, and discounted against a short level, whose error all later runs share.
+    fn gain(&self, sample: &Sample<'_>) -> f64 {
+        let weight = self.baseline.runs.len() as f64 / WINDOW as f64;
+        let capped = self.evidence_of(sample).min(self.threshold());
+        weight * self.baseline.independence(&self.rules) * (capped - ALLOWANCE)
+    }
+
+    /// Whether `sample` and nearly all the latest runs are beyond the limit from `level`.
+    fn lasts(&self, sample: &Sample<'_>, level: f64) -> bool {
+        let is_slow = |cost: f64| cost - level > self.rules.allowed;
+        let before = self.costs.iter().rev().take(LASTING_WINDOW - 1);
+        is_slow(sample.cost) && 1 + before.filter(|cost| is_slow(**cost)).count() >= LASTING_RUNS
+    }
+
+    fn has_improved(&self) -> bool {
+        let fast = self.streak(Side::Fast);
+        let gains = fast.iter().map(|run| self.evidence_of(&run.sample) - ALLOWANCE);
+        let evidence: f64 = gains.map(|gain| gain.min(self.threshold())).sum();
+        fast.len() >= LASTING_RUNS || evidence > IMPROVEMENT_EVIDENCE * self.threshold()
+    }
+
+    /// The commit of the first pending run that is nearer to `sample` than to the level.
+    fn slow_since(&self, sample: &Sample<'_>) -> Option<&'a str> {
+        let middle = f64::midpoint(self.baseline.level, sample.cost);
+        self.pending.iter().find(|run| run.sample.cost > middle).map(|run| run.sample.commit)
+    }
+
+    /// Moves the pending runs into the baseline, unless evidence of a regression remains.
+    fn settle(&mut self) {
+        if self.evidence > 0.0 || self.pending.is_empty() {
+            return;
+        }
+        let mut runs = std::mem::take(&mut self.pending);
+        // That many failures were a regression, which says nothing about the noise.
+        let failures = runs.iter().filter(|run| run.has_failed).count();
+        if self.is_established() && failures >= LASTING_RUNS {
+            runs.retain(|run| self.side(&run.sample) != Side::Slow);
+        }
+        self.baseline.extend(&runs, &self.rules);
+        if let Some(bound) = self.baseline.upper_bound()
+            && self.best.is_none_or(|best| bound < best.bound)
+        {
+            let Baseline { level, ref runs, .. } = self.baseline;
+            self.best = Some(Best { bound, level, runs: runs.len(), commit: runs[0].commit });
+        }
+    }
+
+    /// Begins a level with `sample` and the pending runs near it.
+    fn accept(&mut self, sample: Sample<'a>) {
+        let reach = self.rules.allowed / 2.0;
+        self.pending.retain(|run| (run.sample.cost - sample.cost).abs() <= reach);
+        self.pending.push(Recorded { sample, has_failed: false });
+        self.best = None;
+        self.begin_level();
     }
 
     fn begin_level(&mut self) {
-        if median_cost(&self.streak) < median_cost(&self.anchor) {
-            self.anchor.clear();
-        }
-        self.levels.push(Vec::new());
-        self.join_level();
+        self.baseline.restart(&std::mem::take(&mut self.pending), &self.rules);
+        self.costs.clear();
+        self.evidence = 0.0;
     }
-
-    /// Moves the streak into the current level, and drops runs beyond the window.
-    fn join_level(&mut self) {
-        let missing = CREEP_RUNS - self.anchor.len();
-        self.anchor.extend(self.streak.iter().take(missing));
-        if let Some(current) = self.levels.last_mut() {
-            current.append(&mut self.streak);
-        }
-        (self.side, self.has_failed) = (Side::Within, false);
-        let mut kept = 0;
-        for runs in self.levels.iter_mut().rev() {
-            runs.drain(..runs.len().saturating_sub(WINDOW - kept));
-            kept += runs.len();
-        }
-        self.levels.retain(|runs| !runs.is_empty());
-    }
-
-    /// Residuals are capped, so that one outlier does not hide regressions for a whole window.
-    fn noise(&self, sample: &Sample<'_>) -> Noise {
-        let mut residuals = Vec::from_iter(self.levels.iter().flat_map(|runs| {
-            let level = median_cost(runs);
-            runs.iter().map(move |run| run.cost - level)
-        }));
-        let distance = median(&Vec::from_iter(residuals.iter().map(|it| it.abs())));
-        let cap = (4.0 * NORMAL_PER_MEDIAN_DEVIATION * distance).max(2.0 * self.rules.allowed);
-        residuals.iter_mut().for_each(|it| *it = it.clamp(-cap, cap));
-        let squares = |residuals: &[f64]| residuals.iter().map(|it| it * it).sum::<f64>();
-        let products: f64 = residuals.windows(2).map(|pair| pair[0] * pair[1]).sum();
-        let correlation = products / squares(&residuals);
-        let mut freedom = (residuals.len() - self.levels.len()) as f64;
-        let mut variance = squares(&residuals) / freedom.max(1.0);
-        let of_latest = squares(latest(&residuals, LATEST_RUNS)) / LATEST_RUNS as f64;
-        if of_latest > NOISE_RISE * variance {
-            variance = of_latest;
-        }
-        // Slow runs are not in the level, but their scatter shows noise too.
-        let all = latest(&self.costs, WINDOW);
-        let of_all = noise::typical(all).powi(2);
-        if all.len() > LATEST_RUNS && of_all > NOISE_RISE * variance {
-            (variance, freedom) = (of_all, freedom.max(all.len() as f64 / 3.0));
-        }
-        let errors = Vec::from_iter(self.current().iter().map(|run| run.error.unwrap_or(0.0)));
-        Noise {
-            rules: self.rules,
-            variance,
-            freedom,
-            // A window underestimates a correlation.
-            correlation: if correlation > CORRELATION_MIN { correlation.sqrt() } else { 0.0 },
-            level_runs: errors.len(),
-            level_error: median(&errors),
-            own_error: sample.error,
-        }
-    }
-}
-
-/// How far one run may lie from the level by chance.
-struct Noise {
-    rules: Rules,
-    /// Between runs, with its degrees of freedom.
-    variance: f64,
-    freedom: f64,
-    /// Between consecutive runs.
-    correlation: f64,
-    level_runs: usize,
-    /// The [`Sample::error`] of a typical run of the level, and of the run under assessment.
-    level_error: f64,
-    own_error: Option<f64>,
-}
-
-impl Noise {
-    /// Whether chance cannot explain a mean `excess` of so many consecutive `runs`.
-    fn is_significant(&self, excess: f64, runs: usize) -> bool {
-        let within = self.level_error.max(self.own_error.unwrap_or(0.0));
-        let assumed = self.rules.assumed_noise.max(ASSUMED_NOISE_PER_ERROR * within);
-        let freedom = self.freedom + ASSUMED_FREEDOM;
-        let variance = (self.freedom * self.variance + ASSUMED_FREEDOM * assumed.powi(2)) / freedom;
-        let estimate =
-            Estimate { log: excess, standard_error: self.error(variance, runs), freedom };
-        estimate.probability_above(0.0) < self.rules.significance
-    }
-
-    /// Whether a run at `excess` excludes a regression beyond the limit.
-    fn rules_out(&self, excess: f64) -> bool {
-        let freedom = self.freedom + self.own_error.map_or(0.0, |_| ASSUMED_FREEDOM);
-        let estimate =
-            Estimate { log: excess, standard_error: self.error(self.variance, 1), freedom };
-        freedom > 0.0 && estimate.probability_above(self.rules.allowed) > CONFIDENCE
-    }
-
-    /// The standard error of the mean excess of `runs`, given the variance between runs.
-    fn error(&self, variance: f64, runs: usize) -> f64 {
-        let of_median = if self.level_runs > 2 { std::f64::consts::FRAC_PI_2 } else { 1.0 };
-        let independent =
-            self.level_runs as f64 * (1.0 - self.correlation) / (1.0 + self.correlation);
-        let of_level = variance.max(self.level_error.powi(2)) * (of_median / independent).min(1.0);
-        // A short history cannot show that runs are independent.
-        let correlation = self.correlation.max(1.0 - self.freedom / (WINDOW - 1) as f64);
-        let of_mean = correlation + (1.0 - correlation) / runs as f64;
-        let of_runs = variance.max(self.own_error.unwrap_or(0.0).powi(2)) * of_mean;
-        (of_runs + of_level).sqrt().max(ERROR_MIN)
-    }
-}
-
-fn latest<T>(all: &[T], count: usize) -> &[T] {
-    &all[all.len().saturating_sub(count)..]
-}
-
-fn median_cost(runs: &[Sample<'_>]) -> f64 {
-    median(&Vec::from_iter(runs.iter().map(|run| run.cost)))
 }

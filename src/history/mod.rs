@@ -2,10 +2,11 @@
 //! it, and exports.
 //!
 //! Reading order: [`entry`] (what is kept of a run), [`file`](mod@file) (one line of JSON a run),
-//! [`series`] (a history as series), [`changes`] (steps and drifts), `gate` and `level` (a new run
-//! against the accepted level), [`text`], [`page`] and [`export`] (output). Reads no result folder
-//! and starts no run.
+//! [`series`] (a history as series), [`changes`] (steps and drifts), `gate`, `level` and `baseline`
+//! (a new run against the accepted level), [`text`], [`page`] and [`export`] (output). Reads no result
+//! folder and starts no run.
 
+mod baseline;
 pub mod changes;
 pub mod entry;
 mod environment;

@@ -1,6 +1,7 @@
 //! The noise of a series of logarithms: its size at each run, and a second mode.
 //!
 //! Both are found from the differences between consecutive runs, of which a step changes only one.
+//! Costs and limits are fitted on the generators of `tests/benchmark.rs`, which checks them.
 
 use std::f64::consts::SQRT_2;
 
@@ -54,7 +55,7 @@ fn misfits(distance: f64) -> [f64; SIZES] {
 }
 
 /// The standard deviation of all of `logs`, whatever their steps and spikes.
-pub(super) fn typical(logs: &[f64]) -> f64 {
+fn typical(logs: &[f64]) -> f64 {
     deviation(&distances(logs)) / SQRT_2
 }
 

@@ -7,6 +7,8 @@
 //! 4. Neighbouring segments become a continuous ramp where that scores better, so that the start of
 //!    a drift is not taken for a step.
 //! 5. Steps replace the slopes if they fit clearly better, so that a staircase is not called a drift.
+//!
+//! Thresholds without a source are fitted on the generators of `tests/benchmark.rs`, which checks them.
 
 use std::ops::Range;
 
@@ -34,6 +36,8 @@ const CHARGED_RUNS_MIN: usize = 60;
 const PENALTIES: [f64; 7] = [0.5, 1.0, 2.0, 4.0, 10.0, 30.0, 200.0];
 /// Distance of a spike from the running median, in standard deviations.
 const SPIKE_DEVIATIONS: f64 = 3.5;
+/// In a period's noise, that of the whole series weighs as much as this many runs.
+const POOLED_RUNS: f64 = 2.0;
 const CORRELATION_MAX: f64 = 0.95;
 /// Partitioning is quadratic in the candidate boundaries; longer series use a selection.
 const BOUNDARIES_MAX: usize = 600;
@@ -68,21 +72,16 @@ impl Segment {
     fn stair_cost(&self) -> f64 {
         if self.is_joined { 0.0 } else { STAIR_COST }
     }
-
-    /// Variance of the fit at either end, in units of the noise's.
-    pub(super) fn end_variance(&self) -> f64 {
-        (if self.slope.is_some() { 4.0 } else { 1.0 }) / self.weight
-    }
 }
 
 /// The best segmentation of a series.
 pub(super) struct Fit {
     /// In order; they cover the series.
     pub(super) segments: Vec<Segment>,
-    /// Variance of the residuals, raised by their autocorrelation to that which governs a mean.
-    pub(super) variance: f64,
+    /// The variance of each weighted residual, raised by the correlation to that which governs a mean.
+    variances: Vec<f64>,
     logs: Vec<f64>,
-    /// 1 for the quietest runs, to which `variance` applies.
+    /// 1 for the quietest runs.
     weights: Vec<f64>,
 }
 
@@ -102,8 +101,9 @@ impl Fit {
         });
         let allowed = if logs.len() < SLOPE_RUNS_MIN { 1 } else { 2 };
         let score = |segments: &[Segment], cost: fn(&Segment) -> f64| {
-            let (innovation, _) = residual_noise(&logs, &weights, segments);
-            logs.len() as f64 * innovation.ln() + unit * segments.iter().map(cost).sum::<f64>()
+            let periods = residual_noise(&logs, &weights, segments);
+            let misfits = periods.iter().map(|period| period.runs as f64 * period.innovation.ln());
+            misfits.sum::<f64>() + unit * segments.iter().map(cost).sum::<f64>()
         };
         let scored = |segments: Vec<Segment>| (score(&segments, Segment::cost), segments);
         let lower = |a: &(f64, _), b: &(f64, _)| a.0.total_cmp(&b.0);
@@ -127,24 +127,36 @@ impl Fit {
         {
             segments = stairs;
         }
-        let (innovation, correlation) = residual_noise(&logs, &weights, &segments);
-        let variance = innovation / (1.0 - correlation).powi(2);
-        Fit { segments, variance, logs, weights }
+        let periods = residual_noise(&logs, &weights, &segments);
+        let variances = Vec::from_iter(periods.iter().flat_map(|period| {
+            std::iter::repeat_n(period.innovation / (1.0 - period.correlation).powi(2), period.runs)
+        }));
+        Fit { segments, variances, logs, weights }
+    }
+
+    /// The variance of the fit at either end of `segment`.
+    pub(super) fn end_variance(&self, segment: &Segment) -> f64 {
+        let weighted = segment.runs.clone().map(|run| self.weights[run] * self.variances[run]);
+        let of_mean = weighted.sum::<f64>() / segment.weight.powi(2);
+        if segment.slope.is_some() { 4.0 * of_mean } else { of_mean }
     }
 
     /// The earliest and latest run at which `after` may begin, with 95 % confidence.
     pub(super) fn position(&self, before: &Segment, after: &Segment) -> (usize, usize) {
         let excess = |run: usize| {
             let square = |segment: &Segment| (self.logs[run] - segment.at(run as f64)).powi(2);
-            self.weights[run] * (square(after) - square(before))
+            self.weights[run] * (square(after) - square(before)) / self.variances[run]
         };
         let furthest = |runs: &mut dyn Iterator<Item = usize>, sign: f64| {
             let costs = runs.scan(0.0, |cost, run| {
                 *cost += sign * excess(run);
                 Some(*cost)
             });
-            let limit = POSITION_QUANTILE * self.variance;
-            costs.zip(1..).filter(|(cost, _)| *cost <= limit).last().map_or(0, |(_, moved)| moved)
+            costs
+                .zip(1..)
+                .filter(|(cost, _)| *cost <= POSITION_QUANTILE)
+                .last()
+                .map_or(0, |(_, moved)| moved)
         };
         let at = after.runs.start;
         let earlier = furthest(&mut (before.runs.start + 1..at).rev(), 1.0);
@@ -325,17 +337,40 @@ fn with_ramp(segments: &[Segment], sums: &Sums, boundaries: &[usize]) -> Vec<Vec
     candidates
 }
 
-/// Innovation variance and lag-one autocorrelation of the residuals.
-fn residual_noise(logs: &[f64], weights: &[f64], segments: &[Segment]) -> (f64, f64) {
+/// The AR(1) noise of the residuals in consecutive runs of one weight.
+struct Period {
+    runs: usize,
+    /// The variance that the previous run does not predict.
+    innovation: f64,
+    correlation: f64,
+}
+
+/// Each period has its own noise, so that wandering in a quiet one does not explain a step into a
+/// noisy one.
+fn residual_noise(logs: &[f64], weights: &[f64], segments: &[Segment]) -> Vec<Period> {
     let residuals = Vec::from_iter(segments.iter().flat_map(|segment| {
-        segment
-            .runs
-            .clone()
-            .map(move |run| weights[run].sqrt() * (logs[run] - segment.at(run as f64)))
+        segment.runs.clone().map(move |run| {
+            (weights[run], weights[run].sqrt() * (logs[run] - segment.at(run as f64)))
+        })
     }));
-    let count = logs.len() as f64;
-    let squares = residuals.iter().map(|it| it * it).sum::<f64>().max(count * NOISE_MIN.powi(2));
-    let products: f64 = residuals.windows(2).map(|pair| pair[0] * pair[1]).sum();
-    let correlation = (products / squares).clamp(0.0, CORRELATION_MAX);
-    (squares / count * (1.0 - correlation * correlation), correlation)
+    let period = |runs: &[(f64, f64)]| {
+        let count = runs.len() as f64;
+        // An offset of the whole period is a misfit, and no sign of correlation.
+        let offset = runs.iter().map(|(_, residual)| residual).sum::<f64>() / count;
+        let centred = Vec::from_iter(runs.iter().map(|(_, residual)| residual - offset));
+        let squares: f64 = centred.iter().map(|residual| residual * residual).sum();
+        let squares = squares.max(count * NOISE_MIN.powi(2));
+        let products: f64 = centred.windows(2).map(|pair| pair[0] * pair[1]).sum();
+        let correlation = (products / squares).clamp(0.0, CORRELATION_MAX);
+        let innovation = squares / count * (1.0 - correlation * correlation)
+            + (offset * (1.0 - correlation)).powi(2);
+        Period { runs: runs.len(), innovation, correlation }
+    };
+    let mut periods = Vec::from_iter(residuals.chunk_by(|a, b| a.0 == b.0).map(period));
+    let total: f64 = periods.iter().map(|period| period.runs as f64 * period.innovation).sum();
+    for period in &mut periods {
+        let own = period.runs as f64 / (period.runs as f64 + POOLED_RUNS);
+        period.innovation = own * period.innovation + (1.0 - own) * total / logs.len() as f64;
+    }
+    periods
 }

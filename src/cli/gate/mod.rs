@@ -30,7 +30,7 @@ compared; 3 a run is not valid, or nothing could be judged; 4 different environm
 
 A figure fails if it is worse than the limit by its estimate, and worse than noise explains.
 --history knows the noise between runs, --baseline only that within them, and --against cancels it
-by alternating runs.";
+by alternating runs. With --history, a slowdown that lasts fails whatever the noise.";
 
 /// Fail on a regression against a history, a result or another build
 #[derive(Debug, Args)]

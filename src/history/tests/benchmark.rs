@@ -5,8 +5,9 @@ use rand_chacha::ChaCha8Rng;
 use rand_distr::{Distribution, StandardNormal, StudentT};
 
 use crate::compare::gate::Decision;
+use crate::history::baseline::{Rules, Sample};
 use crate::history::changes::analyse;
-use crate::history::level::{Level, Rules, Sample};
+use crate::history::level::Level;
 
 const RUNS: usize = 120;
 const HISTORIES: usize = 40;
@@ -181,6 +182,20 @@ fn the_range_of_a_faint_step_contains_its_position() {
 }
 
 #[test]
+fn a_step_from_quiet_wandering_into_noise_is_found() {
+    let mut random = ChaCha8Rng::seed_from_u64(6);
+    let is_found = |_: &usize| {
+        let mut logs = Noise::Normal(0.01, 0.8).draw(&mut random);
+        let noisy = Noise::Normal(0.2, 0.0).draw(&mut random);
+        logs.extend(noisy[..30].iter().map(|log| log + 1.8_f64.ln()));
+        let found = analyse(&Vec::from_iter(logs.into_iter().map(f64::exp)), 0.03);
+        found.steps.iter().any(|(change, _)| change.at.abs_diff(RUNS) <= TOLERANCE)
+    };
+    let found = (0..HISTORIES).filter(is_found).count();
+    assert!(found >= 36, "{found}");
+}
+
+#[test]
 fn an_episode_is_found_in_a_long_history() {
     let mut random = ChaCha8Rng::seed_from_u64(3);
     let mut noise = noise(0.03, 0.0, &mut random);
@@ -245,5 +260,28 @@ fn a_step_of_a_quarter_fails_within_two_runs_and_a_creep_before_it_is_a_third() 
         let caught = (0..HISTORIES).filter(is_caught).count();
         println!("| {name} | {caught} fail within {within} runs, and still at the end |");
         assert!(caught >= 38, "{name}: {caught}");
+    }
+}
+
+#[test]
+fn neither_spikes_nor_a_slow_past_excuse_a_lasting_step() {
+    let spiky = (0..RUNS).map(|run| match run {
+        12 | 20 | 21 | 31 | 37 => 2.0,
+        // One of the first slow runs is fast by chance.
+        ..44 | 48 => 1.0,
+        _ => 1.42,
+    });
+    let lost_speed_up = (0..RUNS).map(|run| match run {
+        14 | 30 => 1.15,
+        45..105 => 1.0,
+        _ => 2.0,
+    });
+    let mut random = ChaCha8Rng::seed_from_u64(7);
+    for (levels, from) in [(Vec::from_iter(spiky), 60), (Vec::from_iter(lost_speed_up), 106)] {
+        for _ in 0..10 {
+            let runs = levels.iter().zip(Noise::Normal(0.04, 0.0).draw(&mut random));
+            let costs = Vec::from_iter(runs.map(|(level, noise)| f64::ln(*level) + noise));
+            assert!(!failures(&costs)[from..].contains(&false), "{costs:?}");
+        }
     }
 }

@@ -5,8 +5,9 @@ use super::benchmark::noise;
 use super::entry;
 use crate::compare::gate::Decision::{self, Inconclusive, Pass, Regression};
 use crate::compare::gate::Limits;
+use crate::history::baseline::{Rules, Sample};
 use crate::history::gate::{Judgement, Options, Outcome, judge};
-use crate::history::level::{Level, Rules, Sample};
+use crate::history::level::Level;
 use crate::history::run::Run;
 use crate::measure::histogram::PERCENTILES;
 
@@ -146,10 +147,20 @@ fn a_creep_fails_until_it_is_fixed_or_accepted() {
 fn a_familiar_slow_mode_fails_only_if_it_lasts() {
     let mut history = steady(10);
     let early = jobs(&mut history, &[140.0, 100.0, 101.0].repeat(2));
-    assert_eq!(early, [Regression, Pass, Pass].repeat(2));
+    assert_eq!(early[..4], [Regression, Pass, Pass, Inconclusive]);
+    assert!(!early[4..].contains(&Regression));
     assert_eq!(jobs(&mut history.clone(), &[300.0]), [Regression]);
     let lasting = jobs(&mut history, &[140.0; 8]);
     assert_eq!((lasting[0], lasting[7]), (Inconclusive, Regression));
+}
+
+#[test]
+fn a_fixed_regression_that_comes_back_fails_from_its_second_run() {
+    for length in [1, 3, 10, 30] {
+        let mut history = steady(30);
+        jobs(&mut history, &[vec![140.0; length], [100.0, 101.0].repeat(5)].concat());
+        assert_eq!(jobs(&mut history, &[140.0; 6])[1..], [Regression; 5], "{length}");
+    }
 }
 
 #[test]

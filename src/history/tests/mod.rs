@@ -4,6 +4,7 @@ mod exports;
 mod files;
 mod gate;
 mod machines;
+mod properties;
 mod trends;
 
 use crate::history::entry::{Entry, EntryCell, Figure, HISTORY_VERSION};
