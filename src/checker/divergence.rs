@@ -1,4 +1,4 @@
-//! Whether replicas are equal, byte for byte, batch by batch, read in step.
+//! Compares replicas batch by batch and byte for byte.
 
 use bytes::Bytes;
 
@@ -9,9 +9,9 @@ use crate::types::Offset;
 pub struct Batch {
     /// Offset of its first record.
     pub base_offset: Offset,
-    /// Offset after its last.
+    /// The offset after its last record.
     pub end_offset: Offset,
-    /// As stored.
+    /// The batch as it is stored.
     pub bytes: Bytes,
 }
 
@@ -20,15 +20,15 @@ pub struct Batch {
 pub struct Divergence {
     /// Where the batches that differ begin.
     pub offset: Offset,
-    /// Which of the replicas, by their place in the list, differs from the first.
+    /// The index of the replica that differs from the first one.
     pub replica: usize,
 }
 
-/// Reads all replicas in step, a batch at a time, and gives the first difference to the first of
-/// them among batches that begin below `high_watermark`.
+/// Compares each replica with the first, a batch at a time. Returns the first difference among the
+/// batches that begin below `high_watermark`.
 ///
 /// # Errors
-/// The first that a replica gives.
+/// Returns the first error from reading a replica.
 pub fn first_divergence<E>(
     replicas: &mut [impl Iterator<Item = Result<Batch, E>>],
     high_watermark: Offset,
@@ -53,7 +53,7 @@ pub(crate) fn first_divergence_from<E>(
         }
         match expected {
             Some(batch) => next = batch.end_offset,
-            // All end here: what is missing is the business of others.
+            // All replicas end here, so they agree. The verdict reports any missing records.
             None => break,
         }
     }

@@ -1,8 +1,8 @@
 //! Tells expired records from lost ones.
 //!
-//! What retention has deleted cannot be read back, but the consumer has read it and producers were
-//! told where it lay. That evidence stands in for the deleted part of the log, and is judged with the
-//! rest: a record whose offset another one took is lost, however long ago.
+//! Records that retention deleted cannot be read back, but their offsets are known from fetches and
+//! acknowledgements. That evidence stands in for the deleted part of the log, so a record whose
+//! offset was reused still counts as lost.
 
 use super::extents::{Extent, Extents};
 use super::history::PartitionHistory;
@@ -18,7 +18,7 @@ pub(crate) fn restore(replica: &mut Replica, history: &PartitionHistory, log_sta
     let mut known = Numbers::default();
     known.insert(position(stored_from.min(log_start))..u64::MAX);
 
-    // What was read counts before what was acknowledged, and later evidence before earlier.
+    // Fetches take precedence over acknowledgements, and later evidence over earlier.
     let evidence: Vec<&Extent> = history.acknowledged.iter().chain(history.seen.iter()).collect();
     let mut parts = Vec::new();
     for extent in evidence.into_iter().rev() {

@@ -1,4 +1,4 @@
-//! Records at offsets, as runs: consecutive numbers at consecutive offsets.
+//! Maps record numbers to offsets, with run-length encoding.
 
 use std::ops::Range;
 
@@ -7,21 +7,21 @@ use crate::types::Offset;
 /// Records with consecutive numbers at consecutive offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Extent {
-    /// Of the first.
+    /// The offset of the first record.
     pub offset: Offset,
-    /// Of the first.
+    /// The number of the first record.
     pub number: u64,
-    /// How many; at least 1.
+    /// The count of records, at least 1.
     pub records: u64,
 }
 
 impl Extent {
-    /// The numbers.
+    /// The range of its record numbers.
     pub fn numbers(&self) -> Range<u64> {
         self.number..self.number + self.records
     }
 
-    /// Where record `number` is, if it is one of these.
+    /// The offset of record `number`, which must be in this extent.
     pub fn offset_of(&self, number: u64) -> Offset {
         self.offset.plus(number as i64 - self.number as i64)
     }
@@ -39,7 +39,7 @@ pub struct Extents {
 }
 
 impl Extents {
-    /// Adds `records` from `number` on, at `offset` on.
+    /// Adds `records` consecutive records, the first of which has `number` and `offset`.
     pub fn push(&mut self, offset: Offset, number: u64, records: u64) {
         if records == 0 {
             return;
@@ -54,12 +54,12 @@ impl Extents {
         self.extents.push(Extent { offset, number, records });
     }
 
-    /// In the order they were added.
+    /// Iterates over the extents in the order they were added.
     pub fn iter(&self) -> impl Iterator<Item = &Extent> {
         self.extents.iter()
     }
 
-    /// How many there are: the size of the books.
+    /// The count of extents.
     pub fn len(&self) -> usize {
         self.extents.len()
     }
@@ -69,12 +69,12 @@ impl Extents {
         self.extents.is_empty()
     }
 
-    /// Records, those added twice counted twice.
+    /// The count of records, including duplicates.
     pub fn records(&self) -> u64 {
         self.extents.iter().map(|extent| extent.records).sum()
     }
 
-    /// For looking records up by number.
+    /// Builds an index for looking up records by number.
     pub fn index(&self) -> Index {
         let mut extents = self.extents.clone();
         extents.sort_by_key(|extent| extent.number);
@@ -83,7 +83,7 @@ impl Extents {
     }
 }
 
-/// Extents by number.
+/// Extents sorted by their first record number.
 #[derive(Clone, Debug)]
 pub struct Index {
     extents: Vec<Extent>,
@@ -91,7 +91,7 @@ pub struct Index {
 }
 
 impl Index {
-    /// The numbers of `extent` that are at the very offsets it says.
+    /// The records of `extent` that the index has at the same offsets.
     pub fn at_the_same_offsets(&self, extent: &Extent) -> super::numbers::Numbers {
         let wanted = extent.numbers();
         let first = wanted.start.saturating_sub(self.longest);

@@ -1,49 +1,48 @@
-//! What was seen of a run from outside: what producers sent and were told, what consumers saw.
+//! What clients observed during a run: sends, acknowledgements and fetches.
 
 use crate::types::{Offset, PartitionId};
 
 use super::extents::Extents;
 use super::numbers::Numbers;
 
-/// What was seen of one cell.
+/// What clients observed in one cell.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    /// By partition.
+    /// The histories, indexed by partition.
     pub partitions: Vec<PartitionHistory>,
 }
 
-/// What was seen of one partition.
+/// What clients observed in one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionHistory {
-    /// Every record below was sent at least once, none above.
+    /// Exactly the records with a lower number were sent.
     pub sent_end: u64,
-    /// Sent more than once, by a producer that is not idempotent: a lost answer may have put them
-    /// into the log twice.
+    /// Records that a non-idempotent producer retried, and that may thus be in the log twice.
     pub resent: Numbers,
-    /// Acknowledged, at the offsets told.
+    /// Acknowledged records, at the offsets in their responses.
     pub acknowledged: Extents,
     /// Received by the consumer, in the order of its fetches.
     pub seen: Extents,
-    /// As the consumer's fetches told it.
+    /// The high watermarks in the consumer's fetch responses.
     pub high_watermark: HighWatermarks,
 }
 
-/// The high watermarks a consumer was told, in order.
+/// Detects decreases in the high watermarks that a consumer receives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HighWatermarks {
     last: Option<(u64, Offset)>,
     highest: Option<Offset>,
-    /// Steps back told over one connection, that is by one life of one broker.
+    /// Decreases within one connection, and thus within one broker process.
     pub steps_back: u64,
-    /// The first of them: from, to.
+    /// The high watermark before and after the first such decrease.
     pub first_step_back: Option<(Offset, Offset)>,
-    /// Connections that began below what another had told: a new leader that has not caught up with
-    /// what the old one knew.
+    /// Connections whose first high watermark was below an earlier one. A new leader may lag behind
+    /// its predecessor in this way.
     pub lower_at_next_leader: u64,
 }
 
 impl HighWatermarks {
-    /// The connection `source` told `high_watermark`.
+    /// Records a `high_watermark` received on the connection `source`.
     pub fn told(&mut self, source: u64, high_watermark: Offset) {
         match self.last {
             Some((before, from)) if before == source => {
@@ -63,18 +62,17 @@ impl HighWatermarks {
 }
 
 impl History {
-    /// Of a cell with so many partitions; nothing was seen yet.
+    /// Creates an empty history.
     pub fn new(partitions: u32) -> History {
         History { partitions: vec![PartitionHistory::default(); partitions as usize] }
     }
 
-    /// The number within its partition of the record with this sequence within the cell.
+    /// Converts a record's sequence within the cell to its number within its partition.
     pub fn number(&self, sequence: u64) -> u64 {
         sequence / (self.partitions.len() as u64).max(1)
     }
 
-    /// A batch was handed to a socket; `again` if not for the first time, and not by an idempotent
-    /// producer.
+    /// Records that a batch was sent. `again` marks a retry by a non-idempotent producer.
     pub fn sent(&mut self, partition: PartitionId, first_sequence: u64, records: u32, again: bool) {
         let number = self.number(first_sequence);
         let Some(history) = self.of(partition) else { return };
@@ -111,7 +109,7 @@ impl History {
         history.seen.push(offset, number, u64::from(records));
     }
 
-    /// The books of one partition.
+    /// The history of `partition`, if it exists.
     pub fn of(&mut self, partition: PartitionId) -> Option<&mut PartitionHistory> {
         self.partitions.get_mut(usize::try_from(partition.0).ok()?)
     }

@@ -8,7 +8,7 @@ use std::ops::Range;
 /// Invariant: ranges are not empty, and neither overlap nor touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Numbers {
-    /// From a range's start to its end.
+    /// Maps each range's start to its exclusive end.
     ranges: BTreeMap<u64, u64>,
 }
 
@@ -28,7 +28,7 @@ impl Numbers {
         self.ranges.insert(start, end);
     }
 
-    /// How many there are.
+    /// The size of the set.
     pub fn count(&self) -> u64 {
         self.ranges.iter().map(|(start, end)| end - start).sum()
     }
@@ -55,7 +55,7 @@ impl Numbers {
     }
 }
 
-/// Numbers in `ranges`.
+/// The sum of the lengths of `ranges`.
 pub fn total(ranges: &[Range<u64>]) -> u64 {
     ranges.iter().map(|range| range.end - range.start).sum()
 }

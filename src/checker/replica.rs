@@ -17,17 +17,17 @@ pub struct Replica {
     pub end: Offset,
 }
 
-/// How many, and the first.
+/// A count of records, with their lowest offset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Records.
+    /// The count of records.
     pub records: u64,
-    /// Where the first of them is, or should be.
+    /// The lowest offset at which one was found or expected.
     pub first: Option<Offset>,
 }
 
 impl Tally {
-    /// `records` more, from `offset` on.
+    /// Counts `records` consecutive records that begin at `offset`.
     pub fn add(&mut self, records: u64, offset: Offset) {
         if records > 0 {
             self.records += records;
@@ -36,17 +36,17 @@ impl Tally {
     }
 }
 
-/// What a record turned out to be.
+/// The classification of a record read from a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// One of this cell and partition, byte for byte.
+    /// An intact record of this cell and partition.
     Record {
         /// Its number within the partition.
         number: u64,
     },
-    /// Another cell's or partition's, or of no cell.
+    /// A record that does not belong to this cell and partition.
     Foreign,
-    /// Not as it was sent.
+    /// A record whose bytes differ from those sent.
     Damaged,
 }
 

@@ -1,4 +1,4 @@
-//! What the books add up to: counts, and one sentence for every promise that was broken.
+//! Compares the clients' history with the logs, and describes each violated guarantee.
 
 use std::ops::Range;
 
@@ -9,39 +9,39 @@ use super::history::{History, PartitionHistory};
 use super::numbers::{Numbers, total};
 use super::replica::{Replica, Tally};
 
-/// What a cell's mode promises. What is not promised is counted and breaks nothing. That nothing is
-/// damaged, made up, or different between replicas below the high watermark, that no batch sent once
-/// is there twice, and that a broker's high watermark never goes back is always promised.
+/// The guarantees that depend on a cell's mode. An anomaly that they allow is only counted. Every
+/// mode forbids damaged and phantom records, divergence below the high watermark, duplicates
+/// without a retry, and a decrease of one broker's high watermark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Promise {
-    /// Acknowledged records are kept, where they were said to be.
+    /// Acknowledged records stay at their acknowledged offsets.
     pub acknowledged: bool,
     /// What a consumer has seen stays as it was.
     pub visible: bool,
-    /// Acknowledged records that were sent once keep the order they were sent in. Not so with several
-    /// connections to a leader, among which a partition may move.
+    /// Acknowledged records that were sent once keep their order. This does not hold if a partition
+    /// may switch between several connections to its leader.
     pub order: bool,
 }
 
 /// The replicas of one partition, as they were read.
 #[derive(Clone, Debug)]
 pub struct Replicas {
-    /// The high watermark when all had caught up.
+    /// The high watermark after all replicas had caught up.
     pub high_watermark: Offset,
-    /// What each holds, the leader first.
+    /// Each replica's log, the leader's first.
     pub held: Vec<(BrokerId, Replica)>,
-    /// The first difference below the high watermark: where, and whose.
+    /// The offset and broker of the first difference below the high watermark.
     pub divergence: Option<(Offset, BrokerId)>,
 }
 
 /// What was found, over all partitions. Counts are of records unless they say otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Verdict {
-    /// Acknowledged.
+    /// Records that were acknowledged.
     pub acknowledged: u64,
     /// Acknowledged and not in the log.
     pub lost: u64,
-    /// Acknowledged and in the log, but elsewhere than told.
+    /// Records found at another offset than the acknowledged one.
     pub moved: u64,
     /// More than once in the log, sent once.
     pub duplicated: u64,
@@ -49,17 +49,17 @@ pub struct Verdict {
     pub duplicated_by_retries: u64,
     /// Acknowledged, sent once, and behind a record that was sent later.
     pub reordered: u64,
-    /// Behind a record that was sent later, sent again or not acknowledged.
+    /// Retried or unacknowledged records that follow a record sent later.
     pub reordered_by_retries: u64,
     /// Seen by a consumer at an offset that holds another record now, or none.
     pub visible_lost: u64,
-    /// Times a broker told a lower high watermark than before.
+    /// How often a broker reported a lower high watermark than before.
     pub high_watermark_steps_back: u64,
-    /// Times a new leader told a lower high watermark than the one before it.
+    /// How often a new leader reported a lower high watermark than an earlier leader.
     pub high_watermark_lower_at_next_leader: u64,
     /// In a log and never sent.
     pub phantom: u64,
-    /// In a log and not as sent.
+    /// Records whose stored bytes differ from those sent.
     pub damaged: u64,
     /// Partitions whose replicas differ below the high watermark.
     pub divergent_partitions: u64,
@@ -78,7 +78,7 @@ impl Verdict {
     }
 }
 
-/// Compares what was seen with what is there. `replicas` are by partition.
+/// Compares `history` with the logs. `replicas` is indexed by partition.
 pub fn judge(history: &History, replicas: &[Replicas], promise: Promise) -> Verdict {
     let mut verdict = Verdict::default();
     for (index, (seen, held)) in history.partitions.iter().zip(replicas).enumerate() {
@@ -108,7 +108,7 @@ impl Judge<'_> {
             self.bytes(*broker, replica);
         }
         self.high_watermarks(seen);
-        // All replicas are equal below the high watermark, or that was said: one stands for all.
+        // Any divergence was reported above, so checking the leader's log is enough.
         if let Some((_, reference)) = replicas.held.first() {
             self.log(seen, &committed(&reference.found, replicas.high_watermark));
         }
@@ -158,7 +158,7 @@ impl Judge<'_> {
         }
     }
 
-    /// Duplicates and order, in one walk along the log. Gives the numbers that are there.
+    /// Checks for duplicates and reordering in one pass. Returns the record numbers in the log.
     fn walk(&mut self, seen: &PartitionHistory, log: &Extents) -> Numbers {
         let mut told = Numbers::default();
         seen.acknowledged.iter().for_each(|extent| told.insert(extent.numbers()));
@@ -254,7 +254,7 @@ impl Judge<'_> {
     }
 }
 
-/// What of a log lies below the high watermark.
+/// The part of `log` below the high watermark.
 fn committed(log: &Extents, high_watermark: Offset) -> Extents {
     let mut below = Extents::default();
     for extent in log.iter() {

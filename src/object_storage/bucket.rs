@@ -24,15 +24,15 @@ const NO_ZONE: &str = "no-zone";
 #[derive(Clone, Debug)]
 pub struct Bucket {
     store: Arc<dyn ObjectStore>,
-    /// If that is what it is.
+    /// The bucket's directory, if it is on the local file system.
     folder: Option<PathBuf>,
 }
 
 impl Bucket {
-    /// The bucket of a zone. A folder is made if it is not there; a service is not asked yet.
+    /// Opens the bucket of `zone`. It creates a missing folder, but does not contact an S3 service.
     ///
     /// # Errors
-    /// The system's reason, or what is wrong with the environment.
+    /// Fails if the folder cannot be created or the S3 configuration is invalid.
     pub fn of_zone(place: &StorePlace, zone: Option<&str>) -> Result<Bucket, StoreError> {
         let zone = zone.unwrap_or(NO_ZONE);
         match place {
@@ -45,10 +45,10 @@ impl Bucket {
         Ok(Bucket { store: s3::open(environment, url)?, folder: None })
     }
 
-    /// Whether the bucket of a zone is there and can be asked.
+    /// Checks that the bucket of `zone` is accessible, creating a missing folder.
     ///
     /// # Errors
-    /// What is missing.
+    /// Says why the bucket cannot be used.
     pub async fn check(place: &StorePlace, zone: Option<&str>) -> Result<(), StoreError> {
         match place {
             StorePlace::Folder(_) => Bucket::of_zone(place, zone).map(drop),
@@ -65,11 +65,11 @@ impl Bucket {
         Ok(Bucket { store: Arc::new(store), folder: Some(folder.to_owned()) })
     }
 
-    /// Stores an object, if its key is free or has it already: an earlier attempt may have got there
-    /// though nobody was told.
+    /// Creates an object. It also succeeds if the same object exists, because the response to an
+    /// earlier attempt may have been lost.
     ///
     /// # Errors
-    /// [`StoreError::Taken`] if something else has the key.
+    /// [`StoreError::Taken`] if another object has the key.
     pub async fn put_new(&self, key: &str, object: &[Bytes]) -> Result<(), StoreError> {
         let payload: PutPayload = object.iter().cloned().collect();
         let create = PutOptions::from(PutMode::Create);
@@ -80,7 +80,8 @@ impl Bucket {
         }
     }
 
-    /// The head has the CRCs of everything.
+    /// Checks that `key` holds `object`. Comparing the heads is enough, since they have every
+    /// slice's CRC.
     async fn check_own(&self, key: &str, object: &[Bytes]) -> Result<(), StoreError> {
         let Some(head) = object.first() else { return Ok(()) };
         match self.get_range(key, 0..head.len() as u64).await {
@@ -90,7 +91,7 @@ impl Bucket {
         }
     }
 
-    /// Reads what there is of a part of an object: less, or nothing, where the object ends before.
+    /// Reads a byte range of an object. The result is short or empty if the object ends earlier.
     ///
     /// # Errors
     /// There is no such object, or the store fails.
@@ -98,7 +99,7 @@ impl Bucket {
         let (key, start) = (Key::from(key), range.start);
         match self.store.get_range(&key, range).await {
             Ok(part) => Ok(part),
-            // Backends have no common word for it.
+            // Backends return different errors for a range beyond the end.
             Err(_) if self.store.head(&key).await.is_ok_and(|it| it.size <= start) => {
                 Ok(Bytes::new())
             }
@@ -117,7 +118,7 @@ impl Bucket {
         }
     }
 
-    /// Deletes all that earlier lives of a broker left.
+    /// Deletes the objects that this broker wrote under earlier broker epochs.
     ///
     /// # Errors
     /// The store fails.
@@ -155,8 +156,8 @@ impl Bucket {
     }
 }
 
-/// As [`Bucket::sweep`], with what a PUT that was interrupted leaves: a file that the bucket does not
-/// list.
+/// As [`Bucket::sweep`], but also deletes the temporary files of interrupted PUTs, which listings
+/// omit.
 fn sweep_folder(folder: &Path, life: &Life) -> Result<(), StoreError> {
     let root = root(&life.cluster);
     for spread in names(&file(folder, &root))? {
@@ -172,12 +173,12 @@ fn sweep_folder(folder: &Path, life: &Life) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Where the bucket in `folder` has what is called `key`.
+/// The path of the object `key` in the bucket at `folder`.
 fn file(folder: &Path, key: &str) -> PathBuf {
     folder.join(Key::from(key).as_ref())
 }
 
-/// What is in a folder, if there is one.
+/// The names of the entries of `folder`; empty if it does not exist.
 fn names(folder: &Path) -> Result<Vec<String>, StoreError> {
     let entries = match std::fs::read_dir(folder) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
@@ -211,7 +212,7 @@ mod tests {
         vec![Bytes::from(vec![of; 10]), Bytes::from_static(b"payload")]
     }
 
-    /// What every backend must do.
+    /// Checks the behaviour that all backends share.
     async fn check(bucket: Bucket) {
         let mut writers = JoinSet::new();
         for of in 0..64 {
@@ -251,7 +252,7 @@ mod tests {
         }
     }
 
-    /// What it keeps when a broker begins its next life.
+    /// Checks which objects survive the sweep after a broker's restart.
     async fn check_sweep(bucket: Bucket) {
         let cluster = "a #1";
         let life = |broker, epoch| Life {
@@ -267,7 +268,7 @@ mod tests {
         for key in &keys {
             bucket.put_new(key, &object(0)).await.expect("it is stored");
         }
-        // What a process leaves that is killed before the object has its name.
+        // A process that is killed during a PUT leaves such a temporary file.
         let half = bucket.folder.as_ref().map(|folder| {
             let half = format!("{}#1", file(folder, &keys[1]).display());
             std::fs::write(&half, "half").expect("a writable folder");

@@ -1,4 +1,4 @@
-//! Faults of buckets on demand: what a broker's requests meet, switched while it runs.
+//! Injects faults into a running broker's requests to buckets.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -8,23 +8,23 @@ use tokio::time::sleep;
 
 use super::StoreError;
 
-/// What goes wrong with a bucket.
+/// A fault injected into the requests to one bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BucketFault {
-    /// No request gets there.
+    /// Every request fails.
     Down,
-    /// Every request takes so much longer.
+    /// Every request is delayed by this duration.
     Slow(Duration),
-    /// Every other request fails, by chance.
+    /// Each request fails with a probability of one half.
     Errors,
 }
 
-/// By zone; nothing is the bucket of brokers without one.
+/// The active fault of each zone's bucket. The key `None` is for brokers without a zone.
 #[derive(Debug, Default)]
 pub struct BucketFaults(Mutex<BTreeMap<Option<String>, BucketFault>>);
 
 impl BucketFaults {
-    /// From now on this goes wrong with the bucket of `zone`, or nothing.
+    /// Sets or clears the fault of the bucket of `zone`.
     pub fn set(&self, zone: Option<&str>, fault: Option<BucketFault>) {
         let mut faults = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match fault {
@@ -33,16 +33,16 @@ impl BucketFaults {
         };
     }
 
-    /// What goes wrong with the bucket of `zone`.
+    /// The active fault of the bucket of `zone`.
     pub fn of(&self, zone: Option<&str>) -> Option<BucketFault> {
         let faults = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         faults.get(&zone.map(str::to_owned)).copied()
     }
 
-    /// A request is on its way to the bucket of `zone`.
+    /// Applies the active fault, if any, to one request to the bucket of `zone`.
     ///
     /// # Errors
-    /// It does not get there.
+    /// Returns the injected failure.
     pub(super) async fn meet(&self, zone: Option<&str>) -> Result<(), StoreError> {
         let failed = |why: &str| Err(StoreError::Failed(format!("{why} (injected)")));
         match self.of(zone) {

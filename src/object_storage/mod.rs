@@ -24,62 +24,62 @@ use bytes::Bytes;
 
 use self::object::Life;
 
-/// What a shard asks the store.
+/// A shard's request to the object store.
 #[derive(Debug)]
 pub enum Request {
-    /// Store an object under a key that nobody else uses for other bytes.
+    /// Create an object. Its key must never be used for different contents.
     Put {
-        /// Comes back with the answer.
+        /// A correlation id, returned in the answer.
         number: u64,
-        /// In whose bucket.
+        /// The zone of the bucket.
         zone: Option<String>,
-        /// Its name.
+        /// The object's key.
         key: String,
-        /// In pieces; the first tells it from every other.
+        /// The contents, in pieces. The first piece must identify the object.
         object: Vec<Bytes>,
     },
     /// Read a part of an object.
     Get {
-        /// Comes back with the answer.
+        /// A correlation id, returned in the answer.
         number: u64,
-        /// Whose bucket.
+        /// The zone of the bucket.
         zone: Option<String>,
-        /// Its name.
+        /// The object's key.
         key: String,
-        /// Of its bytes.
+        /// The byte range to read.
         range: Range<u64>,
     },
-    /// Delete an object of the own zone's bucket, if it is there.
+    /// Delete an object, if it exists, from the bucket of the broker's zone.
     Delete {
-        /// Comes back with the answer.
+        /// A correlation id, returned in the answer.
         number: u64,
-        /// Its name.
+        /// The object's key.
         key: String,
     },
-    /// Delete all that earlier lives of a broker left in the own zone's bucket.
+    /// Delete the objects of the broker's earlier epochs from the bucket of its zone.
     Sweep(Life),
 }
 
-/// What the store answers.
+/// The result of a [`Request`], with its correlation id if it has one.
 #[derive(Debug)]
 pub enum Answer {
-    /// To [`Request::Put`].
+    /// The result of a [`Request::Put`].
     Put(u64, Result<(), StoreError>),
-    /// To [`Request::Get`].
+    /// The result of a [`Request::Get`].
     Got(u64, Result<Bytes, StoreError>),
-    /// To [`Request::Delete`].
+    /// The result of a [`Request::Delete`].
     Deleted(u64, Result<(), StoreError>),
-    /// To [`Request::Sweep`].
+    /// The result of a [`Request::Sweep`].
     Swept(Result<(), StoreError>),
 }
 
-/// Why something is not stored, or was not read, after all attempts.
+/// Why a request to the store failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
-    /// Another life of the broker owns the key: nothing more may be stored under its like.
+    /// The key holds different contents, so another incarnation of the broker is using these keys.
     #[error("{0} is there already, with other bytes")]
     Taken(String),
-    /// The store's own words.
+    /// Any other failure, with its message.
     #[error("{0}")]
     Failed(String),
 }

@@ -1,5 +1,5 @@
-//! Latency that is injected before each request, so that a folder takes as long as a service would:
-//! log-normal, by its median and its 99th percentile.
+//! Injects latency before each request, so that a folder behaves like a remote store. The
+//! distribution is log-normal, given by its median and p99.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::types::StoreProfile;
 /// Standard deviations from the median to the 99th percentile.
 const P99_DEVIATIONS: f64 = 2.326;
 
-/// How long requests take beside the backend's own time.
+/// The latency that is added to the backend's own.
 #[derive(Clone, Copy, Debug)]
 pub struct Latency {
     /// Median and 99th percentile in milliseconds.
@@ -19,7 +19,7 @@ pub struct Latency {
 }
 
 impl Latency {
-    /// Of a service; the figures are assumptions (spec/remote-wal.md 8).
+    /// The latency of `profile`. The figures are assumptions (spec/remote-wal.md 8).
     pub fn of(profile: StoreProfile) -> Option<Latency> {
         match profile {
             StoreProfile::None => None,
@@ -30,12 +30,12 @@ impl Latency {
         }
     }
 
-    /// One PUT's.
+    /// Draws the delay of one PUT.
     pub fn put(&self) -> Duration {
         draw(self.put_ms)
     }
 
-    /// One GET's.
+    /// Draws the delay of one GET.
     pub fn get(&self) -> Duration {
         draw(self.get_ms)
     }
@@ -43,7 +43,7 @@ impl Latency {
 
 fn draw([median_ms, p99_ms]: [f64; 2]) -> Duration {
     let deviation = (p99_ms / median_ms).ln() / P99_DEVIATIONS;
-    // Only a deviation below zero, or none that is a number, is refused.
+    // This fails only for an invalid deviation, which no profile has.
     let drawn = LogNormal::new(median_ms.ln(), deviation);
     let drawn_ms = drawn.map_or(median_ms, |spread| spread.sample(&mut rand::rng()));
     Duration::from_secs_f64(drawn_ms / 1e3)

@@ -15,17 +15,17 @@ use crate::types::BucketUrl;
 /// Credentials and endpoints from the `AWS_*` variables.
 pub(super) type Environment = AmazonS3Builder;
 
-/// The first that is set counts.
+/// The settings that name an endpoint, in order of precedence.
 const ENDPOINTS: [AmazonS3ConfigKey; 2] =
     [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
-/// It would stand in whatever is said of a request that fails.
+/// Credentials in the endpoint are refused, because error messages would reveal them.
 const ENDPOINT_WITH_SECRET: &str = "AWS_ENDPOINT_URL must have no name or password before the host: \
                                     set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
 
-/// The bucket at `url`; nobody is asked yet. `environment` says how to ask.
+/// Creates a client for the bucket at `url`, without sending a request.
 ///
 /// # Errors
-/// The environment says something that cannot be.
+/// Fails if the configuration is invalid.
 pub(super) fn open(
     environment: AmazonS3Builder,
     url: &BucketUrl,
@@ -36,14 +36,14 @@ pub(super) fn open(
 fn service(environment: AmazonS3Builder, url: &BucketUrl) -> Result<AmazonS3, StoreError> {
     #[expect(deprecated, reason = "what has more algorithms takes much longer to build")]
     let provider = ring::default_provider();
-    // Another one may be there already, which does as well.
+    // This fails if a provider is already installed, which is fine.
     let _ = provider.install_default();
-    // Whoever asks tries again, and counts.
+    // Callers retry and count the attempts.
     let once = RetryConfig { max_retries: 0, ..RetryConfig::default() };
     let mut builder =
         environment.with_bucket_name(&url.bucket).with_allow_http(true).with_retry(once);
     if let Some(endpoint) = &url.endpoint {
-        // The environment's, if there is one, is of this kind or of a weaker one.
+        // The URL's endpoint overrides the environment's.
         builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, endpoint);
     }
     if let Some(region) = &url.region {
@@ -56,10 +56,10 @@ fn service(environment: AmazonS3Builder, url: &BucketUrl) -> Result<AmazonS3, St
     builder.build().map_err(|error| StoreError::Failed(format!("{url}: {}", reason(&error))))
 }
 
-/// Whether the bucket at `url` is there and can be asked.
+/// Checks that the bucket at `url` can be listed.
 ///
 /// # Errors
-/// What is missing.
+/// Fails if there are no credentials, or the service is unreachable or refuses.
 pub(super) async fn check(environment: AmazonS3Builder, url: &BucketUrl) -> Result<(), StoreError> {
     let failed = |why: String| StoreError::Failed(format!("{url}: {why}"));
     let service = service(environment, url)?;
@@ -71,7 +71,7 @@ pub(super) async fn check(environment: AmazonS3Builder, url: &BucketUrl) -> Resu
     listed.map(drop).map_err(|error| failed(reason(&error)))
 }
 
-/// The service's own reason, where it gives one; or why it did not answer.
+/// Describes `error` by its S3 error code or, without one, by the transport failure.
 pub(super) fn reason(error: &object_store::Error) -> String {
     let text = error.to_string();
     let code = text.split_once("<Code>").and_then(|(_, behind)| behind.split_once("</Code>"));
@@ -100,7 +100,7 @@ mod tests {
         let by = |secret: &str| {
             AmazonS3Builder::new().with_access_key_id(KEY_ID).with_secret_access_key(secret)
         };
-        // Who has no key asks the machine that a cloud would have.
+        // Without a key, the client asks the instance metadata service.
         let nobody = "http://127.0.0.1:1";
         let unknown = AmazonS3Builder::new().with_metadata_endpoint(nobody);
         let elsewhere = by(SECRET).with_config(AmazonS3ConfigKey::S3Endpoint, nobody);

@@ -1,5 +1,5 @@
-//! The thread that talks to the buckets for all shards of a broker. It retries, and counts stored
-//! objects, reads and failures; a shard asks and goes on.
+//! The thread that does the object store I/O of all shards of a broker, so that they never block on
+//! it. It retries requests and counts traffic and failures.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,31 +24,31 @@ use crate::types::{Purpose, StorePlace, StoreProfile};
 const PUT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause before the second attempt of a PUT; doubles.
 const PUT_PAUSE: Duration = Duration::from_millis(10);
-/// `get.timeout`.
+/// `get.timeout`: how long one attempt of a GET may take.
 const GET_TIMEOUT: Duration = Duration::from_millis(500);
-/// `get.attempts`.
+/// `get.attempts`: how often a GET is tried.
 const GET_ATTEMPTS: u32 = 3;
 
 /// A [`Request::Get`] with this key reads nothing, and succeeds if the bucket is reachable.
 pub(crate) const BUCKET_ITSELF: &str = "";
 
-/// Who gets an answer.
+/// The callback that receives an answer.
 pub type Reply = Arc<dyn Fn(Answer) + Send + Sync>;
 
-/// Which buckets there are.
+/// The configuration of a broker's buckets.
 #[derive(Clone, Debug)]
 pub struct Buckets {
-    /// Where each zone has one.
+    /// The location of the zones' buckets.
     pub place: StorePlace,
     /// The broker's own zone.
     pub zone: Option<String>,
-    /// What requests take beside the folder's own time.
+    /// The latency to add to each request.
     pub profile: StoreProfile,
-    /// What goes wrong with them.
+    /// The injected faults.
     pub faults: Arc<BucketFaults>,
 }
 
-/// The way to the thread.
+/// A handle for sending requests to the thread.
 #[derive(Clone, Debug)]
 pub struct Service(UnboundedSender<(Request, Reply)>);
 
@@ -56,7 +56,7 @@ impl Service {
     /// Starts the thread; it ends with the last [`Service`].
     ///
     /// # Errors
-    /// The system gives no thread or no event loop.
+    /// Fails if the thread or its runtime cannot be created.
     pub fn start(buckets: Buckets, traffic: Arc<Traffic>) -> io::Result<Service> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (sender, asked) = unbounded_channel();
@@ -75,17 +75,17 @@ impl Service {
         Ok(Service(sender))
     }
 
-    /// Asks; `reply` gets the answer, on the store's thread.
+    /// Submits `request`. `reply` is called with the answer on the store's thread.
     pub fn ask(&self, request: Request, reply: Reply) {
-        // Without the thread there is no answer, as without a store.
+        // If the thread has ended, the request stays unanswered.
         let _ = self.0.send((request, reply));
     }
 }
 
-/// Waits for what a run asks of its store before it begins, and when it is over.
+/// Blocks on a store operation. A run uses it for setup and cleanup.
 ///
 /// # Errors
-/// The answer's, or the system gives no event loop.
+/// Fails if the operation fails or no runtime can be created.
 pub fn wait_for<T>(answer: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|error| StoreError::Failed(error.to_string()))?.block_on(answer)
@@ -119,7 +119,7 @@ struct Store {
     /// A slow tier is no faster than a standard bucket.
     tier_latency: Option<Latency>,
     traffic: Arc<Traffic>,
-    /// By zone.
+    /// The buckets opened so far, by zone.
     open: Mutex<BTreeMap<Option<String>, Bucket>>,
 }
 
@@ -132,7 +132,8 @@ impl Store {
             }
             Request::Get { number, zone, key, range } => {
                 let mut result = Err(StoreError::Failed("not asked".to_owned()));
-                // Without named zones each broker is one, and it reads only what others wrote.
+                // Without named zones each broker counts as its own zone, and reads only other
+                // brokers' objects.
                 let is_far = zone.is_none() || zone != self.buckets.zone;
                 for _ in 0..GET_ATTEMPTS {
                     let get = self.get_once(zone.as_deref(), &key, range.clone());
@@ -156,7 +157,7 @@ impl Store {
         }
     }
 
-    /// The same bytes under the same key again and again, until one attempt ends well.
+    /// Retries a PUT with exponential backoff until it succeeds, finds its key taken or times out.
     async fn put(&self, zone: Option<&str>, key: &str, object: &[Bytes]) -> Result<(), StoreError> {
         let mut last = "no attempt ended".to_owned();
         let attempts = async {

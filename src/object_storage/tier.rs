@@ -1,21 +1,21 @@
-//! The slow tier: what its bucket and its objects are called.
+//! The names of the slow tier's bucket and objects.
 
 use std::ops::Range;
 
 use crate::types::{Format, LeaderEpoch, Offset, TopicPartition, UnsupportedVersion};
 
-/// The slow tier is a bucket beside those of the zones, and is called so where a zone is named: it outlives
-/// each of them.
+/// The name that stands in for a zone to address the slow tier's bucket, which survives the loss of
+/// any zone.
 pub const TIER: &str = "tier";
 
-/// What the names of the slow tier's objects begin with.
+/// The key prefix of the slow tier's objects.
 const PREFIX: &str = "ackmark/tier/";
 
 /// A tier object is record batches without a header, so its version is a suffix of its key.
 const FORMAT: Format = Format { name: "tier object", newest: 1 };
 
-/// The name of a copy in the slow tier. Batches that end with the same record, by offset and leader
-/// epoch, are the same: whoever stores them under this name stores the same bytes.
+/// The key of a range of batches in the slow tier. The offsets and the last leader epoch determine
+/// the contents, so every writer of a key stores the same bytes.
 pub fn tier_key(
     cluster: &str,
     TopicPartition { topic, partition }: TopicPartition,
@@ -26,7 +26,7 @@ pub fn tier_key(
     format!("{PREFIX}{cluster}/{topic}/{partition}/{start:020}-{end}-{last}.v{}", FORMAT.newest)
 }
 
-/// Whether an object of this name is the slow tier's, which has no head.
+/// Whether `key` belongs to the slow tier, whose objects have no head.
 pub fn is_of_tier(key: &str) -> bool {
     key.starts_with(PREFIX)
 }

@@ -1,4 +1,4 @@
-//! The books against sets of single numbers.
+//! Checks the range-based collections against plain sets of numbers.
 
 use std::collections::BTreeSet;
 

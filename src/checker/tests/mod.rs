@@ -1,4 +1,4 @@
-//! Each violation planted by itself, and found by itself.
+//! Plants each kind of violation, and checks that only it is reported.
 
 mod books;
 mod expiry;
@@ -45,7 +45,7 @@ fn judged(history: &History, numbers: &[u64]) -> Verdict {
     judge(history, &replicas(log(numbers)), ALL)
 }
 
-/// Exactly one promise was broken, in these words.
+/// Asserts that `sentence` is the only violation.
 fn assert_broken(verdict: &Verdict, sentence: &str) {
     assert_eq!(verdict.violations, [format!("partition 0: {sentence}")], "{verdict:?}");
 }
@@ -70,7 +70,7 @@ fn a_lost_record_is_named_by_the_offset_that_was_told() {
 fn a_record_elsewhere_than_told_is_found() {
     let mut history = history();
     history.partitions[0].seen = Default::default();
-    // 9 was told to be at 9; something that nobody was told about took 4.
+    // Record 9 was acknowledged at offset 9, and an unacknowledged record took offset 4.
     history.sent(P, 10, 1, false);
     let mut replica = log(&[0, 1, 2, 3]);
     for (offset, number) in (4..).zip([10, 4, 5, 6, 7, 8, 9]) {

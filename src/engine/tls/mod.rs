@@ -1,8 +1,7 @@
-//! TLS below the frames, for connections that this side opens: what a socket gives becomes the bytes of
-//! frames, and frames become what a socket takes. Nothing here reads or writes a socket: the engines
-//! do, and `client::blocking`.
+//! TLS for outgoing connections: encrypts frames and decrypts received bytes. The engines and
+//! `client::blocking` do the socket I/O.
 //!
-//! A connection without TLS has no `Session`; all that it pays is to look.
+//! A plaintext connection has no `Session`, and pays only for checking that.
 
 #[cfg(test)]
 mod tests;
@@ -27,9 +26,9 @@ pub(crate) use self::verifier::Trust;
 use self::verifier::Verifier;
 use super::framing::{FrameReader, SendQueue};
 
-/// What one read takes off a socket: a few of TLS's records, which have up to 16 KiB.
+/// The size of the read buffer. It holds a few TLS records of up to 16 KiB each.
 const ARRIVED_BYTES: usize = 64 * 1024;
-/// Pieces of frames that are encrypted together; more simply take another call.
+/// The most buffers that one call encrypts.
 const PIECES_MAX: usize = 64;
 
 /// Appended to errors that a missing or untrusted client certificate causes.
@@ -44,12 +43,12 @@ pub(crate) const ALGORITHM_HINT: &str = "; supported are RSA from 2048 bits, ECD
 /// A client's certificate chain, leaf first, and its private key.
 pub(crate) type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
-/// How connections are encrypted: who must have signed the peers' certificates, and for which names.
-/// Clones share what they learn of names.
+/// A client's TLS settings: the trusted authorities and the names expected in certificates. Clones
+/// share the map from addresses to names.
 #[derive(Clone, Debug)]
 pub struct Tls {
     config: Arc<ClientConfig>,
-    /// What addresses were looked up from, and the certificates of who listens there must be for.
+    /// The host name that each address was resolved from, which its certificate must match.
     names: Arc<Mutex<BTreeMap<SocketAddr, ServerName<'static>>>>,
     /// Takes precedence over `names`: several brokers can share an address.
     server_name: Option<ServerName<'static>>,
@@ -57,10 +56,10 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Trusts what one of the `authorities` has signed.
+    /// Trusts certificates signed by one of the `authorities`.
     ///
     /// # Errors
-    /// The library's, if it speaks no version of TLS by what it was built with.
+    /// Fails if rustls was built without a usable TLS version.
     pub fn trusting(authorities: RootCertStore) -> Result<Tls, rustls::Error> {
         Tls::new(authorities, None, true)
     }
@@ -111,8 +110,8 @@ impl Tls {
         Tls { server_name: ServerName::try_from(host.to_owned()).ok(), ..self.clone() }
     }
 
-    /// Who listens at `address` was found by the name `host`, and must have a certificate for it. An
-    /// address that was found by no name needs one for itself.
+    /// Requires the certificate at `address` to match `host`. Without a host name, it must match
+    /// the IP address.
     pub fn found_by(&self, host: &str, address: SocketAddr) {
         if let Ok(name @ ServerName::DnsName(_)) = ServerName::try_from(host.to_owned()) {
             let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
@@ -129,16 +128,16 @@ impl Tls {
         name.cloned().unwrap_or_else(|| ServerName::from(address.ip()))
     }
 
-    /// Begins to talk with who listens at `address`.
+    /// Creates the client's side of a handshake with `address`.
     ///
     /// # Errors
-    /// [`TlsError`].
+    /// Fails if rustls rejects the configuration.
     pub fn greet(&self, address: SocketAddr) -> Result<ClientConnection, TlsError> {
         ClientConnection::new(Arc::clone(&self.config), self.name_of(address))
             .map_err(|why| self.failed(address, why))
     }
 
-    /// Why there is no talking with who listens at `address`.
+    /// Classifies a rustls error on the connection to `address`.
     pub fn failed(&self, address: SocketAddr, why: rustls::Error) -> TlsError {
         let name = match self.name_of(address) {
             ServerName::DnsName(name) => name.as_ref().to_owned(),
@@ -147,12 +146,12 @@ impl Tls {
         match why {
             rustls::Error::InvalidMessage(_) => TlsError::None { address },
             rustls::Error::InvalidCertificate(why) => match why {
-                // The second: by somebody of the same name.
+                // A bad signature suggests another issuer with the name of a trusted one.
                 CertificateError::UnknownIssuer | CertificateError::BadSignature => {
                     TlsError::Untrusted { address }
                 }
                 CertificateError::NotValidForNameContext { presented, .. } => {
-                    // Each says of which kind it is: DnsName("kafka"), IpAddress(10.0.0.1).
+                    // Strips the type from names such as DnsName("kafka") and IpAddress(10.0.0.1).
                     let bare = |name: &String| {
                         let name = name.split_once('(').map_or(name.as_str(), |(_, name)| name);
                         name.trim_matches(['"', ')']).to_owned()
@@ -167,51 +166,51 @@ impl Tls {
     }
 }
 
-/// Why a connection is not encrypted, and thus of no use.
+/// Why a TLS connection failed.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// It is a listener without TLS, or none of Kafka's at all.
+    /// The peer sent something other than TLS.
     #[error("{address} does not speak TLS")]
     None {
-        /// Who.
+        /// The peer's address.
         address: SocketAddr,
     },
-    /// Its certificate may be anybody's.
+    /// No trusted authority signed the peer's certificate.
     #[error(
         "the certificate of {address} is not signed by a trusted authority: add its CA, or the \
          certificate itself, to --tls-ca or ssl.truststore.location"
     )]
     Untrusted {
-        /// Whose.
+        /// The peer's address.
         address: SocketAddr,
     },
-    /// Its certificate is another host's.
+    /// The certificate does not match the peer's name.
     #[error(
         "the certificate of {address} is not for {name}, but for {presented}: use that name, or set \
          ssl.endpoint.identification.algorithm= in --command-config to skip the check"
     )]
     Name {
-        /// Whose.
+        /// The peer's address.
         address: SocketAddr,
-        /// How it was found.
+        /// The expected host name or IP address.
         name: String,
-        /// What the certificate names.
+        /// The names in the certificate.
         presented: String,
     },
-    /// Its certificate is wrong in another way.
+    /// The certificate is invalid for another reason.
     #[error("the certificate of {address} is refused: {}", explained(.why))]
     Certificate {
-        /// Whose.
+        /// The peer's address.
         address: SocketAddr,
-        /// In which way.
+        /// Why it was rejected.
         why: CertificateError,
     },
-    /// The two do not agree.
+    /// Any other TLS failure, such as an alert from the peer.
     #[error("TLS with {address}: {why}{}", hint(.why))]
     Other {
-        /// Who.
+        /// The peer's address.
         address: SocketAddr,
-        /// On what.
+        /// The error from rustls.
         why: rustls::Error,
     },
 }
@@ -246,28 +245,28 @@ fn hint(error: &rustls::Error) -> &'static str {
     }
 }
 
-/// One connection's part of it.
+/// The TLS state of one connection.
 pub(super) struct Session {
     tls: Tls,
     address: SocketAddr,
     connection: ClientConnection,
-    /// Frames on their way into `connection`; empty between two calls.
+    /// Plaintext waiting to be encrypted; empty between calls.
     frames: SendQueue,
-    /// What `connection` wants sent; empty between two calls.
+    /// Ciphertext waiting to be queued; empty between calls.
     sealed: BytesMut,
-    /// Where an engine may have its reads end up.
+    /// The buffer for socket reads, allocated on first use.
     arrived: Box<[u8]>,
 }
 
 impl Session {
-    /// Begins to talk with who listens at `address`: `queue` has the first words.
+    /// Starts a handshake with `address`, and puts the ClientHello into `queue`.
     pub(super) fn begin(
         tls: &Tls,
         address: SocketAddr,
         queue: &mut SendQueue,
     ) -> Result<Box<Session>, TlsError> {
         let mut connection = tls.greet(address)?;
-        // An engine bounds what is queued, by what it tells its app of it.
+        // The engine reports its queue's size to the application, which applies backpressure.
         connection.set_buffer_limit(None);
         let mut session = Session {
             tls: tls.clone(),
@@ -281,12 +280,13 @@ impl Session {
         Ok(Box::new(session))
     }
 
-    /// Whether the peer has not proved yet who it is.
+    /// Whether the handshake is still in progress.
     pub(super) fn is_greeting(&self) -> bool {
         self.connection.is_handshaking()
     }
 
-    /// Queues one frame, as [`SendQueue::push_frame`] does, encrypted; later, if the two still greet.
+    /// Encrypts and queues one frame, like [`SendQueue::push_frame`]. During the handshake it is
+    /// buffered.
     pub(super) fn push_frame(&mut self, queue: &mut SendQueue, head: Bytes, payload: &[Bytes]) {
         self.frames.push_frame(head, payload);
         while !self.frames.is_empty() {
@@ -294,14 +294,14 @@ impl Session {
             let count = self.frames.io_slices(&mut pieces);
             match self.connection.writer().write_vectored(&pieces[..count]) {
                 Ok(length) => self.frames.advance(length),
-                // It has failed before, and whoever reads from it is told.
+                // The connection has already failed, which the read path reports.
                 Err(_) => self.frames.clear(),
             }
         }
         self.hand_over(queue);
     }
 
-    /// Room to read into; its address holds for as long as the session.
+    /// The buffer to read into. Its address is stable for the session's lifetime.
     pub(super) fn spare(&mut self) -> &mut [u8] {
         if self.arrived.is_empty() {
             self.arrived = vec![0; ARRIVED_BYTES].into();
@@ -309,7 +309,7 @@ impl Session {
         &mut self.arrived
     }
 
-    /// Takes in the first `length` bytes of [`Session::spare`], as [`Session::receive`] does.
+    /// Passes the first `length` bytes of [`Session::spare`] to [`Session::receive`].
     pub(super) fn received(
         &mut self,
         length: usize,
@@ -322,8 +322,8 @@ impl Session {
         outcome
     }
 
-    /// Takes in what came from the socket: `reader` gets what was in it, `queue` what the peer must be
-    /// told now, be it why this side hangs up.
+    /// Decrypts `bytes` into `reader`. Any reply, such as a handshake message or a fatal alert,
+    /// goes into `queue`.
     pub(super) fn receive(
         &mut self,
         mut bytes: &[u8],
@@ -335,7 +335,7 @@ impl Session {
                 self.tls.failed(self.address, rustls::Error::General(error.to_string()))
             })?;
             if taken == 0 {
-                // The peer has said before that there would be no more.
+                // The peer has already sent close_notify.
                 break;
             }
             if let Err(why) = self.connection.process_new_packets() {
@@ -356,7 +356,7 @@ impl Session {
     }
 
     fn hand_over(&mut self, queue: &mut SendQueue) {
-        // Memory takes all that it is given.
+        // Writing to memory cannot fail.
         while self.connection.wants_write()
             && self.connection.write_tls(&mut (&mut self.sealed).writer()).is_ok()
         {}

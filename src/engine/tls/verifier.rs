@@ -23,7 +23,7 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, Sign
 
 use super::x509::Certificate;
 
-/// Intermediate certificates that are searched for an issuer.
+/// At most this many intermediate certificates are searched for an issuer.
 const INTERMEDIATES_MAX: usize = 8;
 
 /// The certificates that a client trusts.

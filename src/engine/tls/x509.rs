@@ -11,7 +11,7 @@ const SEQUENCE: u8 = 0x30;
 const SET: u8 = 0x31;
 const VERSION: u8 = 0xa0;
 const EXTENSIONS: u8 = 0xa3;
-/// Within subjectAltName.
+/// The tag of a DNS name within subjectAltName.
 const DNS_NAME: u8 = 0x82;
 
 const COMMON_NAME: &[u8] = &[0x55, 4, 3];
@@ -21,7 +21,7 @@ const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 19];
 const NAME_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 30];
 const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 37];
 const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
-/// In the first byte of keyUsage.
+/// The keyCertSign bit in the first byte of keyUsage.
 const KEY_CERT_SIGN: u8 = 0x04;
 
 /// Names and algorithms are the contents of their DER sequences, as in rustls.
@@ -32,7 +32,7 @@ pub(super) struct Certificate<'a> {
     pub(super) signature: &'a [u8],
     pub(super) issuer: &'a [u8],
     pub(super) subject: &'a [u8],
-    /// Seconds of the Unix epoch.
+    /// The validity period, in seconds since the Unix epoch.
     pub(super) not_before: u64,
     pub(super) not_after: u64,
     /// The whole subjectPublicKeyInfo, then its two fields.

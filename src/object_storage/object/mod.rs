@@ -1,5 +1,5 @@
-//! What an object looks like (spec/remote-wal.md 2): a head that says which slice lies where, then the
-//! slices. Big-endian.
+//! The format of a WAL object (spec/remote-wal.md 2): a head that indexes the slices, then the
+//! slices. Integers are big-endian.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -9,7 +9,7 @@ use crate::types::{
 
 pub(super) const MAGIC: &[u8; 4] = b"AKW1";
 pub(super) const VERSION: u16 = 1;
-/// Up to and with the slice count.
+/// The size of the head up to and including the slice count.
 const FIXED_BYTES: usize = 40;
 const SLICE_BYTES: usize = 52;
 const CRC_BYTES: usize = 4;
@@ -19,18 +19,19 @@ const CRC_BYTES: usize = 4;
 pub struct Origin {
     /// The broker.
     pub broker: BrokerId,
-    /// Its life.
+    /// The broker's epoch.
     pub broker_epoch: BrokerEpoch,
     /// Its shard.
     pub shard: u8,
-    /// From 0 in each life.
+    /// The object's sequence number, which starts at 0 in each broker epoch.
     pub sequence: u64,
-    /// Milliseconds of the Unix epoch.
+    /// The creation time, in milliseconds since the Unix epoch.
     pub created_ms: i64,
 }
 
 impl Origin {
-    /// The object's name: two hex digits spread the load, and no two lives share a key.
+    /// The object's key. A two-digit hash spreads the load, and the broker epoch keeps keys unique
+    /// across restarts.
     pub fn key(&self, cluster: &str) -> String {
         format!("{}/{}", root(cluster), self.within_root())
     }
@@ -46,25 +47,24 @@ impl Origin {
     }
 }
 
-/// What the names of a cluster's objects begin with.
+/// The key prefix of a cluster's WAL objects.
 pub(super) fn root(cluster: &str) -> String {
     format!("ackmark/wal/{cluster}")
 }
 
-/// A broker from its registration to its end.
+/// One incarnation of a broker, from its registration until it stops.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Life {
     /// Its cluster.
     pub cluster: String,
     /// The broker.
     pub broker: BrokerId,
-    /// Larger than those of its earlier lives.
+    /// Its epoch, which is higher than those of earlier incarnations.
     pub broker_epoch: BrokerEpoch,
 }
 
 impl Life {
-    /// Whether an object of this name, or the objects in a folder of this name, are of an earlier life of
-    /// the same broker.
+    /// Whether `key`, an object's key or a folder, belongs to an earlier epoch of this broker.
     pub fn succeeds(&self, key: &str) -> bool {
         let within = key.strip_prefix(&root(&self.cluster)).unwrap_or_default();
         let [_, _, broker, epoch] = within.split('/').take(4).collect::<Vec<_>>()[..] else {
@@ -78,13 +78,13 @@ impl Life {
 /// Batches of one partition.
 #[derive(Clone, Debug)]
 pub struct Slice {
-    /// Whose.
+    /// The partition that the batches belong to.
     pub partition: TopicPartition,
     /// The epoch under which the publisher led.
     pub publisher_epoch: LeaderEpoch,
     /// First offset.
     pub base_offset: Offset,
-    /// Exclusive.
+    /// The offset after the last record.
     pub end_offset: Offset,
     /// Whole batches.
     pub batches: Vec<Bytes>,
@@ -96,26 +96,26 @@ pub use self::Extent as Place;
 /// The byte range of a slice in its object, with its checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Extent {
-    /// From the object's start.
+    /// The byte offset from the start of the object.
     pub position: u32,
-    /// Of its bytes.
+    /// The length in bytes.
     pub length: u32,
-    /// Of its bytes.
+    /// The checksum of the slice.
     pub crc32c: u32,
 }
 
 impl Extent {
-    /// Of an object that is one slice, in these pieces.
+    /// The extent of an object whose `pieces` form a single slice.
     pub fn of_all(pieces: &[Bytes]) -> Extent {
         let length = pieces.iter().map(Bytes::len).sum::<usize>() as u32;
         let crc32c = pieces.iter().fold(0, |crc, piece| crc::append(crc, piece));
         Extent { position: 0, length, crc32c }
     }
 
-    /// The slice, out of what there is of the object from its byte `start` on.
+    /// Extracts and verifies the slice from `part`, which begins at byte `start` of the object.
     ///
     /// # Errors
-    /// [`Damage::Slice`]: it is cut off, or other bytes are there.
+    /// [`Damage::Slice`] if the slice is incomplete or its checksum is wrong.
     pub fn cut(&self, part: &Bytes, start: u64) -> Result<Bytes, Damage> {
         let from = u64::from(self.position).checked_sub(start).ok_or(Damage::Slice)? as usize;
         let until = from.saturating_add(self.length as usize);
@@ -124,7 +124,7 @@ impl Extent {
     }
 }
 
-/// What an object's head says.
+/// The decoded head of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Head {
     /// Who made it.
@@ -133,16 +133,16 @@ pub struct Head {
     pub slices: Vec<Listed>,
 }
 
-/// What a head says of a slice.
+/// A slice's entry in the head.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Listed {
-    /// Whose.
+    /// The partition that the batches belong to.
     pub partition: TopicPartition,
     /// The epoch under which the publisher led.
     pub publisher_epoch: LeaderEpoch,
     /// First offset.
     pub base_offset: Offset,
-    /// Exclusive.
+    /// The offset after the last record.
     pub end_offset: Offset,
     /// Where its batches are.
     pub place: Extent,
@@ -154,10 +154,10 @@ pub enum Damage {
     /// Nothing of the object can be trusted.
     #[error("its head is damaged")]
     Head,
-    /// It is whole, but another.
+    /// The head is intact, but belongs to another key.
     #[error("it is another object")]
     Name,
-    /// The others may be well.
+    /// One slice is damaged; the others may be intact.
     #[error("a slice is damaged")]
     Slice,
 }
@@ -177,7 +177,7 @@ impl Head {
         let mut count = object.get(FIXED_BYTES - size_of::<u32>()..FIXED_BYTES)?;
         let head_bytes = FIXED_BYTES + count.get_u32() as usize * SLICE_BYTES;
         let (mut head, mut behind) = object.split_at_checked(head_bytes)?;
-        // From here on it has what it says it has, in the lengths that it says.
+        // The split checked the head's length, so the reads below cannot overrun it.
         let is_whole = behind.try_get_u32() == Ok(crc::crc32c(head));
         if !is_whole || !head.starts_with(MAGIC) {
             return None;
@@ -216,7 +216,7 @@ impl Listed {
     }
 }
 
-/// The object in pieces, the head first, and where each slice lies.
+/// Encodes an object. Returns its pieces, the head first, and the extent of each slice.
 pub fn lay_out(origin: &Origin, slices: &[Slice]) -> (Vec<Bytes>, Vec<Extent>) {
     let head_bytes = FIXED_BYTES + slices.len() * SLICE_BYTES + CRC_BYTES;
     let mut head = BytesMut::with_capacity(head_bytes);
