@@ -1,4 +1,4 @@
-//! The clocks of brokers on other hosts, and how sure the stages are that are measured between two.
+//! The uncertainty of stages whose timestamps come from the clocks of different hosts.
 
 use std::collections::BTreeMap;
 
@@ -10,22 +10,23 @@ use crate::measure::stage::Stage;
 use crate::types::BrokerId;
 use crate::types::cold::ColdSort;
 
-/// The way to a broker on another host, and back.
+/// The network path to a broker on another host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Link {
-    /// The broker whose host it begins at; absent for the driver.
+    /// The broker at which the path begins; absent for the driver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_broker: Option<i32>,
     /// The broker's id.
     pub broker: i32,
-    /// The least time that a question and its answer took.
+    /// The shortest round trip that was measured.
     pub round_trip_ns: u64,
-    /// The most that the broker's instants can be off on the clock that they are told on: half of the
-    /// round trip, and what the two clocks drifted apart while a repeat ran.
+    /// The largest error of the broker's timestamps after conversion to the observer's clock: half
+    /// the round trip, plus the clocks' drift during a repeat.
     pub uncertainty_ns: u64,
 }
 
-/// Those of brokers whose clock is not `own`, from what was seen `before` a repeat and `after` it.
+/// The links to brokers whose clock is not `own`, from clock readings `before` and `after` a
+/// repeat.
 pub fn links(
     before: &[(BrokerId, Sighting)],
     after: &[(BrokerId, Sighting)],
@@ -46,7 +47,7 @@ pub fn links(
     others.map(link).collect()
 }
 
-/// One for each way: the least round trip and the largest uncertainty.
+/// Merges the links of each path, keeping the shortest round trip and the largest uncertainty.
 pub fn merged<'a>(all: impl IntoIterator<Item = &'a Link>) -> Vec<Link> {
     let mut links: BTreeMap<(Option<i32>, i32), Link> = BTreeMap::new();
     for link in all {
@@ -57,9 +58,9 @@ pub fn merged<'a>(all: impl IntoIterator<Item = &'a Link>) -> Vec<Link> {
     links.into_values().collect()
 }
 
-/// The most that `stage` can be off, whoever led; `None` if it is measured by one clock.
+/// The largest clock error of `stage` under any leader; `None` if one clock measures it.
 pub(super) fn uncertainty_ns(links: &[Link], stage: Stage) -> Option<u64> {
-    // Only the driver's count: all instants are told on its clock.
+    // Only the driver's links matter, because all timestamps are converted to its clock.
     let from_driver = links.iter().filter(|link| link.from_broker.is_none());
     let mut widest: Vec<u64> = from_driver.map(|link| link.uncertainty_ns).collect();
     widest.cold_sort_by(|a, b| b.cmp(a));

@@ -4,7 +4,7 @@ use crate::measure::histogram::{HistogramError, LatencyHistogram, PERCENTILES};
 
 use super::schema::Latency;
 
-/// Points per tenfold step towards 100 %: a curve of three steps has some forty.
+/// Points per further nine of the percentile, such as from p99 to p99.9.
 const POINTS_PER_STEP: u32 = 12;
 
 /// Samples that must lie beyond a point (spec/measurement.md M15).

@@ -1,5 +1,4 @@
-//! What was asked for, in the schema's words: the workload with every default, a cell's factors and
-//! its name.
+//! Converts a workload, and each cell's factors and name, to their form in a result.
 
 use std::collections::BTreeMap;
 
@@ -83,7 +82,7 @@ fn fault(fault: &Fault) -> Value {
     })
 }
 
-/// Without what the matrix says.
+/// The group's settings, without the keys that the matrix records.
 fn described_group(experiment: &GroupExperiment) -> Described {
     let mut described = experiment.group.described();
     described.retain(|key, _| !Varied::KEYS.contains(&key.as_str()));
@@ -101,12 +100,12 @@ fn group_event(event: &GroupEvent) -> Value {
     })
 }
 
-/// Without what the matrix says.
+/// The cluster's settings, without the keys that the matrix records.
 fn described_cluster(cluster: &Cluster) -> Described {
     let mut described = cluster.described();
     described.extend(cluster.later_settings().described());
     described.retain(|key, _| !Matrix::KEYS.contains(&key.as_str()));
-    // In words, unlike other sizes, since the first version of the schema.
+    // Unlike other sizes, this one has been stored as text since schema version 1.
     let fetch_bytes_max = show_size(cluster.replica_fetch_bytes_max as u64);
     described.insert("replica_fetch_bytes_max".to_owned(), fetch_bytes_max.into());
     // From the command line; runs that differ in them are not comparable.
@@ -115,7 +114,7 @@ fn described_cluster(cluster: &Cluster) -> Described {
     described
 }
 
-/// Without what the matrix says.
+/// The load's settings, without the keys that the matrix records.
 fn described_load(load: &Load) -> Described {
     let mut described = load.described();
     described.retain(|key, _| !Matrix::KEYS.contains(&key.as_str()));
@@ -131,7 +130,7 @@ fn described_load(load: &Load) -> Described {
     described
 }
 
-/// Rates and shares apart, as numbers.
+/// The matrix, with `rate` split into absolute rates and percentages of saturation.
 fn described_matrix(matrix: &Matrix) -> Described {
     let mut described = matrix.described();
     described.remove("rate");
@@ -142,7 +141,7 @@ fn described_matrix(matrix: &Matrix) -> Described {
     described
 }
 
-/// acks and durability always; of the other factors those that vary.
+/// Names a cell by its acks, its durability and the other factors that vary.
 pub fn cell_name(workload: &Workload, cell: &Planned) -> String {
     let name = mode_name(workload, cell);
     let rate = match (cell.pacing.percent(), cell.pacing.rate_per_s()) {
@@ -168,7 +167,7 @@ pub(super) fn mode_name(workload: &Workload, cell: &Planned) -> String {
     said.filter_map(|factor| factor.name(&factors)).collect::<Vec<_>>().join(" ")
 }
 
-/// Factors that are said even where they do not vary.
+/// Factors that are part of a cell's name even if they do not vary.
 const ALWAYS: [&str; 2] = ["acks", "durability"];
 
 /// All factors of a cell, by name.
@@ -207,7 +206,7 @@ mod tests {
         assert_eq!(serde_json::from_value::<schema::Factors>(stored).unwrap(), overridden);
     }
 
-    /// Names are what `compare`, `gate` and a history find a cell again by.
+    /// `compare`, `gate` and histories match cells by name.
     #[test]
     fn a_cell_s_name_has_every_factor_that_varies() {
         let text = r#"

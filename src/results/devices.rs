@@ -33,18 +33,18 @@ pub struct DeviceUse {
     pub throttled: Option<bool>,
 }
 
-/// One metric by the second of a repeat's measured part.
+/// One metric for each second of a repeat's measured part.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct TimeSeries {
-    /// From 0.
+    /// The repeat's index, from 0.
     pub repeat: usize,
     /// `dirty_bytes` of a host; `written_bytes_per_s`, `utilisation`, `temperature_celsius` or
     /// `throttled` (1 if so since the previous value) of a device.
     pub metric: String,
     /// The device or host.
     pub source: String,
-    /// Null where it was not read.
+    /// One value per second; null where none was read.
     pub values: Vec<Option<f64>>,
 }
 

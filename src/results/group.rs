@@ -1,4 +1,4 @@
-//! From what a cell's consumer groups went through to the result's figures.
+//! Computes a result's figures from the observations of a cell's consumer groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,23 +16,23 @@ use crate::types::cold::ColdCollect;
 use super::measured::{latency, rounded};
 use super::schema::{self, GroupCell, GroupRepeat};
 
-/// One value of [`schema::PartitionTimeline::delay_us`].
+/// The time that one value of [`schema::PartitionTimeline::delay_us`] covers.
 pub const DELAY_STEP_NS: u64 = 250_000_000;
-/// The event of times in which nothing happened.
+/// The event name of reference periods, in which nothing happened.
 pub const QUIET: &str = "quiet";
 
-/// What a group went through in one repeat.
+/// The observations of a group in one repeat.
 #[derive(Clone, Debug)]
 pub struct Watched {
-    /// By partition.
+    /// How each partition was read, indexed by partition.
     pub readings: Vec<Reading>,
-    /// Of all together.
+    /// The totals of all partitions.
     pub account: Account,
-    /// Partitions whose committed offset went back; `None` if no coordinator told.
+    /// Partitions whose committed offset decreased; `None` if no coordinator reported offsets.
     pub lost_offsets: Option<u64>,
     /// Largest resident memory of the coordinator's broker; `None` if no broker coordinated.
     pub coordinator_memory_bytes: Option<u64>,
-    /// How it was run.
+    /// The group's settings.
     pub group: Group,
 }
 
@@ -78,8 +78,8 @@ pub(super) fn repeat(watched: &Watched, from_ns: u64, until_ns: u64) -> GroupRep
     }
 }
 
-/// Of what holds whatever happens to members and brokers; two owners only where leases keep them
-/// apart.
+/// Describes the violated guarantees. Processing by two owners is a violation only under lease
+/// fencing.
 fn violations(watched: &Watched) -> Vec<String> {
     let account = &watched.account;
     let is_fenced = watched.group.fencing == Fencing::Lease;
@@ -175,7 +175,7 @@ pub(super) fn cell<'a>(repeats: impl Iterator<Item = &'a Watched> + Clone) -> Op
     })
 }
 
-/// Members that did not take part, by number, and why: figures are of the others.
+/// A warning for each member that dropped out. The figures cover only the other members.
 pub(super) fn warnings<'a>(repeats: impl Iterator<Item = &'a Watched>) -> Vec<String> {
     let failed: BTreeSet<(u32, Trouble)> =
         repeats.flat_map(|repeat| &repeat.account.failed).copied().collect();
@@ -217,7 +217,8 @@ fn floor(
         // Also stands for the group's own append: the same topic, the same acks.
         ("offset_commit", commit, 2),
         ("followup_poll", nanos(poll), 1),
-        // The join, the sync and the first fetch; the barrier's own and the append's are in others.
+        // These are the join, the sync and the first fetch. Other parts include their own round
+        // trips.
         ("round_trip", round_trip, 3),
         ("offset_fetch", part(GroupApi::FetchOffsets)?, 1),
     ];

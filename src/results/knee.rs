@@ -1,9 +1,8 @@
-//! Where a latency-versus-load curve bends: the load beyond which latency grows faster than what is
-//! got for it.
+//! Finds the knee of a latency-versus-load curve: the load beyond which latency grows faster than
+//! throughput.
 //!
-//! The criterion is Kleinrock's power, throughput over mean latency: it grows as long as more load is
-//! worth its latency, and the knee is where it is greatest. It has no parameter to tune, and the mean
-//! needs no minimum of samples and misses no slow one.
+//! The knee is the maximum of Kleinrock's power, which is throughput over mean latency. It has no
+//! parameter to tune, and the mean needs no minimum sample size and reflects every slow record.
 
 /// Fewest loads that make a curve.
 pub const POINTS_MIN: usize = 4;
@@ -20,7 +19,7 @@ pub struct Point {
 /// The index of the knee in `points`, which are in the order of their loads.
 ///
 /// # Errors
-/// Why there is none, in words.
+/// Explains why the curve has no knee.
 pub fn knee(points: &[Point]) -> Result<usize, String> {
     let powers: Vec<(usize, f64)> = points
         .iter()

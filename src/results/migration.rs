@@ -1,15 +1,15 @@
-//! From older versions of the schema to [`SCHEMA_VERSION`], on the parsed file.
+//! Upgrades the parsed JSON of older results to [`SCHEMA_VERSION`].
 
 use serde_json::{Value, json};
 
 use super::schema::{RunResult, SCHEMA_VERSION, Workload};
 
-/// A warning of cells whose samples are batches.
+/// The warning for cells whose samples are batches.
 pub const BY_BATCH: &str = "counted by batch, as version 1 of the schema did: records that a stall \
                             held back count as the few batches they left in, so that its \
                             percentiles are too low; not to be set against newer figures";
 
-/// Brings a result of an older version up to date; `false` if it is of none that is known.
+/// Upgrades a result of an older version. Returns `false` if the version is unknown.
 pub(super) fn bring_up_to_date(result: &mut Value) -> bool {
     if result["schema_version"] != 1 {
         return false;
@@ -29,8 +29,8 @@ pub(super) fn bring_up_to_date(result: &mut Value) -> bool {
     true
 }
 
-/// What cells did not say of themselves before it could be varied, the workload did: they are the same
-/// cells as those that say it.
+/// Copies `shards` and `connections` from the workload into cells stored before these were factors,
+/// so that they match newer cells.
 pub(super) fn complete_factors(result: &mut RunResult) {
     let count = |value: Option<&Value>| usize::try_from(value?.as_u64()?).ok();
     let shards = count(result.workload.cluster.get("shards"));

@@ -1,4 +1,4 @@
-//! Cells as results of the OpenMessaging Benchmark (OMB), for whoever has its charts.
+//! Exports cells in the result format of the OpenMessaging Benchmark (OMB).
 //!
 //! OMB's publish latency begins when the application hands a record to the producer, so it includes
 //! linger and the wait for a free request: it is `acknowledged`. An aggregate that the sample does not
@@ -17,7 +17,8 @@ use super::folder::{WriteError, failed};
 use super::periods::{Period, PeriodLatency, QUANTILES};
 use super::schema::{Cell, Latency, Repeat, RunResult};
 
-/// OMB's percentiles by the end of their keys, with the samples that each needs: ten beyond it.
+/// Each of OMB's percentiles: its key suffix, its quantile, and the sample size that puts ten
+/// beyond it.
 const PERCENTILES: [(&str, f64, u64); 7] = [
     ("50pct", 0.5, 20),
     ("75pct", 0.75, 40),
@@ -118,7 +119,7 @@ fn per_second(repeat: &Repeat, records: u64) -> f64 {
     if repeat.measured_s > 0.0 { records as f64 / repeat.measured_s } else { 0.0 }
 }
 
-/// One distribution, in a unit of so many nanoseconds.
+/// Adds the aggregates of `latency` to `all`, in units of `unit_ns` nanoseconds.
 fn aggregated(
     all: &mut Map<String, Value>,
     name: &str,

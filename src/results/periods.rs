@@ -24,7 +24,7 @@ pub(super) const QUANTILES: [(&str, &str, f64); 7] = [
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Period {
-    /// From 0.
+    /// The repeat's index, from 0.
     pub repeat: usize,
     /// 10, or less at the end of a repeat.
     pub length_s: f64,

@@ -27,13 +27,13 @@ pub struct Readers {
     /// One for each repeat that built its backlog.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drains: Vec<Drain>,
-    /// Over all drains.
+    /// The producers' latency, merged over all drains.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub drain_latency: Option<CatchUpLatency>,
     /// One for each `replace-disk` fault.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rebuilds: Vec<Rebuild>,
-    /// Over all rebuilds.
+    /// The producers' latency, merged over all rebuilds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rebuild_latency: Option<CatchUpLatency>,
 }
@@ -52,7 +52,7 @@ pub struct CatchUpLatency {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Drain {
-    /// From 0.
+    /// The repeat's index, from 0.
     pub repeat: usize,
     /// When it began, since the start of the measured part.
     pub at_s: f64,
@@ -78,9 +78,9 @@ pub struct Drain {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Rebuild {
-    /// From 0.
+    /// The repeat's index, from 0.
     pub repeat: usize,
-    /// Its id.
+    /// The broker's id.
     pub broker: i32,
     /// When its process was started, since the start of the measured part.
     pub at_s: f64,
@@ -92,7 +92,7 @@ pub struct Rebuild {
     pub copied_bytes: Option<u64>,
 }
 
-/// Of one repeat.
+/// What the further readers measured in one repeat.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReadersMeasured {
     /// What each subscription should have received.
@@ -105,7 +105,7 @@ pub(crate) struct ReadersMeasured {
     pub(crate) periods: Vec<PeriodSamples>,
 }
 
-/// Adds readers, periods and their observations to `cell`; `repeats` has one entry for each of its.
+/// Adds readers, periods and their observations to `cell`. `repeats` is parallel to `cell.repeats`.
 pub(crate) fn apply(load: &Load, cell: &mut Cell, repeats: &[ReadersMeasured]) {
     let subscription = |index: usize| {
         let mut all = LatencyHistogram::new();

@@ -23,7 +23,7 @@ use crate::types::{Acks, LogLayout, MonotonicTime};
 #[non_exhaustive]
 #[schemars(rename = "LatencyStall")]
 pub struct Stall {
-    /// From 0.
+    /// The repeat's index, from 0.
     pub repeat: usize,
     /// When its first record was due, since the measured part began.
     pub at_us: u64,

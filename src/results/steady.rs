@@ -21,7 +21,7 @@ pub struct SteadyState {
     /// What every repeat had crossed by its end, of `segment-roll`, `write-back`, `retention`,
     /// `device-cache` and `device-capacity`.
     pub crossed: Vec<String>,
-    /// Why the first repeat that was a burst was one.
+    /// Why the first repeat that was not steady counts as a burst.
     pub reasons: Vec<String>,
     /// One per repeat.
     pub windows: Vec<SteadyWindow>,
@@ -31,7 +31,7 @@ pub struct SteadyState {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct SteadyWindow {
-    /// From 0.
+    /// The repeat's index, from 0.
     pub repeat: usize,
     /// The load before it, including windows that were discarded.
     pub warmup_s: f64,
@@ -41,7 +41,7 @@ pub struct SteadyWindow {
     /// `acks=0` and in results of older releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stall_threshold_ns: Option<u64>,
-    /// All its stalls; absent as `stall_threshold_ns` is.
+    /// The count of all its stalls; absent whenever `stall_threshold_ns` is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stall_count: Option<u64>,
     /// The worst 300 of them, in order of time.
@@ -87,7 +87,7 @@ impl SteadyState {
         }
     }
 
-    /// In one line.
+    /// Describes the verdict in one line.
     pub(crate) fn summary(&self) -> String {
         let detail = match self.reasons.is_empty() {
             true => {

@@ -58,13 +58,13 @@ pub struct Storage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct StorageMark {
-    /// From 0.
+    /// The repeat's index, from 0.
     pub repeat: usize,
     /// Seconds since the measured part began.
     pub second: u64,
     /// `rolls`, `checkpoints` or `deletions`.
     pub kind: String,
-    /// How many.
+    /// The count of events.
     pub count: u64,
 }
 

@@ -1,5 +1,4 @@
-//! Cells that differ in their rate only, as curves: the saturation their rates are shares of, and
-//! the knee.
+//! Groups cells that differ only in rate into curves, each with its saturation rate and knee.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,17 +13,17 @@ use super::schema::Cell;
 /// The cells of one mode, by rate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Sweep {
-    /// The factors they agree in, as a cell's name has them.
+    /// The cells' common name, without the rate.
     pub name: String,
     /// Their positions in the matrix, by rate.
     pub cells: Vec<usize>,
-    /// What their rates are shares of; absent where rates were given as numbers.
+    /// The saturation that their rates are percentages of; absent if the rates are absolute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saturation: Option<Saturation>,
     /// The load beyond which latency grows faster than throughput.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub knee: Option<Knee>,
-    /// Why there is none, if there is none.
+    /// Why the curve has no knee, if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub knee_absent_reason: Option<String>,
 }
@@ -47,15 +46,15 @@ pub struct Probe {
     pub asked_per_s: Option<u64>,
     /// Records acknowledged per second.
     pub achieved_per_s: f64,
-    /// Whether the cluster took it: at most 50 ms and 5 % of the probe behind the schedule at its end,
-    /// followers too, and nothing left over or failed.
+    /// Whether the rate was sustained: no record failed or was left over, and the cluster,
+    /// including its followers, ended at most 50 ms and 5 % of the probe behind schedule.
     pub sustained: bool,
 }
 
 /// Where the curve bends.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Knee {
-    /// The cell.
+    /// The index of the cell at the knee.
     pub cell: usize,
     /// Records per second asked for there.
     pub rate_per_s: u64,
@@ -65,7 +64,7 @@ pub struct Knee {
     pub mean_ns: f64,
 }
 
-/// What two cells of one sweep agree in.
+/// The key that the cells of one sweep share: `cell` without its index and rate.
 pub fn mode(cell: &Planned) -> Planned {
     Planned { index: 0, pacing: Pacing::Max, ..*cell }
 }

@@ -1,5 +1,6 @@
-//! Bytes that flowed between zones while a cell ran, from first topic to last answer: set the purposes
-//! against each other, `replication` against `produce`, rather than against the measured records.
+//! The traffic between zones during a cell. It covers more than the measured part, so compare
+//! purposes with each other, such as `replication` with `produce`, and not with the measured
+//! records.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +14,13 @@ pub use crate::types::Purpose;
 /// add.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Flow {
-    /// `produce`, `replication`, `consume`, `controller`, `other`, each with its answers; `put` and
-    /// `get`: what went to buckets and came from them; `damaged`: slices of that which were refused.
+    /// `produce`, `replication`, `consume`, `controller` or `other`, including responses; `put` and
+    /// `get` for buckets; `damaged` for slices that were read and rejected.
     pub purpose: String,
-    /// Where they were sent; absent where zones are not known.
+    /// The sender's zone; absent if zones are unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_zone: Option<String>,
-    /// Where they arrived.
+    /// The receiver's zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_zone: Option<String>,
     /// Requests or answers, over all repeats.
@@ -47,7 +48,7 @@ pub fn summed(flows: impl IntoIterator<Item = Flow>) -> Vec<Flow> {
     sums.into_values().collect()
 }
 
-/// Of all repeats; empty if it is not known of one.
+/// The sum over all repeats; empty if any repeat's traffic was not counted.
 pub(super) fn traffic(repeats: &[Measured]) -> Vec<Flow> {
     if repeats.iter().any(|repeat| repeat.traffic.is_empty()) {
         return Vec::new();

@@ -5,7 +5,7 @@ use super::schema;
 
 /// Below this share of the asked rate a cell is called overloaded.
 pub(super) const ACHIEVED_SHARE_MIN: f64 = 0.98;
-/// Without the rates, which stand beside it: several cells share the sentence.
+/// The overload warning. It omits the rates, so that several cells can share it.
 pub(super) const OVERLOADED: &str =
     "overloaded, less was achieved than offered: latencies grow with the run's length";
 

@@ -7,7 +7,7 @@ use std::path::Path;
 
 const BYTES_MAX: usize = 256 << 20;
 const VALUES_MAX: usize = 8_000_000;
-/// Objects and arrays.
+/// The most JSON objects and arrays in a result.
 const COLLECTIONS_MAX: usize = 1_000_000;
 const CHUNK_BYTES: u64 = 1 << 20;
 /// Lifts the limits, for a trusted result on a machine with enough memory.

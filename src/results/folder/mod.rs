@@ -1,4 +1,4 @@
-//! `results/<name>/<time>/`: written whole or not at all, never over an older one, and read back
+//! Writes `results/<name>/<time>/` atomically, without overwriting an older result, and loads it
 //! with errors that name the file and the field.
 
 pub(super) mod limits;
@@ -17,18 +17,18 @@ use super::{migration, packed, percentiles};
 /// The file that holds everything. A packed folder has it compressed; see [`packed`].
 pub const RESULT_FILE: &str = "result.json";
 
-/// Runs of one name in one second that still get a folder each.
+/// The most results of one workload that can share a timestamp.
 const FOLDERS_PER_SECOND_MAX: u32 = 100;
 
 /// Why a result could not be written.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {operation} {}", path.display())]
 pub struct WriteError {
-    /// What was tried.
+    /// The operation that failed.
     pub operation: &'static str,
-    /// On what.
+    /// The file or folder that it failed on.
     pub path: PathBuf,
-    /// The system's reason.
+    /// The underlying I/O error.
     #[source]
     pub source: io::Error,
 }
@@ -41,7 +41,7 @@ pub enum LoadError {
     Read {
         /// The file.
         file: PathBuf,
-        /// The system's reason.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
@@ -56,7 +56,7 @@ pub enum LoadError {
     Compressed {
         /// The file.
         file: PathBuf,
-        /// How it was seen.
+        /// The decompressor's error.
         #[source]
         source: io::Error,
     },
@@ -78,7 +78,7 @@ pub enum LoadError {
     SchemaVersion {
         /// The file.
         file: PathBuf,
-        /// As found.
+        /// The version in the file.
         found: Value,
     },
     /// A histogram is damaged.
@@ -141,7 +141,7 @@ pub fn load(path: &Path) -> Result<RunResult, LoadError> {
     parse(&file, bytes)
 }
 
-/// The result that `file` holds, if these are its bytes.
+/// Parses `bytes`, the plain or compressed contents of `file`.
 ///
 /// # Errors
 /// As [`load`].
@@ -229,13 +229,12 @@ fn write_synced(file: &Path, bytes: &[u8]) -> Result<(), WriteError> {
     handle.sync_all().map_err(failed("sync", file))
 }
 
-/// Gives the finished folder its name: the rename replaces the empty folder that claimed it in one
-/// step.
+/// Claims a name with an empty folder, then atomically renames the finished folder over it.
 fn publish(hidden: &Path, parent: &Path, folder_name: &str) -> Result<PathBuf, WriteError> {
     sync_folder(hidden)?;
     let folder = claim(parent, folder_name)?;
     fs::rename(hidden, &folder).map_err(|error| {
-        // Only the empty folder just made; the rename's error is the one to report.
+        // Releases the claimed name. The rename's error is the one to report.
         let _ = fs::remove_dir(&folder);
         failed("rename to", &folder)(error)
     })?;

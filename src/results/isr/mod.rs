@@ -1,5 +1,4 @@
-//! What became of the ISRs and high watermarks of a cell, from the events its brokers told: the
-//! intervals as distributions, stalls weighted by the records they held up, flaps, and the events.
+//! Summarises the ISR changes and high watermark stalls that a cell's brokers reported.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -13,7 +12,8 @@ use super::schema::{self, Latency};
 /// Events kept per cell; the distributions hold all.
 pub const EVENTS_MAX: usize = 2_000;
 
-/// See the module. Of all repeats; all that began before the load had ended, warm-up included.
+/// The ISR changes and high watermark stalls of all repeats, from the warm-up to the end of the
+/// load.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Isr {
     /// Intervals with samples.
@@ -22,14 +22,14 @@ pub struct Isr {
     pub partitions: Vec<Partition>,
     /// Stalls of the high watermark by reason.
     pub stalls: Vec<Stalls>,
-    /// Latencies in and outside of stalls; of cells with faults.
+    /// Latencies during and outside stalls; only in cells with faults.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub around_stalls: Vec<AroundStalls>,
     /// The first 2000 events, by repeat and time.
     pub events: Vec<Event>,
-    /// Events beyond them.
+    /// The count of events omitted from `events`.
     pub left_out_events: u64,
-    /// Events that brokers could not store: then everything here is too low.
+    /// Events that brokers could not store. If there are any, the other counts are too low.
     pub lost_events: u64,
 }
 
@@ -41,7 +41,7 @@ pub struct Interval {
     /// The symbol of the KIP-966 latency decomposition, where it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub symbol: Option<String>,
-    /// From where to where.
+    /// Describes where the interval begins and ends.
     pub meaning: String,
     /// Its samples.
     pub latency: Latency,
@@ -50,15 +50,15 @@ pub struct Interval {
 /// Committed changes of one partition's ISR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Partition {
-    /// Which.
+    /// The partition's index.
     pub partition: i32,
     /// Expansions.
     pub expands: u64,
-    /// Shrinks that its leader proposed; those by fencing are the controller's.
+    /// Shrinks that its leader proposed. Those by the controller's fencing are not counted.
     pub shrinks: u64,
     /// Proposals refused or overtaken.
     pub dropped: u64,
-    /// Times a member was removed again that had joined.
+    /// How often a replica that had joined was removed again.
     pub flaps: u64,
 }
 
@@ -67,7 +67,7 @@ pub struct Partition {
 pub struct Stalls {
     /// `under_min_isr`, `lagging_member`, `new_leader`.
     pub reason: String,
-    /// How many.
+    /// The count of stalls.
     pub count: u64,
     /// Records they held up.
     pub records: u64,
@@ -75,30 +75,29 @@ pub struct Stalls {
     pub held_record_s: f64,
 }
 
-/// One latency of the measured batches, by whether they met a stall of the high watermark (of any
-/// partition, other than a new leader's): whether they were due before its end and got there after
-/// its begin.
+/// One latency, split by whether a batch's wait overlapped a stall of any partition's high
+/// watermark. A new leader's stalls do not count.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct AroundStalls {
     /// `acknowledged` or `committed`.
     pub latency: String,
-    /// Of batches that met a stall.
+    /// The latency of batches that overlapped a stall.
     pub met: Latency,
-    /// Of the others.
+    /// The latency of the other batches.
     pub outside: Latency,
 }
 
 /// One event.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Event {
-    /// In which repeat.
+    /// The repeat's index, from 0.
     pub repeat: usize,
     /// What happened.
     #[serde(flatten)]
     pub event: IsrEvent,
 }
 
-/// Of all repeats of one cell; `None` if nothing was told.
+/// Summarises all repeats of a cell; `None` if the brokers reported no event.
 pub(super) fn isr(repeats: &[Measured]) -> Option<Isr> {
     let count: usize = repeats.iter().map(|repeat| repeat.isr_events.len()).sum();
     if count == 0 {
@@ -118,7 +117,7 @@ pub(super) fn isr(repeats: &[Measured]) -> Option<Isr> {
             let samples = totals.intervals.entry(IsrInterval::ShrinkByFencing).or_default();
             samples.record_ns(passed_ns);
         }
-        // A member's flaps end with its topic, which is of one repeat.
+        // Flaps are counted within each repeat, because each has its own topic.
         totals.merge(IsrTotals::of(&repeat.isr_events));
         let numbered = repeat
             .isr_events
@@ -172,7 +171,7 @@ pub(super) fn isr(repeats: &[Measured]) -> Option<Isr> {
     })
 }
 
-/// Faults that may part a broker from the controller.
+/// Faults that may disconnect a broker from the controller.
 const PARTING: [&str; 9] = [
     "kill",
     "pause",
@@ -185,8 +184,8 @@ const PARTING: [&str; 9] = [
     "cut-heartbeats",
 ];
 
-/// How long after the begin of a fault that still lasted each leader heard of an ISR under min ISR
-/// that it had not proposed: the controller had fenced a member. Of several such faults the latest.
+/// For each fall below min ISR that the leader did not propose, and that fencing thus caused: the
+/// time since the latest active fault began.
 fn fenced(measured_from_ns: u64, faults: &[schema::Event], told: &[IsrEvent]) -> Vec<u64> {
     let instant = |at_us: u64| measured_from_ns + 1_000 * at_us;
     let lasts_at = |event: &&schema::Event, at_ns: u64| {
@@ -205,8 +204,8 @@ fn fenced(measured_from_ns: u64, faults: &[schema::Event], told: &[IsrEvent]) ->
     told.iter().filter_map(passed).collect()
 }
 
-/// Whether `event` is a shrink that the leader of `partition` proposed and that took effect at
-/// `at_ns`: at its proposal where nobody waits for the controller.
+/// Whether `event` is a shrink of `partition` that may have taken effect at `at_ns`. If the leader
+/// does not wait for the controller, that happens as early as its proposal.
 fn proposed(event: &IsrEvent, partition: i32, at_ns: u64) -> bool {
     match event.kind {
         IsrEventKind::Change { change: IsrChange::Shrink, submitted_ns, settled_ns, .. }

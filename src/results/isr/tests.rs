@@ -1,4 +1,4 @@
-//! The interval that begins with a fault.
+//! Tests the time from a fault until a leader learns of the fencing.
 
 use crate::measure::isr::IsrOutcome;
 

@@ -42,9 +42,9 @@ pub struct Measured {
     pub repeat: usize,
     /// `None` if it ran to its end, else why not.
     pub cut_short: Option<String>,
-    /// When the measured part began, on the one clock.
+    /// When the measured part began, on the driver's monotonic clock.
     pub measured_from_ns: Option<u64>,
-    /// Length of the measured part as it turned out, seconds.
+    /// The actual length of the measured part, in seconds.
     pub measured_s: f64,
     /// Records acknowledged per second within it.
     pub achieved_per_s: f64,
@@ -56,8 +56,8 @@ pub struct Measured {
     pub acknowledged: LatencyHistogram,
     /// Intended → committed.
     pub committed: LatencyHistogram,
-    /// Whether the system does not tell of commits, so that a consumer's sight of a record stands
-    /// for its commit.
+    /// Whether a consumer's receipt stands in for the commit, because the system reports no commit
+    /// times.
     pub is_commit_a_consumers: bool,
     /// Intended → consumed.
     pub consumed: LatencyHistogram,
@@ -67,15 +67,15 @@ pub struct Measured {
     pub schedule_lag: LatencyHistogram,
     /// Intended → failed.
     pub failed: LatencyHistogram,
-    /// What the acknowledgement latency was made of.
+    /// The stages of the acknowledgement latency.
     pub stages: StageHistograms,
-    /// When the driver had its last answer or gave up waiting, on the one clock.
+    /// When the driver received its last response or gave up, on its monotonic clock.
     pub ended_ns: Option<u64>,
-    /// When each batch's records were due and got there, where faults were planned.
+    /// When each batch was due and when it completed. Recorded if faults were planned.
     pub spans: Spans,
-    /// What the brokers told of the topic's ISRs until then, in the order of their ends.
+    /// The ISR events that the brokers reported until then, ordered by their ends.
     pub isr_events: Vec<IsrEvent>,
-    /// By the second.
+    /// Throughput and latency for each second.
     pub intervals: Vec<schema::Interval>,
     /// What happened to the cluster meanwhile.
     pub events: Vec<schema::Event>,
@@ -87,13 +87,13 @@ pub struct Measured {
     pub group: Option<Watched>,
     /// Bytes between the cluster's processes; empty if they were not counted.
     pub traffic: Vec<Flow>,
-    /// The ways to brokers on other hosts.
+    /// The network paths to brokers on other hosts.
     pub links: Vec<Link>,
     /// The cluster's processes.
     pub nodes: Vec<schema::Node>,
     /// The device's counters over the repeat.
     pub device: Value,
-    /// Why its syncs are not shown to reach the medium, if they are not.
+    /// The reason, if any, to doubt that syncs reach stable storage.
     pub power_loss_doubt: Option<String>,
     /// Interference seen meanwhile.
     pub contamination: Value,
@@ -189,7 +189,7 @@ pub fn compare_to_page_cache(cells: &mut [schema::Cell]) {
     }
 }
 
-/// One distribution with what its count supports.
+/// Summarises `histogram`, with the percentiles that its sample size supports.
 pub fn latency(histogram: &LatencyHistogram) -> schema::Latency {
     let count = histogram.count();
     let mut supported = BTreeMap::new();
@@ -244,7 +244,7 @@ fn stages(repeats: &[Measured], acks: Acks, links: &[Link]) -> Vec<schema::Stage
         .collect()
 }
 
-/// Around p50 and p99, where the sample supports the percentile.
+/// The stages of the records around p50 and p99, if the sample supports those percentiles.
 fn stage_bands(repeats: &[Measured]) -> Vec<schema::StageBand> {
     let mut all = Composition::new();
     for repeat in repeats {
@@ -397,7 +397,7 @@ fn repeat(measured: &Measured) -> schema::Repeat {
     }
 }
 
-/// Three decimals: beyond them a figure here is noise.
+/// Rounds to three decimals.
 pub(super) fn rounded(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }

@@ -2,8 +2,8 @@
 
 use crate::results::schema;
 
-/// Withdraws the promise of each synced cell with a doubt, its own or that of the whole `run`; gives
-/// what has to be said before anything else.
+/// Withdraws the guarantee of each synced cell that is in doubt, for its own reason or that of the
+/// whole `run`. Returns a warning if there is such a cell.
 pub fn power_loss_doubts(cells: &mut [schema::Cell], run: Option<&str>) -> Option<String> {
     let mut withdrawn = Vec::new();
     for cell in cells.iter_mut().filter(|cell| is_synced(&cell.factors.durability)) {

@@ -8,7 +8,8 @@ use crate::results::storage::Counter;
 use crate::types::cpu_list;
 use crate::types::{Purpose, Replication, SystemKind};
 
-/// Share of replicated bytes that may bypass the store unmarked: less than moves a p99.
+/// A cell is marked if this share of replicated bytes bypasses the store. Derived: it can move a
+/// p99.
 const FALLBACK_MARKED: f64 = 0.01;
 /// From this share on, the median is that of direct replication.
 const FALLBACK_INVALID: f64 = 0.5;
@@ -77,7 +78,7 @@ pub(super) fn durability(context: &Context<'_>) -> Observation {
     context.compared(mode, "by the topic's flush.messages and flush.ms")
 }
 
-/// Over all brokers and repeats.
+/// The sum of `counter` over all brokers and repeats.
 fn count(context: &Context<'_>, counter: Counter) -> Option<u64> {
     context.cell.storage.as_ref()?.count(counter)
 }

@@ -36,7 +36,7 @@ pub(crate) struct Crossings {
     pub(crate) all: u32,
 }
 
-/// Over all brokers, during the repeat.
+/// The use of the object store by all brokers during the repeat.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StoreEvidence {
     pub(crate) failures: u64,
@@ -52,14 +52,14 @@ pub(crate) struct TopicEvidence {
     pub(crate) replicas: usize,
     /// Smallest ISR of a partition.
     pub(crate) in_sync: usize,
-    /// Of the median partition, after the load.
+    /// The zone crossings of the median partition, after the load.
     pub(crate) crossings: Crossings,
 }
 
 /// CPU affinities as the kernel reports them.
 #[derive(Clone, Debug)]
 pub(crate) struct PlacementEvidence {
-    /// By process; all controllers are one entry.
+    /// The CPUs of each process. All controllers share one entry.
     pub(crate) cpus: BTreeMap<String, Vec<usize>>,
     /// Whether two of them may run on one physical core.
     pub(crate) shares_cores: bool,

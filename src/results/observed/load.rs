@@ -136,7 +136,7 @@ fn falls_short(context: &Context<'_>, records: f64, expected: f64, share: f64) -
 pub(super) fn rate(context: &Context<'_>) -> Observation {
     let measured = context.measured;
     let achieved = format!("{:.0}/s", measured.achieved_per_s);
-    // Against what was due: Poisson arrivals only approach the rate asked for.
+    // Compares with the records that were due, because Poisson arrivals only approximate the rate.
     let (records, due) =
         (measured.achieved_per_s * measured.measured_s, measured.counts.due_records);
     let is_paced = context.cell.factors.rate_per_s.is_some();

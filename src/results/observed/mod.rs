@@ -25,9 +25,9 @@ use crate::config::workload::Workload;
 use crate::statistics::biweight::ROUNDS_MIN;
 use crate::types::cold::ColdSort;
 
-/// What a stall of a few milliseconds makes differ in a short repeat, and the share of the repeats
-/// that must differ for a mark. The stall is in the latencies either way. Up to half of the repeats
-/// end behind their rate by chance, whereas under overload nearly all do.
+/// Factors that a brief stall can disturb in a short repeat, each with the share of repeats that
+/// must differ before the cell is marked. Up to half of the repeats miss their rate by chance,
+/// whereas under overload nearly all do.
 const TRANSIENT: [(&str, f64); 5] =
     [("rate", 0.75), ("zone_rtt", 0.5), ("followers", 0.75), ("mode", 0.3), ("driver", 0.3)];
 const SLICE_MAX: Duration = Duration::from_secs(1);
@@ -209,7 +209,7 @@ pub(crate) fn apply(
     }
 }
 
-/// Whether a load is carried of which this share is achieved. Otherwise it is an overload.
+/// Whether achieving this share of the offered rate counts as keeping up.
 pub(crate) fn keeps_up(achieved_share: f64) -> bool {
     achieved_share >= ACHIEVED_SHARE_MIN
 }

@@ -15,7 +15,7 @@ pub(super) struct Injected {
     pub(super) next_ns: Option<u64>,
 }
 
-/// Leaves out those that lasted until `length_ns`, and those with a fault that has no [`name`].
+/// Groups overlapping faults. Omits groups that lasted until `length_ns` or have no [`name`].
 pub(super) fn injected(planned: &[Fault], events: &[Event], length_ns: u64) -> Vec<Injected> {
     let faults = events.iter().filter_map(|event| {
         let until_ns = event.until_us.map_or(u64::MAX, |us| 1_000 * us);
@@ -44,7 +44,8 @@ fn plan_of<'a>(event: &Event, planned: &'a [Fault]) -> Option<&'a Fault> {
     by_role.or(by_id).or(of_kind().next())
 }
 
-/// `None` if a fault takes nothing away, or aims at a leader: those are reported as failovers.
+/// Names an outage. `None` if a fault is no loss of a node or link, or targets a leader or
+/// coordinator.
 fn name(faults: &[&Fault]) -> Option<String> {
     let clause = |alike: &[&Fault]| {
         let (one, several) = match (alike[0].kind, alike[0].target) {

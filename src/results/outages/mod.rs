@@ -18,7 +18,7 @@ use super::schema::Cell;
 use crate::config::workload::Fault;
 use crate::types::Acks;
 
-/// The events of pausing followers.
+/// The event names of outages in which followers are paused.
 pub(crate) const ONE_FOLLOWER: &str = "one follower stops";
 pub(crate) const TWO_FOLLOWERS: &str = "two followers stop";
 
@@ -38,10 +38,10 @@ pub struct Outage {
     /// Whether the clients and the ISR had recovered before the next fault or the end of the load.
     /// If not, the figures are lower bounds.
     pub recovered: bool,
-    /// Until the acknowledgement; absent under `acks=0`.
+    /// The delay of acknowledgements; absent under `acks=0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writes: Option<HoldUp>,
-    /// Until a consumer had the record; absent if none arrived.
+    /// The delay of delivery to a consumer; absent if no record arrived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads: Option<HoldUp>,
     /// Records whose first attempt got an error response.

@@ -10,7 +10,8 @@ use crate::results::measured::Measured;
 use crate::types::Acks;
 use crate::types::cold::ColdSort;
 
-/// So long before a fault, but at most for half of the pause before it, latency counts as usual.
+/// The usual latency is measured for this long before a fault, but for at most half the time since
+/// the previous one.
 const CALM_NS: u64 = 100_000_000;
 
 struct Repeat<'a> {
@@ -20,7 +21,7 @@ struct Repeat<'a> {
     writes: Option<Waits>,
     reads: Option<Waits>,
     refused: &'a [(u64, u64)],
-    /// By their starts.
+    /// The ISR events, sorted by start time.
     events: Vec<&'a IsrEvent>,
 }
 

@@ -9,7 +9,7 @@ const MARGIN_NS: u64 = 10_000_000;
 
 /// For each batch, from the due time of its oldest record until it arrived or was given up.
 pub(super) struct Waits {
-    /// By their starts.
+    /// The waits, sorted by start time.
     all: Vec<Range<u64>>,
     /// The unbroken periods in which late records were waiting, in order.
     periods: Vec<Range<u64>>,

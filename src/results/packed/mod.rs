@@ -14,7 +14,7 @@ use super::folder::{self, LoadError, WriteError, failed};
 use super::percentiles;
 use crate::measure::atomic_file;
 
-/// What the name of a compressed file has behind that of the plain one.
+/// The extension appended to the name of a compressed file.
 pub const EXTENSION: &str = "gz";
 
 /// What every gzip file begins with.
@@ -23,13 +23,13 @@ const MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// Why a result was not packed.
 #[derive(Debug, thiserror::Error)]
 pub enum PackError {
-    /// It is none that can be read.
+    /// The result cannot be loaded.
     #[error(transparent)]
     Load(#[from] LoadError),
     /// The packed file cannot be written, or the plain one not be removed.
     #[error(transparent)]
     Write(#[from] WriteError),
-    /// A packed file of something else stands there.
+    /// A packed file with different contents already exists.
     #[error("{}: is there already and holds another result", packed.display())]
     Taken {
         /// The packed file.
@@ -37,12 +37,12 @@ pub enum PackError {
     },
 }
 
-/// What packing a result came to.
+/// The outcome of packing a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Packed {
     /// The compressed file.
     pub file: PathBuf,
-    /// Bytes of all that was removed.
+    /// The total size of the removed files.
     pub bytes_before: u64,
     /// Bytes of the compressed file.
     pub bytes_after: u64,
@@ -51,7 +51,7 @@ pub struct Packed {
 /// Compresses the result in a folder, or a result's file, in its place; removes the plain file and
 /// the percentile files that can be made from it. `None` if it is packed already.
 ///
-/// At every moment a whole result is there: the plain file goes last.
+/// The plain file is removed last, so an interruption always leaves a complete result.
 ///
 /// # Errors
 /// [`PackError`]
@@ -65,7 +65,7 @@ pub fn pack(path: &Path) -> Result<Option<Packed>, PackError> {
     let packed = with_extension(&file);
     let compressed = compress(&bytes).map_err(failed("compress", &packed))?;
     match fs::read(&packed) {
-        // Left by one that was stopped before the plain file was gone.
+        // An earlier attempt was interrupted before it removed the plain file.
         Ok(there) if there == compressed => {}
         Ok(_) => return Err(PackError::Taken { packed }),
         Err(_) => put(&packed, &compressed)?,
@@ -89,11 +89,11 @@ pub(super) fn is_compressed(file: &Path, bytes: &[u8]) -> bool {
 /// # Errors
 /// It is too large, cut short, or not what was compressed.
 pub(super) fn decompress(bytes: &[u8]) -> io::Result<Vec<u8>> {
-    // Of several members: what is appended to the one there should be is looked at, not skipped.
+    // A multi-member decoder reports trailing bytes instead of ignoring them.
     folder::limits::read_json(MultiGzDecoder::new(bytes))
 }
 
-/// Equal bytes give equal bytes: neither a time nor a name is in the header.
+/// Compresses deterministically: the header has no time or file name.
 fn compress(bytes: &[u8]) -> io::Result<Vec<u8>> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
     encoder.write_all(bytes)?;
@@ -108,7 +108,7 @@ pub(super) fn with_extension(file: &Path) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// Writes a file under another name first: whole, or not at all.
+/// Writes a file atomically and syncs its folder.
 fn put(file: &Path, bytes: &[u8]) -> Result<(), WriteError> {
     atomic_file::replace(file, bytes).map_err(failed("create", file))?;
     folder::sync_folder(file.parent().filter(|parent| *parent != "").unwrap_or(Path::new(".")))

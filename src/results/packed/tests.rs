@@ -106,7 +106,7 @@ fn files_below(folder: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
-/// Rounds of experiments would bury the history otherwise.
+/// Uncompressed results would bloat the repository.
 #[test]
 fn what_is_committed_is_packed_and_can_be_read() {
     let mut files = Vec::new();

@@ -13,8 +13,8 @@ pub struct GroupCell {
     /// The longest pause of each partition in each event, by event and by what became of the
     /// partition.
     pub pauses: Vec<Pauses>,
-    /// The least that the pause of a transferred partition can be, from parts measured in the same
-    /// cell; `ratio` is the median such pause over it. Absent where a part was not measured.
+    /// A lower bound of a transferred partition's pause, from parts measured in the same cell.
+    /// `ratio` is the median pause divided by it. Absent if a part was not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub floor: Option<Floor>,
     /// How long the coordinator took to answer, by request.
@@ -24,10 +24,9 @@ pub struct GroupCell {
 /// Pauses of one class of partitions.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Pauses {
-    /// The event's kind; `quiet` for the same measure in times of the same length in which nothing
-    /// happened.
+    /// The event's kind, or `quiet` for equally long reference periods without an event.
     pub event: String,
-    /// `untouched`, `returned`, `transferred`, `lost`; `all` of `quiet`.
+    /// `untouched`, `returned`, `transferred` or `lost`; `all` if the event is `quiet`.
     pub class: String,
     /// A sample is a partition in one event.
     pub latency: Latency,
@@ -36,13 +35,13 @@ pub struct Pauses {
 /// One repeat of a group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GroupRepeat {
-    /// In order of time.
+    /// The cost of each event, in order of time.
     pub events: Vec<EventCost>,
     /// The longest pause of each partition in each event.
     pub pauses: Latency,
-    /// By partition.
+    /// The timelines, indexed by partition.
     pub partitions: Vec<PartitionTimeline>,
-    /// One sentence for each promise to readers that was broken; empty is sound.
+    /// One sentence for each violated guarantee to consumers.
     pub violations: Vec<String>,
     /// Records processed more than once.
     pub duplicate_records: u64,
@@ -51,8 +50,8 @@ pub struct GroupRepeat {
     pub double_processed_records: u64,
     /// Records below the last committed offset that nobody processed.
     pub skipped_records: u64,
-    /// Partitions whose committed offset went back behind an acknowledged one; absent if no
-    /// coordinator told.
+    /// Partitions whose committed offset fell below an acknowledged one; absent if no coordinator
+    /// reported offsets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_offset_partitions: Option<u64>,
     /// Partitions that a member owned and an assignment did not name.
@@ -66,53 +65,54 @@ pub struct GroupRepeat {
 /// What one event cost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EventCost {
-    /// As workloads write it; with its target where that is a role.
+    /// The event's kind as in the workload, with its target if that is a role.
     pub kind: String,
     /// When it came, since the measured part of the repeat began.
     pub at_us: u64,
     /// Until when its effects were looked for: a second after the group's last change.
     pub until_us: u64,
-    /// Generations that were put into force.
+    /// The count of generations that took effect.
     pub rounds: u64,
-    /// Members that put the last of them into force: all there are once the group has settled.
+    /// Members that applied the last generation. Once the group has settled, these are all its
+    /// members.
     #[serde(default)]
     pub members: u64,
     /// Partitions that went from a member that stayed to another.
     pub transfers: u64,
     /// Partitions that members were told to stop.
     pub revocations: u64,
-    /// While every partition was in a pause above 10 ms.
+    /// The time during which every partition was in a pause above 10 ms.
     pub stopped_world_us: u64,
     /// Sum over the partitions of their pauses above 10 ms.
     pub lost_partition_us: u64,
-    /// Sum over the members that were away of that time and the partitions they had: no policy can
-    /// lose less that waits for them.
+    /// Each absent member's time away multiplied by its partitions, summed. A policy that waits for
+    /// absent members loses at least this.
     pub away_partition_us: u64,
     /// Bytes of JoinGroup and SyncGroup, or of heartbeats that name partitions, both ways, all members.
     pub round_bytes: u64,
-    /// Of them subscriptions and assignments.
+    /// The part of `round_bytes` that is subscriptions and assignments.
     pub embedded_bytes: u64,
-    /// What each partition felt, by index.
+    /// The effect on each partition, indexed by partition.
     pub felt: Vec<FeltPause>,
 }
 
-/// What one partition felt of one event.
+/// The effect of one event on one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FeltPause {
     /// `untouched`, `returned`, `transferred` or `lost`.
     pub class: String,
-    /// Its longest time in which something could be read and nothing was.
+    /// The longest time during which records were available but none was read.
     pub pause_us: u64,
     /// The same in the quiet time before the event.
     pub quiet_us: u64,
-    /// Without an owner.
+    /// The time for which the partition had no owner.
     pub unowned_us: u64,
 }
 
 /// Who had a partition, and how it was read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PartitionTimeline {
-    /// In order of time.
+    /// The partition's owners, in order of time.
     pub owners: Vec<Owner>,
     /// Pauses above 10 ms: from and until, since the measured part began.
     pub pauses_us: Vec<(u64, u64)>,
@@ -124,10 +124,10 @@ pub struct PartitionTimeline {
 /// One member's time with a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Owner {
-    /// Its number; a member that comes back keeps it.
+    /// The member's number, which it keeps when it rejoins.
     pub member: u32,
-    /// Since the measured part began.
+    /// When the ownership began, since the start of the measured part.
     pub from_us: u64,
-    /// Since the measured part began.
+    /// When the ownership ended, since the start of the measured part.
     pub until_us: u64,
 }

@@ -1,4 +1,4 @@
-//! Distributions, and what they are made of.
+//! Latency distributions and their stages.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +10,11 @@ use crate::measure::histogram::Percentile;
 /// The latencies of a cell, each from a record's own intended send time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CellLatency {
-    /// To the acknowledgement.
+    /// The latency until the acknowledgement.
     pub acknowledged: Latency,
-    /// To the high watermark having passed the record.
+    /// The latency until the high watermark passed the record.
     pub committed: Latency,
-    /// To a consumer having received it.
+    /// The latency until a consumer received the record.
     pub consumed: Latency,
     /// From the actual send to the acknowledgement: beside `acknowledged` it shows the driver's own
     /// delay. Not a latency a user sees.
@@ -30,8 +30,8 @@ pub struct CellLatency {
 pub struct Latency {
     /// Samples.
     pub count: u64,
-    /// Independent events the samples come from, where that is another number: the records of one
-    /// batch get there together. How deep percentiles go depends on it.
+    /// The count of independent events, if it differs from `count`: the records of a batch complete
+    /// together. It determines which percentiles are reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub event_count: Option<u64>,
     /// Samples above the histogram's range; they still move `max_ns` and `mean_ns`.
@@ -53,7 +53,7 @@ pub struct Latency {
     /// By name (`p50`, `p99.9`), only those the number of independent events supports.
     #[serde(default)]
     pub percentiles_ns: BTreeMap<String, u64>,
-    /// The others, each with what it would need.
+    /// The unsupported percentiles, each with the sample size that it needs.
     #[serde(default)]
     pub percentiles_absent: BTreeMap<String, String>,
     /// HdrHistogram V2, compressed, base64, nanoseconds; absent without samples.
@@ -67,8 +67,8 @@ impl Latency {
         self.event_count.unwrap_or(self.count)
     }
 
-    /// How many independent events percentile `name` would need; `None` if it is there. The
-    /// sentence beside the name is for people: every version of the schema has asked for as many.
+    /// The count of independent events that percentile `name` needs, if it is absent. That count is
+    /// the same in every schema version, so the stored text is not parsed.
     pub fn events_needed(&self, name: &str) -> Option<u64> {
         let percentile = Percentile::named(name)?;
         self.percentiles_absent.contains_key(name).then_some(percentile.samples_min)
@@ -84,8 +84,8 @@ pub struct Stage {
     pub meaning: String,
     /// Whether it adds to the latency; a leader's own sync under `acks=all` runs beside the path.
     pub on_path: bool,
-    /// The most that each sample can be off, because its two instants are of different hosts' clocks;
-    /// absent where one clock measured both.
+    /// The largest error of a sample whose timestamps come from different hosts; absent if one
+    /// clock took both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uncertainty_ns: Option<u64>,
     /// Its distribution.
@@ -97,9 +97,9 @@ pub struct Stage {
 pub struct StageBand {
     /// `p50` or `p99`.
     pub percentile: String,
-    /// Least latency of the batches.
+    /// The band's lowest latency.
     pub from_ns: u64,
-    /// First latency above them.
+    /// The band's exclusive upper bound.
     pub to_ns: u64,
     /// Batches.
     pub count: u64,
@@ -118,16 +118,16 @@ pub struct Reconciliation {
     pub acknowledged_p50_ns: Option<u64>,
     /// Largest difference called agreement, as a share of the latency's p50.
     pub tolerance: f64,
-    /// Whether `stage_sum_p50_ns` and `acknowledged_p50_ns` agree; absent where one is.
+    /// Whether `stage_sum_p50_ns` and `acknowledged_p50_ns` agree; absent if either is absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agrees: Option<bool>,
     /// Sum of the p50s of the stages on the path. Medians of parts need not add up to the median of
     /// the whole: this tells a reader of `stages` how far they do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stage_p50_sum_ns: Option<u64>,
-    /// Batches whose instants were out of order.
+    /// Batches whose timestamps were out of order.
     pub anomaly_count: u64,
-    /// Batches without comparable instants.
+    /// Batches without comparable timestamps.
     pub untraced_count: u64,
 }
 

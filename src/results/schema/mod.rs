@@ -48,7 +48,7 @@ pub const INTERRUPTED: &str = "interrupted";
 pub struct RunResult {
     /// [`SCHEMA_VERSION`].
     pub schema_version: u32,
-    /// What made it.
+    /// The program that wrote the result.
     pub tool: Tool,
     /// A random UUID.
     pub run_id: String,
@@ -58,7 +58,7 @@ pub struct RunResult {
     pub wall_time_s: f64,
     /// Whether all cells were measured, and the run was not told to stop before its end.
     pub status: Status,
-    /// Why not, if not.
+    /// Why the run is partial, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status_reason: Option<String>,
     /// Host, kernel, device, limits, as `ackmark probe --json` prints them.
@@ -69,12 +69,12 @@ pub struct RunResult {
     pub floors: Vec<Value>,
     /// What was asked for, every default spelled out.
     pub workload: Workload,
-    /// In matrix order.
+    /// The cells, in matrix order.
     pub cells: Vec<Cell>,
     /// Cells that differ in their rate only, as curves.
     #[serde(default)]
     pub sweeps: Vec<Sweep>,
-    /// What a reader must know before believing a figure.
+    /// Caveats that apply to the run's figures.
     #[serde(default)]
     pub warnings: Vec<String>,
 }
@@ -105,20 +105,20 @@ fn unknown() -> String {
     "unknown".to_owned()
 }
 
-/// How far a run or a cell came.
+/// Whether a run, cell or repeat finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
-    /// As planned.
+    /// It ran as planned.
     Complete,
     /// Interrupted, failed or invalid; what was measured until then is kept.
     Partial,
 }
 
-/// The workload as meant.
+/// The workload, with all defaults filled in.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Workload {
-    /// Names the folder.
+    /// The workload's name, which is also that of its results folder.
     pub name: String,
     /// The cluster, by the workload file's keys.
     pub cluster: BTreeMap<String, Value>,
@@ -140,7 +140,7 @@ pub struct Workload {
     /// The topic of groups and offsets, where there is a group.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub offsets_topic: BTreeMap<String, Value>,
-    /// What befell the group's members, by the workload file's keys.
+    /// The events injected into the group, by the workload file's keys.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub group_event: Vec<BTreeMap<String, Value>>,
 }
@@ -156,24 +156,24 @@ pub struct Cell {
     pub factors: Factors,
     /// What an acknowledgement promises here, in words.
     pub guarantee: String,
-    /// Why it is not shown that its syncs reach the medium; absent if that is shown, or the mode
-    /// promises nothing of the kind.
+    /// The reason to doubt that syncs reach stable storage; absent if there is none or the mode
+    /// does not sync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub power_loss_doubt: Option<String>,
     /// Whether all repeats ran to their end.
     pub status: Status,
-    /// Why not, if not.
+    /// Why the cell is partial, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status_reason: Option<String>,
     /// Records of the measured part, all repeats.
     pub counts: Counts,
     /// Failed attempts by Kafka error name, or `DISCONNECTED`, `NO_ANSWER`, `MALFORMED_ANSWER`.
     pub errors: BTreeMap<String, ErrorCount>,
-    /// Asked and achieved.
+    /// The offered and the achieved rate.
     pub rate: Rate,
-    /// What a sample of the latencies is.
+    /// Whether a latency sample is a record or a batch.
     pub samples: Samples,
-    /// From the intended send time.
+    /// The latencies, measured from the intended send time.
     pub latency: CellLatency,
     /// Where the time of acknowledged records went, in path order.
     pub stages: Vec<Stage>,
@@ -186,14 +186,14 @@ pub struct Cell {
     /// p50 over the p50 of the same cell under `page-cache`; absent where there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged_p50_to_page_cache: Option<f64>,
-    /// The least this machine allows; absent where its parts were not measured.
+    /// A lower bound of the latency on this machine; absent if its parts were not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub floor: Option<Floor>,
-    /// What became of the ISRs; absent where the brokers told nothing, as on a cluster started
-    /// elsewhere.
+    /// ISR changes and high watermark stalls; absent if the brokers reported none, as on an
+    /// external cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub isr: Option<Isr>,
-    /// What losses of the leader cost, over all of them; absent where none was lost.
+    /// The phases of all failovers; absent if no leader was lost.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failover: Vec<FailoverInterval>,
     /// What rebalances cost the readers; absent without a consumer group.
@@ -203,13 +203,13 @@ pub struct Cell {
     /// products' brokers, and where a broker was restarted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub traffic: Vec<Flow>,
-    /// The ways from the driver to brokers on other hosts; absent where there are none, or they do not
-    /// tell their clocks.
+    /// The network paths to brokers on other hosts; absent if there are none or they do not report
+    /// their clocks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<Link>,
     /// Each repeat by itself, in running order.
     pub repeats: Vec<Repeat>,
-    /// What a reader must know before believing this cell.
+    /// Caveats that apply to this cell's figures.
     #[serde(default)]
     pub warnings: Vec<String>,
     /// What the brokers' logs did; absent where they do not report it. Releases without this key
@@ -237,20 +237,20 @@ pub struct Cell {
 }
 
 impl Cell {
-    /// Whether nothing was made to go wrong.
+    /// Whether no repeat recorded a fault or other event.
     pub fn is_steady(&self) -> bool {
         self.repeats.iter().all(|repeat| repeat.events.is_empty())
     }
 }
 
-/// What a sample of a cell's latencies is.
+/// Whether a latency sample is a record or a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Samples {
-    /// A record, by its own intended send time.
+    /// Each record is a sample, timed from its own intended send time.
     Records,
-    /// A batch, by its oldest record's, as version 1 counted: a stall that holds many records back
-    /// counts as the few batches they leave in. Not to be set against records.
+    /// Each batch is a sample, timed from its oldest record, as in schema version 1. This
+    /// understates stalls, so it is not comparable with samples of records.
     Batches,
 }
 
@@ -258,7 +258,7 @@ pub enum Samples {
 /// `due = sent + unsent`; unless `acks=0`, `sent = acknowledged + failed + unanswered`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Counts {
-    /// Due by the schedule (open loop), or sent (else).
+    /// Records that were scheduled in an open loop, or sent in any other mode.
     pub due_records: u64,
     /// Sent at least once.
     pub sent_records: u64,
@@ -266,7 +266,7 @@ pub struct Counts {
     pub sent_batches: u64,
     /// Bytes of those batches as encoded.
     pub sent_batch_bytes: u64,
-    /// Acknowledged.
+    /// Records that were acknowledged.
     pub acknowledged_records: u64,
     /// Batches acknowledged: the independent events behind the latencies.
     pub acknowledged_batches: u64,
@@ -274,7 +274,7 @@ pub struct Counts {
     pub acknowledged_value_bytes: u64,
     /// Given up after an error.
     pub failed_records: u64,
-    /// Sent, not answered when the drain ended: their latency is longer than any sample tells.
+    /// Records still without a response when the drain ended. The latencies omit them.
     pub unanswered_records: u64,
     /// Due, never sent: the load was more than the cluster took.
     pub unsent_records: u64,
@@ -293,7 +293,7 @@ pub struct ErrorCount {
     pub records: u64,
 }
 
-/// Asked and achieved.
+/// The offered and the achieved rate.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Rate {
     /// Records per second; absent unless the loop is open.

@@ -11,17 +11,17 @@ use super::{Counts, ErrorCount, GroupRepeat, Latency, Status};
 /// One repeat of a cell.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Repeat {
-    /// From 0.
+    /// The repeat's index, from 0.
     pub repeat: usize,
     /// Whether it ran to its end.
     pub status: Status,
-    /// Why not, if not.
+    /// Why the repeat is partial, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status_reason: Option<String>,
     /// When the measured part began, on the clock of the ISR events.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measured_from_ns: Option<u64>,
-    /// Length of the measured part as it turned out.
+    /// The actual length of the measured part.
     pub measured_s: f64,
     /// Records acknowledged (`acks=0`: delivered) per second within it.
     pub achieved_per_s: f64,
@@ -29,13 +29,13 @@ pub struct Repeat {
     pub counts: Counts,
     /// Failed attempts by Kafka error name, or `DISCONNECTED`, `NO_ANSWER`, `MALFORMED_ANSWER`.
     pub errors: BTreeMap<String, ErrorCount>,
-    /// To the acknowledgement.
+    /// The latency until the acknowledgement.
     pub acknowledged: Latency,
-    /// To the high watermark having passed the record.
+    /// The latency until the high watermark passed the record.
     pub committed: Latency,
-    /// To a consumer having received it.
+    /// The latency until a consumer received the record.
     pub consumed: Latency,
-    /// By the second, for the steady state.
+    /// Throughput and latency for each second.
     pub intervals: Vec<Interval>,
     /// What happened to the cluster meanwhile, in order of `at_us`; faults and what they did.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -75,7 +75,7 @@ pub struct Interval {
     pub max_ns: Option<u64>,
 }
 
-/// Something that was done to the cluster, or befell it, at a known time of a repeat.
+/// A fault or other event in the cluster during a repeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Event {
     /// When it began, since the measured part of the repeat began.
@@ -84,7 +84,7 @@ pub struct Event {
     pub kind: String,
     /// In words for a reader: `broker-2 (leader) paused (SIGSTOP)`.
     pub what: String,
-    /// When it was over, on the same clock; absent for an instant and for what did not end.
+    /// When it ended, on the same clock; absent if it was instantaneous or did not end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_us: Option<u64>,
     /// When the broker it took away was unfenced again, on the same clock: it had recovered its logs and
@@ -103,7 +103,7 @@ pub struct Failover {
     /// Id of the next leader; absent if there was none before the next loss or the end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_broker: Option<i32>,
-    /// Where that one stood when it was elected: `isr`, `elr`, or `unclean` for neither.
+    /// The set that the next leader was elected from: `isr`, `elr`, or `unclean` for neither.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor: Option<String>,
     /// Lengths of the intervals whose ends were seen, by their names in `failover` of the cell.
@@ -116,7 +116,7 @@ pub struct FailoverInterval {
     /// `detection`, `election`, `propagation`, `client`, `answer`, which add up to `acknowledged`;
     /// `leader_elected`, `high_watermark_moved`, `all_elected`.
     pub name: String,
-    /// From when to when.
+    /// Describes where the interval begins and ends.
     pub meaning: String,
     /// Its distribution.
     pub latency: Latency,
@@ -129,13 +129,13 @@ pub struct Check {
     /// What the mode promises under these faults, beyond what every mode does: `acknowledged` records
     /// are kept, what consumers saw stays (`visible`), and acknowledged records keep their `order`.
     pub promised: Vec<String>,
-    /// One sentence for each promise that was broken, with partition and offsets; empty is sound.
+    /// One sentence for each violated guarantee, with partition and offsets.
     pub violations: Vec<String>,
-    /// Acknowledged.
+    /// Records that were acknowledged.
     pub acknowledged: u64,
     /// Acknowledged and not in the log.
     pub lost: u64,
-    /// Acknowledged and in the log, but elsewhere than told.
+    /// Records found at another offset than the acknowledged one.
     pub moved: u64,
     /// More than once in the log, sent once.
     pub duplicated: u64,
@@ -143,17 +143,17 @@ pub struct Check {
     pub duplicated_by_retries: u64,
     /// Acknowledged, sent once, and behind a record that was sent later.
     pub reordered: u64,
-    /// Behind a record that was sent later, sent again or not acknowledged.
+    /// Retried or unacknowledged records that follow a record sent later.
     pub reordered_by_retries: u64,
     /// Seen by a consumer at an offset that holds another record now, or none.
     pub visible_lost: u64,
-    /// Times a broker told a lower high watermark than before.
+    /// How often a broker reported a lower high watermark than before.
     pub high_watermark_steps_back: u64,
-    /// Times a new leader told a lower high watermark than the one before it.
+    /// How often a new leader reported a lower high watermark than an earlier leader.
     pub high_watermark_lower_at_next_leader: u64,
     /// In a log and never sent.
     pub phantom: u64,
-    /// In a log and not as sent.
+    /// Records whose stored bytes differ from those sent.
     pub damaged: u64,
     /// Partitions whose replicas differ below the high watermark.
     pub divergent_partitions: u64,
