@@ -177,7 +177,12 @@ pub fn high_watermark(leader: SocketAddr, topic: &str) -> Offset {
 
 /// The values that a consumer gets; `None` if not now.
 pub fn committed_values(leader: SocketAddr, topic: &str) -> Option<Vec<String>> {
-    let answer = fetch(leader, topic, PartitionId(0), Offset::ZERO)?;
+    committed_values_from(leader, topic, Offset::ZERO)
+}
+
+/// The values of one fetch response, which may end before the high watermark.
+pub fn committed_values_from(leader: SocketAddr, topic: &str, from: Offset) -> Option<Vec<String>> {
+    let answer = fetch(leader, topic, PartitionId(0), from)?;
     let text = |value: &[u8]| String::from_utf8(value.to_vec()).unwrap();
     Some(values(&answer.records).iter().map(|value| text(value)).collect())
 }

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use ackmark::storage::StoredBatches;
-use ackmark::types::{Acks, DurabilityMode};
+use ackmark::types::{Acks, DurabilityMode, Offset};
 
-use crate::client::{committed_values, produce, try_command_json, wait_for};
+use crate::client::{committed_values, committed_values_from, produce, try_command_json, wait_for};
 use crate::cluster::{Cluster, Shape, wait};
 
 const COPY: &str = "metadata-copy";
@@ -23,15 +23,19 @@ fn append(cluster: &Cluster, topic: &str, value: &str) {
     });
 }
 
-/// Reads the topic, in which a retry may have repeated a record, and appends to it.
+/// Appends a record, and reads the whole topic. A retry may have repeated a record.
 fn assert_serves(cluster: &Cluster, topic: &str, expected: &[&str]) {
-    wait(&format!("{expected:?} in {topic}"), || {
-        let values = (1..=2).find_map(|id| committed_values(cluster.address(id), topic));
-        let mut values = values.unwrap_or_default();
-        values.dedup();
-        values == expected
-    });
     append(cluster, topic, "last");
+    let mut values: Vec<String> = Vec::new();
+    wait("the last record", || {
+        let from = Offset(values.len() as i64);
+        let fetched =
+            (1..=2).find_map(|id| committed_values_from(cluster.address(id), topic, from));
+        values.extend(fetched.unwrap_or_default());
+        values.last().is_some_and(|value| value == "last")
+    });
+    values.dedup();
+    assert_eq!(values, [expected, &["last"]].concat());
 }
 
 /// Stops the controllers, passes each one's data directory to `change`, and starts them.
