@@ -69,7 +69,8 @@ impl Figure {
 
     /// Explains the marks of doubt that any of `figures` has.
     pub(super) fn legend(figures: &[Figure]) -> impl Iterator<Item = &'static str> {
-        let meanings = ["~ decided by few stalls", "? very noisy", "+ or more"];
+        // A no-break space keeps each mark on the line of its meaning.
+        let meanings = ["~\u{a0}decided by few stalls", "?\u{a0}very noisy", "+\u{a0}or more"];
         meanings
             .into_iter()
             .filter(|meaning| figures.iter().any(|figure| figure.text().contains(&meaning[..1])))

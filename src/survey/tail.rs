@@ -46,11 +46,16 @@ impl<'a> Tail<'a> {
 
     /// The total is counted; its split into stalls is estimated from the percentiles of each second.
     pub(super) fn late(&self, limit_ms: f64) -> Late {
+        self.late_in_stalls(limit_ms, limit_ms)
+    }
+
+    /// A second whose median exceeds `backlog_ms` forms one stall with its neighbours.
+    fn late_in_stalls(&self, limit_ms: f64, backlog_ms: f64) -> Late {
         let limit_ns = limit_ms * 1e6;
         let (mut stalls, mut is_backlogged) = (Vec::new(), false);
         for second in self.seconds {
             let late = second.records as f64 * late_share(second, limit_ns);
-            let is_mostly_late = second.p50_ns.is_some_and(|ns| ns as f64 > limit_ns);
+            let is_mostly_late = second.p50_ns.is_some_and(|ns| ns as f64 > backlog_ms * 1e6);
             match stalls.last_mut().filter(|_| is_backlogged || is_mostly_late) {
                 Some(stall) => *stall += late,
                 None => stalls.push(late),
@@ -88,7 +93,8 @@ impl<'a> Tail<'a> {
     /// had come twice.
     pub(super) fn is_decided_by_few_stalls(&self, quantile: f64) -> bool {
         let Some(ms) = self.records.quantile_ms(quantile) else { return false };
-        let [lower, higher] = [ms / DECIDING_FACTOR, ms * DECIDING_FACTOR].map(|ms| self.late(ms));
+        let [lower, higher] = [ms / DECIDING_FACTOR, ms * DECIDING_FACTOR]
+            .map(|limit_ms| self.late_in_stalls(limit_ms, ms));
         let is_usual = self.records.quantile_ms(0.5).is_some_and(|p50| p50 > ms / DECIDING_FACTOR);
         let without = lower.stalls.iter().skip(2).sum::<f64>();
         let with = higher.share() + higher.stalls.first().unwrap_or(&0.0);
