@@ -11,7 +11,7 @@ use crate::survey::plan::{Host, Plan, Sizes};
 use crate::survey::settings;
 
 /// The speed is probed until most probes are within this factor of the fastest.
-const AGREEMENT: f64 = 2.0;
+pub(super) const AGREEMENT: f64 = 2.0;
 /// A need is found to be beyond the drive only after so many.
 const FIRST_PROBES_MAX: usize = 5;
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use super::disks::{Disks, PROBE_LENGTH};
+use super::machines::AGREEMENT;
 use super::{Request, SurveyError, cost};
 use crate::config::cells::Cell;
 use crate::config::workload::Workload;
@@ -351,13 +352,18 @@ impl<'a> Steps<'a> {
 
     /// Measures what the disks alone do in each mode, for one round of the throughput workloads.
     fn probe_modes(&mut self) -> Result<(), SurveyError> {
+        let has_room = self.bytes_left() > 2.0 * self.guess(Step::Throughput).bytes;
         let Record { drive, disk_bytes_per_s, plan, .. } = &mut self.record;
         // The first round has the probe that sized the plan.
         if self.sessions.contains_key(&Part::PeakCached) {
             disk_bytes_per_s.extend(drive.probes.last().map(|probe| probe.bytes_per_s));
         }
         for &mode in self.site.modes.iter().filter(|mode| mode.is_synced()) {
-            let rate = self.disks.probe_synced(mode, plan.partitions())?;
+            let mut rate = self.disks.probe_synced(mode, plan.partitions())?;
+            // One pause of the drive can take up a whole probe, which the brokers would then beat.
+            if has_room && rate < drive.fastest_bytes_per_s() / AGREEMENT {
+                rate = rate.max(self.disks.probe_synced(mode, plan.partitions())?);
+            }
             drive.synced_bytes_per_s.entry(mode.name().to_owned()).or_default().push(rate);
         }
         Ok(())

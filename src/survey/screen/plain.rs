@@ -138,8 +138,10 @@ fn legend(findings: &Findings, tail_load: Load, shown: &[Figure]) -> String {
         .filter(|row| Load::MAIN.contains(&row.load) && row.writer != Writer::Bare);
     let medians = rows.clone().filter_map(|row| row.p50);
     let errors = medians.clone().filter_map(|p50| Some(p50.estimate.range?.1 / p50.value() - 1.0));
-    let error =
-        median(errors).map(|error| format!("p50s typically repeat within {:.0} %", 100.0 * error));
+    // Beyond 100 %, the marks on the figures say it better.
+    let error = median(errors)
+        .filter(|error| *error < 1.0)
+        .map(|error| format!("p50s typically repeat within {:.0} %", 100.0 * error));
     let mut tails = rows.filter(|row| row.load == tail_load).map(|row| &row.tail);
     let tails = match tails.find(|tail| tail.run_s.is_some() || tail.p90.is_some()) {
         Some(tail) => tail.run_s.map(|seconds| format!("tails from {seconds:.0} s")),
