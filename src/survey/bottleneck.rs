@@ -1,5 +1,6 @@
 //! Why the needed load fell short, and what to change against that.
 
+use super::need::RECORDS_PER_S_MIN;
 use super::settings;
 use super::slices::Slice;
 use super::stored::{Record, Survey};
@@ -122,7 +123,7 @@ impl Bottleneck {
         p99_ms: Option<f64>,
     ) -> String {
         let limit = p99_ms.map(|ms| MARGIN * ms).filter(|ms| *ms <= LIMIT_MS_MAX);
-        let lower_need = || need_flag(carried_bytes_per_s);
+        let lower_need = || lower_need(record, carried_bytes_per_s);
         let higher_limit = || limit.map_or_else(lower_need, |ms| format!("--p99 {}ms", number(ms)));
         let (wait, flag) = match self {
             Bottleneck::Bandwidth => return more_bandwidth(record, carried_bytes_per_s),
@@ -160,9 +161,17 @@ impl Bottleneck {
 /// The advice for a drive that carries only `carried_bytes_per_s` for each replica.
 pub(super) fn more_bandwidth(record: &Record, carried_bytes_per_s: f64) -> String {
     let remedy = if record.copies() > 1 { "a drive for each broker" } else { "a faster drive" };
-    format!("{remedy}, or {}", need_flag(carried_bytes_per_s))
+    format!("{remedy}, or {}", lower_need(record, carried_bytes_per_s))
 }
 
-fn need_flag(carried_bytes_per_s: f64) -> String {
-    format!("--need {}MB/s", number(carried_bytes_per_s / MARGIN / 1e6))
+fn lower_need(record: &Record, carried_bytes_per_s: f64) -> String {
+    let bytes_per_s = carried_bytes_per_s / MARGIN;
+    let records_per_s = bytes_per_s / f64::from(record.record_bytes());
+    if records_per_s < RECORDS_PER_S_MIN {
+        "a look at the brokers' logs, since almost nothing was acknowledged".to_owned()
+    } else if bytes_per_s < 1e5 {
+        format!("--need {records_per_s:.0}/s")
+    } else {
+        format!("--need {}MB/s", number(bytes_per_s / 1e6))
+    }
 }

@@ -15,6 +15,7 @@ use crate::config::units::show_size;
 use crate::report::document::{self, Block};
 
 const UNEQUAL_LOADS: &str = "unequal loads";
+const ONE_SYNC: &str = "one sync";
 const LEGEND: &str = "A change is marked if each figure lies outside the other's range. \
     ~: decided by few stalls; ?: very noisy; +: or more.";
 
@@ -39,6 +40,12 @@ struct Condition {
     new: Option<String>,
 }
 
+impl Condition {
+    fn has_value(&self) -> bool {
+        self.base.is_some() || self.new.is_some()
+    }
+}
+
 /// The figures of one table that both surveys have.
 #[derive(Debug, Serialize)]
 struct Figures {
@@ -53,7 +60,7 @@ struct Pair {
     column: Column,
     base: Entry,
     new: Entry,
-    /// New over base; null for text.
+    /// New over base; null for text, and where lower bounds leave open which is higher.
     ratio: Option<f64>,
     differs: bool,
     /// Why the two figures are not of the same thing; then they never count as different.
@@ -137,7 +144,7 @@ fn conditions(sides: [(&Survey, &Summary); 2]) -> Vec<Condition> {
             ("drive", Some(drive::heading(survey))),
             ("unsynced", speed(record.disk_speed())),
             ("with fsync", speed(drive::synced_speed(record))),
-            ("one sync", record.drive.sync_ms().map(|ms| number(ms) + " ms")),
+            (ONE_SYNC, record.drive.sync_ms().map(|ms| number(ms) + " ms")),
             (
                 "syncs of all replicas",
                 record.drive.syncs_per_s.map(|rate| number(1e3 / rate) + " ms"),
@@ -151,7 +158,10 @@ fn conditions(sides: [(&Survey, &Summary); 2]) -> Vec<Condition> {
     });
     let both =
         base.into_iter().zip(new).map(|((name, base), (_, new))| Condition { name, base, new });
-    both.filter(|condition| condition.base.is_some() || condition.new.is_some()).collect()
+    // Scripts find this entry wherever syncs were probed, although older surveys have no value for it.
+    let has_syncs = sides.iter().any(|(survey, _)| survey.record.drive.syncs_per_s.is_some());
+    both.filter(|condition| condition.has_value() || (has_syncs && condition.name == ONE_SYNC))
+        .collect()
 }
 
 /// The rate of `part` in each survey, and whether the loads are otherwise equal.
@@ -200,7 +210,13 @@ impl Pair {
         surveys: [&Survey; 2],
     ) -> Option<Pair> {
         let (metric, part) = column.basis.filter(|_| !base.is_missing() || !new.is_missing())?;
-        let both = base.figure().zip(new.figure()).filter(|(base, _)| base.value() > 0.0);
+        let both = base.figure().zip(new.figure()).filter(|(base, new)| {
+            // A lower bound says nothing against a figure that may be above it.
+            let is_open = |bound: &Figure, other: &Figure| {
+                bound.lower_bound && (other.lower_bound || other.value() > bound.value())
+            };
+            base.value() > 0.0 && !is_open(base, new) && !is_open(new, base)
+        });
         let ratio = both.map(|(base, new)| new.value() / base.value());
         let is_outside = |figure: Figure, of: Figure| {
             of.estimate.range.is_some_and(|(low, high)| !(low..=high).contains(&figure.value()))
@@ -298,7 +314,9 @@ impl Comparison {
 
     fn blocks(&self, chart: Option<Block>) -> Vec<Block> {
         let mut conditions = document::Table::new(&[""]).words(&["base", "new"]);
-        for Condition { name, base, new } in &self.conditions {
+        for Condition { name, base, new } in
+            self.conditions.iter().filter(|condition| condition.has_value())
+        {
             conditions.push([Some((*name).to_owned()), base.clone(), new.clone()]);
         }
         let mut blocks = vec![conditions.into()];
@@ -321,12 +339,18 @@ impl Figures {
             let [base, new] = [&pair.base, &pair.new]
                 .map(Entry::texts)
                 .map(|(text, aside)| document::Entry { aside, ..text.into() });
+            let is_bound = |entry: &Entry| entry.figure().is_some_and(|figure| figure.lower_bound);
+            let times = |ratio| match (is_bound(&pair.base), is_bound(&pair.new)) {
+                (true, _) => format!("under {}x", number(ratio)),
+                (_, true) => format!("over {}x", number(ratio)),
+                _ => format!("{}x", number(ratio)),
+            };
             let change = match (pair.unlike, pair.ratio) {
-                (Some(why), Some(ratio)) => format!("{}x, {why}", number(ratio)),
+                (Some(why), Some(ratio)) => format!("{}, {why}", times(ratio)),
                 (Some(why), None) => why.to_owned(),
-                (None, Some(ratio)) if !pair.differs => format!("{}x", number(ratio)),
+                (None, Some(ratio)) if !pair.differs => times(ratio),
                 (None, Some(ratio)) => {
-                    format!("{}x {}", number(ratio), if ratio > 1.0 { "HIGHER" } else { "LOWER" })
+                    format!("{} {}", times(ratio), if ratio > 1.0 { "HIGHER" } else { "LOWER" })
                 }
                 (None, None) => String::new(),
             };

@@ -9,7 +9,7 @@ use super::bottleneck::{Bottleneck, Wait};
 use super::budget::{self, VERDICT_S_MIN, warm_up_s};
 use super::need::{Finding, Need, Outcome};
 use super::plan::REPLICAS;
-use super::rolls::Rolls;
+use super::rolls::{Rolls, has_journal, is_zero_filled};
 use super::segments;
 use super::slices::{LATE_TIMER, OTHER_CPU, OTHER_WRITES};
 use super::stored::Record;
@@ -83,8 +83,15 @@ impl Run<'_> {
         };
         let is_behind = fails(self.rate()) || fails(self.replicas());
         let is_late = self.need.p99_ms.is_some_and(|ms| self.tail.records.share_above(ms) > 0.0);
+        // One long pause also drops a follower, although no backlog grows.
+        let pause = self
+            .cell
+            .cause_of_late(Duration::from_secs_f64(BACKLOG_S_MIN))
+            .filter(|_| self.has_shrunk());
         if fails(self.write_back()) || ((is_behind || is_late) && self.fills_drive()) {
             Some(Bottleneck::Bandwidth)
+        } else if let Some(cause) = pause.filter(|_| !fails(self.rate())) {
+            Some(Bottleneck::Stalls(cause))
         } else if is_behind {
             // Behind a full window every send is late, whatever holds the brokers up.
             Some(Bottleneck::Backlog(self.wait.filter(|wait| *wait != Wait::LateSends)))
@@ -107,8 +114,7 @@ impl Run<'_> {
     /// A journal and zero-filling write every byte twice. Padding does not count, because it shrinks as
     /// commit groups grow.
     fn writes_per_byte(&self) -> f64 {
-        let again = [("log_layout", "journal"), ("segment_preparation", "zero-fill")];
-        1.0 + again.iter().filter(|(key, value)| self.record.has_setting(key, value)).count() as f64
+        1.0 + f64::from(u8::from(has_journal(self.cell)) + u8::from(is_zero_filled(self.cell)))
     }
 
     fn fills_drive(&self) -> bool {
@@ -151,11 +157,15 @@ impl Run<'_> {
         })
     }
 
+    fn has_shrunk(&self) -> bool {
+        self.cell.isr.iter().flat_map(|isr| &isr.partitions).any(|partition| partition.shrinks > 0)
+    }
+
     /// Under `acks=1` producers do not feel followers that fall behind, and under `acks=all` not
     /// once the leader has dropped them.
     fn replicas(&self) -> Option<Finding> {
         let Run { cell, repeat, .. } = self;
-        if cell.isr.iter().flat_map(|isr| &isr.partitions).any(|partition| partition.shrinks > 0) {
+        if self.has_shrunk() {
             return Some(Finding::fails("a follower fell out of the ISR"));
         }
         if cell.differs_in("replication_factor") {

@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::workloads::LINGER;
 
+/// The lowest rate that `--need` takes.
+pub(crate) const RECORDS_PER_S_MIN: f64 = 10.0;
 /// A p99 needs so many batches.
 pub(super) const BATCHES_MIN: f64 = 1_000.0;
 /// Up to this rate every record is a request of its own.

@@ -125,18 +125,23 @@ fn stored_record_bytes(cell: &Cell) -> f64 {
 
 /// The most that one log sends to the drive at once for a roll.
 fn flushed_bytes(record: &Record, cell: &Cell, segment_bytes: f64, log_bytes_per_s: f64) -> f64 {
-    let storage = cell.storage.as_ref();
-    let has_journal =
-        storage.is_some_and(|storage| storage.log_layout == LogLayout::Journal.name());
     let is_cached = cell.factors.durability == DurabilityMode::PageCache.name();
     let is_paced = record.has_setting("write_back", "paced")
         || (record.is_fast() && !record.settings.contains_key("write_back"));
-    let dirty = match (has_journal, is_cached) {
+    let dirty = match (has_journal(cell), is_cached) {
         (false, false) => 0.0,
         (false, true) if is_paced => PACED_DIRTY_BYTES,
         _ => log_bytes_per_s * DIRTY_S_MAX,
     };
-    let is_filled =
-        storage.is_some_and(|storage| storage.segment_preparation == Preparation::ZeroFill.name());
-    dirty.min(segment_bytes) + if is_filled { segment_bytes } else { 0.0 }
+    dirty.min(segment_bytes) + if is_zero_filled(cell) { segment_bytes } else { 0.0 }
+}
+
+pub(super) fn has_journal(cell: &Cell) -> bool {
+    cell.storage.as_ref().is_some_and(|storage| storage.log_layout == LogLayout::Journal.name())
+}
+
+pub(super) fn is_zero_filled(cell: &Cell) -> bool {
+    cell.storage
+        .as_ref()
+        .is_some_and(|storage| storage.segment_preparation == Preparation::ZeroFill.name())
 }

@@ -4,8 +4,8 @@
 //! Where space is short, retention is cut first.
 
 use super::plan::DEFAULT_SEGMENT_MIB;
+use super::settings;
 use super::stored::Record;
-use crate::config::units::{self, Scalar};
 use crate::results::schema::RunResult;
 
 pub(super) const MIB: u64 = 1 << 20;
@@ -22,9 +22,8 @@ pub(super) struct LogSizes {
 
 /// The segment size that the user set, or else the brokers' default.
 pub(super) fn wanted_bytes(record: &Record) -> u64 {
-    let set = record.settings.get("segment_bytes");
-    let set = set.and_then(|text| units::size(&Scalar::Text(text.clone())).ok());
-    set.unwrap_or(u64::from(DEFAULT_SEGMENT_MIB) * MIB)
+    settings::size(&record.settings, "segment_bytes")
+        .unwrap_or(u64::from(DEFAULT_SEGMENT_MIB) * MIB)
 }
 
 /// The segment size that `result` was measured with.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use crate::config::units::duration_from_str;
+use crate::config::units::{self, Scalar, duration_from_str};
 use crate::experiment::tables;
 
 /// The keys that a survey's sizes or sentences depend on, or that have no effect in it.
@@ -46,6 +46,11 @@ pub(super) fn is_of_load(key: &str) -> bool {
 /// The duration that the user gave `key`. The workload's parser reports one that is invalid.
 pub(crate) fn duration(settings: &BTreeMap<String, String>, key: &str) -> Option<Duration> {
     duration_from_str(settings.get(key)?).ok()
+}
+
+/// As [`duration`], for a size in bytes.
+pub(crate) fn size(settings: &BTreeMap<String, String>, key: &str) -> Option<u64> {
+    units::size(&Scalar::Text(settings.get(key)?.clone())).ok()
 }
 
 /// The key that `typed` names, with or without its table; otherwise what is allowed.

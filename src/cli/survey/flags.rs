@@ -8,7 +8,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 use crate::cli::exit::Failure;
 use crate::config::units::{self, Scalar, duration_from_str};
-use crate::survey::need::Need;
+use crate::survey::need::{Need, RECORDS_PER_S_MIN};
 use crate::survey::outage::AWAY_MIN;
 use crate::survey::plan::Sizes;
 use crate::survey::run::Options;
@@ -17,7 +17,6 @@ use crate::survey::workloads::ALL_MODES;
 use crate::types::DurabilityMode;
 
 /// Below it, a slice has too few records for a percentile.
-const RECORDS_PER_S_MIN: f64 = 10.0;
 /// Well within the brokers' session timeout.
 const AWAY_MAX: Duration = Duration::from_secs(5);
 

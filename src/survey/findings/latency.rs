@@ -1,9 +1,11 @@
 //! The latency of each load, mode and writer: the median from slices, the tail from an unbroken run.
 
+use super::per_log;
 use super::{Rounds, find, has, is_marked};
 use crate::config::workload::Preset;
 use crate::measure::stage::Stage;
 use crate::results::schema::Cell;
+use crate::results::storage::Counter;
 use crate::results::storage::Counter;
 use crate::survey::figure::Figure;
 use crate::survey::pool::Pool;
@@ -56,6 +58,8 @@ pub(in crate::survey) struct TailLatency {
     pub(in crate::survey) curve: Vec<(f64, f64)>,
     pub(in crate::survey) run_s: Option<f64>,
     pub(in crate::survey) rolls: Option<Rolls>,
+    /// Whether its run ended before retention deleted a segment.
+    pub(in crate::survey) misses_deletions: bool,
 }
 
 impl Load {
@@ -189,6 +193,7 @@ impl TailLatency {
                 .map(|worst| Figure { lower_bound, ..worst }),
             curve: curve(&tail.records),
             run_s: Some(tail.length_s),
+            misses_deletions: per_log(cell, Counter::Deletions) == 0.0,
             rolls: Rolls::of(&survey.record, survey.result(part)?, cell),
         })
     }

@@ -45,7 +45,7 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
     answers.extend(findings.peak(DurabilityMode::PageCache).and_then(|peak| intake(record, peak)));
     answers.extend(findings.peaks.first().map(|_| BURST.to_owned()));
 
-    let (mut rates, mut evidence) = (Vec::new(), Vec::new());
+    let (mut rates, mut evidence, mut machine) = (Vec::new(), Vec::new(), Vec::new());
     for mode in ALL_MODES {
         let (label, peak) = (mode_label(mode.name()), findings.peak(mode));
         if peak.is_some() || record.modes.iter().any(|name| name == mode.name()) {
@@ -53,7 +53,9 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
             let rate = peak.and_then(|peak| peak.megabytes_per_s);
             let percent = peak.and_then(|peak| peak.percent_of_disk);
             rates.push(Row::new(label, [rate.into(), percent.into(), limits(rounds)]));
-            evidence.push(Row::new(label, shares(rounds, findings.drift)));
+            let [own @ .., with_kernel] = shares(rounds, findings.drift);
+            evidence.push(Row::new(label, own));
+            machine.push(Row::new(label, [with_kernel]));
         }
     }
     let columns = [
@@ -80,9 +82,15 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
                 "all CPUs: brokers",
                 "all CPUs: driver",
                 "followers writing, all rounds",
-                "all CPUs: with the kernel's I/O",
             ]),
             rows: evidence,
+            is_main: false,
+        },
+        Table {
+            id: "machine_cpu_percent",
+            title: "CPU time with the kernel's I/O, in %".to_owned(),
+            columns: Column::plain(&["all CPUs"]),
+            rows: machine,
             is_main: false,
         },
     ];
@@ -141,13 +149,13 @@ fn limits(rounds: &[Evidence]) -> Entry {
     Entry::Text(clauses.join(", "))
 }
 
-fn shares(rounds: &[Evidence], drift: f64) -> Vec<Entry> {
+fn shares(rounds: &[Evidence], drift: f64) -> [Entry; 6] {
     let percent = |share: fn(&Evidence) -> Option<f64>| {
         let percents = Vec::from_iter(rounds.iter().map(|round| Some(100.0 * share(round)?)));
         Entry::from(Figure::of(&percents).map(|figure| figure.widened(drift)))
     };
     let syncing = rounds.first().and_then(|round| round.syncing);
-    vec![
+    [
         percent(|round| round.broker_thread),
         percent(|round| round.driver_thread),
         percent(|round| round.broker_cpus),

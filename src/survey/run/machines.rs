@@ -3,7 +3,6 @@
 use super::disks::{ALL_REPLICAS, Disks};
 use super::feasible::is_beyond;
 use super::{Options, SurveyError};
-use crate::config::units::{self, Scalar};
 use crate::config::workload::Load;
 use crate::environment::host_facts::HostFacts;
 use crate::survey::drive::{Device, Drive};
@@ -76,8 +75,7 @@ pub(super) fn describe(
 
 /// What a run must write to a drive before it can count as steady.
 pub(super) fn cache_bytes(options: &Options, drive: &Drive) -> f64 {
-    let set = options.settings.get("device_cache_bytes");
-    let set = set.and_then(|text| units::size(&Scalar::Text(text.clone())).ok());
+    let set = settings::size(&options.settings, "device_cache_bytes");
     let capacity = drive.environment["filesystem"]["total_bytes"].as_u64().unwrap_or(u64::MAX);
     set.unwrap_or(Load::device_cache_bytes().default).min(capacity / 3) as f64
 }

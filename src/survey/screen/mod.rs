@@ -94,10 +94,7 @@ fn untested(survey: &Survey) -> Option<String> {
         .last()
         .filter(|_| !record.drive.is_memory && record.drive.slowdown().is_none())?
         .written_bytes;
-    Some(format!(
-        "a write cache or burst credits that last beyond {} GB",
-        drive::gigabytes(record, bytes)
-    ))
+    Some(format!("a write cache or burst credits beyond {} GB", drive::gigabytes(record, bytes)))
 }
 
 /// What is known of rolls that were not measured at their true size.

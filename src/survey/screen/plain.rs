@@ -38,10 +38,15 @@ pub(super) fn findings(survey: &Survey, findings: &Findings, dropped: usize) -> 
         [cost(survey, findings), drive::slowdown(record).or_else(|| capacity(record, findings))];
     // There is room for the tail of one load.
     let load = if survey.cells(Load::Half.slices()).is_empty() { Load::Light } else { Load::Half };
+    let mut rows = findings.latencies.iter().filter(|row| row.load == load);
+    let deletions = rows.any(|row| row.tail.misses_deletions).then(|| "deletions".to_owned());
     let mut optional: [_; OPTIONAL_LINES] = [
         Some("a verdict on your own load: --need 50MB/s --p99 10ms".to_owned()),
         zones(findings),
-        untested(survey),
+        deletions
+            .into_iter()
+            .chain(untested(survey))
+            .reduce(|first, second| format!("{first}; {second}")),
         preset::gain(survey, &findings.presets),
         partitions(findings),
     ];

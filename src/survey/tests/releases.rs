@@ -76,3 +76,18 @@ fn assert_same_outcomes(then: &Value, now: &Value) {
         assert_eq!(same.unwrap()["outcome"], mode["outcome"], "{}", mode["durability"]);
     }
 }
+
+#[test]
+fn released_tables_keep_their_width_and_a_comparison_its_conditions() {
+    let (then, now) = summaries("5c88aec4", "surveys");
+    let tables = |summary| list(summary).iter().flat_map(|section| list(&section["tables"]));
+    for table in tables(&then["sections"]) {
+        let same = tables(&now["sections"]).find(|own| own["id"] == table["id"]).unwrap();
+        assert_eq!(same["columns"], table["columns"], "{}", table["id"]);
+    }
+    let survey =
+        Survey::load(Path::new("fixtures/releases/5c88aec4/surveys/survey/stored")).unwrap();
+    let both =
+        serde_json::to_value(crate::survey::compare::compare(&survey, &survey, 0.05)).unwrap();
+    assert!(list(&both["conditions"]).iter().any(|condition| condition["name"] == "one sync"));
+}

@@ -222,6 +222,8 @@ fn a_backlog_that_grows_fails_and_a_stall_at_the_end_does_not() {
         survey
     };
     assert_is(&behind(|_| 9_700), Outcome::Fails, &["acknowledged 97 %"]);
+    assert_is(&behind(|_| 100), Outcome::Fails, &["--need 50/s"]);
+    assert_is(&behind(|_| 1), Outcome::Fails, &["almost nothing was acknowledged"]);
     assert_is(&behind(|_| 9_900), Outcome::Inconclusive, &["1.2 s behind"]);
     assert_is(
         &behind(|at| if at < 116 { 10_000 } else { 0 }),
@@ -397,4 +399,14 @@ fn a_verdict_without_a_throughput_has_its_tables_and_no_highest_rate() {
         assert_eq!(table["id"], id);
         assert_eq!(table["rows"], json!([{"label": "fsync", "entries": nulls}]));
     }
+}
+
+#[test]
+fn the_ratio_of_a_lower_bound_is_a_bound_too() {
+    let [exact, mut bound] = [verdict("fsync", 20, 1), verdict("fsync", 20, 1)];
+    bound.results[0].cells[0].repeats[0].counts.unanswered_records = 1_200_000;
+    let text = |base, new| crate::survey::compare::compare(base, new, 0.05).text();
+    assert!(text(&exact, &bound).contains("over 2.0x"));
+    assert!(text(&bound, &exact).contains("under 0.50x"));
+    assert!(!text(&bound, &bound).contains("1.0x"));
 }
