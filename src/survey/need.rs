@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::workloads::LINGER;
 
-/// The lowest rate that `--need` takes.
+/// The lowest rate that `--need` takes. Below it, a slice has too few records for a percentile.
 pub(crate) const RECORDS_PER_S_MIN: f64 = 10.0;
 /// A p99 needs so many batches.
 pub(super) const BATCHES_MIN: f64 = 1_000.0;

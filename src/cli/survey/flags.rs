@@ -16,7 +16,6 @@ use crate::survey::settings;
 use crate::survey::workloads::ALL_MODES;
 use crate::types::DurabilityMode;
 
-/// Below it, a slice has too few records for a percentile.
 /// Well within the brokers' session timeout.
 const AWAY_MAX: Duration = Duration::from_secs(5);
 

@@ -6,7 +6,6 @@ use crate::config::workload::Preset;
 use crate::measure::stage::Stage;
 use crate::results::schema::Cell;
 use crate::results::storage::Counter;
-use crate::results::storage::Counter;
 use crate::survey::figure::Figure;
 use crate::survey::pool::Pool;
 use crate::survey::rolls::Rolls;
