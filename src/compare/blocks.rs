@@ -6,7 +6,7 @@
 use crate::measure::histogram::{HistogramError, LatencyHistogram};
 use crate::results::schema::{Cell, Latency, Repeat, Status};
 
-/// The end points of a latency from the intended send time; and what rebalances cost readers.
+/// The points at which a latency from the intended send time ends, and consumers' rebalance costs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Endpoint {
     /// The acknowledgement was read.
@@ -20,11 +20,11 @@ pub enum Endpoint {
 }
 
 impl Endpoint {
-    /// In the order of the result.
+    /// All endpoints, in the order in which results list them.
     pub const ALL: [Endpoint; 4] =
         [Endpoint::Acknowledged, Endpoint::Committed, Endpoint::Consumed, Endpoint::Paused];
 
-    /// As in the result's keys.
+    /// The endpoint's key in results.
     pub fn name(self) -> &'static str {
         match self {
             Endpoint::Acknowledged => "acknowledged",
@@ -55,7 +55,7 @@ pub struct BlockError {
     pub repeat: usize,
     /// Which distribution.
     pub endpoint: &'static str,
-    /// What is wrong with it.
+    /// The decoding error.
     #[source]
     pub source: HistogramError,
 }
@@ -145,7 +145,7 @@ fn histogram(
             source,
         })?,
     };
-    // The stored buckets hold no overflow; it is beside them.
+    // Overflows are stored separately from the buckets.
     histogram.record_n_ns(u64::MAX, latency.overflow_count);
     Ok(histogram.with_event_count(latency.events()))
 }
@@ -156,7 +156,7 @@ pub struct Blocks {
     values_ns: Vec<u64>,
     /// Per block: samples at or below each of `values_ns`.
     cumulative: Vec<Vec<u64>>,
-    /// Of all blocks together.
+    /// The number of independent events in all blocks.
     event_count: u64,
 }
 
@@ -188,8 +188,8 @@ impl Blocks {
         self.cumulative.iter().filter_map(|block| block.last()).sum()
     }
 
-    /// Independent events that the samples of all blocks come from: they, not the samples, say how
-    /// deep a percentile may be judged.
+    /// The independent events in all blocks. Their number, not the sample count, limits the
+    /// percentiles that can be judged.
     pub fn event_count(&self) -> u64 {
         self.event_count
     }

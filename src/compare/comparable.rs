@@ -1,7 +1,7 @@
-//! Whether two results may be compared, and if not, what stands against it.
+//! Decides whether two results are comparable, and lists the obstacles if not.
 //!
-//! What is compared of the environment is what the fingerprint is made of, but for ackmark's own
-//! version: comparing two versions is what this is for (spec/measurement.md M38).
+//! The environment is compared by the facts of its fingerprint, except ackmark's version, since
+//! comparing versions is the purpose (spec/measurement.md M38).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,7 +25,7 @@ pub const SLOWDOWN_KEY: &str = "injected_slowdown";
 /// A setting that is listed only if it is not `uring`, so that older series continue.
 const DRIVER_ENGINE: &str = "driver.engine";
 
-/// What can stand against a comparison.
+/// A kind of obstacle to a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
@@ -42,11 +42,11 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// All of them.
+    /// Every kind of obstacle.
     pub const ALL: [Kind; 5] =
         [Kind::Environment, Kind::Schema, Kind::Workload, Kind::DebugBuild, Kind::Slowdown];
 
-    /// As typed.
+    /// The name used on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Environment => "environment",
@@ -58,10 +58,10 @@ impl Kind {
     }
 }
 
-/// One thing that stands against a comparison.
+/// A reason why two results are not comparable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Obstacle {
-    /// Of which kind.
+    /// The kind of obstacle.
     pub kind: Kind,
     /// The key, and both sides' values.
     pub what: String,
@@ -73,7 +73,7 @@ impl fmt::Display for Obstacle {
     }
 }
 
-/// Everything that stands against comparing `new` with `base`; empty if nothing does.
+/// Returns every obstacle to comparing `new` with `base`.
 pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
     let mut found = Vec::new();
     let mut add = |kind, what| found.push(Obstacle { kind, what });

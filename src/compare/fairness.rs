@@ -7,7 +7,8 @@ use crate::results::steady::{NOT_LEVEL, STILL_COMPILING};
 
 use super::blocks::complete_repeats;
 
-/// A cell has not settled if the medians of its repeats differ by more than this factor.
+/// A cell has not settled if the medians of its repeats differ by more than this factor. It is a
+/// plain choice.
 const SPREAD_MAX: u64 = 3;
 /// Faults after which a broker's JVM is cold.
 const RESTARTS: [&str; 3] = ["kill", "stop", "replace-disk"];

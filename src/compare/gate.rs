@@ -12,15 +12,15 @@ use super::report::Report;
 use super::row::{Metric, ONE_SEARCH, Row};
 use super::verdict::Verdict;
 
-/// Assumed error of one search for the saturation, a share.
+/// The assumed relative error of one saturation search. It is a plain choice.
 const SEARCH_ERROR: f64 = 0.15;
 
-/// What is allowed, as shares: 0.1 for 10 %.
+/// The largest allowed regressions, as fractions: 0.1 is 10 %.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Limits {
-    /// Of a median, of p90, and of a rate.
+    /// The limit for a median, a p90 or a rate.
     pub max_regression: f64,
-    /// Of p95 and beyond.
+    /// The limit for p95 and higher percentiles.
     pub max_tail_regression: f64,
 }
 
@@ -30,7 +30,7 @@ impl Limits {
     }
 }
 
-/// Of one figure, or of all.
+/// The gate's decision on one figure, or on all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Decision {
@@ -38,7 +38,7 @@ pub enum Decision {
     Pass,
     /// A regression beyond the limit.
     Regression,
-    /// Too noisy to rule one out.
+    /// The data are too noisy to rule out a regression.
     Inconclusive,
     /// The sample is too small to say anything.
     NotJudged,
@@ -66,9 +66,9 @@ pub struct Judged {
     pub cell: String,
     /// The figure's name.
     pub figure: String,
-    /// What is allowed, a share.
+    /// The largest allowed regression, as a fraction.
     pub limit: f64,
-    /// What follows.
+    /// The decision on this figure.
     pub decision: Decision,
     /// Why it is not a plain pass or fail.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -91,17 +91,17 @@ impl Judged {
 /// The whole judgement.
 #[derive(Clone, Debug, Serialize)]
 pub struct Judgement {
-    /// Of all figures.
+    /// The overall decision.
     pub decision: Decision,
-    /// What was allowed.
+    /// The limits that were applied.
     pub limits: Limits,
     /// The rows of the report, then the cells that only the baseline has.
     pub figures: Vec<Judged>,
-    /// What they were judged by.
+    /// The comparison on which the decisions rest.
     pub report: Report,
 }
 
-/// Holds `report` against `limits`.
+/// Judges `report` against `limits`.
 pub fn judge(report: Report, limits: Limits) -> Judgement {
     let rows = report.cells.iter().flat_map(|cell| cell.rows.iter().map(move |row| (cell, row)));
     let judged = rows.map(|(cell, row)| judge_row(&cell.name, row, &limits, report.paired));

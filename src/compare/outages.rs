@@ -7,9 +7,10 @@ use crate::statistics::median::median;
 
 use super::blocks::Endpoint;
 
-/// Fewest outages whose median is a figure.
+/// The fewest outages whose median is compared. A plain choice: a median of three ignores one
+/// outlier.
 const OUTAGES_MIN: usize = 3;
-/// Stands between the cost and the event in a figure's name.
+/// Separates the cost from the event in a figure's name.
 const SEPARATOR: &str = " when ";
 
 type Cost = fn(&Outage) -> Option<u64>;

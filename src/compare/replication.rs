@@ -1,5 +1,6 @@
-//! The bars of the experiment on replication through an object store: each cell whose followers read
-//! objects against its twin whose followers fetch from their leader, and against what it should be.
+//! The targets of the experiment on replication through an object store: each cell whose followers
+//! read objects against its twin whose followers fetch from their leader, and against what it
+//! should be.
 
 use crate::report::bars::{Bar, bar};
 use crate::report::claims::share;
@@ -14,7 +15,7 @@ use crate::types::{Replication, StoreProfile};
 
 use super::within::{self, percent};
 
-/// All bars that the result has figures for; none where all followers fetch from their leaders.
+/// All targets that the result has figures for; none where all followers fetch from their leaders.
 pub fn bars(result: &RunResult, seed: u64) -> Vec<Bar> {
     let reads_objects = |cell: &&Cell| cell.factors.replication != Replication::Direct.name();
     let of_cell = |cell: &Cell| {
@@ -59,7 +60,8 @@ fn stages(cell: &Cell) -> Option<Bar> {
     Some(TARGETS.remote_wal.stages.judge(&cell.name, Measured::Exact(ratio), percent(ratio)))
 }
 
-/// With a store that takes no time of its own.
+/// The target for latency against the sum of its parts. It applies only to a store without added
+/// latency.
 fn parts(cell: &Cell) -> Option<Bar> {
     let floor = cell.floor.as_ref().filter(|floor| floor.parts_ns.contains_key("put"))?;
     let ratio = floor.ratio.filter(|_| cell.factors.store_profile == StoreProfile::None.name())?;
@@ -81,7 +83,8 @@ fn leader_alone(cell: &Cell, twin: Option<&Cell>, seed: u64) -> Option<Bar> {
     Some(TARGETS.remote_wal.acks_1.judge(&cell.name, value, measured))
 }
 
-/// By what producers sent: cells do not run for equally long.
+/// The target for cross-zone bytes. They are normalised by the bytes produced, because cells differ
+/// in duration.
 fn crossing(cell: &Cell, twin: Option<&Cell>) -> Option<Bar> {
     let twin = twin.filter(|twin| has_zones(twin) && crossed(twin, Purpose::Replication) > 0)?;
     let ratio = replication_ratio(cell)? / replication_ratio(twin)?;
@@ -127,7 +130,7 @@ fn outage(cell: &Cell, twin: Option<&Cell>) -> Option<Bar> {
     Some(TARGETS.remote_wal.outage.judge(&cell.name, Measured::Repeats(ratio, &ratios), measured))
 }
 
-/// Where nothing but buckets failed.
+/// The target for cells in which only buckets failed.
 fn bucket_down(cell: &Cell) -> Option<Bar> {
     let mut events = cell.repeats.iter().flat_map(|repeat| &repeat.events).peekable();
     events.peek()?;

@@ -1,4 +1,4 @@
-//! All cells of two results set against each other, or of rounds in which both sides alternated.
+//! Compares all cells of two results, or of rounds in which both sides alternated.
 
 use serde::Serialize;
 
@@ -20,9 +20,9 @@ const REPORT_VERSION: u32 = 1;
 pub struct Options {
     /// Changes up to this share do not matter: 0.03 for 3 %.
     pub same_within: f64,
-    /// Of the draws; the same seed gives the same report.
+    /// The bootstrap seed. The same seed gives the same report.
     pub seed: u64,
-    /// How false calls are held down.
+    /// The correction for multiple comparisons.
     pub correction: Correction,
     /// Which end points.
     pub endpoints: Endpoints,
@@ -33,14 +33,14 @@ pub struct Options {
 /// Which end points of each cell are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Endpoints {
-    /// All that have samples.
+    /// Every endpoint that has samples.
     All,
-    /// Those that clients feel, which are all but the commit.
+    /// The latencies that clients observe: all except the commit.
     Main,
 }
 
 impl Options {
-    /// Everything, for a table that is looked over.
+    /// Options that compare every figure, for an exploratory table.
     pub fn everything(same_within: f64, seed: u64) -> Options {
         Options {
             same_within,
@@ -52,24 +52,24 @@ impl Options {
     }
 }
 
-/// Two sides set against each other.
+/// The comparison of two sides.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     /// Version of this structure.
     pub report_version: u32,
-    /// What was there before.
+    /// The baseline.
     pub base: Side,
-    /// What is judged.
+    /// The side that is compared with the baseline.
     pub new: Side,
     /// Whether blocks of both sides belong together pairwise.
     pub paired: bool,
-    /// What the intervals cover, a share.
+    /// The confidence level of the intervals, as a fraction.
     pub confidence: f64,
     /// Largest change called `same`, a share.
     pub same_within: f64,
-    /// Seed of the draws.
+    /// The bootstrap seed.
     pub seed: u64,
-    /// What stood against the comparison and was allowed.
+    /// The obstacles to the comparison that the user overrode.
     pub allowed: Vec<Obstacle>,
     /// Cells of both, in the order of NEW.
     pub cells: Vec<CellReport>,
@@ -92,7 +92,7 @@ pub struct Side {
     pub version: String,
 }
 
-/// One cell of both sides.
+/// The comparison of one cell.
 #[derive(Clone, Debug, Serialize)]
 pub struct CellReport {
     /// Its name in NEW.
@@ -101,7 +101,7 @@ pub struct CellReport {
     pub rows: Vec<Row>,
 }
 
-/// Sets `new` against `base`; their repeats are the blocks.
+/// Compares `new` with `base`, with their repeats as the blocks.
 ///
 /// # Errors
 /// [`BlockError`]
@@ -119,7 +119,7 @@ pub fn compare(base: &RunResult, new: &RunResult, options: &Options) -> Result<R
     Ok(report(&[(base, new)], pairs, false, options))
 }
 
-/// Sets both sides of alternating runs against each other; each round is a pair of blocks.
+/// Compares the two sides of alternating runs. Each round is a pair of blocks.
 ///
 /// # Errors
 /// [`BlockError`]

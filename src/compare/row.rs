@@ -15,10 +15,10 @@ use super::verdict::Verdict;
 pub(super) const ONE_SEARCH: &str =
     "the rate is a share of the saturation, which a run searches once";
 
-/// From this percentile on a latency is a tail.
+/// Percentiles from this one on count as tails. It is a plain choice.
 const TAIL_FROM: f64 = 0.95;
 
-/// What a row is about.
+/// The metric that a row compares.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Metric {
     /// A percentile of a latency, in nanoseconds.
@@ -46,10 +46,10 @@ impl Metric {
 /// One figure of a cell on both sides.
 #[derive(Clone, Debug, Serialize)]
 pub struct Row {
-    /// What it is about. A figure of outages has the p50 of the latency that it is part of.
+    /// The metric. A figure of outages has the p50 of the latency that it is part of.
     #[serde(skip)]
     pub metric: Metric,
-    /// The same in words.
+    /// The figure's display name.
     pub name: String,
     /// `ns` or `records/s`.
     pub unit: &'static str,
@@ -57,21 +57,21 @@ pub struct Row {
     pub bigger_is_better: bool,
     /// Repeats, or rounds, on each side.
     pub blocks: (usize, usize),
-    /// Absent if the sample is too small.
+    /// The baseline's value; absent if the sample is too small.
     pub base: Option<f64>,
-    /// Absent if the sample is too small.
+    /// The new value; absent if the sample is too small.
     pub new: Option<f64>,
     /// `new / base`.
     pub ratio: Option<f64>,
     /// Lower end of the confidence interval of `ratio`.
     pub ratio_low: Option<f64>,
-    /// Upper end.
+    /// The upper end of the ratio's confidence interval.
     pub ratio_high: Option<f64>,
-    /// Of such a change if nothing that matters had changed, corrected for the number of rows.
+    /// The p-value of the change, corrected for the number of rows.
     pub probability: Option<f64>,
-    /// What can be said.
+    /// The verdict on the change.
     pub verdict: Verdict,
-    /// Why not more.
+    /// Why there is no firmer verdict.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The logarithm of how much worse `new` is.
@@ -246,7 +246,8 @@ impl Row {
     }
 }
 
-/// FNV-1a: each figure draws from a stream of its own, so that one more cell moves no other.
+/// Hashes the names with FNV-1a. Each figure has its own random stream, so adding a cell changes no
+/// other result.
 fn stream(cell: &str, figure: &str) -> u64 {
     let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
     cell.bytes().chain([0]).chain(figure.bytes()).fold(0xcbf2_9ce4_8422_2325, step)

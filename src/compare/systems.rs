@@ -193,7 +193,7 @@ fn outage(failover: &Failover) -> Option<f64> {
     failover.took_ns.get("acknowledged").map(|took| *took as f64)
 }
 
-/// The same without the time until the controller knew.
+/// The outage without the time that the controller took to detect the loss.
 fn after_detection(failover: &Failover) -> Option<f64> {
     let detection = failover.took_ns.get("detection")?;
     Some(outage(failover)? - *detection as f64)

@@ -79,7 +79,7 @@ fn shown(row: &Row) -> String {
     }
 }
 
-/// Of an extreme end only the order of magnitude is shown.
+/// Formats an interval's bound. An extreme one shows only its order of magnitude.
 fn bound(value: f64) -> String {
     match value {
         0.0..0.01 => "0".to_owned(),

@@ -1,30 +1,30 @@
-//! What an estimate says, and how often a set of verdicts may be wrong.
+//! Verdicts on estimates, and corrections for multiple comparisons.
 //!
-//! A change is called better or worse only if even the nearer end of what is plausible lies beyond
-//! the smallest change that matters; and where many figures are judged at once, the chance of a
-//! false call is corrected for their number (spec/measurement.md M22).
+//! A change is better or worse only if its whole confidence interval lies beyond the smallest
+//! change that matters. Where many figures are judged at once, the p-values are corrected for their
+//! number (spec/measurement.md M22).
 
 use serde::Serialize;
 
 use super::interval::{CONFIDENCE, Estimate};
 use crate::types::cold::ColdSort;
 
-/// What is known about a change.
+/// The verdict on a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// Surely better by more than the smallest change that matters.
+    /// Significantly better, by more than the smallest change that matters.
     Better,
-    /// Surely worse by more than that.
+    /// Significantly worse, by more than the smallest change that matters.
     Worse,
-    /// Surely no more than that apart.
+    /// The whole interval is within the smallest change that matters.
     Same,
-    /// None of these can be said.
+    /// The data support none of the other verdicts.
     TooNoisy,
 }
 
 impl Verdict {
-    /// In a table.
+    /// The verdict's label in tables.
     pub fn name(self) -> &'static str {
         match self {
             Verdict::Better => "better",
@@ -35,17 +35,17 @@ impl Verdict {
     }
 }
 
-/// How the chance of a false call is held down when several figures are judged.
+/// The correction for multiple comparisons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Correction {
-    /// Holm: with 95 % no false call at all. For a gate, which one false call closes.
+    /// Holm: limits the family-wise error rate to 5 %. Suits a gate, which one false alarm fails.
     Holm,
-    /// Benjamini and Hochberg: at most 5 % of the calls are false. For a table that is looked over.
+    /// Benjamini-Hochberg: limits the false discovery rate to 5 %. Suits an exploratory table.
     FalseDiscovery,
 }
 
 impl Correction {
-    /// The probabilities, each raised to what it is worth among all; order is kept.
+    /// Adjusts the p-values for multiple comparisons, keeping their order.
     pub fn adjust(self, probabilities: &[f64]) -> Vec<f64> {
         let count = probabilities.len();
         let mut order: Vec<usize> = (0..count).collect();

@@ -1,5 +1,5 @@
-//! Null results within one run: how far apart the cells under the KIP's high watermark gate and their
-//! legacy twins can at most be while every ISR is whole.
+//! Bounds the difference, within one run, between cells under the min-ISR gate and their legacy
+//! twins while every ISR is full.
 //!
 //! "Not significant" says nothing about a small sample; a bound does. The repeats are interleaved, so
 //! each is a pair of blocks, and the ratio's interval (see [`interval`]) is the bound.
@@ -22,11 +22,11 @@ const BOUNDED: [&str; 2] = ["p50", "p99"];
 pub struct Bound {
     /// The cell that is set against its twin.
     pub cell: String,
-    /// `ack p50`.
+    /// The figure's name, such as `ack p50`.
     pub figure: String,
-    /// Cell over twin.
+    /// The cell's figure divided by its twin's.
     pub ratio: f64,
-    /// Ends of what covers the true ratio with 95 %.
+    /// The ratio's 95 % confidence interval.
     pub interval: (f64, f64),
     /// Pairs of repeats.
     pub blocks: usize,
@@ -39,8 +39,8 @@ impl Bound {
     }
 }
 
-/// Every cell under `kip966` that has a twin under `legacy`, where nothing was made to go wrong.
-/// Figures that the samples do not support, and cells of a single repeat, are left out.
+/// Every cell under `kip966` that has a twin under `legacy`, if no fault was injected. Figures that
+/// the samples do not support, and cells of a single repeat, are left out.
 pub fn gate(result: &RunResult, seed: u64) -> Vec<Bound> {
     gate_with_ratios(result, seed).into_iter().map(|(bound, _)| bound).collect()
 }
@@ -102,7 +102,7 @@ fn estimate(base: &Blocks, new: &Blocks, percentile: &Percentile, seed: u64) -> 
     interval::paired_ratio(base.len(), &base_of, &new_of, seed)
 }
 
-/// `+1.2 %`.
+/// Formats a ratio as a change, such as `+1.2 %`.
 pub fn percent(ratio: f64) -> String {
     format!("{:+.1} %", 100.0 * (ratio - 1.0))
 }
@@ -117,7 +117,7 @@ pub(super) fn range(bound: &Bound, ratios: &[f64]) -> String {
     format!("{ratio}, too few repeats for an interval: {}", singles.join(", "))
 }
 
-/// For people; empty without a pair of cells.
+/// Renders the bounds as text; empty without a pair of cells.
 pub fn text(result: &RunResult, seed: u64) -> String {
     let title = "what the gate costs while every ISR is whole: kip966 over legacy, 95 % sure";
     let mut table = Table::new(&["", ""]).words(&[""]).titled(title);

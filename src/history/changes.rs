@@ -10,13 +10,14 @@ use statrs::function::erf::erfc;
 use super::noise;
 use super::segments::{Fit, Segment};
 
-/// Fewest runs at one level: fewer are outliers.
+/// The fewest runs that form a level; fewer are outliers. It is a plain choice.
 pub const SEGMENT_MIN: usize = 4;
 
-/// Fewest runs to look for a change in.
+/// The fewest runs in which to search for a change. It is a plain choice.
 pub const RUNS_MIN: usize = 10;
 
-/// Largest [`Change::probability`] of a step that is reported.
+/// Largest [`Change::probability`] of a step that is reported. A plain choice: the conventional 1
+/// %.
 pub const SIGNIFICANCE: f64 = 0.01;
 
 /// The least rise of a drift that is reported, in standard errors. Fitted on `tests/benchmark.rs`.

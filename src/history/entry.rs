@@ -1,4 +1,4 @@
-//! What is kept of a run: one figure a percentile, with the interval its repeats allow.
+//! A run's history entry: one figure per percentile, with a confidence interval from its repeats.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -13,10 +13,10 @@ use crate::results::schema::{Cell, RunResult, Samples, Status};
 
 use super::machines::digest;
 
-/// Written into every line; a reader skips others and says so.
+/// The format version of each line. Readers skip other versions with a warning.
 pub const HISTORY_VERSION: u32 = 1;
 
-/// Of the draws behind the intervals; the same result always gives the same line.
+/// The bootstrap seed, fixed so that a result always gives the same line.
 const SEED: u64 = 1;
 
 /// One run.
@@ -28,7 +28,7 @@ pub struct Entry {
     pub run_id: String,
     /// UTC, RFC 3339, to the second.
     pub started_at: String,
-    /// What was measured, as its version control names it.
+    /// The measured commit.
     pub commit: String,
     /// The version of ackmark.
     pub version: String,
@@ -37,7 +37,7 @@ pub struct Entry {
     /// Sixteen hex digits over the machine's facts; in a history, those of the first run on that
     /// machine. Runs of different machines are different series.
     pub machine: String,
-    /// The machine in words.
+    /// The machine's display name.
     pub machine_name: String,
     /// The workload's name.
     pub workload: String,
@@ -53,7 +53,7 @@ pub struct EntryCell {
     /// Sixteen hex digits over cluster, load and factors: cells of different settings are different
     /// series, whatever their names.
     pub settings: String,
-    /// In the order of the result.
+    /// The figures, in the result's order.
     pub figures: Vec<Figure>,
     /// Log layout and segment preparation; absent if they are those of the releases that did not
     /// record them.
@@ -70,7 +70,7 @@ pub struct Figure {
     pub unit: String,
     /// Whether more is better.
     pub bigger_is_better: bool,
-    /// Of all repeats pooled.
+    /// The value over the pooled repeats.
     pub value: f64,
     /// Ends of the 95 % interval by the noise between repeats; absent with fewer than two.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -80,10 +80,10 @@ pub struct Figure {
 /// Why a result has no place in a history.
 #[derive(Debug, thiserror::Error)]
 pub enum EntryError {
-    /// It was slowed down on purpose.
+    /// The run had an injected slowdown.
     #[error("it was slowed down on purpose (--inject-slowdown), so it cannot be recorded")]
     SlowedDown,
-    /// Not one cell ran to its end.
+    /// No cell ran to completion.
     #[error("no cell completed, so there is nothing to record")]
     Empty,
     /// A histogram is damaged.

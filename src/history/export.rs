@@ -35,7 +35,7 @@ impl Format {
         Format::Csv,
     ];
 
-    /// As typed.
+    /// The name used on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Format::GithubSmaller => "github-smaller",

@@ -13,18 +13,18 @@ use super::entry::{Entry, HISTORY_VERSION};
 use super::machines;
 use super::run::Run;
 
-/// What a file of history is called after the workload's name.
+/// The extension of a history file, which is named after its workload.
 const SUFFIX: &str = "jsonl";
 
 /// A history that cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {operation} {}", path.display())]
 pub struct HistoryError {
-    /// What was tried.
+    /// The operation that failed.
     pub operation: &'static str,
-    /// On what.
+    /// The affected path.
     pub path: PathBuf,
-    /// The system's reason.
+    /// The underlying I/O error.
     #[source]
     pub source: io::Error,
 }
@@ -32,9 +32,9 @@ pub struct HistoryError {
 /// A history as read.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct History {
-    /// By the time the runs began.
+    /// The entries, ordered by start time.
     pub entries: Vec<Entry>,
-    /// Lines that are no entry, each in words: they are skipped, never repaired.
+    /// A warning for each invalid line. Such lines are skipped, never repaired.
     pub complaints: Vec<String>,
 }
 

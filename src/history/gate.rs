@@ -18,12 +18,13 @@ use super::level::{Assessment, Level};
 use super::run::Run;
 use super::{environment, text};
 
-/// The significance level of a single run, shared among its figures. It is the conventional 1 %.
+/// The significance level of a single run, shared among its figures. A plain choice: the
+/// conventional 1 %.
 const SIGNIFICANCE: f64 = 0.01;
 /// Run-to-run noise assumed of a short history: of a median or a rate, and of a tail or an outage.
-/// Fitted; `make history-calibration` checks it.
+/// Fitted, on data that was not recorded; `make history-calibration` checks it.
 const ASSUMED_NOISE: (f64, f64) = (0.05, 0.15);
-/// For lines that do not record their repeats.
+/// The repeats assumed for lines that do not record theirs. It is a plain choice.
 const ASSUMED_REPEATS: usize = 5;
 
 pub(crate) struct Options<'a> {
@@ -270,7 +271,7 @@ fn reason(assessment: &Assessment<'_>, is_beyond_limit: bool) -> Option<String> 
 }
 
 impl Judgement {
-    /// One line a figure, the outcome last.
+    /// Renders one line per figure, and then the outcome.
     pub(crate) fn text(&self) -> String {
         let mut text =
             format!("comparable runs in the history of {}: {}\n", self.workload, self.runs);

@@ -17,7 +17,8 @@ use super::entry::Entry;
 use super::run::{Run, is_same_cluster};
 
 const PAGE_BYTES: usize = 4096;
-/// How far the memory size of another boot is searched for, in each direction.
+/// How far the memory size of another boot is searched for, in each direction. It is a plain
+/// choice.
 const MEMORY_DRIFT_BYTES: u64 = 16 << 20;
 const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 

@@ -7,21 +7,22 @@ use std::f64::consts::SQRT_2;
 
 use super::changes::{SEGMENT_MIN, median};
 
-/// A normal distribution's standard deviation over its median absolute deviation.
+/// A normal distribution's standard deviation over its median absolute deviation. Derived: the
+/// reciprocal of the standard normal's upper quartile.
 pub(super) const NORMAL_PER_MEDIAN_DEVIATION: f64 = 1.4826;
-/// The histograms' resolution.
+/// The least noise, derived from the histograms' resolution.
 pub(super) const NOISE_MIN: f64 = 0.001;
-/// The sizes of noise that are tried. Each is the previous one times the square root of two.
+/// The number of noise sizes that are tried, each the square root of two times the last. Fitted.
 const SIZES: usize = 21;
-/// Costs are in squared standard deviations. A step or a spike costs at most this much.
+/// Costs are in squared standard deviations. A step or a spike costs at most this much. Fitted.
 const OUTLIER_COST: f64 = 9.0;
-/// The cost of a change of the noise's size.
+/// The cost of a change of the noise's size. Fitted.
 const CHANGE_COST: f64 = 22.0;
-/// Fewest switches between two modes; fewer may be regressions and their fixes.
+/// Fewest switches between two modes; fewer may be regressions and their fixes. Fitted.
 const SWITCHES_MIN: usize = 8;
-/// The least gap between two modes, in standard deviations of a difference within one.
+/// The least gap between two modes, in standard deviations of a difference within one. Fitted.
 const GAP_DEVIATIONS: f64 = 4.0;
-/// A stay in the rarer mode is a level if it is this many times as long as the median stay.
+/// A stay in the rarer mode is a level if it is this many times as long as the median stay. Fitted.
 const STAY_FACTOR: f64 = 10.0;
 
 /// The standard deviation at each run. `logs` has at least two values.

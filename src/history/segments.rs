@@ -16,32 +16,34 @@ use super::changes::{SEGMENT_MIN, median};
 use super::noise::{self, NOISE_MIN};
 use crate::types::cold::ColdSort;
 
-/// Fewest runs of a linear segment.
+/// Fewest runs of a linear segment. Fitted.
 const SLOPE_RUNS_MIN: usize = 12;
-/// Cost of a jump, of a bend without a jump and of a slope, in units of `ln(runs)`.
+/// Cost of a jump, of a bend without a jump and of a slope, in units of `ln(runs)`. All are fitted.
 const BOUNDARY_COST: f64 = 3.4;
 const BEND_COST: f64 = 1.4;
 const SLOPE_COST: f64 = 1.8;
-/// Cost of a jump where the series is known to move, and the question is only how.
+/// The cost of a jump when choosing between a staircase and a drift. Fitted.
 const STAIR_COST: f64 = 1.0;
 /// The least median jump of a staircase, in standard deviations. Lower stairs also fit a drift.
+/// Fitted.
 const STAIR_DEVIATIONS: f64 = 2.5;
-/// Fewest runs of a ramp. A shorter one is hard to tell from a step in noise.
+/// Fewest runs of a ramp. A shorter one is hard to tell from a step in noise. Fitted.
 const RAMP_RUNS_MIN: usize = 20;
-/// Most segments that one ramp replaces.
+/// Most segments that one ramp replaces. Fitted.
 const RAMP_SEGMENTS_MAX: usize = 4;
-/// Short series are charged as this many runs, because their noise is poorly known.
+/// Short series are charged as this many runs, because their noise is poorly known. Fitted.
 const CHARGED_RUNS_MIN: usize = 60;
-/// Multiples of the penalty for independent noise.
+/// Multiples of the penalty for independent noise. Fitted.
 const PENALTIES: [f64; 7] = [0.5, 1.0, 2.0, 4.0, 10.0, 30.0, 200.0];
-/// Distance of a spike from the running median, in standard deviations.
+/// Distance of a spike from the running median, in standard deviations. Fitted.
 const SPIKE_DEVIATIONS: f64 = 3.5;
-/// In a period's noise, that of the whole series weighs as much as this many runs.
+/// In a period's noise, that of the whole series weighs as much as this many runs. Fitted.
 const POOLED_RUNS: f64 = 2.0;
 const CORRELATION_MAX: f64 = 0.95;
-/// Partitioning is quadratic in the candidate boundaries; longer series use a selection.
+/// Partitioning is quadratic in the candidate boundaries; longer series use a selection. A plain
+/// choice, which bounds the running time.
 const BOUNDARIES_MAX: usize = 600;
-/// 95 % quantile of the likelihood ratio of a change point's position (Siegmund 1988).
+/// The 95 % quantile of the likelihood ratio of a change point's position. Cited: Siegmund 1988.
 const POSITION_QUANTILE: f64 = 7.35;
 
 /// A least-squares line through consecutive runs.
@@ -76,7 +78,7 @@ impl Segment {
 
 /// The best segmentation of a series.
 pub(super) struct Fit {
-    /// In order; they cover the series.
+    /// The segments, which cover the series in order.
     pub(super) segments: Vec<Segment>,
     /// The variance of each weighted residual, raised by the correlation to that which governs a mean.
     variances: Vec<f64>,

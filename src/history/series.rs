@@ -18,7 +18,7 @@ const FOLLOWED: [&str; 2] = ["p50", "p99"];
 pub struct Point {
     /// When the run began.
     pub started_at: String,
-    /// What was measured.
+    /// The measured commit.
     pub commit: String,
     /// The version of ackmark.
     pub version: String,
@@ -43,7 +43,7 @@ pub struct Step {
     pub after: f64,
     /// `after / before`.
     pub ratio: f64,
-    /// Of a step as clear as this by chance.
+    /// The p-value of the step.
     pub probability: f64,
     /// Whether the new level is the worse one.
     pub is_worse: bool,
@@ -54,23 +54,23 @@ pub struct Step {
 pub struct Series {
     /// Tells machines apart.
     pub machine: String,
-    /// The machine in words.
+    /// The machine's display name.
     pub machine_name: String,
     /// The cell.
     pub cell: String,
     /// Tells cells of one name and different settings apart.
     pub settings: String,
-    /// `acknowledged p50`.
+    /// The figure's name, such as `acknowledged p50`.
     pub figure: String,
     /// `ns` or `records/s`.
     pub unit: String,
     /// Whether more is better.
     pub bigger_is_better: bool,
-    /// By time.
+    /// The points, oldest first.
     pub points: Vec<Point>,
-    /// In order.
+    /// The steps, oldest first.
     pub steps: Vec<Step>,
-    /// In order. Steps are looked for between them, not across them.
+    /// The changes of method, oldest first. Steps are searched for between them, not across them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub method_changes: Vec<MethodChange>,
 }

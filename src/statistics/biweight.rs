@@ -8,16 +8,18 @@
 use super::t_95;
 use crate::statistics::median::median;
 
-/// Fewer rounds give no range.
+/// The fewest rounds that give a range. It is a plain choice.
 pub(crate) const ROUNDS_MIN: usize = 3;
-/// So many correlated rounds count as one, at most.
+/// At most this many correlated rounds count as one independent round. It is a plain choice.
 const CORRELATED_MAX: f64 = 4.0;
-/// Fewer rounds do not tell a stall from the rule, so their range includes them all.
+/// With fewer rounds an outlier cannot be recognised, so the range includes them all. It is a plain
+/// choice.
 const ROUNDS_ENOUGH: usize = 8;
-/// A round this many median absolute deviations away has no weight: 4.7 standard deviations.
+/// A round this many median absolute deviations away has no weight. A plain choice, which equals
+/// 4.7 standard deviations of normal noise.
 const REACH_MADS: f64 = 7.0;
 const ITERATIONS: usize = 6;
-/// Keeps the range finite where the rounds fall into two groups.
+/// Keeps the range finite where the rounds fall into two groups. It is a plain choice.
 const SLOPE_MIN: f64 = 0.3;
 
 /// The biweight mean and its range. `values` are in the order of time.
@@ -40,7 +42,7 @@ pub(crate) fn biweight(values: &[f64]) -> Option<(f64, Option<(f64, f64)>)> {
     }
     let squares: f64 = pulls(middle).map(|it| it * it).sum();
     let neighbours: f64 = pulls(middle).zip(pulls(middle).skip(1)).map(|(a, b)| a * b).sum();
-    // Less what independent rounds show by chance.
+    // Subtracts the correlation that independent rounds show by chance.
     let correlation = (neighbours / squares - 0.5 / n.sqrt()).max(0.0);
     let correlated = ((1.0 + correlation) / (1.0 - correlation)).min(CORRELATED_MAX);
     let slope = around(middle).map(|(_, root)| root * (5.0 * root - 4.0)).sum::<f64>() / n;

@@ -11,23 +11,23 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use statrs::distribution::{ContinuousCDF, StudentsT};
 
-/// Draws per figure: the standard error is then known within about 2 %.
+/// Resamples per figure. Derived: they give the standard error to within about 2 %.
 const DRAWS: usize = 1_000;
 
-/// What an interval covers: 95 %.
+/// The confidence level of all intervals. A plain choice: the conventional 95 %.
 pub const CONFIDENCE: f64 = 0.95;
 
-/// Half a histogram bucket, as a share: figures are not known better than that, however often they
-/// repeat.
+/// The least relative uncertainty of a figure, however often it repeats. Derived: half a histogram
+/// bucket.
 const RESOLUTION: f64 = 0.0005;
 
-/// Fewest blocks that say anything about the noise between them.
+/// The fewest blocks that give an interval. Derived: a variance needs two observations.
 pub const BLOCKS_MIN: usize = 2;
 
 /// A logarithm estimated from blocks.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Estimate {
-    /// The estimate.
+    /// The logarithm of the estimate.
     pub log: f64,
     /// Its standard error.
     pub standard_error: f64,
@@ -48,7 +48,7 @@ impl Estimate {
         self.student().cdf(-(self.log - threshold) / self.standard_error)
     }
 
-    /// Blocks a side that would bring the interval's reach down to `reach`, the noise being as it is.
+    /// The blocks per side that would narrow the interval to `reach`, at the current noise.
     pub fn blocks_needed(&self, blocks: usize, reach: f64) -> usize {
         let (low, high) = self.interval();
         let shrink = (high - low) / 2.0 / reach;
@@ -70,13 +70,13 @@ pub fn ratio(base: (usize, Figure<'_>), new: (usize, Figure<'_>), seed: u64) -> 
     let one = single(base.0, base.1, seed)?;
     let other = single(new.0, new.1, seed.wrapping_add(1))?;
     let (a, b) = (one.standard_error.powi(2), other.standard_error.powi(2));
-    // Welch and Satterthwaite.
+    // The Welch-Satterthwaite degrees of freedom.
     let freedom = (a + b).powi(2) / (a * a / one.freedom + b * b / other.freedom);
     Some(Estimate { log: other.log - one.log, standard_error: (a + b).sqrt(), freedom })
 }
 
-/// `new / base` of figures whose blocks belong together pairwise, as those of runs that alternate:
-/// what both had to bear cancels out. `None` as for [`ratio`].
+/// Estimates `new / base` from paired blocks, such as those of alternating runs, so that shared
+/// noise cancels. `None` as for [`ratio`].
 pub fn paired_ratio(
     blocks: usize,
     base: Figure<'_>,
@@ -86,7 +86,7 @@ pub fn paired_ratio(
     single(blocks, &|picks| Some(new(picks)? / base(picks)?), seed)
 }
 
-/// The interval in which another run's figure lies with [`CONFIDENCE`]. `figure` is told how often
+/// The interval in which another run's figure lies with [`CONFIDENCE`]. `figure` receives how often
 /// each block was drawn.
 pub(crate) fn prediction_interval(blocks: usize, figure: &dyn Fn(&[u64]) -> f64) -> (f64, f64) {
     const DRAWS: usize = 400;
@@ -122,7 +122,7 @@ pub fn single(blocks: usize, figure: Figure<'_>, seed: u64) -> Option<Estimate> 
         picks.fill_with(|| random.random_range(0..blocks));
         draws.extend(log(&picks));
     }
-    // Where most draws have no samples at all, the few that have some tell nothing.
+    // If most resamples are empty, the rest give no reliable estimate.
     if draws.len() < DRAWS / 2 {
         return None;
     }

@@ -1,11 +1,12 @@
 //! Bounds of a sum of weighted events whose number is Poisson distributed.
 //!
-//! They are the gamma interval of Fay and Feuer. Unlike resampling, it has an answer when there were
-//! few events or none. `scale` asks for the bound after an observation that is so many times as long.
+//! They are the gamma interval of Fay and Feuer, which, unlike resampling, works with few events or
+//! none. `scale` gives the bound for an observation that is `scale` times as long.
 
 use statrs::distribution::{ContinuousCDF, Gamma};
 
-/// The chance that the true sum lies beyond one of its bounds.
+/// The chance that the true sum lies beyond one of its bounds. A plain choice: the conventional 5
+/// %.
 const ERROR: f64 = 0.05;
 
 /// Allows for one more event of the weight `largest`.

@@ -1,5 +1,5 @@
-//! Intervals and verdicts on made-up runs whose truth is known: samples that follow each other
-//! closely, and levels that differ from run to run. Seeded: they pass or fail the same way always.
+//! Tests intervals and verdicts on seeded synthetic runs with a known truth, autocorrelated
+//! samples, and levels that vary between runs.
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -12,7 +12,7 @@ use crate::compare::verdict::{Verdict, probability, verdict};
 
 const TRIALS: usize = 300;
 const SAMPLES: usize = 300;
-/// Of the logarithm of a run's level: what runs on this machine show.
+/// The standard deviation of the logarithm of a run's level, as observed between real runs.
 const RUN_NOISE: f64 = 0.08;
 
 fn normal(random: &mut ChaCha8Rng) -> f64 {
@@ -118,7 +118,7 @@ fn equal_sides_are_rarely_called_different() {
     }
 }
 
-/// What it guards against: the interval that takes all samples for independent ones.
+/// A negative control: an interval that treats all samples as independent is too narrow.
 #[test]
 fn taking_samples_for_independent_would_call_equal_sides_different() {
     let called = share_of(50, 5, |random, seed| {

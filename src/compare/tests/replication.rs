@@ -1,4 +1,4 @@
-//! The bars of followers that read objects: each is met, missed, and left out where it says nothing.
+//! Checks that each remote WAL target can be met, missed and, where it does not apply, omitted.
 
 use super::reports::{STEADY, result, scaled, set_levels};
 use crate::compare::replication::bars;
@@ -7,7 +7,8 @@ use crate::results::schema::{Cell, Check, Event, Failover, Floor, RunResult};
 use crate::results::sweeps::{Probe, Saturation, Sweep};
 use crate::results::traffic::Flow;
 
-/// A cell whose followers fetch, and its twin, whose followers read objects: `slower` so many times.
+/// A cell whose followers fetch, and a twin whose followers read objects and which is `slower`
+/// times as slow.
 fn twins(acks: &str, slower: f64) -> RunResult {
     let mut result = result(&STEADY);
     result.cells.truncate(1);
@@ -19,7 +20,7 @@ fn twins(acks: &str, slower: f64) -> RunResult {
     result
 }
 
-/// Whether the bar that says `words` is met; `None` if there is none.
+/// Whether the target that says `words` is met; `None` if there is none.
 fn is_met(result: &RunResult, words: &str) -> Option<bool> {
     let bars = bars(result, 1);
     let found: Vec<&Bar> = bars.iter().filter(|bar| bar.expected.contains(words)).collect();
@@ -142,7 +143,7 @@ fn followers_that_read_objects_keep_up_with_a_good_part_of_the_load() {
         knee_absent_reason: None,
     };
     let mut result = twins("all", 1.0);
-    // Half of another saturation is another rate.
+    // The same share of a different saturation is a different rate.
     result.cells[1].factors.rate_per_s = Some(700);
     // 620 is above 0.6 x 1,000, but direct fetch may sustain up to 1,100.
     for (rate_per_s, expected) in [(700, true), (620, false), (500, false)] {

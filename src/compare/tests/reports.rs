@@ -1,4 +1,4 @@
-//! Whole results against each other.
+//! Tests of comparisons between whole results.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -403,7 +403,7 @@ fn systems_stand_side_by_side_with_the_ratio_of_their_figures() {
                 name: name.to_owned(),
                 process: json!({ "repeat_cpu_seconds": used }),
             };
-            // The driver's own time is nobody's.
+            // The driver's CPU time must not be counted.
             repeat.nodes = vec![node("broker-1", cpu_seconds), node("driver", 100.0)];
         }
     }

@@ -72,7 +72,7 @@ impl Noise {
 #[derive(Clone, Copy)]
 enum Shape {
     Flat,
-    /// A factor for so many runs.
+    /// A temporary change: its factor and its length in runs.
     Episode(f64, usize),
     Step(f64),
     /// A factor for the last five runs.

@@ -98,7 +98,7 @@ fn another_machine_or_setting_is_not_compared() {
     }
 }
 
-/// Of 30 unchanged jobs and then a slowed one with its rerun, in each of 100 histories.
+/// Each of 100 histories has 30 unchanged jobs, and then a slowed one and its rerun.
 #[test]
 fn noise_rarely_fails_a_job_and_a_slowdown_of_a_quarter_fails_twice() {
     let mut random = ChaCha8Rng::seed_from_u64(1);
